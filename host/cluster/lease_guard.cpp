@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "host/model/assertion.hpp"
 #include "host/runtime/work_floor.hpp"
 #include "storage/store.hpp"
 
@@ -27,6 +28,12 @@ engine::Outcome lost_with_lease(const engine::Usage& used) {
 
 }  // namespace
 
+LeaseGuard::Running::Running(const engine::CallRequest& call)
+    : on_worker(call.on_worker), has_own_lease(call.worker_lease != engine::Duration{}) {
+  engine::assert_that(on_worker || !has_own_lease, call.id.job,
+                      "only a worker's call outlives its host's lease");
+}
+
 LeaseGuard::LeaseGuard(Surroundings surroundings, engine::Duration lease)
     : at_(std::move(surroundings)), lease_(lease) {}
 
@@ -37,7 +44,7 @@ void LeaseGuard::start(std::vector<engine::BoxedCall> requests) {
     // An adopted call runs already, so it cannot be held back (U12).
     std::vector<engine::BoxedCall> adopted;
     for (engine::BoxedCall& call : requests) {
-      if (call->is_adopted) running_.emplace(call->id, Running{.on_worker = true});
+      if (call->is_adopted) running_.emplace(call->id, Running(*call));
       std::vector<engine::BoxedCall>& list = call->is_adopted ? adopted : held_;
       list.push_back(std::move(call));
     }
@@ -59,7 +66,7 @@ std::vector<engine::BoxedCall> LeaseGuard::admit_held() {
   }
   if ((needs_timer && !is_armed_) || !allows_calls()) return {};
   for (const engine::BoxedCall& call : held_) {
-    const bool is_new = running_.emplace(call->id, Running{call->on_worker}).second;
+    const bool is_new = running_.emplace(call->id, Running(*call)).second;
     if (is_new && !call->on_worker) ++running_here_;
   }
   return std::exchange(held_, {});
@@ -91,12 +98,16 @@ LeaseGuard::Standing LeaseGuard::enforce() {
   const std::scoped_lock in_order(runner_mutex_);
   std::unique_lock lock(mutex_);
   disarm_if_idle();
-  const Standing standing{.allows_calls = allows_calls(),
-                          .running = running_.size(),
-                          .is_overdue = running_here_ != 0 && now() > lease_.kill_at()};
+  Standing standing{.allows_calls = allows_calls(),
+                    .running = running_.size(),
+                    .is_overdue = running_here_ != 0 && now() > lease_.kill_at()};
   if (standing.allows_calls) return standing;
   std::vector<engine::CallId> calls;
   for (auto& [call, state] : running_) {
+    if (state.has_own_lease && !is_revoked_) {
+      --standing.running;
+      continue;
+    }
     if (std::exchange(state.stopped, Stopped::by_lease) != Stopped::by_lease) calls.push_back(call);
   }
   lock.unlock();

@@ -39,7 +39,7 @@ class LeaseGuard final : public runtime::AttemptRunner, public runtime::AttemptS
 
   struct Standing {
     bool allows_calls = false;
-    std::size_t running = 0;
+    std::size_t running = 0;  // Outside the lease, these are only the calls that must end.
     bool is_overdue = false;  // calls run, and the process should have been killed
   };
   /// To be called several times a second: stops the calls once the lease requires it.
@@ -62,7 +62,10 @@ class LeaseGuard final : public runtime::AttemptRunner, public runtime::AttemptS
  private:
   enum class Stopped : std::uint8_t { no, by_engine, by_lease };
   struct Running {
+    explicit Running(const engine::CallRequest& call);
+
     bool on_worker = false;
+    bool has_own_lease = false;  // It outlasts an outage of the database (U15).
     Stopped stopped = Stopped::no;
   };
 

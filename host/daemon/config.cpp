@@ -177,6 +177,7 @@ void read_all(TomlReader& at, Config& config, const fs::path& base) {
   config.stop_grace = at.span("stop_grace").value_or(config.stop_grace);
   config.worker_lease =
       at.span("worker_lease", std::chrono::seconds(2)).value_or(config.worker_lease);
+  config.worker_outage = at.span("worker_outage", engine::Duration::zero());
   config.kill_after = at.span("kill_after").value_or(config.kill_after);
   if (const auto ids = at.texts("in_process")) take_in_process(config, *ids);
   if (const auto names = at.texts("environment")) config.environment = *names;
@@ -386,6 +387,9 @@ std::string to_toml(const Config& config) {
   text += "log_format = " + in_quotes(config.log_format) + "\n";
   text += "stop_grace = " + in_quotes(http::to_text(config.stop_grace)) + "\n";
   text += "worker_lease = " + in_quotes(http::to_text(config.worker_lease)) + "\n";
+  if (config.worker_outage) {
+    text += "worker_outage = " + in_quotes(http::to_text(*config.worker_outage)) + "\n";
+  }
   std::vector<std::string> in_process(config.in_process.begin(), config.in_process.end());
   if (config.all_in_process) in_process.emplace_back("*");
   text += "in_process = " + text_list(in_process) + "\n";

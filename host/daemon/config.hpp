@@ -120,6 +120,7 @@ struct Config {
   std::string log_format = "text";
   engine::Duration stop_grace = std::chrono::seconds(25);
   engine::Duration worker_lease = engine::worker_lease;
+  std::optional<engine::Duration> worker_outage{};        // The default depends on `worker_lease`.
   std::set<std::string, std::less<>> in_process;          // ids of plugins that run in this process
   bool all_in_process = false;                            // "*" among them
   engine::Duration kill_after = std::chrono::seconds(5);  // that a call was asked to stop

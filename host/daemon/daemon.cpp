@@ -416,6 +416,7 @@ Ended Daemon::end(const End& end) {
   server_.stop();
   keep_audit();
   const bool calls_over = host_.stop(grace_left());
+  if (calls_over) workers_.hub().acknowledge_all();
   workers_.hub().end_sessions();
   server_.close_workers();
   standing_jobs_.stop();

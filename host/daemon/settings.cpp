@@ -63,7 +63,7 @@ contained::ProcessSettings process_settings(const Config& config, std::uint64_t 
   contained::ProcessSettings settings;
   settings.command = {
       contained::plugin_program(std::filesystem::read_symlink("/proc/self/exe")).string()};
-  settings.record = config.state_dir / "processes";
+  settings.record = process_record_of(config);
   settings.scratch = config.state_dir / "scratch";
   settings.cores = std::filesystem::absolute(config.state_dir / "cores");
   settings.symbolize = diagnostics::make_symbolizer();
@@ -109,6 +109,7 @@ runtime::HostSettings host_settings(const Config& config,
   runtime::HostSettings settings;
   settings.engine.calls_max = config.workers;
   settings.engine.worker_lease = config.worker_lease;
+  settings.engine.worker_outage = config.worker_outage.value_or(6 * config.worker_lease);
   settings.engine.quotas = config.quotas;
   settings.engine.limits = config.limits;
   settings.engine.defaults = config.retry;

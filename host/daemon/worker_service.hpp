@@ -33,6 +33,7 @@ class WorkerService final : public workers::Workers {
   [[nodiscard]] std::unique_ptr<workers::Receiver> connect(
       workers::Grant grant, std::shared_ptr<workers::Link> link) override;
   [[nodiscard]] std::vector<workers::WorkerLine> list() const override;
+  [[nodiscard]] workers::SilentCalls silent_calls() override { return hub_.silent_calls(); }
 
  private:
   [[nodiscard]] workers::Settings settings_of(const Config& config);

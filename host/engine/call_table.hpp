@@ -61,6 +61,7 @@ class CallTable {
     if (found == jobs_.end()) return {};
     return found->second;
   }
+  [[nodiscard]] const auto& by_job() const { return jobs_; }
   void add(const CallId& id, CallTrack track) {
     jobs_[id.job.value].push_back({id.number, std::move(track)});
   }

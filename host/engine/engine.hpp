@@ -60,6 +60,7 @@ struct CallReported {
 struct CallOverran {
   CallId call{};
   bool silent = false;
+  bool is_stuck = false;  // The call has ignored its stop, and nothing will kill it (U5).
 };
 /// A call wants something on disk before it goes on: a checkpoint or a memo of its step.
 struct BlobOffered {
@@ -186,6 +187,7 @@ struct PoolSlots {
   std::size_t detached_quick_calls = 0;
   std::size_t suspects_max = 1;  // So many calls of suspects may be under way (U10).
   bool is_for_turns = false;     // A pool has a second entry if turns have their own slots (U11).
+  bool has_call_leases = false;  // A worker of the pool gives each call a lease of its own (U15).
   friend bool operator==(const PoolSlots&, const PoolSlots&) = default;
 };
 
@@ -357,6 +359,7 @@ struct EngineSettings {
   std::vector<Suspect> suspects{};      // see D8
   std::optional<double> trace_ratio{};  // see JobTrace; none: traces are off
   Duration worker_lease = engine::worker_lease;
+  Duration worker_outage{};         // A call's lease covers at most so long an outage (U15).
   std::uint32_t session_token = 0;  // See WorkerCall. It is random.
   bool simulates_waits = false;     // A rehearsal answers waits like other calls, so E14 is off.
   Quotas quotas{};
@@ -369,6 +372,9 @@ struct JobsInMemory {
   std::optional<TimePoint> waiting_since{};
   std::optional<TimePoint> over_quota_since{};  // The same for a step that waits for a quota.
 };
+
+/// The calls on workers whose end is not on disk yet. One that no session has is lost at its time.
+using OpenWorkerCalls = std::map<CallId, std::optional<TimePoint>>;
 
 class Engine {
  public:
@@ -411,6 +417,8 @@ class Engine {
   [[nodiscard]] JobsInMemory jobs_in_memory() const;
   /// Tenants without a running call or a ready step are left out.
   [[nodiscard]] CallsByTenant calls_by_tenant() const;
+  /// Looks at every call.
+  [[nodiscard]] OpenWorkerCalls open_worker_calls() const;
 
  private:
   struct State;

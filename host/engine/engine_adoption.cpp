@@ -51,13 +51,14 @@ void Engine::State::on(CallNamed& event) {
   adopt(active, event, false);
 }
 
-/// Nothing is recorded, so the lease must be the one on record: a later host relies on that.
+/// Nothing is recorded, so the lease on record must cover the session's: a later host relies on
+/// that.
 void Engine::State::adopt(ActiveJob* active, const CallNamed& named, bool is_held_elsewhere) {
   CallTrack* track = active == nullptr || ending ? nullptr : calls.find(named.call);
   const auto matches = [&](const StepState& step) {
     return is_in_call(step) && step.module == named.pool &&
            step.worker.session_token == named.session_token &&
-           step.worker.lease == settings.worker_lease;
+           step.worker.lease >= settings.worker_lease;
   };
   if (track != nullptr && track->is_detached && !track->over &&
       matches(active->state().steps[track->step])) {
@@ -66,6 +67,7 @@ void Engine::State::adopt(ActiveJob* active, const CallNamed& named, bool is_hel
     assert_that(step.last_call == named.call.number, job.id, "only the call under way is adopted");
     auto request = std::make_unique<CallRequest>(request_of(job, track->step, fencing_token));
     request->is_adopted = true;
+    if (step.worker.lease > settings.worker_lease) request->worker_lease = step.worker.lease;
     if (const auto trace = trace_of(job)) request->trace = trace->call(named.call.number);
     track->is_detached = false;
     track->tenant = active->tenant;
@@ -81,6 +83,21 @@ void Engine::State::adopt(ActiveJob* active, const CallNamed& named, bool is_hel
   }
   const BlobStatus status = is_held_elsewhere ? BlobStatus::fenced : BlobStatus::stored;
   effects.push_back({.action = AnswerBlob{named.call, named.reply, status}});
+}
+
+OpenWorkerCalls Engine::open_worker_calls() const {
+  OpenWorkerCalls open;
+  for (const auto& [job, calls] : state_->calls.by_job()) {
+    for (const auto& [number, track] : calls) {
+      if (track.is_on_worker()) open[{{job}, number}];
+    }
+  }
+  for (const auto& [at, call] : state_->inherited_calls) {
+    const CallTrack* track = state_->calls.find(call);
+    if (track != nullptr && track->is_detached)
+      open[call] = state_->now.wall + (at - state_->now.steady);
+  }
+  return open;
 }
 
 }  // namespace stepd::engine

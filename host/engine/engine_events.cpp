@@ -100,7 +100,7 @@ void Engine::State::on(CallReported& event) {
 
 void Engine::State::on(CallOverran& event) {
   if (ActiveJob* active = find(event.call.job)) {
-    take(*active, CallTooLong{event.call.number, event.silent});
+    take(*active, CallTooLong{event.call.number, event.silent, event.is_stuck});
   }
 }
 

@@ -2,6 +2,7 @@
 #include <set>
 #include <string>
 
+#include "host/engine/call_lease.hpp"
 #include "host/engine/early_timers.hpp"
 #include "host/engine/engine_state.hpp"
 #include "host/model/codec.hpp"
@@ -31,9 +32,21 @@ void complete_turn(CallRequest& turn, const JobState& job, const Catalogue& cata
   turn.may_linger = expects_pools && may_linger(job.steps[turn.step_index]);
 }
 
+WorkerCall worker_call(const JobState& job, StepIndex step, const WorkerSlots::Slot& slot,
+                       const WorkerSlots& workers, const EngineSettings& settings) {
+  WorkerCall call{settings.worker_lease, settings.session_token, slot.is_suspect};
+  // Beside other hosts, the job could pass to one that the worker does not reach (U15).
+  if (!settings.shares_work && workers.has_call_leases(slot.pool)) {
+    call.lease = call_lease(*snapshot(job, step), job.steps[step].phase, settings);
+  }
+  return call;
+}
+
 /// A worker is told of the step's own `compensate`, which must not overtake the step's requests.
-void complete_for_worker(CallRequest& call, const JobState& job, std::uint32_t session_token) {
-  call.session_token = session_token;
+void complete_for_worker(CallRequest& call, const JobState& job, const EngineSettings& settings) {
+  call.session_token = settings.session_token;
+  const Duration lease = job.steps[call.step_index].worker.lease;
+  if (lease > settings.worker_lease) call.worker_lease = lease;
   call.has_compensation = static_cast<bool>(job.definition->steps[call.step_index].compensation);
   const auto& enclosure = job.definition->enclosure;
   call.precedes_cleanup = finally_of(*job.definition) || (enclosure && enclosure->precedes_finally);
@@ -195,7 +208,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   auto records = active.tallies ? tallied_records(active, step) : nullptr;
   Entries entries = start(active.state(), step, rulebook(), pool);
   if (auto* started = pool != nullptr ? std::get_if<CallStarted>(&entries.back()) : nullptr) {
-    started->worker = {settings.worker_lease, settings.session_token, slot.is_suspect};
+    started->worker = worker_call(active.state(), step, slot, workers, settings);
   }
   active.write(std::move(entries), now.wall);
   if (active.hand_over) active.hand_over->last_calls.erase(step);
@@ -226,7 +239,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   const Duration waited = now.wall - active.state().steps[step].ready_since;
   request->ready_since = now.steady - std::max(waited, Duration::zero());
   if (pool != nullptr) {
-    complete_for_worker(*request, active.state(), settings.session_token);
+    complete_for_worker(*request, active.state(), settings);
     workers.take(slot, *request);
   } else {
     // Quick calls are sent ahead as they are, before anybody could put a secret in.

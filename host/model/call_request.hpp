@@ -74,6 +74,7 @@ struct CallRequest {
   bool is_often_lost = false;   // A worker runs one such call at a time (U10).
   bool is_adopted = false;      // A worker has had it since before this host took the job (U12).
   std::uint32_t session_token = 0;  // See WorkerCall.
+  Duration worker_lease{};          // It is zero unless it is longer than a session's (U15).
   bool has_compensation = false;    // The job gives the worker's step a `compensate` (G1).
   bool precedes_cleanup = false;    // A `finally` or a deferred step is still to come (U5).
   // The call runs a workflow function. It has a `flow_job` too, but does not run in the host.

@@ -166,6 +166,7 @@ SharedCall read_call(const workers::Message& message, const Steps& steps) {
   call->number = message.required("call");
   call->ticket = message.string("ticket");
   call->request = read_request(message);
+  call->request.worker_lease = milliseconds(message.integer("lease_ms").value_or(0));
   const auto step = steps.find(call->request.type);
   if (step == steps.end()) workers::reject_field("step_type", "a type of this worker");
   call->step = step->second;

@@ -24,6 +24,7 @@ using workers::MessageWriter;
 constexpr std::size_t turn_slots = 4;
 constexpr std::size_t isolated_slots_max = 8;
 constexpr std::size_t named_calls_max = 50'000;
+constexpr int refusals_max = 3;
 constexpr std::size_t logs_dropped_above_bytes = std::size_t{16} << 20U;
 
 std::vector<std::string_view> list_in(const Message& message, std::string_view name) {
@@ -53,6 +54,10 @@ void Session::report(Level level, std::string_view event, const std::string& rea
 
 void Session::wake() const { ::eventfd_write(wakeups_.number(), 1); }
 
+Clock::time_point Session::exit_at(const Call& call) const {
+  return renewed_at_ + std::max<Clock::duration>(lease_, call.request.worker_lease) - lease_ / 4;
+}
+
 Session::State Session::tick() {
   const std::scoped_lock lock(mutex_);
   for (CallThreads* threads : {&steps_, &turns_}) {
@@ -60,16 +65,20 @@ Session::State Session::tick() {
       end_call(*call, {.kind = engine::OutcomeKind::not_started});
   }
   const bool is_cut_off = !has_lease();
+  bool has_expired = !has_call_leases_ && has_lapsed();
   for (const auto& [number, call] : calls_) {
-    if (is_cut_off) call->stop.request_stop();
+    // The stop comes a little early, so that `kill_after` ends a hung call before the worker exits.
+    if (is_cut_off && Clock::now() >= exit_at(*call) - lease_ * 3 / 10) {
+      call->stop.request_stop();
+      has_expired = has_expired || Clock::now() >= exit_at(*call);
+    }
     send_beat(*call);
   }
   if (is_cut_off) answered_.notify_all();
   const bool has_nothing_to_say =
       calls_.empty() &&
       std::ranges::all_of(outbox_.entries(), [](const auto& entry) { return entry.call == 0; });
-  if (!id_.empty() &&
-      (Clock::now() >= exit_at() || (is_leaving_ && link_ == Link::down && has_nothing_to_say)))
+  if (!id_.empty() && (has_expired || (is_leaving_ && link_ == Link::down && has_nothing_to_say)))
     end_session();
   if (link_ != Link::down && (outbox_.has_unsent() || is_ping_due())) wake();
   for (const auto& [call, limit] : dropped_) {
@@ -124,6 +133,7 @@ std::string Session::hello() {
       .integer("age_ms", (greeted_at_ - created_at_) / milliseconds(1))
       .integer("stop_limit_ms", offer_.stop_limit / milliseconds(1))
       .flag("keeps_calls", true)
+      .flag("call_leases", true)
       .flag("runs_plugin", true)
       .json("steps", steps);
   if (id_.empty()) return message.take();
@@ -193,7 +203,7 @@ void Session::take(std::string_view line) {
   if (type == "welcome") return take_welcome(message);
   if (type == "error") return take_error(message);
   if (type == "pong") {
-    renewed_at_ = created_at_ + milliseconds(message.required("ping"));
+    renewed_at_ = std::max(renewed_at_, created_at_ + milliseconds(message.required("ping")));
     return outbox_.acknowledge(message.required("received"));
   }
   ++received_;
@@ -224,6 +234,8 @@ void Session::take_welcome(const Message& welcome) {
     keep_only(adopted);
   }
   link_ = Link::up;
+  has_call_leases_ = welcome.flag("call_leases");
+  refusals_ = 0;
   id_ = welcome.string("session");
   lease_ = milliseconds(welcome.required("lease_ms", 1));
   renewed_at_ = greeted_at_;
@@ -239,7 +251,8 @@ void Session::take_error(const Message& error) {
   if (code == "unavailable" || code == "revoked") throw std::runtime_error(reason);
   link_ = Link::down;
   if (code == "unknown_session") {
-    if (named_calls().empty()) end_session();
+    const bool is_hopeless = ++refusals_ >= refusals_max && calls_.empty() && has_lapsed();
+    if (is_hopeless || named_calls().empty()) end_session();
   } else if (code == "session_ended") {
     report(Level::warning, "session ended", reason);
     end_session();
@@ -265,7 +278,7 @@ void Session::keep_only(const std::set<std::uint64_t>& calls) {
     if (calls.contains(number)) continue;
     call->is_dropped = true;
     call->stop.request_stop();
-    dropped_.emplace(call.get(), exit_at());
+    dropped_.emplace(call.get(), exit_at(*call));
   }
   std::erase_if(calls_, [](const auto& entry) { return entry.second->is_dropped; });
   answered_.notify_all();

@@ -106,7 +106,9 @@ class Session {
   void give_up(const std::string& reason);
   [[nodiscard]] std::string named_calls() const;
   [[nodiscard]] bool has_lease() const { return Clock::now() - renewed_at_ < lease_ / 2; }
-  [[nodiscard]] Clock::time_point exit_at() const { return renewed_at_ + lease_ * 3 / 4; }
+  [[nodiscard]] bool has_lapsed() const { return Clock::now() - renewed_at_ >= lease_ * 3 / 4; }
+  /// The call must have ended by then (U15).
+  [[nodiscard]] Clock::time_point exit_at(const Call& call) const;
   [[nodiscard]] bool is_ping_due() const;
 
   const Settings& settings_;
@@ -121,7 +123,9 @@ class Session {
   bool is_leaving_ = false;
   bool is_refused_ = false;
   bool is_drained_by_host_ = false;
-  std::string id_;  // It is empty between two sessions of the protocol.
+  bool has_call_leases_ = false;  // stepd then decides when the session is over.
+  int refusals_ = 0;              // So many hosts in a row have not known the session.
+  std::string id_;                // It is empty between two sessions of the protocol.
   Clock::duration lease_ = engine::worker_lease;
   Clock::time_point renewed_at_{};
   Clock::time_point greeted_at_{};

@@ -44,6 +44,10 @@ struct Decide {
 
   Decision operator()(const CallTooLong& event) const {
     const auto step = step_in_call(job, event.call);
+    if (step && event.is_stuck) {
+      if (job.steps[*step].attention) return Ignored{Ignored::Why::no_change};
+      return Entries{AttentionRaised{*step}};
+    }
     if (!step || !std::holds_alternative<Running>(job.steps[*step].condition)) {
       return Ignored{Ignored::Why::late_report};
     }

@@ -39,6 +39,7 @@ struct Rulebook {
 struct CallTooLong {
   std::uint64_t call = 0;
   bool silent = false;
+  bool is_stuck = false;  // See CallOverran.
 };
 /// Waits of these steps, or the job's way forward, have reached their time.
 struct TimePassed {

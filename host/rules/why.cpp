@@ -136,10 +136,13 @@ class StepReason {
                                  suspicion_in_words(state_));
   }
   Reason operator()(const Stopping& stopping) const {
-    return reason("stopping",
-                  "call " + std::to_string(stopping.call) + " was asked to stop (" +
-                      std::string(name_of(stopping.cause)) +
-                      ") and has not returned yet; the step cannot continue until it returns");
+    return reason(
+        "stopping",
+        "call " + std::to_string(stopping.call) + " was asked to stop (" +
+            std::string(name_of(stopping.cause)) +
+            ") and has not returned yet; the step cannot continue until it returns" +
+            (state_.attention && is_pool_build(state_.module) ? ". If it hangs, restart its worker"
+                                                              : ""));
   }
   Reason operator()(const Retrying& retrying) const {
     if (asks_database()) {

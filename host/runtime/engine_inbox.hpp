@@ -26,6 +26,7 @@ struct EngineMail {
   std::vector<std::promise<StepsByType>> asked_for_steps;
   std::vector<std::promise<engine::JobsInMemory>> asked_for_jobs;
   std::vector<std::promise<engine::CallsByTenant>> asked_for_calls;
+  std::vector<std::promise<engine::OpenWorkerCalls>> asked_for_worker_calls;
 
   [[nodiscard]] std::size_t size() const { return events.size(); }
   void clear() {
@@ -37,6 +38,7 @@ struct EngineMail {
     asked_for_steps.clear();
     asked_for_jobs.clear();
     asked_for_calls.clear();
+    asked_for_worker_calls.clear();
   }
 };
 

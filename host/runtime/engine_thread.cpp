@@ -96,6 +96,10 @@ engine::CallsByTenant EngineThread::calls_by_tenant() {
   return ask(at_.inbox, &EngineMail::asked_for_calls).value_or(engine::CallsByTenant{});
 }
 
+std::optional<engine::OpenWorkerCalls> EngineThread::open_worker_calls() {
+  return ask(at_.inbox, &EngineMail::asked_for_worker_calls);
+}
+
 void EngineThread::run() {
   EngineMail mail;
   try {
@@ -131,6 +135,7 @@ void EngineThread::turn(EngineMail& mail) {
   for (auto& asked : mail.asked_for_steps) asked.set_value(engine_->steps_now());
   for (auto& asked : mail.asked_for_jobs) asked.set_value(engine_->jobs_in_memory());
   for (auto& asked : mail.asked_for_calls) asked.set_value(engine_->calls_by_tenant());
+  for (auto& asked : mail.asked_for_worker_calls) asked.set_value(engine_->open_worker_calls());
   const auto load = engine_->load();
   jobs_.store(load.jobs, std::memory_order_relaxed);
   calls_.store(load.calls, std::memory_order_relaxed);

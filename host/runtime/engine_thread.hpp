@@ -50,6 +50,7 @@ class EngineThread {
   [[nodiscard]] StepsByType steps_now();
   [[nodiscard]] std::optional<engine::JobsInMemory> jobs_in_memory();
   [[nodiscard]] engine::CallsByTenant calls_by_tenant();
+  [[nodiscard]] std::optional<engine::OpenWorkerCalls> open_worker_calls();
 
   /// Any other thread. The time since the last turn. It causes another turn, so the answer stays
   /// below the interval between two calls unless the engine hangs.

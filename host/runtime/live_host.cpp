@@ -477,6 +477,11 @@ void LiveHost::keep_calls(engine::CallsKept kept) {
   inbox_.put([&](EngineMail& mail) { mail.events.emplace_back(std::move(kept)); });
 }
 
+std::optional<engine::OpenWorkerCalls> LiveHost::open_worker_calls() {
+  if (waiting_.load() || !is_up() || closed_.load()) return std::nullopt;
+  return engine_->open_worker_calls();
+}
+
 void LiveHost::quotas_changed(engine::Quotas quotas) {
   inbox_.put([&](EngineMail& mail) {
     mail.events.emplace_back(engine::QuotasChanged{std::move(quotas)});

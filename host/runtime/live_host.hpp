@@ -116,6 +116,8 @@ class LiveHost final : public Host, public AttemptSink {
   bool adopt_then(engine::CallNamed named, ReplyDesk::OnSaved then);
   /// It must come before `stop`.
   void keep_calls(engine::CallsKept kept);
+  /// Returns nothing if the engine does not run, or does not answer within a second.
+  [[nodiscard]] std::optional<engine::OpenWorkerCalls> open_worker_calls();
 
   /// Gives the engine new quotas of calls and of priority. See `http::TenantQuotas::replace`.
   void quotas_changed(engine::Quotas quotas);

@@ -225,6 +225,8 @@ std::string call_message(const engine::CallRequest& request, const Placement& pl
   if (placement.is_ahead) call.flag("ahead", true);
   if (placement.is_isolated) call.flag("isolated", true);
   if (!placement.ticket.empty()) call.string("ticket", placement.ticket);
+  if (request.worker_lease.count() > 0)
+    call.integer("lease_ms", request.worker_lease / milliseconds(1));
   engine::Duration left = request.timeout.count() > 0 ? request.timeout : engine::Duration::max();
   if (request.deadline) left = std::clamp(*request.deadline - now, engine::Duration{}, left);
   if (left != engine::Duration::max()) call.integer("time_left_ms", left / milliseconds(1));

@@ -111,6 +111,7 @@ void CallTable::send(PreparedCall prepared, const Pools& pools) {
   engine::CallRequest& request = *prepared.request;
   Session* session = session_for(prepared, pools);
   if (session == nullptr) return pending_.reports.push_back({request.id, busy_outcome()});
+  if (!session->hello.has_call_leases) request.worker_lease = {};
   const Slots& slots = slots_for(request, *session);
   Placement placement{.number = session->last_call + 1,
                       .is_ahead = request.quick && slots.calls() >= slots.capacity,
@@ -214,11 +215,27 @@ const Call* CallTable::check_times(Session& session) {
   const engine::Duration kill_time =
       std::chrono::seconds(session.hello.isolated_slots != 0 ? 10 : 0);
   const engine::Duration limit = session.hello.stop_limit;
+  // A worker that has just returned first sends the results that it has kept.
+  const bool is_away = !session.is_reachable() || now_.steady < session.catches_up_at;
   const Call* stubborn = nullptr;
   for (const auto& [number, call] : session.calls) {
+    // The call's lease bounds it meanwhile, and a dead worker must not cost it an attempt (U15).
+    if (call->has_own_lease() && is_away) {
+      call->beat_at = now_.steady;
+      if (call->stopped_at) call->stopped_at = now_.steady;
+      continue;
+    }
+    save_next(*call);
     if (!call->stopped_at) check_overrun(*call);
     const engine::Duration ignored_for = now_.steady - call->stopped_at.value_or(now_.steady);
-    if (ignored_for > limit + std::max(limit, kill_time)) stubborn = call;
+    if (!session.hello.keeps_stuck_calls) {
+      if (ignored_for > limit + std::max(limit, kill_time)) stubborn = call;
+    } else if (ignored_for > limit && !std::exchange(call->is_stuck, true)) {
+      const std::string text =
+          "the call ignores its stop; to end it, restart the worker " + session.hello.name;
+      at_.job_logs.add({*call->request, log_level_of("error"), text, {}});
+      at_.sink.overran({.call = call->request->id, .is_stuck = true});
+    }
   }
   return stubborn;
 }
@@ -284,6 +301,7 @@ void CallTable::receive(Session& session, std::string_view type, const Message& 
 void CallTable::take_result(Call& call, const Message& result) {
   // A result proves that its call has arrived, long before the next ping does.
   call.session.channel.acknowledge(call.message);
+  if (call.session.hello.has_call_leases) call.session.receipts.hold(call.request->id);
   take_checkpoint(call, result);
   const bool is_isolated = call.request->is_suspect && call.session.hello.isolated_slots != 0;
   const auto death = read_death(result, {is_isolated, call.stop_cause}, at_.secrets);
@@ -414,6 +432,7 @@ void CallTable::save_next(Call& call) {
   if (checkpoints.is_saving || checkpoints.next.empty()) return;
   const engine::CallId id = call.request->id;
   checkpoints.saving_for = std::exchange(checkpoints.next_for, {});
+  if (call.has_own_lease()) checkpoints.saving = checkpoints.next;
   checkpoints.is_saving =
       at_.host.save_then({.call = id, .bytes = std::exchange(checkpoints.next, {})},
                          [this, id](engine::BlobStatus status) { on_saved_(id, status); });
@@ -424,7 +443,16 @@ void CallTable::saved(const engine::CallId& id, engine::BlobStatus status) {
   const auto found = calls_.find(id);
   if (found == calls_.end()) return;
   Call& call = found->second;
-  call.checkpoints.is_saving = false;
+  Checkpoints& checkpoints = call.checkpoints;
+  checkpoints.is_saving = false;
+  std::string bytes = std::exchange(checkpoints.saving, {});
+  // The host gives up on checkpoints while its database is away. `check_times` tries again.
+  if (status != engine::BlobStatus::stored && call.has_own_lease() && !call.stopped_at) {
+    if (checkpoints.next.empty()) checkpoints.next = std::move(bytes);
+    for (const auto ask : std::exchange(checkpoints.saving_for, {}))
+      checkpoints.next_for.push_back(ask);
+    return;
+  }
   answer(call.session, call.number, std::exchange(call.checkpoints.saving_for, {}),
          status == engine::BlobStatus::stored);
   save_next(call);
@@ -460,7 +488,22 @@ void CallTable::report(const Call& call, engine::CallReported reported) {
 void CallTable::finish_all(Session& session, const engine::Outcome& outcome) {
   while (!session.calls.empty()) {
     Call& call = *session.calls.begin()->second;
-    if (outcome.kind == OutcomeKind::lost) log_death(call, {.outcome = outcome});
+    finish(call, outcome, now_.steady - call.sent_at);
+  }
+}
+
+/// The session may still be resumed. Its worker must then neither begin nor continue these calls.
+void CallTable::finish_expired(Session& session, engine::Duration silence,
+                               const engine::Outcome& outcome) {
+  for (auto next = session.calls.begin(); next != session.calls.end();) {
+    Call& call = *(next++)->second;
+    if (silence < call.request->worker_lease) continue;
+    engine::assert_that(session.connection == nullptr, call.request->id.job,
+                        "a lost call cannot reach its worker any more");
+    session.channel.replace(call.message,
+                            MessageWriter("stop").integer("call", call.number).take());
+    stop(call, StopCause::shutdown);
+    log_death(call, {.outcome = outcome});
     finish(call, outcome, now_.steady - call.sent_at);
   }
 }

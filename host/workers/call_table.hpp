@@ -21,6 +21,7 @@ namespace stepd::workers {
 /// flood the engine. The lists hold the numbers of the `ask`s that each will answer.
 struct Checkpoints {
   bool is_saving = false;
+  std::string saving{};  // Only a call with its own lease keeps this, to try again.
   std::vector<std::uint64_t> saving_for{};
   std::string next{};
   std::vector<std::uint64_t> next_for{};
@@ -48,6 +49,9 @@ struct Call {
   std::optional<engine::StopCause> stop_cause{};
   bool awaits_process = false;     // It is isolated, and its time does not count yet (U10).
   engine::SteadyPoint began_at{};  // Its timeout counts from here.
+  bool is_stuck = false;           // Its job was asked for attention (U5).
+
+  [[nodiscard]] bool has_own_lease() const { return request->worker_lease != engine::Duration{}; }
 };
 
 /// A line from a step, which is written after the hub's lock is released.
@@ -95,6 +99,8 @@ class CallTable {
   [[nodiscard]] const Call* check_times(Session& session);
   /// Reports all calls of a session of which none can be running.
   void finish_all(Session& session, const engine::Outcome& outcome);
+  /// Reports the calls whose own lease is not longer than `silence`, or that have none (U15).
+  void finish_expired(Session& session, engine::Duration silence, const engine::Outcome& outcome);
 
  private:
   std::uint64_t post(Session& session, std::string message);

@@ -12,6 +12,13 @@ std::uint64_t Channel::post(std::string message) {
   return acknowledged_ + kept_.size();
 }
 
+void Channel::replace(std::uint64_t number, std::string message) {
+  if (number <= acknowledged_ || number > acknowledged_ + kept_.size()) return;
+  std::string& kept = kept_[number - acknowledged_ - 1];
+  bytes_ = bytes_ - kept.size() + message.size();
+  kept = std::move(message);
+}
+
 void Channel::flush(Link& link) {
   while (sent_ < kept_.size()) {
     std::string frame = kept_[sent_++];

@@ -15,6 +15,8 @@ class Channel {
  public:
   /// Queues a message, and returns its number, counted from 1.
   std::uint64_t post(std::string message);
+  /// Replaces the message with this number, unless it is acknowledged.
+  void replace(std::uint64_t number, std::string message);
   /// Sends what is queued, in as few frames as possible.
   void flush(Link& link);
   /// Forgets the messages up to this number. Throws BadMessage if that one was never sent.

@@ -191,6 +191,8 @@ Hello read_hello(const Message& message, const Grant& grant,
   hello.turn_slots = read_optional_slots(message, "turn_slots");
   hello.isolated_slots = read_optional_slots(message, "isolated_slots");
   hello.keeps_calls = message.flag("keeps_calls");
+  hello.has_call_leases = hello.keeps_calls && message.flag("call_leases");
+  hello.keeps_stuck_calls = message.flag("keeps_stuck_calls");
   hello.age = milliseconds(message.integer("age_ms", 0, hello_ms_max).value_or(0));
   hello.stop_limit =
       milliseconds(std::min(message.integer("stop_limit_ms").value_or(60'000), hello_ms_max));
@@ -198,10 +200,10 @@ Hello read_hello(const Message& message, const Grant& grant,
   if (!hello.session.empty()) {
     hello.received = message.required("received");
     const std::string_view calls = message.json_unless_null("calls");
-    if (calls.empty()) return hello;
+    if (calls.empty() && !hello.has_call_leases) return hello;
     hello.last_call = message.required("last_call", 0, Message::integer_max / 2);
-    hello.calls = read_named_calls(calls, hello.last_call);
-    if (hello.calls.empty()) return hello;
+    if (!calls.empty()) hello.calls = read_named_calls(calls, hello.last_call);
+    if (hello.calls.empty() && !hello.has_call_leases) return hello;
   }
   return with_types(std::move(hello), message.json("steps"), grant, catalogue);
 } catch (const BadMessage& error) {

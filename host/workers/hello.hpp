@@ -31,9 +31,11 @@ struct Hello {
   std::size_t turn_slots = 0;
   std::size_t isolated_slots = 0;
   bool keeps_calls = false;
+  bool has_call_leases = false;    // It follows U15 and U16.
+  bool keeps_stuck_calls = false;  // It goes on beside a call that ignores `stop` (U5).
   engine::Duration age{};
   engine::Duration stop_limit{};
-  std::string session{};  // The steps of a worker that resumes are read only with `calls`.
+  std::string session{};  // With this, `types` are read only if a new session may follow.
   std::uint64_t received = 0;
   std::vector<NamedCall> calls{};  // They are sorted by their distinct numbers.
   std::uint64_t last_call = 0;

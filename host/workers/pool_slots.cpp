@@ -19,6 +19,7 @@ engine::PoolSlots sum_of_slots(engine::ModuleHash build, const Pool& pool, bool 
     const Slots& slots = is_for_turns ? session->turns : session->steps;
     if (session->takes_calls() && !slots.is_closed()) {
       ++sum.workers;
+      if (session->hello.has_call_leases) sum.has_call_leases = true;
       sum.slots += slots.capacity;
       sum.suspects_max +=
           session->suspects_max() + (is_for_turns ? session->suspects_reserve() : 0);

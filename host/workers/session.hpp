@@ -12,6 +12,7 @@
 #include "host/model/catalogue.hpp"
 #include "host/workers/channel.hpp"
 #include "host/workers/hello.hpp"
+#include "host/workers/receipts.hpp"
 
 /// The records that SessionTable and CallTable share. The hub's lock guards them.
 namespace stepd::workers {
@@ -58,13 +59,15 @@ struct Session {
   Grant grant{};
   engine::TimePoint connected_at{};
   Connection* connection = nullptr;
+  engine::SteadyPoint
+      catches_up_at{};  // By then, a worker that has returned has resent its results.
   Stage stage = Stage::working;
   engine::SteadyPoint renewed_at{};  // The last `pong` or `welcome` was sent then.
   bool is_silent = false;            // Half of the lease has passed since.
   bool awaits_token = false;  // Its token has ended, and it has not resumed with another (U1).
 
   Channel channel{};
-  std::uint64_t received = 0;
+  Receipts receipts{};
   std::map<std::uint64_t, Call*> calls{};  // The key is the call's number in the session.
   Slots steps{};
   Slots turns{};

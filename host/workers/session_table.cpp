@@ -67,6 +67,14 @@ void require_room_for_pool(const Pools& pools, const Hello& hello) {
                                    "release the same build label and steps");
 }
 
+void send_pong(Session& session, std::uint64_t ping) {
+  session.flush();
+  session.connection->link->send(MessageWriter("pong")
+                                     .integer("ping", ping)
+                                     .integer("received", session.receipts.acknowledged())
+                                     .take());
+}
+
 WorkerState state_of(const Session& session) {
   if (!session.is_reachable()) return WorkerState::disconnected;
   return session.stage == Stage::working ? WorkerState::connected : WorkerState::draining;
@@ -86,13 +94,31 @@ SessionTable::SessionTable(const Surroundings& surroundings, const Settings& set
 void SessionTable::greet(Connection& connection, Hello hello) {
   const bool resumes = !hello.session.empty();
   const HostState state = settings_.host_state();
-  if (resumes ? state == HostState::without_lease : state != HostState::serving) {
+  const bool needs_session =
+      !resumes || (hello.has_call_leases && resumable(hello.session) == nullptr);
+  if (needs_session ? state != HostState::serving : state == HostState::without_lease) {
     const Refusal refusal = unavailable(state);
     return close(connection, &refusal);
   }
   if (!resumes) return attach(connection, begin(connection, std::move(hello)), false);
-  Session& session = resume(connection, hello);
-  attach(connection, session, session.id == hello.session);
+  if (Session* session = resumable(hello.session)) {
+    resume(*session, connection, hello);
+    return attach(connection, *session, session->id == hello.session);
+  }
+  const bool is_own = hello.session.starts_with(id_prefix_);
+  if (!hello.has_call_leases) {
+    if (!is_own)
+      throw Refusal("unknown_session", "another host has the session, or stepd has restarted");
+    throw Refusal("session_ended", "the session of the worker " + hello.name + " has ended");
+  }
+  if (!is_own && !hello.calls.empty()) {
+    throw Refusal("unavailable", "stepd cannot adopt the worker's calls yet");
+  }
+  // Nothing is left to adopt. The worker goes on at once, also beside a call that cannot stop.
+  hello.calls.clear();
+  Session& session = begin(connection, std::move(hello));
+  session.adopted = "[]";
+  attach(connection, session, false);
 }
 
 bool SessionTable::may_adopt(const Hello& hello) {
@@ -113,6 +139,7 @@ void SessionTable::attach(Connection& connection, Session& session, bool is_resu
   session.connection = &connection;
   session.grant = connection.grant;
   session.awaits_token = false;
+  if (!session.calls.empty()) session.catches_up_at = now_.steady + std::chrono::seconds(1);
   renew(session);
   note_change();
   log(Level::info, is_resumed ? "worker resumed" : "worker connected", session);
@@ -153,17 +180,14 @@ Session& SessionTable::begin(const Connection& connection, Hello hello) {
   return session;
 }
 
-Session& SessionTable::resume(const Connection& connection, const Hello& hello) {
-  const bool is_own = hello.session.starts_with(id_prefix_);
-  const Session* successor = is_own ? nullptr : successor_of(hello.session);
-  if (!is_own && successor == nullptr) {
-    throw Refusal("unknown_session", "another host has the session, or stepd has restarted");
-  }
-  const auto found = sessions_.find(is_own ? hello.session : successor->id);
-  if (found == sessions_.end() || found->second.stage == Stage::ended) {
-    throw Refusal("session_ended", "the session of the worker " + hello.name + " has ended");
-  }
-  Session& session = found->second;
+Session* SessionTable::resumable(const std::string& id) {
+  const auto found = sessions_.find(id);
+  if (found != sessions_.end() && found->second.stage != Stage::ended) return &found->second;
+  Session* successor = successor_of(id);
+  return successor != nullptr && successor->stage != Stage::ended ? successor : nullptr;
+}
+
+void SessionTable::resume(Session& session, const Connection& connection, const Hello& hello) {
   for (const engine::StepType& type : pools_.at(session.hello.pool).types) {
     if (covers(connection.grant, type.name)) continue;
     throw Refusal("bad_hello",
@@ -171,9 +195,9 @@ Session& SessionTable::resume(const Connection& connection, const Hello& hello) 
                   "resume it with the token that began it");
   }
   if (session.stage == Stage::working) require_slots(session.hello.slots, &session);
-  session.channel.rewind(is_own ? hello.received : 0);
+  session.channel.rewind(session.id == hello.session ? hello.received : 0);
+  session.receipts.rewind();
   if (session.connection != nullptr) close(*session.connection);
-  return session;
 }
 
 /// A worker that has gone or is leaving does not count, so that its successor is admitted.
@@ -194,11 +218,12 @@ std::string SessionTable::welcome(const Session& session, bool is_resumed) const
   return MessageWriter("welcome")
       .string("session", session.id)
       .flag("resumed", is_resumed)
-      .integer("received", session.received)
+      .integer("received", session.receipts.acknowledged())
       .integer("lease_ms", settings_.lease / std::chrono::milliseconds(1))
       .json("warnings", is_resumed ? "[]" : json_list(session.hello.warnings))
       .json("labels", json_list(session.hello.labels))
       .flag("supervision", true)
+      .flag("call_leases", session.hello.has_call_leases)
       .json("adopted", is_resumed ? std::string_view() : session.adopted)
       .integer("frame_bytes_max", frame_bytes_max)
       .integer("output_bytes_max", settings_.limits.output_bytes_max)
@@ -218,8 +243,7 @@ void SessionTable::receive(Session& session, const Message& message) {
     log(Level::info, "worker left", session);
     return remove(session, busy_outcome());
   }
-  if (session.stage == Stage::detached) return;
-  ++session.received;
+  if (session.stage == Stage::detached || !session.receipts.take()) return;
   if (type == "capacity") {
     set_capacity(session, message);
     return note_change();
@@ -240,9 +264,25 @@ void SessionTable::answer_ping(Session& session, const Message& ping) {
   session.channel.acknowledge(ping.required("received"));
   if (settings_.host_state() == HostState::without_lease) return;
   renew(session);
-  session.flush();
-  session.connection->link->send(
-      MessageWriter("pong").integer("ping", number).integer("received", session.received).take());
+  send_pong(session, number);
+}
+
+bool SessionTable::begin_check() {
+  bool is_needed = false;
+  for (auto& [id, session] : sessions_) {
+    session.receipts.begin_check();
+    is_needed = is_needed || session.receipts.holds_results();
+  }
+  return is_needed;
+}
+
+/// A session that is about to end does not wait for its next ping. Number 0 renews no lease.
+void SessionTable::end_check(const engine::OpenWorkerCalls& open) {
+  for (auto& [id, session] : sessions_) {
+    const bool has_news = session.receipts.end_check(open);
+    if (has_news && session.stage != Stage::working && session.connection != nullptr)
+      send_pong(session, 0);
+  }
 }
 
 void SessionTable::renew(Session& session) {
@@ -312,7 +352,10 @@ void SessionTable::follow_host() {
   const bool may_keep =
       state == HostState::stopping && !(settings_.shares_work && settings_.shares_work());
   for (auto& [id, session] : sessions_) {
-    if (session.stage == Stage::keeping ||
+    // A worker that has died while it was leaving would hold up the stop for its calls' leases.
+    const bool has_gone = session.stage == Stage::draining && session.connection == nullptr &&
+                          session.hello.has_call_leases;
+    if (session.stage == Stage::keeping || (may_keep && has_gone) ||
         (may_keep && session.hello.keeps_calls && session.stage == Stage::working)) {
       keep_calls(session);
     }
@@ -327,7 +370,7 @@ void SessionTable::follow_host() {
 /// Short calls end here, so that they are not repeated if stepd stays away. Long ones do not delay
 /// the stop.
 void SessionTable::keep_calls(Session& session) {
-  if (std::exchange(session.stage, Stage::keeping) == Stage::working) {
+  if (std::exchange(session.stage, Stage::keeping) != Stage::keeping) {
     engine::CallsKept kept;
     for (const auto& [number, call] : session.calls) kept.calls.push_back(call->request->id);
     at_.host.keep_calls(std::move(kept));
@@ -343,6 +386,7 @@ void SessionTable::keep_calls(Session& session) {
 }
 
 void SessionTable::check_times() {
+  if (settings_.host_state() == HostState::without_lease) unanswered_at_ = now_.steady;
   for (auto next = ungreeted_.begin(); next != ungreeted_.end();) {
     const auto [connection, opened_at] = *next++;
     if (now_.steady - opened_at < hello_within) continue;
@@ -365,16 +409,10 @@ void SessionTable::check_times() {
 
 void SessionTable::check_times(Session& session) {
   const engine::Duration silence = now_.steady - session.renewed_at;
-  if (silence >= settings_.lease) {
-    const Refusal refusal("session_ended", "the lease of the worker " + session.hello.name +
-                                               " was not renewed for " +
-                                               in_milliseconds(settings_.lease));
-    log(Level::warning, "worker lost", session, refusal.what());
-    if (session.connection != nullptr) close(*session.connection, &refusal);
-    const std::string cause = "; it has crashed, was killed, is frozen or is cut off";
-    return remove(session,
-                  {.kind = engine::OutcomeKind::lost, .error = {"lost", refusal.what() + cause}});
-  }
+  // After an outage of the database, a worker gets a whole lease to bring its results (U16).
+  const bool is_awaited =
+      session.hello.has_call_leases && now_.steady - unanswered_at_ < settings_.lease;
+  if (silence >= settings_.lease && !is_awaited) return expire(session, silence);
   if (silence >= settings_.lease / 2 && !std::exchange(session.is_silent, true)) note_change();
   if (session.is_silent && std::exchange(session.awaits_token, false)) {
     return end(session, token_ended());
@@ -386,6 +424,37 @@ void SessionTable::check_times(Session& session) {
                                      " has ignored stop for over " +
                                      in_milliseconds(2 * session.hello.stop_limit) +
                                      "; make the step check for cancellation"});
+}
+
+/// The session stays, and can be resumed, until the longest lease of its calls has ended (U15).
+void SessionTable::expire(Session& session, engine::Duration silence) {
+  const Refusal refusal(session.hello.has_call_leases ? "unavailable" : "session_ended",
+                        "the lease of the worker " + session.hello.name + " was not renewed for " +
+                            in_milliseconds(std::chrono::floor<std::chrono::seconds>(silence)));
+  if (session.connection != nullptr) close(*session.connection, &refusal);
+  const bool is_over = std::ranges::all_of(session.calls, [silence](const auto& each) {
+    return each.second->request->worker_lease <= silence;
+  });
+  if (is_over) log(Level::warning, "worker lost", session, refusal.what());
+  const std::string cause = "; it has crashed, was killed, is frozen or is cut off";
+  calls_.finish_expired(
+      session, silence,
+      {.kind = engine::OutcomeKind::lost, .error = {"lost", refusal.what() + cause}});
+  if (is_over) return remove(session, {});
+  static_cast<void>(calls_.check_times(session));
+}
+
+SilentCalls SessionTable::silent_calls() const {
+  SilentCalls silent;
+  for (const auto& [id, session] : sessions_) {
+    if (session.is_reachable()) continue;
+    const engine::TimePoint renewed_at = now_.wall - (now_.steady - session.renewed_at);
+    for (const auto& [number, call] : session.calls) {
+      silent[call->request->id] =
+          renewed_at + std::max(settings_.lease, call->request->worker_lease);
+    }
+  }
+  return silent;
 }
 
 std::vector<std::pair<std::string, std::function<bool()>>> SessionTable::tokens() const {
@@ -415,7 +484,9 @@ void SessionTable::end_all() {
     const Refusal refusal(session.hello.keeps_calls ? "unavailable" : "session_ended",
                           "stepd has stopped");
     session.stage = Stage::ended;
-    if (session.connection != nullptr) close(*session.connection, &refusal);
+    if (session.connection == nullptr) continue;
+    if (session.hello.has_call_leases) send_pong(session, 0);
+    close(*session.connection, &refusal);
   }
 }
 

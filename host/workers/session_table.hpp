@@ -41,6 +41,9 @@ class SessionTable {
   /// Returns `Grant::is_revoked` with the id of each session that has one.
   [[nodiscard]] std::vector<std::pair<std::string, std::function<bool()>>> tokens() const;
   void revoke(const std::string& id);
+  /// These surround the engine's answer; see Receipts. The first says whether to ask at all.
+  bool begin_check();
+  void end_check(const engine::OpenWorkerCalls& open);
   /// Ends all sessions, because the host has stopped.
   void end_all();
 
@@ -49,19 +52,23 @@ class SessionTable {
   [[nodiscard]] const Pools& pools() const { return pools_; }
   [[nodiscard]] bool is_empty() const { return pools_.empty() && ungreeted_.empty(); }
   [[nodiscard]] std::vector<WorkerLine> lines() const;
+  [[nodiscard]] SilentCalls silent_calls() const;
   /// It grows when `lines` changes in more than its counts of calls.
   [[nodiscard]] std::uint64_t revision() const { return revision_; }
 
  private:
   /// Returns the session that has adopted this one's calls without the worker's knowledge, or null.
   [[nodiscard]] Session* successor_of(const std::string& id);
+  /// Returns the session that a `hello` with this id resumes, or null.
+  [[nodiscard]] Session* resumable(const std::string& id);
   void keep_calls(Session& session);
-  [[nodiscard]] Session& resume(const Connection& connection, const Hello& hello);
+  void resume(Session& session, const Connection& connection, const Hello& hello);
   void require_slots(std::size_t slots, const Session* own) const;
   [[nodiscard]] std::string welcome(const Session& session, bool is_resumed) const;
   void renew(Session& session);
   void answer_ping(Session& session, const Message& ping);
   void check_times(Session& session);
+  void expire(Session& session, engine::Duration silence);
   void end(Session& session, const Refusal& refusal);
   void close(Connection& connection, const Refusal* refusal = nullptr);
   void remove(Session& session, const engine::Outcome& of_its_calls);
@@ -79,6 +86,7 @@ class SessionTable {
   std::map<Connection*, engine::SteadyPoint> ungreeted_;  // The value says when it was opened.
   std::map<std::string, Session> sessions_;
   Pools pools_;
+  engine::SteadyPoint unanswered_at_{};  // The host was last without its own lease then.
   bool has_dropped_pool_ = false;
   std::vector<engine::PoolSlots> published_slots_;
   std::uint64_t revision_ = 0;

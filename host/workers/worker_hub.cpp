@@ -167,6 +167,34 @@ void WorkerHub::check_sessions() {
   change([this] { sessions_.follow_host(); });
 }
 
+SilentCalls WorkerHub::silent_calls() {
+  SilentCalls silent;
+  change([&] { silent = sessions_.silent_calls(); });
+  for (const auto& [call, lost_at] :
+       at_.host.open_worker_calls().value_or(engine::OpenWorkerCalls{})) {
+    if (lost_at) silent[call] = *lost_at;
+  }
+  return silent;
+}
+
+void WorkerHub::acknowledge_all() {
+  change([this] {
+    if (sessions_.begin_check()) sessions_.end_check({});
+  });
+}
+
+/// One question to the engine covers all results so far, so that a call costs no more (U16).
+void WorkerHub::check_results() {
+  if (is_checking_results_ || !sessions_.begin_check()) return;
+  is_checking_results_ = true;
+  tasks_.put([this]() -> TaskThreads::Completion {
+    return [this, open = at_.host.open_worker_calls()] {
+      is_checking_results_ = false;
+      if (open) sessions_.end_check(*open);
+    };
+  });
+}
+
 void WorkerHub::end_sessions() {
   change([this] { sessions_.end_all(); });
 }
@@ -241,6 +269,7 @@ engine::Duration WorkerHub::keep_time() {
     }
     sessions_.follow_host();
     if (now_.steady >= lenient_until_) sessions_.check_times();
+    check_results();
     share_lines();
     if (sessions_.is_empty()) interval = idle_interval;
   });

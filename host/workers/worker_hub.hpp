@@ -21,8 +21,11 @@ class WorkerHub final : public runtime::AttemptRunner {
   /// See Workers. The receiver must not outlive the hub.
   [[nodiscard]] std::unique_ptr<Receiver> connect(Grant grant, std::shared_ptr<Link> link);
   [[nodiscard]] std::vector<WorkerLine> list() const;
+  [[nodiscard]] SilentCalls silent_calls();
   /// Acts on `Settings::host_state` now, instead of within a moment.
   void check_sessions();
+  /// The engine has ended with every result on disk.
+  void acknowledge_all();
   /// Tells the workers that the host has stopped, and closes their connections.
   void end_sessions();
 
@@ -44,6 +47,7 @@ class WorkerHub final : public runtime::AttemptRunner {
   engine::Duration keep_time();
   engine::Duration check_tokens();
   void share_lines();
+  void check_results();
 
   runtime::AttemptRunner& local_;
   const Surroundings at_;
@@ -57,6 +61,7 @@ class WorkerHub final : public runtime::AttemptRunner {
   SessionTable sessions_;
   AdoptionTable adoptions_;
   std::set<engine::CallId> preparing_;
+  bool is_checking_results_ = false;
   engine::SteadyPoint ticked_at_{};
   engine::SteadyPoint lenient_until_{};
   engine::SteadyPoint shared_at_{};

@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -73,6 +74,9 @@ struct WorkerLine {
   std::vector<std::string> labels{};
 };
 
+/// The calls whose workers are out of reach, with the times at which they count as lost.
+using SilentCalls = std::map<engine::CallId, engine::TimePoint>;
+
 /// The workers of this host. Any thread may call it.
 class Workers {
  public:
@@ -82,6 +86,8 @@ class Workers {
                                                           std::shared_ptr<Link> link) = 0;
   /// Includes the workers of other hosts, whose `calls` may be ten seconds old.
   [[nodiscard]] virtual std::vector<WorkerLine> list() const = 0;
+  /// It may wait a second for the engine.
+  [[nodiscard]] virtual SilentCalls silent_calls() = 0;
 };
 
 }  // namespace stepd::workers

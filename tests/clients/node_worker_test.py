@@ -260,7 +260,8 @@ def _(daemon):
         require_in("the program stays behind", str(test.ends("bad", "compensated")))
 
 
-@case("U6: a Node worker with a blocked event loop dies with its lease", (), 'worker_lease = "4s"')
+@case("U6: a Node worker with a blocked event loop dies with its lease", (),
+      'worker_lease = "4s"\nworker_outage = "4s"')
 def _(daemon):
     make_project(daemon)
     daemon.start()

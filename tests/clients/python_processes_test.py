@@ -88,7 +88,7 @@ def is_armed(watcher):
 
 
 @case("U6: programs end when all processes of a Python worker are killed or frozen together", (),
-      'worker_lease = "8s"\n')
+      'worker_lease = "8s"\nworker_outage = "6s"\n')
 def _(daemon):
     daemon.start()
     for number in signal.SIGSTOP, signal.SIGKILL:

@@ -135,7 +135,7 @@ def _(test):
 
 
 @case("U6: blocked step processes end when their supervisor is killed or frozen", (),
-      'worker_lease = "8s"\n')
+      'worker_lease = "8s"\nworker_outage = "6s"\n')
 @in_each_language
 def _(test):
     for number in signal.SIGKILL, signal.SIGSTOP:
@@ -174,7 +174,7 @@ def _(test):
 
 
 @case("U6: Node.js programs end when the supervisor and its watcher die or freeze together", (),
-      'worker_lease = "8s"\n')
+      'worker_lease = "8s"\nworker_outage = "6s"\n')
 def _(daemon):
     daemon.start()
     with Supervised(daemon, "node") as test:
@@ -199,7 +199,7 @@ def _(daemon):
 
 
 @case("U6: under a frozen supervisor, the programs of a killed or frozen step process end", (),
-      'worker_lease = "8s"\n')
+      'worker_lease = "8s"\nworker_outage = "6s"\n')
 @in_each_language
 def _(test):
     test.start("--processes 2 --concurrency 1")

@@ -20,7 +20,7 @@ from stores import UNDO_LAST_MIGRATION, edit_store  # noqa: E402
 LANGUAGES = ("c++", "python", "node")
 NOOP = {"steps": [step("it", "demo.noop")]}
 HELD = {"steps": [step("before", "check.plain"), step("after", "check.plain")]}
-# A worker keeps its call for half the lease, which must cover the pause on a busy machine (U6).
+# A worker keeps its call for at least half the lease, which covers the pause on a busy machine.
 CONFIG = 'worker_lease = "60s"\nstop_grace = "10s"\n'
 
 
@@ -56,11 +56,6 @@ def stopped_under_load(daemon: Daemon) -> Iterator[None]:
         run_from_each_client(apps[:3], HELD)
         wait_for("all slots are taken", lambda: len(calls) == 4)
         daemon.signal(signal.SIGTERM)
-        # Only a supervised worker keeps its call over the pause.
-        kept, = (call for call in calls if call["worker"] == "worker3")
-        for call in set(calls) - {kept}:
-            call.wait_for_stop()
-            call.end()
         require(daemon.exit_code() == 0, "the stop has failed")
         run_from_each_client(apps[3:], NOOP)
         stepctl("event", "send", "paid")
@@ -70,7 +65,8 @@ def stopped_under_load(daemon: Daemon) -> Iterator[None]:
 
         yield
 
-        kept.end()
+        for call in calls[:4]:
+            call.end()
         wait_for("all workers get the next step", lambda: len(calls) == 8)
         for call in calls[4:]:
             require(call["step"] == "after", f"{call} was repeated")

@@ -37,7 +37,7 @@ from postgres import LEASE, Cluster, new_folder  # noqa: E402
 from worker_bank import Banks  # noqa: E402
 
 WORKERS = 4
-CONFIG = 'worker_lease = "{lease}s"\nstop_grace = "500ms"\n'
+CONFIG = 'worker_lease = "{lease}s"\nworker_outage = "{lease}s"\nstop_grace = "500ms"\n'
 
 
 def payment_steps(source, **more):

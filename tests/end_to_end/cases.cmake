@@ -149,6 +149,7 @@ set(with_thread_sanitizer
   "N7 Y3: the calls of one DTM transaction"
   "U2 U7 N9: jobs follow a worker"
   "U7 D10: a stopping host"
+  "U15 U16 N4: calls and results outlast"
   "H1 H2 H4: results come in settling order"
   "N9: an orderly end frees the jobs")
 

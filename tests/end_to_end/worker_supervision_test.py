@@ -389,8 +389,10 @@ def _(daemon):
     config.write_text(config.read_text().replace(f'worker_lease = "{2 * LEASE}s"\n', SHORT_LEASE))
     daemon.start()
 
-    worker, answer = come_back(old, [call])
-    require_fields(answer, adopted=[])
+    adopting, answer = come_back(old, [call])
+    require_fields(answer, adopted=[call["call"]])
+    adopting.cut()  # A worker that has missed this welcome still goes by its old lease.
+    worker = join(daemon)
     dying = join(daemon, {"shop.poison": {}}, name="web-7")
     poison = called(daemon, dying, "shop.poison")
     dying.cut()

@@ -27,7 +27,8 @@ WORKERS = {"python": (IN_PYTHON, 10000), "python_uncached": (IN_PYTHON, 0),
            "node": (IN_NODE, 10000), "node_uncached": (IN_NODE, 0)}
 LIBRARIES = {"PYTHONPATH": str(TREE / "sdk/python/src"), "NODE_PATH": str(NODE_MODULES)}
 VARIANTS = [*WORKERS, "cpp"]
-CONFIG = 'worker_lease = "{lease}s"\nlog_level = "warn"\n[retry.plain]\ninitial = "10ms"\n'
+CONFIG = ('worker_lease = "{lease}s"\nworker_outage = "0s"\nlog_level = "warn"\n'
+          '[retry.plain]\ninitial = "10ms"\n')
 
 
 @dataclass(eq=False)

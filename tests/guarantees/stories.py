@@ -31,6 +31,7 @@ from runs import Backlog, ScheduleRun, StoryRun  # noqa: E402
 PLUGINS = ("http", "wait")
 CONFIG = f"""log_level = "warn"
 worker_lease = "8s"
+worker_outage = "6s"
 [plugin.http]
 timeout = "15s"
 [quotas.tenants.backlog]

@@ -252,8 +252,9 @@ class Scenario(Fleet):
 
     def __init__(self, daemon):
         self.new_calls = []
-        # Such a worker runs its calls in other processes, and keeps them over a restart (U10, U12).
+        # Such a worker runs its calls in other processes (U10).
         self.is_supervised = self.command == PLUGIN
+        self.keeps_calls = self.command in (PLUGIN, *BUNDLED)  # They survive a restart (U12).
         super().__init__(daemon, self.new_calls.append)
 
     def worker(self, **settings):
@@ -314,11 +315,15 @@ def require_fields(found, **expected):
 
 
 def scenario(name, lease=20, config="", started=True):
-    """Registers a function of a Scenario as a case. `lease` is in seconds."""
+    """Registers a function of a Scenario as a case. `lease` is in seconds.
+
+    Calls get leases of their own, which are only a little longer.
+    """
     def register(function):
         SCENARIOS.append(name)
 
-        @case(name, (), f'worker_lease = "{lease}s"\n{config}')
+        @case(name, (),
+              f'worker_lease = "{lease}s"\nworker_outage = "{lease / 2 + 0.2}s"\n{config}')
         def _(daemon):
             if started:
                 daemon.start()

@@ -154,7 +154,8 @@ def _(test):
     test.ends(job, "succeeded", "interrupted", "succeeded")
 
 
-@scenario("U6 U7: a worker waits for the daemon and outlives its orderly restart", started=False)
+@scenario("U6 U7: a worker waits for the daemon and outlives its orderly restart", started=False,
+          config='stop_grace = "6s"')
 def _(test):
     worker = test.launch(test.command)
     wait_for("the worker names the address", lambda: str(test.daemon.socket) in worker.output())
@@ -162,13 +163,13 @@ def _(test):
     job, call = test.begin()
     for page in (1, 2):
         call.ask("beat", progress=0.5, note="busy", checkpoint=page)
-    if not test.is_supervised:
+    if not test.keeps_calls:
         call.send("await_stop")
 
     require(test.daemon.stop() == 0, "stepd did not end in order")
     test.daemon.start()
 
-    if test.is_supervised:
+    if test.keeps_calls:
         require(not call.ask("save", checkpoint=3)["stopped"], "the restart has stopped the call")
         call.end()
         test.ends(job, "succeeded", "succeeded")
@@ -185,14 +186,14 @@ def _(test):
     second, cancelled = test.begin("saga")
     test.worker(slots=1)
     call.ask("save", checkpoint="page 7")
-    if not test.is_supervised:
+    if not test.keeps_calls:
         call.send("await_stop")
 
     test.daemon.kill()
     test.daemon.start()
     test.daemon.stepctl("job", "cancel", second)
 
-    if test.is_supervised:
+    if test.keeps_calls:
         cancelled.end("await_stop")
         test.next_call(second, phase="compensate").end()
         call.end()

@@ -56,13 +56,13 @@ let count = 0;
 const argsSchema = { type: "object", required: ["order"], additionalProperties: false,
   properties: CHECK.build === "1" ? { order: {} } : { order: {}, coupon: { type: "string" } } };
 
-await new Worker({ name: CHECK.name, concurrency: CHECK.slots, build: CHECK.build,
-  labels: CHECK.labels,
+export const worker = new Worker({ name: CHECK.name, concurrency: CHECK.slots, build: CHECK.build,
+  labels: CHECK.labels, exits: CHECK.exits,
   graceMs: CHECK.grace_ms, stopLimitMs: CHECK.stop_limit_ms })
   .step("check.plain", obey)
   .step("check.saga", { execute: obey, compensate: obey })
   .step("check.probed", { execute: obey, probe: obey })
   .step("check.beating", { execute: obey, heartbeatMs: 4000 })
   .step("check.count", (args, call) => (args.directed ? obey(args, call) : ++count))
-  .step("check.order", { execute: obey, compensate: obey, argsSchema })
-  .run();
+  .step("check.order", { execute: obey, compensate: obey, argsSchema });
+if (process.argv[1].endsWith("worker.mjs")) await worker.run();

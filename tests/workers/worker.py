@@ -126,7 +126,7 @@ def new_order(call: Call, order: Any, coupon: str = ""):
 
 worker = Worker(name=CHECK["name"], concurrency=CHECK["slots"], build=CHECK["build"],
                 grace=CHECK["grace_ms"] / 1000, stop_limit=CHECK["stop_limit_ms"] / 1000,
-                labels=CHECK["labels"])
+                labels=CHECK["labels"], exits=CHECK.get("exits", True))
 worker.step("check.plain")(any_phase)
 worker.step("check.saga")(any_phase).compensate(any_phase)
 worker.step("check.probed")(any_phase).probe(any_phase)

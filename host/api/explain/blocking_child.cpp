@@ -12,6 +12,7 @@
 #include "host/api/hosts/host_reasons.hpp"
 #include "host/api/plugins/start_reason.hpp"
 #include "host/api/quotas/quota_usage.hpp"
+#include "host/api/workers/silent_call.hpp"
 #include "host/flow/child_undo.hpp"
 #include "host/flow/functions/function_record.hpp"
 #include "host/flow/states.hpp"
@@ -84,8 +85,11 @@ void keep_more_urgent(std::optional<Blocker>& best, std::optional<Blocker> other
 class BlockerSearch {
  public:
   BlockerSearch(storage::Reader& reader, const engine::Catalogue& catalogue,
-                const engine::JobState& job)
-      : reader_(reader), catalogue_(catalogue), trouble_(places_of_trouble(reader, job)) {}
+                const engine::JobState& job, SilentCallReasons& silent)
+      : reader_(reader),
+        catalogue_(catalogue),
+        silent_(silent),
+        trouble_(places_of_trouble(reader, job)) {}
 
   /// Absent if the reason is of no step that a job below it holds up.
   std::optional<Blocker> below(const engine::JobState& job, const Reason& reason) {
@@ -276,6 +280,7 @@ class BlockerSearch {
         found->place.insert(0, place.append(", "));
         if (!found->path.empty()) found->path.insert(0, body_path + ".");
       } else {
+        reason = silent_.completed(std::move(reason), job);
         reason.child = id;
         const auto step = engine::find_step(*job.definition, reason.step);
         if (step) reason.phase = job.steps[*step].phase;
@@ -294,6 +299,7 @@ class BlockerSearch {
 
   storage::Reader& reader_;
   const engine::Catalogue& catalogue_;
+  SilentCallReasons& silent_;
   const std::vector<BodyPlace> trouble_;
   std::size_t reads_ = 0;
   bool is_incomplete_ = false;
@@ -316,7 +322,8 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
                                     const engine::Mail& mail) {
   const auto catalogue = scope.host.catalogue();
   const std::string& tenant = job.definition->tenant;
-  BlockerSearch search(scope.host.reader(), *catalogue, job);
+  SilentCallReasons silent(scope.settings.workers);
+  BlockerSearch search(scope.host.reader(), *catalogue, job, silent);
   std::vector<Reason> reasons;
   std::size_t semaphores_read = 0;
   for (const Reason& reason : why_on_any_host(job, *catalogue, mail)) {
@@ -325,6 +332,7 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
     if (permit) ++semaphores_read;
     reasons.push_back(permit ? with_semaphore(reason, *permit, scope, tenant)
                              : without_flow_call(job, reason));
+    reasons.back() = silent.completed(std::move(reasons.back()), job);
     std::optional<Blocker> found = search.below(job, reason);
     if (search.take_incomplete()) reasons.back().message += "; not all child jobs were searched";
     if (!found || (job.paused && found->reason.code == "paused")) continue;

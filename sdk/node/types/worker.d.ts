@@ -31,8 +31,9 @@ export interface WorkerOptions extends Omit<ClientOptions, "tenant" | "timeout">
   stopLimitMs?: number;
   /**
    * By default the worker ends the process if a call does not stop in time, so that the call cannot
-   * overlap with its retry or compensation. With `false`, it never ends the process. The command
-   * `stepd-node worker` still kills a step process at the stop limit and after the grace period.
+   * overlap with its retry or compensation. With `false`, it goes on beside such a call, whose job
+   * asks for attention. The command `stepd-node worker` still kills a step process at the stop
+   * limit and after the grace period.
    */
   exits?: boolean;
   /**

@@ -20,8 +20,8 @@ const REPLACE_BLOCKED_MS = 5000;
 const LEFT_PROGRAM_MS = 5000;
 const SPARE_MS = 10_000;
 const KILL_AFTER_GRACE_MS = 3000;
-// The supervisor acts at three quarters of the lease, so a watcher acts only if that has not.
-const WATCHER_LEASE_SHARE = 0.8;
+// A watcher acts this part of the lease later than the supervisor, and so only if that has not.
+const WATCHER_DELAY = 0.05;
 
 /** @param {string} text */
 function hashOf(text) {
@@ -40,6 +40,7 @@ class Pool {
   #limits;
   /** @type {import("./pipes.js").Lease} */
   #lease = { startsUntil: 0, killAt: null };
+  #watcherDelayMs = 0;
   /** When it first had all its processes. */
   #completeAt = Infinity;
   #policy;
@@ -55,7 +56,7 @@ class Pool {
     this.#policy = policy;
     this.#total = { slots: hello.slots * policy.processes,
       turn_slots: hello.turn_slots * policy.processes };
-    this.link = new Link({ ...settings, hello: { ...hello, ...this.#total, keeps_calls: true,
+    this.link = new Link({ ...settings, hello: { ...hello, ...this.#total,
       isolated_slots: Math.min(this.#total.slots, ISOLATED_MAX) } }, this);
   }
 
@@ -154,17 +155,30 @@ class Pool {
 
   /** @type {Executor["renew"]} */
   renew(start, leaseMs) {
+    this.#watcherDelayMs = WATCHER_DELAY * leaseMs;
     this.#lease = { startsUntil: start + leaseMs / 2,
-      killAt: this.settings.exits ? start + WATCHER_LEASE_SHARE * leaseMs : null };
-    for (const child of this.#children) {
-      // A call that was not adopted still runs under the lease of the previous session.
-      let { killAt } = this.#lease;
-      for (const call of child.feeder.calls.values()) {
-        killAt &&= Math.min(killAt, call.disownedUntil + (WATCHER_LEASE_SHARE - 0.75) * leaseMs);
-      }
-      child.tellWatcher({ type: "lease", ...this.#lease, killAt });
-      child.deadline = child.isIdle ? null : killAt;
-    }
+      killAt: this.settings.exits ? this.link.killAt() + this.#watcherDelayMs : null };
+    for (const child of this.#children) this.#armWatchers(child, this.#killAt(child));
+  }
+
+  /**
+   * Once no further call can start in a process, only the leases of its calls count.
+   * @param {StepProcess} child
+   */
+  #killAt(child) {
+    if (!this.settings.exits) return null;
+    let time = child.isIdle || now() < this.#lease.startsUntil ? this.link.killAt() : Infinity;
+    for (const call of child.feeder.calls.values()) time = Math.min(time, this.link.killAt(call));
+    return time + this.#watcherDelayMs;
+  }
+
+  /**
+   * @param {StepProcess} child
+   * @param {number | null} killAt
+   */
+  #armWatchers(child, killAt) {
+    child.tellWatcher({ type: "lease", ...this.#lease, killAt });
+    child.deadline = child.isIdle ? null : killAt;
   }
 
   /** @type {Executor["admit"]} */
@@ -214,6 +228,10 @@ class Pool {
     for (const child of this.#children) {
       if (child.isIdle) child.deadline = null;
       if (child.role === "ending") continue;
+      if (time >= this.#lease.startsUntil && !child.isIdle) {
+        const killAt = this.#killAt(child);
+        if (killAt !== child.deadline) this.#armWatchers(child, killAt);
+      }
       if (child.feeder.tick(time)) child.withdrawAll();
       if (!child.isIdle || child.role === "shared") child.neededAt = time;
       this.#watchFailures(child, time);
@@ -224,9 +242,9 @@ class Pool {
     }
   }
 
-  /** @param {string} message */
-  leaseEnded(message) {
-    for (const child of this.#children) if (!child.isIdle) child.kill(message);
+  /** @type {Executor["leaseEnded"]} */
+  leaseEnded(call, message) {
+    this.#childOf(call)?.kill(message);
   }
 
   close() {
@@ -256,9 +274,6 @@ class Pool {
       child.kill(`a call of ${stuck[0].stepType} ignored its stop for ${limit / 1000} s`, stuck);
     } else if (time >= this.link.graceEnd + KILL_AFTER_GRACE_MS) {
       child.kill("the worker is leaving, and a call has outlasted the grace period");
-    } else if (this.settings.exits && stopped.some((call) => time >= call.disownedUntil)) {
-      child.kill("stepd has restarted without one of its calls, which has not stopped",
-        stopped.filter((call) => time >= call.disownedUntil));
     }
   }
 

@@ -14,7 +14,7 @@ const { Session } = require("./session.js");
  * @property {ReturnType<typeof import("../transport.js").endpointOf>} endpoint
  * @property {{ name: string, build: string, labels: readonly string[], slots: number,
  *   turn_slots: number, stop_limit_ms: number, isolated_slots?: number,
- *   keeps_calls?: boolean }} hello
+ *   keeps_stuck_calls?: boolean }} hello
  * @property {string} steps The description, as JSON.
  * @property {number} graceMs
  * @property {boolean} delaysHandlers
@@ -40,11 +40,12 @@ const { Session } = require("./session.js");
  * @property {(key: string) => void} forget The function with this idempotency key has ended.
  * @property {(time: number) => void} tick
  * @property {() => Slots} capacity
- * @property {(message: string) => void} leaseEnded No call may run any longer.
+ * @property {(call: OpenCall, message: string) => void} leaseEnded The call must end now.
  * @property {() => void} close The link has ended.
  */
 
 const TICK_MS = 25;
+const REFUSALS_MAX = 3;
 const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 2000;
 // This stays within the five seconds that a worker has after its grace period.
@@ -57,6 +58,10 @@ class Link {
   #executor;
   /** Whether stepd knows about capacity, step processes and adoption, which 1.0 does not. */
   hasSupervision = false;
+  /** Whether stepd decides when a session is over, and lets one go on beside a stuck call. */
+  hasCallLeases = false;
+  /** So many hosts in a row have not known the session. */
+  #refusals = 0;
   /** @type {Slots} What stepd believes that the worker can hold. */
   #capacity;
   #startedAt = now();
@@ -103,6 +108,13 @@ class Link {
     return this.#connection?.state === "welcomed" && this.session?.state === "open";
   }
 
+  /**
+   * When a call must be gone. Without a call, this is the earliest time for a new one.
+   * @param {OpenCall} [call]
+   */
+  killAt = (call) => Math.min(call?.disownedUntil ?? Infinity,
+    this.#leaseStart + Math.max(call?.leaseMs ?? 0, this.#leaseMs) - this.#leaseMs / 4);
+
   get #isLeaving() {
     return this.graceEnd < Infinity;
   }
@@ -110,10 +122,10 @@ class Link {
   #connect() {
     this.#connection = new Connection(this.#settings, {
       hello: () => stringify({
-        type: "hello", protocol: 1, ...this.#settings.hello,
+        type: "hello", protocol: 1, keeps_calls: true, call_leases: true, ...this.#settings.hello,
         age_ms: Math.round(now() - this.#startedAt),
         session: this.session?.id, received: this.session?.received,
-        ...this.#settings.hello.keeps_calls && this.session?.claims(),
+        ...this.session?.claims(),
       }).slice(0, -1) + `,"steps":${this.#settings.steps}}`,
       received: (frame) => this.#receive(frame),
       closed: (why, refusal) => {
@@ -200,10 +212,11 @@ class Link {
     for (const warning of welcome.warnings ?? []) log(warning);
     connection.state = "welcomed";
     this.hasSupervision = welcome.supervision === true;
+    this.hasCallLeases = welcome.call_leases === true;
+    this.#refusals = 0;
     if (!welcome.resumed) {
       this.#capacity = hello;
-      this.session?.restartAs(welcome.session, new Set(welcome.adopted),
-        this.#leaseStart + 0.75 * this.#leaseMs);
+      this.session?.restartAs(welcome.session, new Set(welcome.adopted), this.killAt);
     }
     this.session ??= new Session(welcome.session, this.#executor);
     this.session.resumeAt(welcome.received ?? 0);
@@ -229,7 +242,9 @@ class Link {
 
   /** @param {Failure} error */
   #errorReceived({ code, message }) {
-    const hasWork = this.session?.calls.size || this.session?.owesResults;
+    if (code === "unknown_session") this.#refusals += 1;
+    const isHopeless = this.#refusals >= REFUSALS_MAX && now() >= this.killAt();
+    const hasWork = this.session?.calls.size || (this.session?.owesResults && !isHopeless);
     if (code === "unavailable" || (code === "unknown_session" && hasWork)) {
       this.#disconnect(message);
     } else if (code === "unknown_session" || code === "session_ended") {
@@ -301,13 +316,16 @@ class Link {
    * @param {number} time
    */
   #watchLease(session, time) {
-    const used = (time - this.#leaseStart) / this.#leaseMs;
-    if (used >= 0.5 || session.state === "over") session.cutOff();
-    if (used < 0.75) return;
-    const message = "the lease has ended, because stepd has not answered for "
-      + `${Math.round(time - this.#leaseStart)} ms`;
-    if (this.#settings.exits) this.#executor.leaseEnded(message);
-    if (session.state !== "over") {
+    const isSilent = time - this.#leaseStart >= this.#leaseMs / 2;
+    if (session.state === "over") session.cutOff();
+    else if (isSilent) session.cutOff((call) => time >= this.killAt(call) - this.#leaseMs / 4);
+    if (!isSilent && session.disowned.size === 0) return;
+    const message = `the lease has ended, because stepd has ${isSilent
+      ? `not answered for ${Math.round(time - this.#leaseStart)} ms` : "ended a call's session"}`;
+    for (const call of this.#settings.exits ? session.calls.values() : []) {
+      if (time >= this.killAt(call)) this.#executor.leaseEnded(call, message);
+    }
+    if (time >= this.killAt() && session.state !== "over" && !this.hasCallLeases) {
       log(message);
       this.#abandonSession();
     }

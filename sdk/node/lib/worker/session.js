@@ -17,6 +17,7 @@ const { now } = require("./cells.js");
  * @property {boolean} isIsolated
  * @property {boolean} isSuspect It has timed out in a process that was blocked with several calls.
  * @property {string | undefined} hostTicket A restarted stepd recognizes the call by this.
+ * @property {number} leaseMs It is 0 if the call has only the lease of its session.
  * @property {number} receivedAt
  * @property {number} withdrawAt When it goes back to stepd, unless it has begun.
  * @property {number} stoppedAt
@@ -65,6 +66,8 @@ class Session {
   mustLapse = false;
   /** @type {Map<number, OpenCall>} */
   calls = new Map();
+  /** @type {Set<OpenCall>} These of `calls` belong to an earlier session. */
+  disowned = new Set();
   /** @type {string[]} */
   #unacknowledged = [];
   #backlogLength = 0;
@@ -164,15 +167,15 @@ class Session {
    * Continues as the session of a restarted stepd.
    * @param {string} id
    * @param {Set<number>} adopted
-   * @param {number} deadline The other calls must be gone by then.
+   * @param {(call: OpenCall) => number} killAt The other calls must be gone by then.
    */
-  restartAs(id, adopted, deadline) {
+  restartAs(id, adopted, killAt) {
     const unanswered = [...this.#asks.values()].map(({ line }) => line)
       .filter((line) => !this.#unacknowledged.includes(line));
     const lines = [...unanswered, ...this.#unacknowledged.splice(0)];
     this.id = id;
     this.received = this.#acknowledged = this.#sent = this.#backlogLength = 0;
-    if (this.state === "draining") this.write('{"type":"drain"}');
+    this.state = "open";
     for (const line of lines) {
       if (adopted.has(Number(CALL_OF_LINE.exec(line)?.[1]))) this.write(line);
     }
@@ -181,7 +184,8 @@ class Session {
     this.#lastResult = this.#ended.length > 0 ? this.written : 0;
     for (const call of this.calls.values()) {
       if (adopted.has(call.number)) continue;
-      call.disownedUntil = Math.min(call.disownedUntil, deadline);
+      call.disownedUntil = killAt(call);
+      this.disowned.add(call);
       this.stop(call.number, "interrupted");
     }
     for (const { call, ask } of this.#asks.values()) {
@@ -210,8 +214,8 @@ class Session {
     const call = {
       number: request.call, cell: 0, ticket: 0, stepType: request.step_type, job: request.job,
       kind: request.workflow ? "turn_slots" : "slots", isIsolated: request.isolated === true,
-      isSuspect: false, hostTicket: request.ticket, receivedAt: time,
-      withdrawAt: request.ahead ? time + SLOT_WAIT_MS : Infinity,
+      isSuspect: false, hostTicket: request.ticket, leaseMs: request.lease_ms ?? 0,
+      receivedAt: time, withdrawAt: request.ahead ? time + SLOT_WAIT_MS : Infinity,
       stoppedAt: Infinity, stopReason: undefined, disownedUntil: Infinity,
       beatEvery: Math.min((request.heartbeat_ms || Infinity) / 4, 1000), beatAt: 0, beat: undefined,
     };
@@ -234,7 +238,7 @@ class Session {
   end(call, result) {
     this.#writeHeldLog(call);
     this.calls.delete(call.number);
-    if (call.disownedUntil < Infinity) return;
+    if (call.disownedUntil < Infinity) return void this.disowned.delete(call);
     if (result === undefined) return void (this.mustLapse = true);
     this.write(result);
     this.#lastResult = this.written;
@@ -259,10 +263,15 @@ class Session {
     for (const number of this.calls.keys()) this.stop(number, "interrupted");
   }
 
-  /** Interrupts the calls when stepd is out of reach, also those that wait for its answer. */
-  cutOff() {
-    this.interrupt();
-    for (const { call, ask } of this.#asks.values()) this.answer({ call: call.number, ask }, "{}");
+  /**
+   * Interrupts calls when stepd is out of reach, also those that wait for its answer.
+   * @param {(call: OpenCall) => boolean} isDue
+   */
+  cutOff(isDue = () => true) {
+    for (const call of this.calls.values()) if (isDue(call)) this.stop(call.number, "interrupted");
+    for (const { call, ask } of this.#asks.values()) {
+      if (isDue(call)) this.answer({ call: call.number, ask }, "{}");
+    }
   }
 
   drain() {

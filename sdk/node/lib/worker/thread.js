@@ -36,7 +36,8 @@ class MainThread {
   constructor({ settings, memory }) {
     this.#settings = settings;
     this.#cells = new Cells(memory);
-    this.#link = new Link(settings, this);
+    this.#link = new Link(
+      { ...settings, hello: { ...settings.hello, keeps_stuck_calls: !settings.exits } }, this);
   }
 
   /** @param {import("./runner.js").FromRunner} message */
@@ -91,8 +92,12 @@ class MainThread {
     post({ type: "forget", key });
   }
 
+  /** stepd does not count the calls of an earlier session, which still have their slots. */
   capacity() {
-    return this.#feeder.isBlocked ? this.#feeder.load : this.#settings.hello;
+    const all = this.#feeder.isBlocked ? this.#feeder.load : this.#settings.hello;
+    const left = { slots: all.slots, turn_slots: all.turn_slots };
+    this.#link.session?.disowned.forEach(({ kind }) => (left[kind] = Math.max(left[kind] - 1, 0)));
+    return left;
   }
 
   /** @param {number} time */
@@ -105,7 +110,8 @@ class MainThread {
     }
     const limit = this.#settings.hello.stop_limit_ms;
     const stuck = this.#running().filter((call) => time - call.stoppedAt >= limit);
-    if (stuck.length === 0) return;
+    const goesOn = !this.#settings.exits && link.hasCallLeases && link.graceEnd === Infinity;
+    if (stuck.length === 0 || goesOn) return;
     if (!link.failure) {
       link.report({ code: "stop_ignored", message: `a call of ${stuck[0].stepType} has ignored `
         + `its stop for ${limit} ms, so the worker leaves: use call.signal or call.heartbeat()` });
@@ -115,9 +121,9 @@ class MainThread {
     }
   }
 
-  /** @param {string} message */
-  leaseEnded(message) {
-    if (this.#running().length === 0) return;
+  /** @type {Executor["leaseEnded"]} */
+  leaseEnded(call, message) {
+    if (!this.#cells.runs(call) || this.#link.hasEnded) return;
     this.#link.report({ code: "lease_ended", message });
     this.#link.end();
   }

@@ -81,6 +81,7 @@ class WorkerCall(Channel):
     # Most calls never change these, so they are not set for each one.
     has_slot = has_begun = has_ended = False
     background: BackgroundWork | None = None
+    asks: dict[int, bytes] | None = None  # These are the lines of its unanswered asks.
     _task: asyncio.Task[Any] | None = None
     _stopped: threading.Event | None = None
     _beat: dict[bytes, bytes] | None = None  # the fields of the heartbeat that is not sent yet
@@ -161,6 +162,8 @@ class WorkerCall(Channel):
         if self._held_log:
             self._send_held_log()
         self._link.lines.append(b'%b,"call":%d,%b}' % (RESULT, self.number, fields))
+        if not self._link.is_supervised:
+            self._link.ended.append((self.number, self.request.get("ticket"), now() - self.arrived))
         self.has_ended = True
         self._beat = None
         if self._asks:
@@ -194,6 +197,7 @@ class WorkerCall(Channel):
     def answer(self, ask: int, answer: Json) -> None:
         """Ends a `save`, or a turn's request for its history. It needs the lock."""
         saved = self._asks.pop(ask, None)
+        (self.asks or {}).pop(ask, None)
         self._history = answer.get("history")
         if saved and (answer.get("saved") or isinstance(self._step, Workflow)):
             saved.set_result(None)
@@ -242,8 +246,10 @@ class WorkerCall(Channel):
             if self.has_ended:
                 self._refuse_asks()
             else:
-                self._link.lines.append(b'{"type":"ask","call":%d,"ask":%d,%b}'
-                                        % (self.number, self._last_ask, field))
+                line = b'{"type":"ask","call":%d,"ask":%d,%b}' % (
+                    self.number, self._last_ask, field)
+                self.asks = (self.asks or {}) | {self._last_ask: line}
+                self._link.lines.append(line)
         self._link.wake()
         return saved
 

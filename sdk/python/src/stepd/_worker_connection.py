@@ -8,41 +8,24 @@ import random
 import sys
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import Collection
-from dataclasses import dataclass, field
+from collections.abc import Collection, Container
 from typing import Protocol
 
 from . import errors
 from ._transport import Json, Transport
 from ._worker_call import RESULT
 from ._worker_link import LIMITS, LOG_BYTES_PER_PING, Link, encode, now, post
+from ._worker_session import OpenCall, Session
 from ._worker_socket import Socket
 
 DRAIN = b'{"type":"drain"}'
 _TICK_SECONDS = 0.1
 _WELCOME_SECONDS = 10
+_REFUSALS_MAX = 3
 _PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.1, 2.0
 _LAST_SECONDS = 4.5  # of the five that U7 allows after the grace period
 _PING_AFTER_BYTES = 1 << 20  # Both sides keep their messages until a ping acknowledges them.
 _log = logging.getLogger("stepd.worker")
-
-
-@dataclass
-class Session:
-    id: str
-    lease: float
-    #: When the last answered ping or hello was sent.
-    renewed: float = 0
-    received: int = 0
-    acknowledged: int = 0
-    unacknowledged: list[bytes] = field(default_factory=list)
-    #: It cannot be resumed, and is kept only until its calls have ended.
-    is_over: bool = False
-
-    def acknowledge(self, count: int) -> None:
-        if count > self.acknowledged:
-            del self.unacknowledged[:count - self.acknowledged]
-            self.acknowledged = count
 
 
 class Executor(Protocol):
@@ -51,7 +34,7 @@ class Executor(Protocol):
     #: While it is set, no call begins.
     is_draining: bool
 
-    def calls(self) -> Collection[object]:
+    def calls(self) -> Collection[OpenCall]:
         """The calls whose results are not in the link yet."""
 
     def take(self, message: Json) -> None:
@@ -63,8 +46,8 @@ class Executor(Protocol):
     def drain(self) -> None:
         """Sets `is_draining`, and returns the calls that have not begun."""
 
-    def interrupt(self) -> None:
-        """Asks all calls to stop."""
+    def interrupt(self, only: Container[int] | None = None) -> None:
+        """Asks the calls with these numbers to stop, or else all."""
 
 
 class Connection(ABC):
@@ -77,7 +60,7 @@ class Connection(ABC):
 
     def __init__(self, settings: Transport, hello: Json, loop: asyncio.AbstractEventLoop) -> None:
         self._settings = settings
-        self._hello = hello
+        self._hello: Json = hello | {"keeps_calls": True, "call_leases": True}
         self._loop = loop
         self._link = Link(loop, self._flush)
         self._session: Session | None = None
@@ -99,8 +82,8 @@ class Connection(ABC):
         post(self._loop, self._leave, grace)
 
     @abstractmethod
-    def _lease_ends(self, silence: float) -> None:
-        """Calls still run after `silence` seconds without an answer, and stepd will repeat them."""
+    def _lease_ends(self, call: OpenCall, why: str) -> None:
+        """The call still runs, and stepd is about to repeat it."""
 
     async def work(self) -> errors.Error | None:
         """Returns None if the worker has left in good order."""
@@ -150,9 +133,13 @@ class Connection(ABC):
             self._end_session()
             self._leave(0)
             return False
-        if error.code == "unknown_session" and self._session and not self._has_work():
-            self._end_session()
-            return False
+        if error.code == "unknown_session" and (session := self._session):
+            session.refusals += 1
+            is_hopeless = (session.refusals >= _REFUSALS_MAX and not self._slots.calls()
+                           and now() >= session.kill_time())
+            if is_hopeless or not self._has_work():
+                self._end_session()
+                return False
         if error.code == "session_ended":
             self._end_session()
         if self.problem != str(error):
@@ -165,13 +152,12 @@ class Connection(ABC):
 
     def _say_hello(self) -> None:
         hello = self._hello | {"age_ms": round((now() - self._started) * 1000)}
-        if self._session:
-            hello |= self._fields_to_resume(self._session)
+        if session := self._session:
+            with self._link.lock:  # No call ends between these readings.
+                session.unacknowledged += self._link.take()
+                hello |= session.fields_to_resume(self._slots.calls(), self._link.ended)
         self._pings = {0: now()}
         self._send([encode(hello, "the description")])
-
-    def _fields_to_resume(self, session: Session) -> Json:
-        return {"session": session.id, "received": session.received}
 
     def _receive(self, messages: list[Json], size: int) -> None:
         self._bytes_since_ping += size
@@ -190,6 +176,8 @@ class Connection(ABC):
                 self._take_pong(self._session, message)
             elif kind not in ("hello", "ping", "bye"):
                 self._session.received += 1
+                if kind == "call":
+                    self._session.last_call = message["call"]
                 self._slots.take(message)
         self._slots.dispatch()
         self._flush()
@@ -202,7 +190,7 @@ class Connection(ABC):
                 f"stepd at {self._settings.server} answers {code}: {message.get('message')}", code))
 
     def _take_welcome(self, welcome: Json) -> None:
-        if self._session and not welcome.get("resumed"):
+        if self._session and not welcome.get("resumed") and welcome.get("adopted") is None:
             return self._end_session()
         _log.info("%s to stepd at %s as %s, with %d slots for %s",
                   "reconnected" if self._session else "connected", self._settings.server,
@@ -211,13 +199,31 @@ class Connection(ABC):
             _log.warning("%s", warning)
         for limit in LIMITS:
             setattr(self._link, limit, welcome.get(limit) or getattr(self._link, limit))
-        session = self._session or Session(welcome["session"], welcome["lease_ms"] / 1000)
-        self._session = session
+        if not (session := self._session) or not welcome.get("resumed"):
+            session = self._session = self._new_session(welcome)
+        session.refusals = 0
         self._renew(session, 0, welcome)
         self._heard = now()
         self._pause, self.problem = _PAUSE_SECONDS_MIN, ""
         self._send(session.unacknowledged)
         self.connected.set()
+
+    def _new_session(self, welcome: Json) -> Session:
+        new = Session(welcome["session"], welcome["lease_ms"] / 1000,
+                      bool(welcome.get("call_leases")))
+        if old := self._session:
+            with self._link.lock:
+                old.unacknowledged += self._link.take()
+                adopted = set(welcome["adopted"])
+                new.take_over(old, adopted, self._slots.calls())
+                kept = [each for each in self._link.ended if each[0] in adopted]
+                self._link.ended.clear()
+                self._link.ended.extend(kept)
+            self._slots.is_draining = self._is_leaving()
+            self._slots.interrupt(new.disowned)
+            if self._is_leaving():
+                new.unacknowledged.insert(0, DRAIN)
+        return new
 
     def _take_pong(self, session: Session, pong: Json) -> None:
         self._renew(session, pong["ping"], pong)
@@ -235,6 +241,9 @@ class Connection(ABC):
         with self._link.lock:
             self._link.leased_until = session.renewed + session.lease / 2
             self._link.log_bytes_left = LOG_BYTES_PER_PING
+            unconfirmed = len(session.unacknowledged) + len(self._link.lines)
+            for _ in range(len(self._link.ended) - unconfirmed):
+                self._link.ended.popleft()
 
     def _flush(self) -> None:
         if not (session := self._session):
@@ -242,11 +251,13 @@ class Connection(ABC):
         is_drained = self._slots.is_draining and not self._slots.calls()
         lines = self._link.take()
         session.unacknowledged += lines
+        # The last results are acknowledged only once they are on disk, so this must not spin.
+        asks_to_leave = is_drained and (lines or now() - session.renewed > _TICK_SECONDS / 2)
         if not self.connected.is_set():
             return
         self._bytes_since_ping += sum(map(len, lines))
         if (now() >= self._next_ping or self._bytes_since_ping > _PING_AFTER_BYTES
-                or is_drained and not self._pings):
+                or asks_to_leave and not self._pings):
             self._last_ping += 1
             self._pings[self._last_ping] = now()
             self._next_ping = now() + session.lease / 20 - _TICK_SECONDS / 2
@@ -265,11 +276,16 @@ class Connection(ABC):
         if not (session := self._session):
             return
         silence = now() - session.renewed
-        if silence >= session.lease / 2 or session.is_over:
-            self._slots.interrupt()
-        if silence >= session.lease * 3 / 4:
-            if self._slots.calls():
-                self._lease_ends(silence)
+        if silence < session.lease / 2 and not session.is_over and not session.disowned:
+            return
+        calls = {call.number: call for call in self._slots.calls() if session.must_stop(call)}
+        self._slots.interrupt(calls)
+        session.disowned = {each: at for each, at in session.disowned.items() if each in calls}
+        for call in [each for each in self._slots.calls() if now() >= session.kill_time(each)]:
+            self._lease_ends(call, "a call outlived its lease after its session had ended"
+                             if call.number in session.disowned else
+                             f"the lease ended after {silence:.0f} s without an answer from stepd")
+        if now() >= session.kill_time() and not session.has_call_leases:
             self._end_session()
 
     def _check_calls(self) -> None:
@@ -290,6 +306,7 @@ class Connection(ABC):
             _log.warning("the session has ended before stepd confirmed all results; it treats the "
                          "calls without one as lost")
         self._link.take()
+        self._link.ended.clear()
         self._session = None
         self._slots.is_draining = self._is_leaving()
 

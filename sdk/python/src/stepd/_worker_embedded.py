@@ -16,6 +16,7 @@ from ._worker_connection import Connection
 from ._worker_context import StepContexts
 from ._worker_lifespan import Lifespan, enter_lifespans
 from ._worker_link import now
+from ._worker_session import OpenCall, Session
 from ._worker_slots import Slots
 from ._worker_threads import new_background_loop, start_step_loop
 
@@ -30,9 +31,10 @@ class EmbeddedConnection(Connection):
     def __init__(self, registry: Registry, settings: Transport, hello: Json,
                  step_loop: asyncio.AbstractEventLoop | None, *, grace: float, exits: bool,
                  workflow_cache: int, lifespans: list[Lifespan], contexts: StepContexts) -> None:
-        super().__init__(settings, hello, new_background_loop())
+        super().__init__(settings, hello | {"keeps_stuck_calls": not exits}, new_background_loop())
         self._grace = grace
         self._exits = exits
+        self._disowned_slots = 0
         self._stop_limit: float = hello["stop_limit_ms"] / 1000
         #: It gets None if the worker has left in good order.
         self.ended: Future[errors.Error | None] = Future()
@@ -70,15 +72,31 @@ class EmbeddedConnection(Connection):
         self._functions.shrink(0)
         self.ended.set_result(failure)
 
-    def _lease_ends(self, silence: float) -> None:
-        if self._exits and (calls := self._slots.calls()):
-            self._exit_process(
-                f"the lease ends after {silence:.0f} s without an answer from stepd, and a call of "
-                f"{calls[0]} still runs, which stepd will repeat (if steps hold the GIL, run them "
-                "with `python -m stepd worker`)")
+    def _lease_ends(self, call: OpenCall, why: str) -> None:
+        if self._exits:
+            self._exit_process(f"{why}, and a call of {call} still runs, which stepd will repeat "
+                               "(if steps hold the GIL, run them with `python -m stepd worker`)")
+
+    def _new_session(self, welcome: Json) -> Session:
+        self._disowned_slots = 0
+        return super()._new_session(welcome)
+
+    def _report_capacity(self, session: Session) -> None:
+        """stepd does not count the calls of an earlier session, which still have their slots."""
+        taken = sum(call.number in session.disowned and not call.is_turn
+                    for call in self._slots.calls()) if session.disowned else 0
+        if taken != self._disowned_slots:
+            self._disowned_slots = taken
+            with self._link.lock:
+                self._link.lines.append(
+                    b'{"type":"capacity","slots":%d}' % max(self._hello["slots"] - taken, 0))
 
     def _check_calls(self) -> None:
-        if not self._failure and (stuck := self._slots.stopped_before(now() - self._stop_limit)):
+        if self._session:
+            self._report_capacity(self._session)
+        goes_on = not self._exits and self._session and self._session.has_call_leases
+        stuck = self._slots.stopped_before(now() - self._stop_limit)
+        if stuck and not goes_on and not self._failure:
             self._failure = errors.Error(f"a call of {stuck[0]} has ignored its stop for "
                                          f"{self._stop_limit:g} s", "stop_ignored")
             _log.error("%s", self._failure)

@@ -7,6 +7,7 @@ import os
 import threading
 import time
 import weakref
+from collections import deque
 from collections.abc import Callable
 from typing import Any
 
@@ -21,6 +22,9 @@ if hasattr(time, "clock_gettime"):  # The lease must also run while the machine 
 #: The fields of `welcome` that a Link keeps.
 LIMITS = "frame_bytes_max", "output_bytes_max", "checkpoint_bytes_max", "jobs_max"
 LOG_BYTES_PER_PING = 512 << 10
+TICKETS_MAX = 50_000
+#: The number, ticket and seconds of a call.
+EndedCall = tuple[int, str | None, float]
 _BATCH_SECONDS = 0.001
 _ENCODER = Encoder(ensure_ascii=False, separators=(",", ":"))
 
@@ -59,6 +63,8 @@ class Link:
         #: It guards the members below and the state of all calls. A finalizer may log under it.
         self.lock = threading.RLock()
         self.lines: list[bytes] = []
+        #: The latest calls, whose results stepd may lack.
+        self.ended: deque[EndedCall] = deque(maxlen=TICKETS_MAX)
         self.log_bytes_left = 0
         self._is_woken = self._is_timed = False
         #: This is the copy in a child that a step has forked. It sends nothing.

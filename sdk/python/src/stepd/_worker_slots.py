@@ -8,7 +8,7 @@ import queue
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from dataclasses import dataclass, field
 
 from ._steps_registry import Registry
@@ -147,11 +147,13 @@ class Slots:
             self.is_draining = True
             self._return_unbegun()
 
-    def interrupt(self) -> None:
+    def interrupt(self, only: Container[int] | None = None) -> None:
         with self._link.lock:
-            self._return_unbegun()
-            for call in self._calls.values():
-                call.stop(INTERRUPTED)
+            for call in [each for each in self.calls() if only is None or each.number in only]:
+                if call.has_begun:
+                    call.stop(INTERRUPTED)
+                else:
+                    self._end(call, NOT_STARTED)
 
     def close(self) -> None:
         self._for_threads.put(None)

@@ -72,9 +72,9 @@ class Worker(Registry):
 
     A worker that leaves gives its calls `grace` seconds, and then stops them. It leaves by itself
     if a call ignores a stop for `stop_limit` seconds. A call that cannot be stopped ends the
-    process, because it would overlap with its retry or compensation; `exits=False` accepts that
-    overlap instead. The command `python -m stepd worker` runs the steps in child processes, and
-    replaces only the child.
+    process, because it would overlap with its retry or compensation. With `exits=False` the worker
+    goes on beside such a call, whose job asks for attention. The command `python -m stepd worker`
+    runs the steps in child processes, and replaces only the child.
 
     `timeout` and the fields of `retry` are defaults for its steps; see `step`.
 

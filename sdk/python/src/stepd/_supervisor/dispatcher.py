@@ -1,14 +1,13 @@
 """Gives a session's calls to step processes, relays their messages, and enforces the stop limit."""
 
 import json
-import math
-import re
 from collections import deque
-from collections.abc import Collection
+from collections.abc import Collection, Container
 
 from .._transport import Json
 from .._worker_call import INTERRUPTED, NOT_STARTED, RESULT
 from .._worker_link import Link, encode, now
+from .._worker_session import HEAD
 from .._worker_slots import WAIT_SECONDS_MAX
 from . import blame
 from .options import Options
@@ -20,9 +19,6 @@ _LEFTOVER_SECONDS = 5  # A failed call's programs have this long, if the kill hu
 _SPARE_SECONDS = 10
 _SLOW_CALL_SECONDS = 0.02
 _CLOCK_MARGIN_SECONDS = 0.05
-_TICKETS_MAX = 50_000
-#: Every line about a call begins like this, so the rest need not be parsed.
-_HEAD = re.compile(rb'\{"type":"(\w+)","call":(\d+)')
 
 
 class Dispatcher:
@@ -46,15 +42,10 @@ class Dispatcher:
         self.has_supervision = False
         #: No further process can start, so isolated calls must take turns with the others.
         self.lacks_spares = False
-        self.last_call = 0
         self._calls: dict[int, RelayedCall] = {}
         self._waiting: deque[RelayedCall] = deque()
         self._waiting_isolated: deque[RelayedCall] = deque()
         self._stopped: set[RelayedCall] = set()
-        #: The calls that a restarted stepd has not adopted, with the time by which they must end.
-        self._disowned: dict[RelayedCall, float] = {}
-        #: The number, ticket, arrival and end of the calls whose results stepd may lack.
-        self._ended: deque[tuple[int, str | None, float, float]] = deque(maxlen=_TICKETS_MAX)
 
     def calls(self) -> Collection[RelayedCall]:
         return self._calls.values()
@@ -63,8 +54,6 @@ class Dispatcher:
         kind = message.get("type")
         if kind == "call":
             new = self._calls[message["call"]] = RelayedCall(message)
-            if new.number > self.last_call:
-                self.last_call = new.number
             (self._waiting_isolated if message.get("isolated") else self._waiting).append(new)
         elif kind == "forget":
             for process in self.shared_processes():
@@ -107,20 +96,23 @@ class Dispatcher:
             process.outbox.append({"type": "drain"})
         self.dispatch()
 
-    def interrupt(self) -> None:
-        self._return_all_waiting()
-        for call in self._calls.values():
-            self._interrupt(call)
+    def interrupt(self, only: Container[int] | None = None) -> None:
+        for call in [each for each in self._calls.values() if only is None or each.number in only]:
+            if call.process:
+                self._interrupt(call)
+            else:
+                self._return_waiting(call)
         self.dispatch()
 
-    def kill_busy(self, why: str) -> None:
+    def kill_busy(self, why: str, only: int | None = None) -> None:
+        """Kills the process that has the call with this number, or else all that have one."""
         for process in self.processes:
-            if process.calls:
+            if process.calls and (only is None or only in process.calls):
                 process.kill(Kill(why, concerns_worker=True))
 
     def relay(self, process: StepProcess, lines: list[bytes], sent_at: float) -> None:
         for line in lines:
-            head = _HEAD.match(line)
+            head = HEAD.match(line)
             assert head, "a step process sends only lines about calls"
             kind, number = head[1], int(head[2])
             if not (call := process.calls.get(number)):
@@ -133,13 +125,10 @@ class Dispatcher:
             elif kind == b"held":
                 call.held_result = line[head.end() + 1:-1]
                 self._start_stop_limit(call)
-            elif call not in self._disowned:
+            else:
                 self._link.lines.append(line)
                 if kind == b"ask":
                     call.asks = (call.asks or {}) | {json.loads(line)["ask"]: line}
-            elif kind == b"ask":
-                process.outbox.append({"type": "answer", "call": number,
-                                       "ask": json.loads(line)["ask"]})
         if process.is_retired and not process.calls:
             process.dismiss()
 
@@ -184,48 +173,16 @@ class Dispatcher:
         """Those that take ordinary calls now."""
         return self._split()[0]
 
+    def begin_session(self, has_supervision: bool) -> None:
+        self.has_supervision = has_supervision
+        self._reported_capacity = self._full_capacity
+
     def reset(self) -> None:
         """Prepares for a new session, whose calls are numbered from 1."""
         assert not self._calls, "a session is kept until its calls have ended"
-        self.last_call = 0
         self.has_supervision = False
-        self._reported_capacity = self._full_capacity
-        self._ended.clear()
         for process in self.processes:
             process.scoreboard.clear_marks()
-
-    def forget_ended(self, before: float) -> None:
-        while self._ended and self._ended[0][3] < before:
-            self._ended.popleft()
-
-    def tickets(self, unacknowledged: list[bytes]) -> list[Json]:
-        """The field `calls` of a `hello` that resumes."""
-        unconfirmed = {_call_in(line) for line in unacknowledged if line.startswith(RESULT)}
-        calls = [each for each in self._ended if each[0] in unconfirmed]
-        calls += [(call.number, call.request.get("ticket"), call.arrived, now())
-                  for call in self._calls.values() if call not in self._disowned]
-        return [{"call": number, "ticket": ticket, "elapsed_ms": round((end - arrived) * 1000)}
-                for number, ticket, arrived, end in calls[-_TICKETS_MAX:] if ticket]
-
-    def keep_only(self, adopted: set[int], unacknowledged: list[bytes],
-                  deadline: float) -> list[bytes]:
-        """Stops the other calls, with a kill at `deadline`. Returns the lines to send again."""
-        lines = [line for line in unacknowledged if _call_in(line) in adopted]
-        asks, repeated = [], set(lines)
-        for call in list(self._calls.values()):
-            if call.number in adopted:
-                asks += [line for line in (call.asks or {}).values() if line not in repeated]
-                continue
-            self._disowned.setdefault(call, deadline)
-            self._interrupt(call)
-            if not call.process:
-                self._return_waiting(call)
-        self._reported_capacity = self._full_capacity
-        return asks + lines
-
-    def disowned_deadline(self, process: StepProcess) -> float:
-        return min((deadline for call, deadline in self._disowned.items()
-                    if call.process is process), default=math.inf)
 
     def _start_stop_limit(self, call: RelayedCall) -> None:
         call.stopped_at = min(call.stopped_at, now())
@@ -336,9 +293,6 @@ class Dispatcher:
                        f"{self._stop_limit:g} s")
                 process.kill(Kill(f"it was blocked, and {why}" if process.is_blocked else why,
                                   frozenset(each.number for each in stubborn), process.is_blocked))
-        for call, deadline in self._disowned.items():
-            if call.process and now() >= deadline:
-                call.process.kill(Kill("a call outlived its lease after a restart of stepd"))
 
     def _interrupt(self, call: RelayedCall) -> None:
         # A call may have asked again since the last time, and only this refuses its asks.
@@ -364,13 +318,6 @@ class Dispatcher:
             process.slots_taken -= call.has_slot
         if self._stopped:
             self._stopped.discard(call)
-        if call in self._disowned:
-            del self._disowned[call]
-        elif result:
+        if result:
             self._link.lines.append(result)
-            self._ended.append((call.number, call.request.get("ticket"), call.arrived, now()))
-
-
-def _call_in(line: bytes) -> int | None:
-    head = _HEAD.match(line)
-    return int(head[2]) if head else None
+            self._link.ended.append((call.number, call.request.get("ticket"), now() - call.arrived))

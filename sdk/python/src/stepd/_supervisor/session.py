@@ -7,8 +7,9 @@ from collections.abc import Callable
 
 from .._credential_file import open_token_file
 from .._transport import Json, Transport
-from .._worker_connection import DRAIN, Connection, Session
+from .._worker_connection import Connection
 from .._worker_link import LIMITS, now
+from .._worker_session import OpenCall, Session
 from .._worker_socket import new_framing
 from .dispatcher import Dispatcher
 from .options import Options
@@ -36,7 +37,7 @@ class SupervisedConnection(Connection):
         slots = hello["slots"] * options.processes
         super().__init__(settings, hello | {
             "slots": slots, "turn_slots": hello["turn_slots"] * options.processes,
-            "isolated_slots": min(slots, ISOLATED_SLOTS_MAX), "keeps_calls": True,
+            "isolated_slots": min(slots, ISOLATED_SLOTS_MAX),
         }, asyncio.get_running_loop())
         self.dispatcher = Dispatcher(self._link, hello, options)
         self._slots = self.dispatcher
@@ -70,11 +71,11 @@ class SupervisedConnection(Connection):
         session = self._session
         if not session or not self._exits or session.is_over and not process.calls:
             return math.inf
-        own = min(self._kill_time(session), self.dispatcher.disowned_deadline(process))
-        return own + session.lease / 8
-
-    def _kill_time(self, session: Session) -> float:
-        return session.renewed + session.lease * 3 / 4 if self._exits else math.inf
+        may_get_call = now() < self._link.leased_until
+        times = [session.kill_time()] if may_get_call else []
+        if session.disowned or not may_get_call:
+            times += map(session.kill_time, process.calls.values())
+        return min(times, default=math.inf) + session.lease / 8
 
     def _dispatch(self) -> None:
         self.dispatcher.dispatch()
@@ -89,34 +90,22 @@ class SupervisedConnection(Connection):
         for process in self.dispatcher.processes:
             process.outbox.append(message)
 
-    def _fields_to_resume(self, session: Session) -> Json:
-        return super()._fields_to_resume(session) | {
-            "calls": self.dispatcher.tickets(session.unacknowledged + self._link.lines),
-            "last_call": self.dispatcher.last_call}
+    def _new_session(self, welcome: Json) -> Session:
+        session = super()._new_session(welcome)
+        self.dispatcher.begin_session(bool(welcome.get("supervision")))
+        return session
 
     def _take_welcome(self, welcome: Json) -> None:
-        if (old := self._session) and welcome.get("adopted") is not None:
-            lines = self.dispatcher.keep_only(
-                set(welcome["adopted"]), old.unacknowledged + self._link.take(),
-                self._kill_time(old))
-            if self.dispatcher.is_draining:
-                lines.insert(0, DRAIN)
-            self._session = Session(welcome["session"], welcome["lease_ms"] / 1000,
-                                    unacknowledged=lines)
-            welcome = welcome | {"resumed": True}
-        self.dispatcher.has_supervision = bool(welcome.get("supervision"))
         super()._take_welcome(welcome)
         self._announce()
 
     def _take_pong(self, session: Session, pong: Json) -> None:
         super()._take_pong(session, pong)
-        self.dispatcher.forget_ended(before=session.renewed)
         self._announce()
 
-    def _lease_ends(self, silence: float) -> None:
+    def _lease_ends(self, call: OpenCall, why: str) -> None:
         if self._exits:
-            self.dispatcher.kill_busy(
-                f"the lease ended after {silence:.0f} s without an answer from stepd")
+            self.dispatcher.kill_busy(why, call.number)
 
     def _check_calls(self) -> None:
         super()._check_calls()
@@ -124,6 +113,8 @@ class SupervisedConnection(Connection):
             self.dispatcher.kill_busy("the worker was leaving, and a call did not stop")
         if self._announced != (self.connected.is_set(), self.problem):
             self._announce()
+        elif self._session and now() >= self._link.leased_until:
+            self._on_lease()
         self.dispatcher.check()
 
     def _forget_session(self) -> None:

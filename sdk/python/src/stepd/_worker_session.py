@@ -1,0 +1,85 @@
+"""What outlives a broken connection: the leases of calls, and the messages that stepd may lack."""
+
+import re
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field
+from typing import Protocol
+
+from ._transport import Json
+from ._worker_call import RESULT
+from ._worker_link import TICKETS_MAX, EndedCall, now
+
+#: Every line about a call begins like this, so the rest need not be parsed.
+HEAD = re.compile(rb'\{"type":"(\w+)","call":(\d+)')
+
+
+class OpenCall(Protocol):
+    """A call that has no result yet."""
+
+    number: int
+    request: Json
+    arrived: float
+    #: The lines of its unanswered asks, by number.
+    asks: dict[int, bytes] | None
+
+
+@dataclass
+class Session:
+    id: str
+    lease: float
+    #: stepd then decides when the session is over, and acknowledges only recorded results.
+    has_call_leases: bool
+    #: When the last answered ping or hello was sent.
+    renewed: float = 0
+    received: int = 0
+    acknowledged: int = 0
+    unacknowledged: list[bytes] = field(default_factory=list)
+    last_call: int = 0
+    #: The calls of earlier sessions that stepd has not adopted, each with its `kill_time`.
+    disowned: dict[int, float] = field(default_factory=dict)
+    #: So many hosts in a row have not known the session.
+    refusals: int = 0
+    #: It cannot be resumed, and is kept only until its calls have ended.
+    is_over: bool = False
+
+    def acknowledge(self, count: int) -> None:
+        if count > self.acknowledged:
+            del self.unacknowledged[:count - self.acknowledged]
+            self.acknowledged = count
+
+    def kill_time(self, call: OpenCall | None = None) -> float:
+        """When the call must be gone (U15). The default is the earliest time for a new call."""
+        if call and call.number in self.disowned:
+            return self.disowned[call.number]
+        own: float = call.request.get("lease_ms", 0) / 1000 if call else 0
+        return self.renewed + max(own, self.lease) - self.lease / 4
+
+    def must_stop(self, call: OpenCall) -> bool:
+        return (self.is_over or call.number in self.disowned
+                or now() >= self.kill_time(call) - self.lease / 4)
+
+    def fields_to_resume(self, calls: Iterable[OpenCall], ended: Iterable[EndedCall]) -> Json:
+        """These fields of `hello` also let a restarted stepd adopt the calls (U12)."""
+        unconfirmed = {_call_in(line) for line in self.unacknowledged if line.startswith(RESULT)}
+        named = [each for each in ended if each[0] in unconfirmed]
+        named += [(call.number, call.request.get("ticket"), now() - call.arrived)
+                  for call in calls if call.number not in self.disowned]
+        return {"session": self.id, "received": self.received, "last_call": self.last_call,
+                "calls": [{"call": number, "ticket": ticket, "elapsed_ms": round(seconds * 1000)}
+                          for number, ticket, seconds in named[-TICKETS_MAX:] if ticket]}
+
+    def take_over(self, old: "Session", adopted: set[int], calls: Collection[OpenCall]) -> None:
+        """Repeats the messages about the adopted calls, and disowns the other calls."""
+        lines = [line for line in old.unacknowledged if _call_in(line) in adopted]
+        repeated = set(lines)
+        asks = [line for call in calls if call.number in adopted
+                for line in (call.asks or {}).values() if line not in repeated]
+        self.unacknowledged = asks + lines
+        self.last_call = old.last_call
+        self.disowned = {call.number: old.kill_time(call) for call in calls
+                         if call.number not in adopted}
+
+
+def _call_in(line: bytes) -> int | None:
+    head = HEAD.match(line)
+    return int(head[2]) if head else None

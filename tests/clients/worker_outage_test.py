@@ -1,0 +1,231 @@
+"""The calls of every kind of worker, while stepd or its database is away."""
+
+import shlex
+import signal
+import sys
+import time
+from datetime import datetime
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "workers"))
+from harness import HERE, PLUGIN, PYTHON, TREE, Scenario, listed_workers, submit  # noqa: E402
+from case import case, main, require, require_in, shown, step, wait_for  # noqa: E402
+from held_calls import reason  # noqa: E402
+from postgres import Cluster  # noqa: E402
+from released_flows import unpack_sources  # noqa: E402
+
+LEASE = 8
+CONFIG = f'worker_lease = "{LEASE}s"\nstop_grace = "4s"\n'
+# A long call is then stopped after 8 s, killed after 10 s, and lost after 12 s.
+SHORT_OUTAGE = f'{CONFIG}worker_outage = "{LEASE}s"\n'
+EMBEDDED = {"python": "python", "node": "node"}
+KINDS = EMBEDDED | {
+    "plugin": PLUGIN,
+    "python-supervised": shlex.join(["env", "-C", str(HERE), PYTHON, "-Bm", "stepd", "worker",
+                                     "worker"]),
+    "node-supervised": shlex.join(["node", f"{TREE}/sdk/node/bin/stepd-node.js", "worker",
+                                   f"{HERE}/worker.mjs"])}
+
+
+def start_workers(test, kinds=KINDS, **settings):
+    """Each worker has its kind as its label."""
+    workers = [test.launch(command, labels=[kind], **settings) for kind, command in kinds.items()]
+    wait_for("the workers connect",
+             lambda: {each.name for each in workers} <= listed_workers(test.daemon).keys())
+    return workers
+
+
+def submit_each(test, kinds=KINDS, step_type="check.plain", timeout="10m"):
+    return [submit(test.daemon, {"steps": [step("it", step_type, runs_on=kind, timeout=timeout,
+                                                retry={"attempts_max": 1})]}) for kind in kinds]
+
+
+def begin_each(test, *arguments, **more):
+    return [test.next_call(job) for job in submit_each(test, *arguments, **more)]
+
+
+def require_undisturbed(calls, seconds):
+    until = time.monotonic() + seconds
+
+    def has_passed():
+        for call in calls:
+            require(not call.is_asked_to_stop(), f"{call} was stopped")
+        return time.monotonic() > until
+    wait_for("the outage is over", has_passed, interval=0.3)
+
+
+def finish(test, calls, *earlier_outcomes):
+    for call in calls:
+        if call.runs():
+            call.end()
+        test.ends(call["job"], "succeeded", *earlier_outcomes, "succeeded")
+
+
+@case("U12 U15 U16: calls and results outlast two outages of stepd", (), CONFIG)
+def _(daemon):
+    daemon.start()
+    with Scenario(daemon) as test:
+        start_workers(test)
+        long, cancelled = begin_each(test), begin_each(test, step_type="check.saga")
+
+        for end in daemon.stop, daemon.kill:
+            ending, saving = begin_each(test), begin_each(test)
+            end()
+            for call in ending:
+                call.end()
+            for call in saving:
+                call.send("save", checkpoint=1)
+            require_undisturbed(long, LEASE + 1)
+            daemon.start()
+
+            require(not any(call.answer()["stopped"] for call in saving), "a save has failed")
+            finish(test, ending + saving)
+
+        for call in cancelled:
+            daemon.stepctl("job", "cancel", call["job"])
+            call.end("await_stop")
+            test.next_call(call["job"], phase="compensate").end()
+        finish(test, long)
+        require(not test.new_calls, test.new_calls)
+
+
+@case("U15 U16 N4: calls and results outlast the database and a kill before their commit", (),
+      CONFIG)
+def _(daemon):
+    with Cluster(daemon) as cluster:
+        host = cluster.add_behind_proxy(lease=9)
+        cluster.start()
+        with Scenario(host) as test:
+            start_workers(test)
+            long = begin_each(test)
+
+            for is_killed in False, True:
+                ending, saving = begin_each(test), begin_each(test)
+                # The host still answers pings for four seconds, but cannot record the results.
+                host.proxy.cut(refuse=True)
+                for call in ending:
+                    call.end()
+                for call in saving:
+                    call.send("save", checkpoint=1)
+                require_undisturbed(long, 2 if is_killed else LEASE + 5)
+                if is_killed:
+                    host.kill()
+                host.proxy.restore()
+                if is_killed:
+                    host.start()
+
+                require(not any(call.answer()["stopped"] for call in saving), "a save has failed")
+                finish(test, ending + saving)
+            finish(test, long)
+
+
+@case("U15 A8: a worker that is cut off ends its calls before they are repeated or undone", (),
+      SHORT_OUTAGE)
+def _(daemon):
+    daemon.start()
+    with Scenario(daemon) as test:
+        proxy = test.proxy()
+        start_workers(test, proxy=proxy)
+        # These calls ignore their stop. The scenario fails if one overlaps with its successor.
+        cancelled = begin_each(test, step_type="check.saga")
+        repeated = begin_each(test, timeout="10s")
+
+        proxy.silence()
+        silent_since = time.time()
+        test.launch("node", labels=list(KINDS), slots=10)
+        for call in cancelled:
+            daemon.stepctl("job", "cancel", call["job"])
+
+        until = wait_for("why has a time",
+                         lambda: reason(daemon, repeated[0]["job"], "running").get("until"))
+        require(LEASE < datetime.fromisoformat(until).timestamp() - silent_since < 2 * LEASE, until)
+        finish(test, [test.next_call(call["job"]) for call in repeated], "lost")
+        for call in cancelled:
+            test.next_call(call["job"], phase="compensate").end()
+
+
+@case("U15 A8: a session that returns keeps its long call and does not begin a lost one", (),
+      CONFIG)
+def _(daemon):
+    daemon.start()
+    with Scenario(daemon) as test:
+        proxy = test.proxy()
+        start_workers(test, proxy=proxy)
+        long = begin_each(test)
+
+        proxy.silence()
+        unsent = submit_each(test, timeout="5s")
+        for job in unsent:
+            wait_for("the call is lost", lambda: test.outcomes(job))
+            daemon.stepctl("job", "cancel", job)
+        proxy.cut()
+        proxy.restore()
+
+        finish(test, begin_each(test) + long)
+        require(not test.new_calls, test.new_calls)
+
+
+@case("U5 U15: a worker that never exits goes on beside a stuck call", (), SHORT_OUTAGE)
+def _(daemon):
+    def capacities():
+        return [each["capacity"] for each in listed_workers(daemon).values()]
+
+    daemon.start()
+    with Scenario(daemon) as test:
+        workers = start_workers(test, EMBEDDED, exits=False, stop_limit_ms=200, slots=2)
+        stuck = begin_each(test, EMBEDDED, "check.saga")
+
+        for call in stuck:
+            daemon.stepctl("job", "cancel", call["job"])
+            wait_for("the job asks for attention", lambda: shown(daemon, call["job"])["attention"])
+            require_in("restart its worker", reason(daemon, call["job"], "stopping")["message"])
+        finish(test, begin_each(test, EMBEDDED))
+        require(not test.new_calls, f"an undo has overtaken its call: {test.new_calls}")
+
+        for worker in workers:
+            worker.was_frozen = True
+            worker.process.send_signal(signal.SIGSTOP)
+        wait_for("the sessions end", lambda: not listed_workers(daemon))
+        for worker in workers:
+            worker.process.send_signal(signal.SIGCONT)
+
+        wait_for("only the free slots are offered", lambda: capacities() == [1, 1])
+        for call in stuck:
+            test.next_call(call["job"], phase="compensate").end()
+            done = test.ends(call["job"], "cancelled", "lost", "succeeded")
+            require(not done["attention"], done)
+            call.end()
+        wait_for("all slots are offered", lambda: capacities() == [2, 2])
+
+
+@case("U6 U15: a released worker keeps its lease in a pool with a new one", (),
+      f'{CONFIG}worker_outage = "10m"\n')
+def _(daemon):
+    old = {"PYTHONPATH": f"{unpack_sources('26200009', daemon.place)}/sdk/python/src"}
+    kinds = {"python": KINDS["python-supervised"]}
+    daemon.start()
+    with Scenario(daemon) as test:
+        workers = [*start_workers(test, kinds, slots=1),
+                   *start_workers(test, kinds, slots=1, environment=old)]
+        require(len(daemon.get("/v1/workers")["pools"]) == 1, "the workers are in two pools")
+        calls = {call.worker: call for call in begin_each(test, ["python"] * 2)}
+        of_new, of_old = (calls[worker]["job"] for worker in workers)
+
+        workers[0].process.terminate()
+        test.wait_for_drain(workers[0])
+        for worker in workers:
+            worker.kill()
+
+        wait_for("the released worker's call is lost", lambda: test.outcomes(of_old) == ["lost"])
+        for _ in "the session", "the journal":
+            until = wait_for("why has a time", lambda: reason(daemon, of_new, "running")["until"])
+            require(datetime.fromisoformat(until).timestamp() > time.time() + 400, until)
+            daemon.stop()
+            daemon.start()
+        require("while calls were running" not in daemon.log.read_text("utf-8"),
+                "the dead worker has held up the stop")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
