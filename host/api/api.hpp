@@ -108,6 +108,8 @@ struct ApiSettings {
   std::function<std::vector<ConnectionUsage>()> connection_usage = [] {
     return std::vector<ConnectionUsage>();
   };
+  std::string host_name{};
+  std::size_t calls_max = 0;  // This is the setting `workers`.
   /// What readiness goes by; it must not block. Without it, the host counts as serving.
   std::function<workers::HostState()> host_state{};
   /// What liveness goes by: how long the engine has not reacted. It must not block.

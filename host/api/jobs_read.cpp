@@ -257,6 +257,7 @@ Answer show_why(const Scope& scope, Request& request) {
     of_hosts.write_holder(json);
     reasons = of_hosts.added_to(std::move(reasons));
   }
+  if (scope.host.is_draining()) add_only_host_draining(reasons, job);
   write_reasons(json, "reasons", reasons);
   if (is_resumable(scope, loaded, job)) json.member("resumable", true);
   json.end_object();

@@ -153,13 +153,14 @@ void write_webhooks(Page& page, const Webhooks* webhooks) {
   }
 }
 
-/// Without samples unless the store is shared.
-void write_hosts(Page& page, runtime::Host& host) {
-  storage::Hosts* hosts = host.hosts();
-  const storage::HostList list = hosts == nullptr ? storage::HostList{} : hosts->list();
+/// Without samples unless the store is shared, or its only host is draining.
+void write_hosts(Page& page, const Scope& scope) {
+  const runtime::Host& host = scope.host;
+  const bool has_samples = scope.host.hosts() != nullptr || host.is_draining();
+  const storage::HostList list = has_samples ? all_hosts(scope) : storage::HostList{};
   page.family("hosts", "gauge", "Hosts of a shared store, by state.");
   for (const HostState state : host_states) {
-    if (hosts != nullptr) page.sample(count_hosts(list, state), {{"state", name_of(state)}});
+    if (has_samples) page.sample(count_hosts(list, state), {{"state", name_of(state)}});
   }
   page.family("host_jobs_held", "gauge", "Jobs of a shared store that this host holds.");
   if (const storage::HostLine* own = host_with(list, host.epoch())) page.sample(own->jobs_held);
@@ -224,7 +225,7 @@ std::optional<Page> recorded_figures(const Scope& scope,
   write_limits(page, limits);
   write_schedules(page, schedule_figures(host.reader()));
   write_failed_schedule_jobs(page, schedules_with_failed_jobs(scope));
-  write_hosts(page, host);
+  write_hosts(page, scope);
   write_workers(page, listed_workers(scope));
   const std::vector<BacklogFigures> backlogs = backlog_figures(scope, loads);
   write_backlogs(page, of_step_types(backlogs));

@@ -179,6 +179,7 @@ Answer show_saga(const Scope& scope, Request& request) {
     if (storage::Hosts* hosts = scope.host.hosts()) {
       reasons = HostReasons(*hosts, state).added_to(std::move(reasons));
     }
+    if (scope.host.is_draining()) add_only_host_draining(reasons, state);
   }
   Reply reply;
   JsonWriter json(reply.body);

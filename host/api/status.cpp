@@ -169,8 +169,8 @@ Answer show_status(const Scope& scope, Request&) {
   json.member("version", scope.settings.version);
   json.member("started_at", to_text(health.started_at));
   write_storage(json, facts, health.storage_trouble);
-  if (storage::Hosts* hosts = scope.host.hosts()) {
-    write_hosts_status(json, hosts->list(), scope.host.epoch());
+  if (scope.host.hosts() != nullptr || scope.host.is_draining()) {
+    write_hosts_status(json, all_hosts(scope), scope.host.epoch());
     json.member_or_null("clock_trouble", health.clock_trouble);
   }
   write_counts(json, scope.host.reader().counts());

@@ -29,9 +29,13 @@ engine::Outcome lost_with_lease(const engine::Usage& used) {
 }  // namespace
 
 LeaseGuard::Running::Running(const engine::CallRequest& call)
-    : on_worker(call.on_worker), has_own_lease(call.worker_lease != engine::Duration{}) {
-  engine::assert_that(on_worker || !has_own_lease, call.id.job,
-                      "only a worker's call outlives its host's lease");
+    : on_worker(call.on_worker),
+      has_own_lease(call.worker_lease != engine::Duration{}),
+      extension(call.lease_extension) {
+  engine::assert_that(on_worker ? extension == engine::Duration{} : !has_own_lease, call.id.job,
+                      "a call goes either by its worker's lease or by its host's");
+  engine::assert_that(on_worker || !call.is_adopted, call.id.job,
+                      "only a worker's call is adopted");
 }
 
 LeaseGuard::LeaseGuard(Surroundings surroundings, engine::Duration lease)
@@ -44,7 +48,10 @@ void LeaseGuard::start(std::vector<engine::BoxedCall> requests) {
     // An adopted call runs already, so it cannot be held back (U12).
     std::vector<engine::BoxedCall> adopted;
     for (engine::BoxedCall& call : requests) {
-      if (call->is_adopted) running_.emplace(call->id, Running(*call));
+      if (call->is_adopted) {
+        const bool is_new = running_.emplace(call->id, Running(*call)).second;
+        engine::assert_that(is_new, call->id.job, "a call is adopted only while no session has it");
+      }
       std::vector<engine::BoxedCall>& list = call->is_adopted ? adopted : held_;
       list.push_back(std::move(call));
     }
@@ -60,11 +67,13 @@ std::vector<engine::BoxedCall> LeaseGuard::admit_held() {
   if (held_.empty()) return {};
   const bool needs_timer =
       std::ranges::any_of(held_, [](const engine::BoxedCall& call) { return !call->on_worker; });
-  if (needs_timer && !is_armed_ && allows_calls()) {
+  if (needs_timer && !armed_for_ && allows_calls()) {
     at_.kill_at(lease_.kill_at());
-    is_armed_ = true;
+    armed_for_ = lease_.kill_at();
   }
-  if ((needs_timer && !is_armed_) || !allows_calls()) return {};
+  if ((needs_timer && !armed_for_) || !allows_calls()) return {};
+  engine::assert_that(!needs_timer || armed_for_ == lease_.kill_at(), held_.front()->id.job,
+                      "a call starts only while the kill timer is set to the end of the lease");
   for (const engine::BoxedCall& call : held_) {
     const bool is_new = running_.emplace(call->id, Running(*call)).second;
     if (is_new && !call->on_worker) ++running_here_;
@@ -72,15 +81,31 @@ std::vector<engine::BoxedCall> LeaseGuard::admit_held() {
   return std::exchange(held_, {});
 }
 
-void LeaseGuard::disarm_if_idle() {
-  if (running_here_ == 0 && std::exchange(is_armed_, false)) at_.kill_at(std::nullopt);
+/// Only outside the lease does a call have to end.
+bool LeaseGuard::must_end(const Running& call) const {
+  return !call.has_own_lease && (is_revoked_ || now() >= lease_.stop_at() + call.extension);
+}
+
+/// Extensions count only outside the lease, because within it any call may start.
+engine::SteadyPoint LeaseGuard::kill_time() const {
+  if (allows_calls() || running_here_ == 0) return lease_.kill_at();
+  engine::Duration shortest = engine::Duration::max();
+  for (const auto& [id, call] : running_) {
+    if (!call.on_worker) shortest = std::min(shortest, call.extension);
+  }
+  return lease_.kill_at() + shortest;
+}
+
+void LeaseGuard::update_timer() {
+  const auto time = running_here_ == 0 ? std::nullopt : std::optional(kill_time());
+  if (std::exchange(armed_for_, time) != time) at_.kill_at(time);
 }
 
 void LeaseGuard::renew(engine::SteadyPoint sent_at) {
   {
     const std::scoped_lock lock(mutex_);
     lease_.renew(sent_at);
-    if (is_armed_) at_.kill_at(lease_.kill_at());
+    update_timer();
     if (held_.empty()) return;
   }
   start({});
@@ -97,14 +122,14 @@ void LeaseGuard::revoke() {
 LeaseGuard::Standing LeaseGuard::enforce() {
   const std::scoped_lock in_order(runner_mutex_);
   std::unique_lock lock(mutex_);
-  disarm_if_idle();
+  update_timer();
   Standing standing{.allows_calls = allows_calls(),
                     .running = running_.size(),
-                    .is_overdue = running_here_ != 0 && now() > lease_.kill_at()};
+                    .is_overdue = armed_for_ && now() > *armed_for_};
   if (standing.allows_calls) return standing;
   std::vector<engine::CallId> calls;
   for (auto& [call, state] : running_) {
-    if (state.has_own_lease && !is_revoked_) {
+    if (!must_end(state)) {
       --standing.running;
       continue;
     }
@@ -157,7 +182,7 @@ void LeaseGuard::ended(std::vector<engine::CallReported> reports) {
       report.outcome = lost_with_lease(report.outcome.used);
     }
     // Within the lease the timer is left to `enforce`, which saves two system calls for each call.
-    if (running_here_ == 0 && !allows_calls()) disarm_if_idle();
+    if (armed_for_ && !allows_calls()) update_timer();
   }
   at_.sink.ended(std::move(reports));
 }

@@ -16,7 +16,8 @@ namespace stepd::cluster {
 /// Lets calls run only within the host's lease (N4). It wraps the call runner and the runner's
 /// sink. Outside the lease it holds starts back and stops running calls, which end as `lost` (N6).
 /// It also repeats a call's questions while the database is away. The process is not killed for
-/// the calls of workers, which have a lease of their own (U6). Any thread.
+/// the calls of workers, which have a lease of their own (U6). For a call with an extension, the
+/// lease ends so much later. Any thread.
 class LeaseGuard final : public runtime::AttemptRunner, public runtime::AttemptSink {
  public:
   struct Surroundings {
@@ -65,14 +66,17 @@ class LeaseGuard final : public runtime::AttemptRunner, public runtime::AttemptS
     explicit Running(const engine::CallRequest& call);
 
     bool on_worker = false;
-    bool has_own_lease = false;  // It outlasts an outage of the database (U15).
+    bool has_own_lease = false;    // It outlasts an outage of the database (U15).
+    engine::Duration extension{};  // See `CallRequest::lease_extension`.
     Stopped stopped = Stopped::no;
   };
 
-  // These three need `mutex_`.
+  // These five need `mutex_`.
   [[nodiscard]] bool allows_calls() const { return !is_revoked_ && lease_.allows_calls(now()); }
   [[nodiscard]] std::vector<engine::BoxedCall> admit_held();
-  void disarm_if_idle();
+  [[nodiscard]] bool must_end(const Running& call) const;
+  [[nodiscard]] engine::SteadyPoint kill_time() const;
+  void update_timer();
 
   void note_stop(const engine::CallId& call);
   /// False: the call is to stop, so its question is not repeated.
@@ -87,7 +91,8 @@ class LeaseGuard final : public runtime::AttemptRunner, public runtime::AttemptS
   std::condition_variable stopped_;
   Lease lease_;
   bool is_revoked_ = false;
-  bool is_armed_ = false;  // always while a call runs in this host
+  std::optional<engine::SteadyPoint>
+      armed_for_;  // It is always set while a call runs in this host.
   std::vector<engine::BoxedCall> held_;
   std::map<engine::CallId, Running> running_;
   std::size_t running_here_ = 0;  // These of `running_` are not on workers.

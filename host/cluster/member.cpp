@@ -69,7 +69,8 @@ Member::Member(Surroundings surroundings, storage::HostIdentity identity)
       relay_({.hosts = at_.hosts,
               .clock = at_.clock,
               .act_here = [this](auto verbs) { return at_.host.act_here(std::move(verbs)); },
-              .log = at_.log}) {
+              .log = at_.log,
+              .on_wanted = [this](auto wanted) { at_.host.jobs_wanted(std::move(wanted)); }}) {
   at_.host.share(at_.store, at_.committer_reader, *this);
 }
 
@@ -285,6 +286,18 @@ std::vector<engine::Verdict> Member::act(std::vector<engine::VerbRequested> verb
 }
 
 void Member::tell(engine::VerbRequested verb) { relay_.tell(std::move(verb)); }
+
+/// Only the holders react, and one message to each host costs less than looking them up.
+void Member::ask_for_jobs(engine::JobsWanted wanted) {
+  const engine::Epoch own = membership().epoch;
+  const std::string body = encode_message(std::move(wanted));
+  const storage::HostList list = heartbeat_.last_answer().value_or(storage::HostList{});
+  std::vector<storage::HostMessage> messages;
+  for (const storage::HostLine& host : list.hosts) {
+    if (host.epoch != own) messages.push_back({own, host.epoch, body});
+  }
+  at_.hosts.send(messages);
+}
 
 /// A host that has died confirms nothing, so this waits for as long as its burial may take.
 std::optional<std::string> Member::wait_for_confirmation() try {

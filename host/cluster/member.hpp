@@ -32,7 +32,7 @@ namespace stepd::cluster {
 ///   start(), then is_ready() until it is true
 ///   stop_waiting(), LiveHost::stop(...), stop()
 ///
-/// `offer`, `is_draining` and the functions of Peers are for any thread.
+/// `offer`, `is_draining`, `ask_for_jobs` and the functions of Peers are for any thread.
 class Member final : public runtime::Peers {
  public:
   /// Borrowed; all outlive it. `clock` is the host's.
@@ -64,6 +64,8 @@ class Member final : public runtime::Peers {
   [[nodiscard]] bool is_ready();
   /// Instead of `LiveHost::offer`.
   void offer(runtime::LiveHost::Plugins plugins);
+  /// Asks the other hosts to release these jobs (U17), without waiting. Throws StoreError.
+  void ask_for_jobs(engine::JobsWanted wanted);
   /// Those who wait for another host soon get an answer.
   void stop_waiting();
   /// False: a thread still waits for the database, and the destructor would wait with it.

@@ -15,15 +15,16 @@ namespace {
 using engine::codec::Reader;
 using engine::codec::Writer;
 
-constexpr std::uint64_t message_version = 2;
+constexpr std::uint64_t message_version = 3;
 
 const engine::PreparedRerun* prepared_for(const engine::VerbRequested& asked) {
   const auto& all = asked.verb.prepared;
   return all && all->contains(asked.job) ? &all->at(asked.job) : nullptr;
 }
 
-/// A host of release 1.1 reads only version 1.
+/// A host of release 1.1 reads only version 1, and one of 1.2 also version 2.
 std::uint64_t lowest_version_for(const VerbMessage& message) {
+  if (std::holds_alternative<engine::JobsWanted>(message)) return 3;
   const auto* forwarded = std::get_if<ForwardedVerbs>(&message);
   return forwarded != nullptr && std::ranges::any_of(forwarded->verbs, prepared_for) ? 2 : 1;
 }
@@ -132,8 +133,11 @@ std::vector<Item> read_items(Reader& reader, Item (*read_item)(Reader&)) {
 std::string encode_message(const VerbMessage& message) {
   Writer writer;
   writer.version(lowest_version_for(message));
-  writer.flags(std::holds_alternative<ForwardedVerbs>(message));
-  if (const auto* forwarded = std::get_if<ForwardedVerbs>(&message)) {
+  const auto* wanted = std::get_if<engine::JobsWanted>(&message);
+  writer.flags(std::holds_alternative<ForwardedVerbs>(message), wanted != nullptr);
+  if (wanted != nullptr) {
+    writer(wanted->jobs);
+  } else if (const auto* forwarded = std::get_if<ForwardedVerbs>(&message)) {
     writer(forwarded->ticket, forwarded->expires_at);
     write_items(writer, forwarded->verbs);
   } else {
@@ -148,15 +152,18 @@ VerbMessage decode_message(std::string_view bytes) {
   Reader reader("message from another host", bytes);
   reader.version(message_version);
   bool has_verbs = false;
+  bool has_jobs = false;
   std::uint64_t ticket = 0;
-  reader.flags(has_verbs);
-  reader(ticket);
+  reader.flags(has_verbs, has_jobs);
   VerbMessage message;
-  if (has_verbs) {
+  if (has_jobs) {
+    reader(message.emplace<engine::JobsWanted>().jobs);
+  } else if (has_verbs) {
     engine::TimePoint expires_at;
-    reader(expires_at);
+    reader(ticket, expires_at);
     message = ForwardedVerbs{ticket, expires_at, read_items(reader, read_verb)};
   } else {
+    reader(ticket);
     message = ReturnedVerdicts{ticket, read_items(reader, read_verdict)};
   }
   reader.end();

@@ -8,8 +8,8 @@
 
 #include "host/engine/engine.hpp"
 
-/// What hosts send each other about verbs (N7). Neighbouring versions exchange these, so the format
-/// has a version and may only grow.
+/// What hosts send each other about verbs (N7) and the jobs of returning workers (U17).
+/// Neighbouring versions exchange these, so the format has a version and may only grow.
 namespace stepd::cluster {
 
 struct ForwardedVerbs {
@@ -21,7 +21,7 @@ struct ReturnedVerdicts {
   std::uint64_t ticket = 0;
   std::vector<engine::Verdict> verdicts{};  // one for each verb
 };
-using VerbMessage = std::variant<ForwardedVerbs, ReturnedVerdicts>;
+using VerbMessage = std::variant<ForwardedVerbs, ReturnedVerdicts, engine::JobsWanted>;
 
 [[nodiscard]] std::string encode_message(const VerbMessage& message);
 /// Leaves out hints at operations that this stepd does not have. Throws UnreadableRecord.

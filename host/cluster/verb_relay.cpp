@@ -174,6 +174,8 @@ engine::Duration VerbRelay::receive() {
 /// Beyond its capacity the queue drops what other hosts send, as the database may.
 void VerbRelay::take(const storage::HostMessage& message) try {
   VerbMessage decoded = decode_message(message.body);
+  if (auto* wanted = std::get_if<engine::JobsWanted>(&decoded))
+    return at_.on_wanted(std::move(*wanted));
   if (auto* asked = std::get_if<ForwardedVerbs>(&decoded)) {
     return tasks_.put([&](std::vector<Task>& tasks) {
       if (tasks.size() < 2 * tasks_max) tasks.push_back({message.from, std::move(*asked)});

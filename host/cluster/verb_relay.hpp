@@ -31,6 +31,7 @@ class VerbRelay {
     const runtime::Clock& clock;
     std::function<Verdicts(Verbs)> act_here;  // see LiveHost
     Log log;
+    std::function<void(engine::JobsWanted)> on_wanted{};  // It must not block.
   };
   explicit VerbRelay(Surroundings surroundings);
   ~VerbRelay() { request_stop(); }

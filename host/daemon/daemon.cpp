@@ -244,6 +244,8 @@ http::HttpSettings Daemon::server_settings() {
   settings.api.plugins = &plugins_;
   settings.api.rescans_plugins = config_.dev;
   settings.api.workers = &workers_;
+  settings.api.host_name = config_.store.host_name;
+  settings.api.calls_max = config_.workers;
   settings.api.host_state = [this] { return workers_.host_state(); };
   settings.api.unresponsive_for = [this] { return host_.unresponsive_for(); };
   settings.api.webhooks = &webhooks_.webhooks();

@@ -30,6 +30,7 @@ workers::Settings WorkerService::settings_of(const Config& config) {
   if (member_ == nullptr) return settings;
   settings.host_name = config.store.host_name;
   settings.shares_work = [this] { return member_->shares_work(); };
+  settings.ask_for_jobs = [this](auto wanted) { member_->ask_for_jobs(std::move(wanted)); };
   settings.on_lines = [this](const std::vector<workers::WorkerLine>& lines) {
     member_->catalogues().offer_workers(workers::encode_lines(lines));
   };
@@ -39,14 +40,15 @@ workers::Settings WorkerService::settings_of(const Config& config) {
 workers::HostState WorkerService::host_state() const {
   using workers::HostState;
   const HostState state = state_;
-  if (member_ == nullptr || state == HostState::starting) return state;
-  if (!member_->guard().has_lease()) return HostState::without_lease;
-  return member_->is_draining() ? HostState::draining : state;
+  if (state == HostState::starting) return state;
+  if (member_ != nullptr && !member_->guard().has_lease()) return HostState::without_lease;
+  const bool is_draining = member_ != nullptr ? member_->is_draining() : host_.is_draining();
+  return is_draining && state == HostState::serving ? HostState::draining : state;
 }
 
 void WorkerService::drain() {
   state_ = workers::HostState::stopping;
-  hub_.check_sessions();
+  hub_.begin_stop();
 }
 
 void WorkerService::offer(runtime::LiveHost::Plugins plugins) {

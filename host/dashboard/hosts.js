@@ -103,12 +103,13 @@ export function hosts(page) {
     every: () => 2000,
     load: async () => {
       const given = await read("/v1/hosts");
-      const isListed = given.hosts.some((/** @type {Host} */ host) => String(host.epoch) === epoch);
-      return { ...given, one: isListed && await readHost(epoch) };
+      const all = given.only_host ? [given.only_host] : given.hosts;
+      const isListed = all.some((/** @type {Host} */ host) => String(host.epoch) === epoch);
+      return { shared: given.shared, hosts: all, one: isListed && await readHost(epoch) };
     },
     /** @param {{shared: boolean, hosts: Host[], one: Host | false}} given */
     draw: ({ shared, hosts: all, one }) => (one ? hostDetails(one, all, page)
       : [make("h1", {}, say("nav.hosts")), make("section", { id: "hosts" },
-        shared ? hostList(all, page) : make("p", { class: "quiet" }, say("hosts.not_shared")))]),
+        hostList(all, page), !shared && make("p", { class: "quiet" }, say("hosts.not_shared")))]),
   };
 }

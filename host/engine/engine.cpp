@@ -115,6 +115,7 @@ Turn Engine::turn(std::span<Event> events, Now now) {
     std::visit([&state](auto& alternative) { state.on(alternative); }, event);
   }
   state.fire_timers(clock_leapt);
+  state.fire_adoption_timers();
   state.fire_worker_timers();
   if (state.resubscribe_at && *state.resubscribe_at <= now.steady) state.subscribe_plugins();
   for (std::size_t next = 0; next < state.touched.size(); ++next) {
@@ -165,6 +166,7 @@ std::optional<SteadyPoint> Engine::wake_at() const {
   consider(state_->resubscribe_at);
   consider(state_->lines_check_at);
   if (!state_->inherited_calls.empty()) consider(state_->inherited_calls.begin()->first);
+  if (!state_->reservations.empty()) consider(state_->reservations.begin()->first);
   // What the end of a batch brought about goes out with the next turn.
   const bool has_more =
       !state_->touched.empty() || !state_->requests.empty() || !state_->postings.empty();

@@ -170,7 +170,7 @@ struct SettingsChanged {
   std::vector<Subscription> subscriptions{};
   std::vector<StoredDefinition> queues_and_limits{};
 };
-/// Of a shared store: hosts have joined or ended, or one has begun or ceased to drain.
+/// Hosts have joined or ended, or one has begun or ceased to drain.
 struct HostsChanged {
   bool shares_work = false;  // another host is alive and does not drain
   bool draining = false;     // this one does (N9)
@@ -211,6 +211,12 @@ struct CallsKept {
   std::vector<CallId> calls{};
 };
 
+/// A worker has named calls of these jobs to another host. Their holder releases them as soon as
+/// it runs none of their calls itself (U17).
+struct JobsWanted {
+  std::vector<JobId> jobs{};
+};
+
 /// Replaces the quotas of all tenants. Running calls go on (Q12).
 struct QuotasChanged {
   Quotas quotas{};
@@ -221,7 +227,7 @@ using Event =
                  JobLoaded, WaitsMoved, CatalogueChanged, ShutdownAsked, ImportAsked, EventSent,
                  Mail, MessageSent, LetterAsked, SubscriptionAsked, DefinitionsAsked, FiringAsked,
                  SettingsChanged, HostsChanged, BodiesStarted, SlotsChanged, TrialAsked,
-                 QuotasChanged, CallNamed, CallsKept>;
+                 QuotasChanged, CallNamed, CallsKept, JobsWanted>;
 
 // Effects -----------------------------------------------------------------------------------------
 
@@ -359,7 +365,7 @@ struct EngineSettings {
   std::vector<Suspect> suspects{};      // see D8
   std::optional<double> trace_ratio{};  // see JobTrace; none: traces are off
   Duration worker_lease = engine::worker_lease;
-  Duration worker_outage{};         // A call's lease covers at most so long an outage (U15).
+  Duration worker_outage{};         // A call's lease covers at most so long an outage (N4, U15).
   std::uint32_t session_token = 0;  // See WorkerCall. It is random.
   bool simulates_waits = false;     // A rehearsal answers waits like other calls, so E14 is off.
   Quotas quotas{};

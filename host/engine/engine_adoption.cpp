@@ -4,8 +4,8 @@
 
 #include "host/engine/engine_state.hpp"
 
-/// Calls on workers that outlive their host: how one host leaves them, and how the next waits for
-/// them (U6) or adopts them (U12).
+/// Calls that outlive their host: how one host leaves them, and how the next waits for them (N6,
+/// U6), adopts them (U12) or passes their job to the host that their worker has reached (U17).
 namespace stepd::engine {
 
 void Engine::State::on(CallsKept& event) {
@@ -34,20 +34,101 @@ void Engine::State::detach(CallTrack& track) {
 
 /// A host that has a store to itself knows that the last pong was sent before its own start. The
 /// worker goes by the lease that it was told, which may be longer than this host's.
-void Engine::State::inherit_worker_calls(const JobState& job) {
+void Engine::State::inherit_calls(ActiveJob& active) {
+  const JobState& job = active.state();
   for (const StepIndex step : job.progress.active) {
     const StepState& state = job.steps[step];
     const CallId call{job.id, state.last_call};
-    if (!is_in_call(state) || !is_pool_build(state.module) || calls.find(call) != nullptr) continue;
-    calls.add(call, {.step = step, .phase = state.phase, .is_detached = true});
+    if (!is_in_call(state) || calls.find(call) != nullptr) continue;
+    const bool is_on_worker = is_pool_build(state.module);
+    const bool is_extended = is_shared() && state.worker.lease != Duration{};
+    if (!is_on_worker && (!is_extended || settings.crashed.contains(call))) continue;
     const SteadyPoint since = is_shared() ? now.steady : started_at.value_or(now.steady);
-    inherited_calls.emplace(since + std::max(settings.worker_lease, state.worker.lease), call);
+    const SteadyPoint lost_at =
+        since + std::max(is_on_worker ? settings.worker_lease : Duration{}, state.worker.lease);
+    calls.add(call, {.step = step, .phase = state.phase, .is_detached = true, .lost_at = lost_at});
+    inherited_calls.emplace(lost_at, call);
+    if (is_on_worker && is_shared() && state.worker.lease > settings.worker_lease) reserve(active);
+  }
+}
+
+/// A call that started here would tie the job to this host. A worker that still waits asks again
+/// well within this time.
+void Engine::State::reserve(ActiveJob& active) {
+  active.worker_use.reserved_until = now.steady + settings.worker_lease / 2;
+  reservations.emplace(active.worker_use.reserved_until, active.state().id);
+}
+
+void Engine::State::end_reservation(ActiveJob& active) {
+  active.worker_use.reserved_until = {};
+  active.worker_use.is_wanted = false;
+  touch(active);
+}
+
+bool Engine::State::has_detached_call(JobId id) const {
+  return std::ranges::any_of(calls.of(id), [](const CallTable::Call& call) {
+    return call.track.is_detached && !call.track.over;
+  });
+}
+
+void Engine::State::on(JobsWanted& event) {
+  for (const JobId id : event.jobs) {
+    ActiveJob* active = find(id);
+    if (active == nullptr || active->leaving || !has_detached_call(id)) continue;
+    reserve(*active);
+    active->worker_use.is_wanted = true;
+    withdraw_steps(*active);
+  }
+}
+
+bool Engine::State::passes_with_call(const ActiveJob& active, StepIndex step) const {
+  const JobState& job = active.state();
+  const auto is_it = [&](const CallTable::Call& call) {
+    return call.number == job.steps[step].last_call && call.track.is_detached && !call.track.over;
+  };
+  return active.worker_use.is_wanted && std::ranges::any_of(calls.of(job.id), is_it);
+}
+
+/// The next holder waits for each call's whole lease again. If the job were due at once, a claim
+/// would mostly come before the worker.
+void Engine::State::pass_on(const ActiveJob& active, JobHead& head) {
+  const JobId id = active.state().id;
+  calls.erase_if(
+      id, [](const CallTable::Call& call) { return call.track.is_detached && !call.track.over; });
+  assert_that(!has_call_alive(id), id, "a host releases no job of which it runs a call");
+  head.due = now.wall + settings.worker_lease / 4;
+  head.target = 0;
+}
+
+/// An adopted call is looked at again later, because its adoption may still fail (U12).
+void Engine::State::fire_adoption_timers() {
+  while (!inherited_calls.empty() && inherited_calls.begin()->first <= now.steady) {
+    const CallId call = inherited_calls.extract(inherited_calls.begin()).mapped();
+    const CallTrack* track = calls.find(call);
+    // A job that has left and come back has a later timer too.
+    if (track == nullptr || track->over || track->is_kept || track->lost_at > now.steady) continue;
+    if (!track->is_detached) {
+      inherited_calls.emplace(now.steady + settings.worker_lease, call);
+      continue;
+    }
+    const ActiveJob* active = find(call.job);
+    const bool was_on_host = active && !is_pool_build(active->state().steps[track->step].module);
+    const char* message = was_on_host ? "the host ended while the call was under way"
+                                      : "the host ended while a worker had the call";
+    CallReported lost{call, {.kind = OutcomeKind::lost, .error = {"lost", message, {}}}};
+    on(lost);
+  }
+  while (!reservations.empty() && reservations.begin()->first <= now.steady) {
+    const auto ended = reservations.extract(reservations.begin());
+    ActiveJob* active = find(ended.mapped());
+    if (active != nullptr && !active->leaving && active->worker_use.reserved_until == ended.key())
+      end_reservation(*active);
   }
 }
 
 void Engine::State::on(CallNamed& event) {
   ActiveJob* active = find(event.call.job);
-  if (active == nullptr && event.may_load) return defer(event.call.job, event);
+  if (active != nullptr ? active->leaving : event.may_load) return defer(event.call.job, event);
   adopt(active, event, false);
 }
 
@@ -75,6 +156,7 @@ void Engine::State::adopt(ActiveJob* active, const CallNamed& named, bool is_hel
         workers.slot_of_adopted(*request, active->tenant->worker_calls, step.worker.is_suspect);
     workers.take(track->worker_slot, *request);
     if (tenants.quotas()) update_at_quota(*active->tenant);
+    touch(*active);
     effects.push_back({.action = StartCall{std::move(request)}});
     const auto* stopping = std::get_if<Stopping>(&step.condition);
     if (stopping != nullptr && !stopping->is_withheld) {
@@ -89,13 +171,11 @@ OpenWorkerCalls Engine::open_worker_calls() const {
   OpenWorkerCalls open;
   for (const auto& [job, calls] : state_->calls.by_job()) {
     for (const auto& [number, track] : calls) {
-      if (track.is_on_worker()) open[{{job}, number}];
+      if (!track.is_on_worker()) continue;
+      std::optional<TimePoint>& lost_at = open[{{job}, number}];
+      if (track.is_detached && !track.is_kept)
+        lost_at = state_->now.wall + (track.lost_at - state_->now.steady);
     }
-  }
-  for (const auto& [at, call] : state_->inherited_calls) {
-    const CallTrack* track = state_->calls.find(call);
-    if (track != nullptr && track->is_detached)
-      open[call] = state_->now.wall + (at - state_->now.steady);
   }
   return open;
 }

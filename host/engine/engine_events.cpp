@@ -471,7 +471,7 @@ std::optional<LoadedJob> Engine::State::take_in(LoadedJob loaded) {
   set_ancestors(active, std::move(loaded.mail.ancestors));
   // First of all: the store gave them before anything else could end those waits (E5).
   for (GivenEvent& post : std::exchange(loaded.mail.posts, {})) give(active, std::move(post));
-  inherit_worker_calls(active.state());
+  inherit_calls(active);
   HostGone gone;
   for (const CallTable::Call& call : calls.of(id)) gone.alive.insert(call.number);
   for (const CallId& call : settings.crashed) {

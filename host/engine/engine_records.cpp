@@ -35,11 +35,21 @@ void complete_turn(CallRequest& turn, const JobState& job, const Catalogue& cata
 WorkerCall worker_call(const JobState& job, StepIndex step, const WorkerSlots::Slot& slot,
                        const WorkerSlots& workers, const EngineSettings& settings) {
   WorkerCall call{settings.worker_lease, settings.session_token, slot.is_suspect};
-  // Beside other hosts, the job could pass to one that the worker does not reach (U15).
-  if (!settings.shares_work && workers.has_call_leases(slot.pool)) {
+  if (workers.has_call_leases(slot.pool)) {
     call.lease = call_lease(*snapshot(job, step), job.steps[step].phase, settings);
   }
   return call;
+}
+
+/// A host that has a store to itself has no lease that a call could outlast (N4).
+WorkerCall host_call(const JobState& job, const CallStarted& call, const Catalogue& catalogue,
+                     const EngineSettings& settings) {
+  if (!settings.host_number) return {};
+  return {.lease = lease_extension(job, call, catalogue, settings)};
+}
+
+TimePoint call_deadline(const JobState& job, TimePoint end, TimePoint now) {
+  return is_in_overtime(job) ? std::min(end, now) : end;
 }
 
 /// A worker is told of the step's own `compensate`, which must not overtake the step's requests.
@@ -143,6 +153,8 @@ void Engine::State::follow_up(ActiveJob& active) {
   if (!active.permits.empty()) return_permits(active);
   if (active.state().gate) pass_gates(active);
   if (!foreign_targets.empty() || active.hand_over) plan_hand_over(active);
+  if (active.worker_use.reserved_until != SteadyPoint{} && !has_detached_call(active.state().id))
+    end_reservation(active);
   if (ending || draining) return;
   if (semaphores.has_damaged_limit()) park_at_damaged_limits(active);
   if (active.is_over_quota && join_quota_backlog(active)) return;
@@ -207,8 +219,9 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
                                const WorkerSlots::Slot& slot) {
   auto records = active.tallies ? tallied_records(active, step) : nullptr;
   Entries entries = start(active.state(), step, rulebook(), pool);
-  if (auto* started = pool != nullptr ? std::get_if<CallStarted>(&entries.back()) : nullptr) {
-    started->worker = worker_call(active.state(), step, slot, workers, settings);
+  if (auto* started = std::get_if<CallStarted>(&entries.back())) {
+    started->worker = pool != nullptr ? worker_call(active.state(), step, slot, workers, settings)
+                                      : host_call(active.state(), *started, *catalogue, settings);
   }
   active.write(std::move(entries), now.wall);
   if (active.hand_over) active.hand_over->last_calls.erase(step);
@@ -223,10 +236,8 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
               "a step is not called while one of its calls runs");
   if (active.permits.find(step) != nullptr) active.permits.use(step);
   auto request = std::make_unique<CallRequest>(request_of(active.state(), step, fencing_token));
-  if (request->deadline) {
-    const TimePoint end = end_of_deadline(active.state());
-    request->deadline = is_in_overtime(active.state()) ? std::min(end, now.wall) : end;
-  }
+  if (request->deadline)
+    request->deadline = call_deadline(active.state(), end_of_deadline(active.state()), now.wall);
   if (records) request->flow_records = std::move(records);
   request->depth = static_cast<std::uint32_t>(active.ancestors.size());
   if (request->is_function)
@@ -242,6 +253,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
     complete_for_worker(*request, active.state(), settings);
     workers.take(slot, *request);
   } else {
+    request->lease_extension = active.state().steps[step].worker.lease;
     // Quick calls are sent ahead as they are, before anybody could put a secret in.
     request->quick =
         request->secrets.empty() && !active.size.is_large() && lanes.is_quick(request->type);
@@ -296,6 +308,7 @@ void Engine::State::record(ActiveJob& active) {
     head.due = std::min(now.wall, active.head_on_record.due.value_or(now.wall));
   }
   if (release && active.hand_over) head.target = active.hand_over->target;
+  if (release && active.worker_use.is_wanted) pass_on(active, head);
   record_doubts(active, semaphores);
   for (const Entry& entry : active.draft().entries) {
     add_stop(active, entry);
@@ -509,7 +522,7 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   }
   if (!is_handed_over(active) && has_conditions_left(job)) return false;
   for (const StepIndex step : job.progress.active) {
-    if (is_in_call(job.steps[step])) return false;
+    if (is_in_call(job.steps[step]) && !passes_with_call(active, step)) return false;
     if (std::holds_alternative<Ready>(job.steps[step].condition) && is_called_here(active, step) &&
         obstacle(job, step, *catalogue) == Obstacle::none && !active.permits.waits(step)) {
       return false;

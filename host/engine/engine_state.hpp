@@ -70,6 +70,7 @@ struct Engine::State {
   void on(SlotsChanged& event);
   void on(CallNamed& event);
   void on(CallsKept& event);
+  void on(JobsWanted& event);
   void on(QuotasChanged& event);
 
   // What events come down to ----------------------------------------------------------------------
@@ -208,7 +209,7 @@ struct Engine::State {
   void claim_quota_backlog();
   [[nodiscard]] bool take_quota_backlog(JobsClaimed& event);
 
-  // Steps on workers (engine_workers.cpp, engine_adoption.cpp)
+  // Steps on workers (engine_workers.cpp)
   [[nodiscard]] bool is_for_workers(const JobState& job, StepIndex step) const;
   void leave_worker_lines(ActiveJob& active);
   [[nodiscard]] bool may_join_backlog(const ActiveJob& active,
@@ -225,11 +226,21 @@ struct Engine::State {
   void note_backlogs(const JobHead& head);
   void claim_backlogs();
   void take_backlogs(JobsClaimed& event);
-  /// Counts the calls that the job's last host gave to workers as running until their lease ends.
-  void inherit_worker_calls(const JobState& job);
+  void fire_worker_timers();
+
+  // Calls that outlive their host (engine_adoption.cpp)
+  /// Counts the calls that may have outlived the job's last host as running until their lease ends.
+  void inherit_calls(ActiveJob& active);
   void adopt(ActiveJob* active, const CallNamed& named, bool is_held_elsewhere);
   void detach(CallTrack& track);
-  void fire_worker_timers();
+  void reserve(ActiveJob& active);
+  void end_reservation(ActiveJob& active);
+  [[nodiscard]] bool has_detached_call(JobId id) const;
+  /// Says whether the job may be released although this step is in a call.
+  [[nodiscard]] bool passes_with_call(const ActiveJob& active, StepIndex step) const;
+  /// Forgets the calls of a wanted job as it is released, and gives its worker time to return.
+  void pass_on(const ActiveJob& active, JobHead& head);
+  void fire_adoption_timers();
 
   // Several hosts (engine_hosts.cpp)
   [[nodiscard]] bool is_shared() const { return settings.host_number.has_value(); }
@@ -239,11 +250,13 @@ struct Engine::State {
   // Hosts with different plugins (engine_builds.cpp)
   /// It is left to another host, and set aside as soon as its last calls here are over.
   [[nodiscard]] bool is_handed_over(const ActiveJob& active) const {
-    return draining || active.is_surplus || static_cast<bool>(active.hand_over);
+    return draining || active.is_surplus || active.worker_use.is_wanted ||
+           static_cast<bool>(active.hand_over);
   }
   /// The ready step is not left to the job's next host.
   [[nodiscard]] bool is_called_here(const ActiveJob& active, StepIndex step) const {
-    if (draining || active.is_surplus) return false;
+    if (draining || active.is_surplus || active.worker_use.reserved_until != SteadyPoint{})
+      return false;
     return !active.hand_over || active.hand_over->last_calls.contains(step);
   }
   void plan_hand_over(ActiveJob& active) const;
@@ -398,6 +411,7 @@ struct Engine::State {
   WorkerSlots workers;
   std::optional<SteadyPoint> lines_check_at;  // Stalled steps then return to their backlogs.
   std::multimap<SteadyPoint, CallId> inherited_calls;  // Each is lost then, unless it is adopted.
+  std::multimap<SteadyPoint, JobId> reservations;      // See `WorkerUse::reserved_until`.
   CheckPace checks;
   JobTimers timers;
   std::map<JobId, std::vector<Event>> deferred;  // events for jobs that are not here just now

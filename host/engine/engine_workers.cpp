@@ -186,22 +186,7 @@ void Engine::State::take_backlogs(JobsClaimed& event) {
   }
 }
 
-/// An adopted call is looked at again later, because its adoption may still fail (U12).
 void Engine::State::fire_worker_timers() {
-  while (!inherited_calls.empty() && inherited_calls.begin()->first <= now.steady) {
-    const CallId call = inherited_calls.begin()->second;
-    inherited_calls.erase(inherited_calls.begin());
-    const CallTrack* track = calls.find(call);
-    if (track == nullptr || track->over || track->is_kept) continue;
-    if (!track->is_detached) {
-      inherited_calls.emplace(now.steady + settings.worker_lease, call);
-      continue;
-    }
-    CallReported lost{call,
-                      {.kind = OutcomeKind::lost,
-                       .error = {"lost", "the host ended while a worker had the call", {}}}};
-    on(lost);
-  }
   if (!lines_check_at || now.steady < *lines_check_at) return;
   lines_check_at.reset();
   for (const JobId id : workers.stalled_jobs(settings.shares_work, now.steady)) {

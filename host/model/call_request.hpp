@@ -86,6 +86,7 @@ struct CallRequest {
   std::uint32_t depth = 0;    // So many steps with bodies are above a function's job.
   text::JsonText turn{};      // The host adds what the function is given, just before it runs (H2).
   JobId outermost{};  // The job is a body in the tree of this job. Zero: it is no body (F7).
+  Duration lease_extension{};  // The host's own request may outlast its lease by so long (N4).
   // Only `stepd worker` sets this JSON list of its labels. Such a call has no store (U14).
   text::JsonText worker_labels{};
 };

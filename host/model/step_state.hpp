@@ -173,7 +173,8 @@ struct PhaseCounts {
   friend bool operator==(const PhaseCounts&, const PhaseCounts&) = default;
 };
 
-/// What is recorded with a call on a worker. All is zero for other calls, and for those of 1.0.
+/// What is recorded with a call on a worker. All is zero for other calls, and for those of 1.0,
+/// except that a request which may outlast its host's lease has its extension in `lease` (N4).
 struct WorkerCall {
   Duration lease{};                 // A later host waits at least so long for the call (U6).
   std::uint32_t session_token = 0;  // The sessions of one run of a host share this (U12).

@@ -9,10 +9,20 @@
 #include <vector>
 
 #include "host/call/step_call.hpp"
+#include "host/system/kill_timer.hpp"
 
 namespace stepd::plugin_worker {
 
-using Clock = std::chrono::steady_clock;
+class HostSession;
+
+/// Unlike the steady clock, it goes on while the machine is suspended, as a lease does.
+struct Clock {
+  using duration = std::chrono::nanoseconds;
+  using rep = duration::rep;
+  using period = duration::period;
+  using time_point = std::chrono::time_point<Clock>;
+  static time_point now() { return time_point(plugin::time_since_boot()); }
+};
 
 /// The step types of one build, by name. The registry and the calls share them.
 using Steps = std::map<std::string, std::shared_ptr<const plugin::StepModule>, std::less<>>;
@@ -32,7 +42,7 @@ struct Call {
 
   // The session's lock guards the rest.
   bool is_stopped_by_host = false;
-  bool is_dropped = false;  // No session has it any more, so nothing is sent about it.
+  HostSession* session = nullptr;  // Nothing is sent about a call that no session has any more.
   Clock::time_point next_beat_at{};
   std::string unsent_beat{};
   std::uint64_t dropped_lines = 0;

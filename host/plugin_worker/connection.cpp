@@ -58,7 +58,7 @@ void send_text(WebSocket& socket, const std::string& frame) {
 }
 
 /// Waits for data or a wakeup of the session, and returns true for data.
-bool wait_for_data(WebSocket& socket, const Session& session) {
+bool wait_for_data(WebSocket& socket, const HostSession& session) {
   constexpr int wait_ms_max = 1000;
   if (socket.available() > 0) return true;
   std::array<pollfd, 2> watched{
@@ -92,7 +92,7 @@ std::string receive_text(WebSocket& socket) {
 }
 
 /// Runs one connection.
-void converse(Session& session, const Server& server) {
+void converse(HostSession& session, const Server& server) {
   WebSocket socket = open_socket(server, server.token(), session.patience());
   send_text(socket, session.hello());
   while (const auto frame = session.next_frame()) {
@@ -102,7 +102,7 @@ void converse(Session& session, const Server& server) {
 }
 
 /// Returns why the connection has failed, or an empty text.
-std::string failure_of_connection(Session& session, const Server& server) {
+std::string failure_of_connection(HostSession& session, const Server& server) {
   try {
     converse(session, server);
   } catch (const AccessDenied& denial) {
@@ -117,9 +117,7 @@ std::string failure_of_connection(Session& session, const Server& server) {
   return {};
 }
 
-}  // namespace
-
-void keep_connected(Session& session, const Server& server, const std::stop_token& stop) {
+void keep_one_connected(HostSession& session, const Server& server, const std::stop_token& stop) {
   constexpr milliseconds delay_min{100};
   constexpr milliseconds delay_max{2000};
   std::random_device chance;
@@ -135,13 +133,38 @@ void keep_connected(Session& session, const Server& server, const std::stop_toke
     if (was_welcomed) reported.clear();
     if (!failure.empty() && session.wants_connection() &&
         std::exchange(reported, failure) != failure) {
-      session.report(cluster::LogLine::Level::info, "waiting for stepd",
-                     to_text(server.address) + ": " + failure);
+      session.shared().report(cluster::LogLine::Level::info, "waiting for stepd",
+                              to_text(server.address) + ": " + failure);
     }
     const auto limit = std::chrono::ceil<milliseconds>(session.patience() / 4);
     delay = was_welcomed ? delay_min : std::min({2 * delay, delay_max, limit});
     const milliseconds pause = delay * std::uniform_int_distribution(50, 100)(chance) / 100;
-    std::condition_variable_any().wait_until(lock, stop, began_at + pause, [] { return false; });
+    std::condition_variable_any().wait_for(lock, stop, began_at + pause - Clock::now(),
+                                           [] { return false; });
+  }
+}
+
+}  // namespace
+
+void keep_connected(Session& session, const Server& server, const std::stop_token& stop) {
+  std::map<std::shared_ptr<HostSession>, std::jthread> threads;
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  while (!stop.stop_requested()) {
+    const HostSessions all = session.host_sessions();
+    try {
+      for (const auto& each : all) {
+        if (threads.contains(each)) continue;
+        threads.emplace(each, [each, &server](const std::stop_token& own_stop) {
+          keep_one_connected(*each, server, own_stop);
+        });
+      }
+    } catch (const std::system_error& error) {
+      all.front()->shared().report(cluster::LogLine::Level::warning, "not connected", error.what());
+    }
+    std::erase_if(threads,
+                  [&all](const auto& entry) { return std::ranges::count(all, entry.first) == 0; });
+    std::condition_variable_any().wait_for(lock, stop, milliseconds(100), [] { return false; });
   }
 }
 

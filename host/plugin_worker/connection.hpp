@@ -17,7 +17,8 @@ struct Server {
   std::function<std::string()> token{};
 };
 
-/// Carries the session's frames over a WebSocket, and opens another whenever that ends.
+/// Carries the frames of each of the build's sessions over a WebSocket, on a thread of its own, and
+/// opens another whenever that ends.
 void keep_connected(Session& session, const Server& server, const std::stop_token& stop);
 
 }  // namespace stepd::plugin_worker

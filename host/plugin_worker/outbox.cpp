@@ -25,11 +25,12 @@ void Outbox::acknowledge(std::uint64_t received) {
   }
 }
 
-void Outbox::keep_only(const std::set<std::uint64_t>& calls) {
-  Outbox old = std::exchange(*this, {});
-  for (Entry& entry : old.entries_) {
-    if (calls.contains(entry.call)) post(std::move(entry));
+Outbox Outbox::about(const std::set<std::uint64_t>& calls) const {
+  Outbox kept;
+  for (const Entry& entry : entries_) {
+    if (calls.contains(entry.call)) kept.post(entry);
   }
+  return kept;
 }
 
 }  // namespace stepd::plugin_worker

@@ -27,8 +27,8 @@ class Outbox {
   void acknowledge(std::uint64_t received);
   /// Sends all messages again that are not acknowledged.
   void rewind() { sent_ = 0; }
-  /// Begins a new session with the messages about these calls.
-  void keep_only(const std::set<std::uint64_t>& calls);
+  /// Returns the outbox of a new session, which has the messages about these calls.
+  [[nodiscard]] Outbox about(const std::set<std::uint64_t>& calls) const;
 
   [[nodiscard]] bool has_unsent() const { return sent_ < entries_.size(); }
   [[nodiscard]] const std::deque<Entry>& entries() const { return entries_; }

@@ -132,13 +132,13 @@ void EngineThread::turn(EngineMail& mail) {
     const bool says_something = turn.batch != 0 || !turn.effects.empty() || !turn.requests.empty();
     if (says_something) at_.hand_on(std::move(turn));
   } while (!rest.empty());
+  const auto load = engine_->load();
+  jobs_.store(load.jobs, std::memory_order_relaxed);
+  calls_.store(load.calls, std::memory_order_relaxed);
   for (auto& asked : mail.asked_for_steps) asked.set_value(engine_->steps_now());
   for (auto& asked : mail.asked_for_jobs) asked.set_value(engine_->jobs_in_memory());
   for (auto& asked : mail.asked_for_calls) asked.set_value(engine_->calls_by_tenant());
   for (auto& asked : mail.asked_for_worker_calls) asked.set_value(engine_->open_worker_calls());
-  const auto load = engine_->load();
-  jobs_.store(load.jobs, std::memory_order_relaxed);
-  calls_.store(load.calls, std::memory_order_relaxed);
   if (mail.winding_down) winding_down_ = true;
   if (mail.finishing_requests) finishing_requests_ = true;
   if (!(winding_down_ || finishing_requests_) || load.calls != 0) return;

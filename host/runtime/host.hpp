@@ -187,6 +187,9 @@ class Host {
   /// This host's, among `hosts`; zero until it has joined.
   [[nodiscard]] virtual engine::Epoch epoch() const { return {}; }
   [[nodiscard]] virtual HostHealth health() const = 0;
+  /// Drains or resumes a host that has a store to itself (N9). The others go by `hosts`.
+  virtual void set_draining(bool /*draining*/) {}
+  [[nodiscard]] virtual bool is_draining() const { return false; }
   /// By step type, with all that are loaded or have been called since the host began.
   [[nodiscard]] virtual std::vector<StepLoad> step_loads() = 0;
   /// Returns nothing if the engine does not answer in time.

@@ -477,6 +477,19 @@ void LiveHost::keep_calls(engine::CallsKept kept) {
   inbox_.put([&](EngineMail& mail) { mail.events.emplace_back(std::move(kept)); });
 }
 
+void LiveHost::jobs_wanted(engine::JobsWanted wanted) {
+  inbox_.put([&](EngineMail& mail) { mail.events.emplace_back(std::move(wanted)); });
+}
+
+/// The engine answers a question after its turn, so `health` then counts all calls that it starts.
+void LiveHost::set_draining(bool draining) {
+  inbox_.put([&](EngineMail& mail) {
+    draining_.store(draining);
+    mail.events.emplace_back(engine::HostsChanged{.draining = draining});
+  });
+  static_cast<void>(calls_by_tenant());
+}
+
 std::optional<engine::OpenWorkerCalls> LiveHost::open_worker_calls() {
   if (waiting_.load() || !is_up() || closed_.load()) return std::nullopt;
   return engine_->open_worker_calls();

@@ -116,6 +116,8 @@ class LiveHost final : public Host, public AttemptSink {
   bool adopt_then(engine::CallNamed named, ReplyDesk::OnSaved then);
   /// It must come before `stop`.
   void keep_calls(engine::CallsKept kept);
+  /// Another host asks for these jobs (U17).
+  void jobs_wanted(engine::JobsWanted wanted);
   /// Returns nothing if the engine does not run, or does not answer within a second.
   [[nodiscard]] std::optional<engine::OpenWorkerCalls> open_worker_calls();
 
@@ -199,6 +201,8 @@ class LiveHost final : public Host, public AttemptSink {
   [[nodiscard]] storage::Hosts* hosts() override;
   [[nodiscard]] engine::Epoch epoch() const override;
   [[nodiscard]] HostHealth health() const override;
+  void set_draining(bool draining) override;
+  [[nodiscard]] bool is_draining() const override { return draining_.load(); }
   [[nodiscard]] std::vector<StepLoad> step_loads() override;
   [[nodiscard]] std::optional<engine::JobsInMemory> jobs_in_memory() override;
   [[nodiscard]] SettledJobs* settled_jobs() override { return settled_.get(); }
@@ -273,6 +277,7 @@ class LiveHost final : public Host, public AttemptSink {
   std::atomic<bool> damaged_{false};   // damage_ is set
   std::atomic<bool> lost_{false};      // the listener has been told
   std::atomic<bool> closed_{false};    // what is put in now is not looked at any more
+  std::atomic<bool> draining_{false};  // See `set_draining`.
   bool all_over_ = true;
   bool stopped_ = false;
 

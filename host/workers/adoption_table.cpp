@@ -1,15 +1,41 @@
 #include "host/workers/adoption_table.hpp"
 
 #include <algorithm>
+#include <exception>
 #include <functional>
 #include <utility>
 
+#include "host/rules/job_state.hpp"
+#include "host/rules/rules.hpp"
 #include "host/workers/call_messages.hpp"
 
 namespace stepd::workers {
 namespace {
 
 constexpr std::size_t open_candidates_max = 200'000;
+
+/// Says whether the journal has no outcome of the call yet. A job that cannot be read may have
+/// none.
+bool is_open_on_record(storage::Reader& reader, const CallTicket& ticket) try {
+  const auto loaded = reader.find(ticket.call.job);
+  if (!loaded) return false;
+  return std::ranges::any_of(engine::fold(*loaded).steps, [&ticket](const engine::StepState& step) {
+    return engine::is_in_call(step) && step.last_call == ticket.call.number &&
+           step.worker.session_token == ticket.session_token;
+  });
+} catch (const std::exception&) {
+  return true;
+}
+
+void ask_for_jobs(const Settings& settings, engine::JobsWanted wanted) try {
+  if (settings.ask_for_jobs && !wanted.jobs.empty()) settings.ask_for_jobs(std::move(wanted));
+} catch (const storage::StoreError&) {
+  return;  // The worker's next `hello` asks again.
+}
+
+void append_number(std::string& list, std::uint64_t number) {
+  list.append(list.empty() ? "" : ",").append(std::to_string(number));
+}
 
 }  // namespace
 
@@ -45,22 +71,23 @@ void AdoptionTable::begin(Connection& connection, Hello hello) {
 }
 
 void AdoptionTable::ask_engine(Entry adoption, const NamedCall& named, bool may_load) {
-  const auto on_answer = [this, adoption](engine::BlobStatus status) {
-    hub_.tasks.put([this, adoption, status]() -> TaskThreads::Completion {
-      return [this, adoption, status] {
-        if (status == engine::BlobStatus::fenced) adoption->is_partly_elsewhere = true;
+  const engine::CallId id = named.ticket.call;
+  const auto on_answer = [this, adoption, id](engine::BlobStatus status) {
+    hub_.tasks.put([this, adoption, id, status]() -> TaskThreads::Completion {
+      return [this, adoption, id, status] {
+        adoption->candidates.at(id).is_elsewhere = status == engine::BlobStatus::fenced;
         count_down(adoption);
       };
     });
   };
-  const engine::CallNamed question{.call = named.ticket.call,
+  const engine::CallNamed question{.call = id,
                                    .pool = adoption->hello.pool,
                                    .session_token = named.ticket.session_token,
                                    .may_load = may_load};
   if (hub_.at.host.adopt_then(question, on_answer)) {
     ++adoption->awaited;
   } else {
-    adoption->is_partly_elsewhere = true;
+    adoption->candidates.at(id).is_elsewhere = true;
   }
 }
 
@@ -103,8 +130,38 @@ bool AdoptionTable::stop(const engine::CallId& id, engine::StopCause cause) {
   return true;
 }
 
+/// Most results that a busy worker names are recorded already, and their jobs have gone on. The
+/// worker must not wait for the holders of those.
+void AdoptionTable::ask_holders(Entry adoption) {
+  std::vector<CallTicket> tickets;
+  for (const auto& [id, candidate] : adoption->candidates) {
+    if (candidate.is_elsewhere) tickets.push_back(candidate.named.ticket);
+  }
+  if (tickets.empty()) return;
+  ++adoption->awaited;
+  hub_.tasks.put([this, adoption, tickets = std::move(tickets)]() -> TaskThreads::Completion {
+    engine::JobsWanted wanted;
+    std::vector<engine::CallId> ended;
+    for (const CallTicket& ticket : tickets) {
+      if (is_open_on_record(hub_.at.host.reader(), ticket)) {
+        wanted.jobs.push_back(ticket.call.job);
+      } else {
+        ended.push_back(ticket.call);
+      }
+    }
+    ask_for_jobs(hub_.settings, std::move(wanted));
+    return [this, adoption, ended = std::move(ended)] {
+      for (const engine::CallId& id : ended) adoption->candidates.at(id).is_elsewhere = false;
+      count_down(adoption);
+    };
+  });
+}
+
 void AdoptionTable::count_down(Entry adoption) {
   if (--adoption->awaited != 0) return;
+  if (adoption->hello.has_call_leases && !std::exchange(adoption->has_asked_holders, true))
+    ask_holders(adoption);
+  if (adoption->awaited != 0) return;
   if (Connection* connection = adoption->connection; connection != nullptr && connection->link) {
     try {
       welcome(*adoption);
@@ -120,7 +177,11 @@ void AdoptionTable::count_down(Entry adoption) {
 
 /// A turn has no effect until its result is recorded, so it is simply repeated.
 void AdoptionTable::welcome(Adoption& adoption) {
-  if (!adoption.has_match && adoption.is_partly_elsewhere) {
+  std::string elsewhere;
+  for (const auto& [id, candidate] : adoption.candidates) {
+    if (candidate.is_elsewhere) append_number(elsewhere, candidate.named.number);
+  }
+  if (!adoption.has_match && !elsewhere.empty()) {
     throw Refusal("unknown_session", "another host has the jobs of the worker's calls");
   }
   Session& session = hub_.sessions.begin(*adoption.connection, std::move(adoption.hello));
@@ -135,10 +196,10 @@ void AdoptionTable::welcome(Adoption& adoption) {
     if (candidate.stop_cause) hub_.calls.stop(id, *candidate.stop_cause);
   }
   std::string numbers;
-  for (const auto& [number, call] : session.calls) {
-    numbers.append(numbers.empty() ? "" : ",").append(std::to_string(number));
-  }
+  for (const auto& [number, call] : session.calls) append_number(numbers, number);
   session.adopted = "[" + numbers + "]";
+  if (session.hello.has_call_leases && !elsewhere.empty())
+    session.elsewhere = "[" + elsewhere + "]";
   hub_.sessions.attach(*adoption.connection, session, false);
 }
 

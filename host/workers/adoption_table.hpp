@@ -12,7 +12,8 @@ namespace stepd::workers {
 
 /// The workers that have named calls of an earlier host, from their `hello` to its answer (U12).
 /// The engine is asked about each call, and hands over those that match. If no session takes such a
-/// call, it goes back to the engine, which waits for its lease. The hub's lock guards the table.
+/// call, it goes back to the engine, which waits for its lease. The holders of other jobs are asked
+/// to release them for the worker's next `hello` (U17). The hub's lock guards the table.
 class AdoptionTable {
  public:
   /// These are borrowed.
@@ -39,6 +40,7 @@ class AdoptionTable {
     NamedCall named{};
     PreparedCall call{};  // It has a request once the engine has handed it over.
     std::optional<engine::StopCause> stop_cause{};
+    bool is_elsewhere = false;  // Another host holds its job.
   };
   struct Adoption {
     Connection* connection = nullptr;
@@ -46,13 +48,14 @@ class AdoptionTable {
     std::map<engine::CallId, Candidate> candidates{};
     std::size_t awaited = 0;  // These are answers of the engine, and tasks that read secrets.
     bool has_match = false;
-    bool is_partly_elsewhere = false;  // Another host holds one of the jobs.
+    bool has_asked_holders = false;
   };
   using Entry = std::list<Adoption>::iterator;
 
   [[nodiscard]] Entry naming(const engine::CallId& id);
   void ask_engine(Entry adoption, const NamedCall& named, bool may_load);
   void count_down(Entry adoption);
+  void ask_holders(Entry adoption);
   void welcome(Adoption& adoption);
 
   const Parts hub_;

@@ -193,6 +193,7 @@ Hello read_hello(const Message& message, const Grant& grant,
   hello.keeps_calls = message.flag("keeps_calls");
   hello.has_call_leases = hello.keeps_calls && message.flag("call_leases");
   hello.keeps_stuck_calls = message.flag("keeps_stuck_calls");
+  hello.is_draining = hello.has_call_leases && message.flag("draining");
   hello.age = milliseconds(message.integer("age_ms", 0, hello_ms_max).value_or(0));
   hello.stop_limit =
       milliseconds(std::min(message.integer("stop_limit_ms").value_or(60'000), hello_ms_max));
@@ -204,6 +205,9 @@ Hello read_hello(const Message& message, const Grant& grant,
     hello.last_call = message.required("last_call", 0, Message::integer_max / 2);
     if (!calls.empty()) hello.calls = read_named_calls(calls, hello.last_call);
     if (hello.calls.empty() && !hello.has_call_leases) return hello;
+  } else if (hello.has_call_leases) {
+    hello.last_call = static_cast<std::uint64_t>(
+        message.integer("last_call", 0, Message::integer_max / 2).value_or(0));
   }
   return with_types(std::move(hello), message.json("steps"), grant, catalogue);
 } catch (const BadMessage& error) {

@@ -33,6 +33,7 @@ struct Hello {
   bool keeps_calls = false;
   bool has_call_leases = false;    // It follows U15 and U16.
   bool keeps_stuck_calls = false;  // It goes on beside a call that ignores `stop` (U5).
+  bool is_draining = false;        // The session is only for the calls that it has (U18).
   engine::Duration age{};
   engine::Duration stop_limit{};
   std::string session{};  // With this, `types` are read only if a new session may follow.

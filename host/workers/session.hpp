@@ -64,6 +64,7 @@ struct Session {
   Stage stage = Stage::working;
   engine::SteadyPoint renewed_at{};  // The last `pong` or `welcome` was sent then.
   bool is_silent = false;            // Half of the lease has passed since.
+  bool is_leaving = false;           // The worker itself has sent `drain`.
   bool awaits_token = false;  // Its token has ended, and it has not resumed with another (U1).
 
   Channel channel{};
@@ -81,6 +82,7 @@ struct Session {
   /// The JSON list of the calls that it has adopted from `hello.session`. It is kept until the
   /// worker's first message proves that it has got its `welcome` (U12).
   std::string adopted{};
+  std::string elsewhere{};  // This list, if any, has its calls whose jobs other hosts hold (U17).
 
   /// A worker that cannot isolate calls runs one suspect, so that the guilty one is found (U10).
   [[nodiscard]] std::size_t suspects_max() const {

@@ -94,14 +94,13 @@ SessionTable::SessionTable(const Surroundings& surroundings, const Settings& set
 void SessionTable::greet(Connection& connection, Hello hello) {
   const bool resumes = !hello.session.empty();
   const HostState state = settings_.host_state();
-  const bool needs_session =
-      !resumes || (hello.has_call_leases && resumable(hello.session) == nullptr);
+  const bool needs_session = !resumes || (hello.has_call_leases && resumable(hello) == nullptr);
   if (needs_session ? state != HostState::serving : state == HostState::without_lease) {
     const Refusal refusal = unavailable(state);
     return close(connection, &refusal);
   }
   if (!resumes) return attach(connection, begin(connection, std::move(hello)), false);
-  if (Session* session = resumable(hello.session)) {
+  if (Session* session = resumable(hello)) {
     resume(*session, connection, hello);
     return attach(connection, *session, session->id == hello.session);
   }
@@ -123,12 +122,17 @@ void SessionTable::greet(Connection& connection, Hello hello) {
 
 bool SessionTable::may_adopt(const Hello& hello) {
   return !hello.calls.empty() && !hello.session.starts_with(id_prefix_) &&
-         successor_of(hello.session) == nullptr && settings_.host_state() == HostState::serving;
+         successor_of(hello) == nullptr && settings_.host_state() == HostState::serving;
 }
 
-Session* SessionTable::successor_of(const std::string& id) {
-  for (auto& [own_id, session] : sessions_) {
-    if (!session.adopted.empty() && session.hello.session == id) return &session;
+/// The calls that were left to other hosts come again under the same id, but without the rest.
+Session* SessionTable::successor_of(const Hello& hello) {
+  for (auto& [id, session] : sessions_) {
+    if (session.adopted.empty() || session.hello.session != hello.session) continue;
+    const auto is_adopted = [&calls = session.calls](const NamedCall& call) {
+      return calls.contains(call.number);
+    };
+    if (session.elsewhere.empty() || std::ranges::any_of(hello.calls, is_adopted)) return &session;
   }
   return nullptr;
 }
@@ -153,7 +157,7 @@ Session& SessionTable::begin(const Connection& connection, Hello hello) {
   if (const HostState state = settings_.host_state(); state != HostState::serving)
     throw unavailable(state);
   if (hello.types.empty()) throw no_step_types(hello);
-  require_slots(hello.slots, nullptr);
+  if (!hello.is_draining) require_slots(hello.slots, nullptr);
   if (sessions_.size() >= sessions_max) {
     throw Refusal("unavailable", "this host has " + std::to_string(sessions_max) +
                                      " sessions; those of lost workers end with their lease");
@@ -172,6 +176,7 @@ Session& SessionTable::begin(const Connection& connection, Hello hello) {
   session.steps = {.announced = session.hello.slots, .capacity = session.hello.slots};
   session.turns = {.announced = session.hello.turn_slots, .capacity = session.hello.turn_slots};
   session.last_call = session.hello.last_call;
+  if (session.hello.is_draining) session.stage = Stage::draining;
   pool.sessions.push_back(&session);
   const std::vector<std::string>& warnings = session.hello.warnings;
   for (std::size_t at = 0; at < std::min(warnings.size(), logged_warnings_max); ++at) {
@@ -180,10 +185,10 @@ Session& SessionTable::begin(const Connection& connection, Hello hello) {
   return session;
 }
 
-Session* SessionTable::resumable(const std::string& id) {
-  const auto found = sessions_.find(id);
+Session* SessionTable::resumable(const Hello& hello) {
+  const auto found = sessions_.find(hello.session);
   if (found != sessions_.end() && found->second.stage != Stage::ended) return &found->second;
-  Session* successor = successor_of(id);
+  Session* successor = successor_of(hello);
   return successor != nullptr && successor->stage != Stage::ended ? successor : nullptr;
 }
 
@@ -194,6 +199,7 @@ void SessionTable::resume(Session& session, const Connection& connection, const 
                   "the worker's token does not allow all step types of the session; "
                   "resume it with the token that began it");
   }
+  if (session.stage == Stage::working && hello.is_draining) session.stage = Stage::draining;
   if (session.stage == Stage::working) require_slots(session.hello.slots, &session);
   session.channel.rewind(session.id == hello.session ? hello.received : 0);
   session.receipts.rewind();
@@ -225,6 +231,7 @@ std::string SessionTable::welcome(const Session& session, bool is_resumed) const
       .flag("supervision", true)
       .flag("call_leases", session.hello.has_call_leases)
       .json("adopted", is_resumed ? std::string_view() : session.adopted)
+      .json("elsewhere", is_resumed ? std::string_view() : session.elsewhere)
       .integer("frame_bytes_max", frame_bytes_max)
       .integer("output_bytes_max", settings_.limits.output_bytes_max)
       .integer("checkpoint_bytes_max", checkpoint_bytes_max(settings_.limits))
@@ -251,6 +258,7 @@ void SessionTable::receive(Session& session, const Message& message) {
   if (type == "drain") {
     // Kept calls get no `stop`, so the host could not end in order without detaching them.
     if (session.stage != Stage::keeping) session.stage = Stage::draining;
+    session.is_leaving = true;
     return note_change();
   }
   calls_.receive(session, type, message);
@@ -346,25 +354,30 @@ void SessionTable::remove(Session& session, const engine::Outcome& of_its_calls)
 }
 
 void SessionTable::follow_host() {
-  const HostState state = settings_.host_state();
-  if (state != HostState::draining && state != HostState::stopping) return;
-  // Another host would take the jobs at once, and the worker may not be able to reach that one.
-  const bool may_keep =
-      state == HostState::stopping && !(settings_.shares_work && settings_.shares_work());
-  for (auto& [id, session] : sessions_) {
-    // A worker that has died while it was leaving would hold up the stop for its calls' leases.
-    const bool has_gone = session.stage == Stage::draining && session.connection == nullptr &&
-                          session.hello.has_call_leases;
-    if (session.stage == Stage::keeping || (may_keep && has_gone) ||
-        (may_keep && session.hello.keeps_calls && session.stage == Stage::working)) {
+  if (!is_stopping_ && settings_.host_state() != HostState::draining) return;
+  for (auto next = sessions_.begin(); next != sessions_.end();) {
+    Session& session = (next++)->second;
+    if (is_stopping_ && may_keep_calls(session)) {
       keep_calls(session);
+    } else if (session.stage == Stage::working) {
+      session.stage = Stage::draining;
+      session.channel.post(MessageWriter("drain").take());
+      session.flush();
+      note_change();
     }
-    if (session.stage != Stage::working) continue;
-    session.stage = Stage::draining;
-    session.channel.post(MessageWriter("drain").take());
-    session.flush();
-    note_change();
   }
+}
+
+bool SessionTable::may_keep_calls(const Session& session) const {
+  if (session.stage == Stage::keeping) return true;
+  if (!session.hello.has_call_leases) {
+    // Another host would take the jobs at once, and such a worker cannot follow them.
+    return session.stage == Stage::working && session.hello.keeps_calls &&
+           !(settings_.shares_work && settings_.shares_work());
+  }
+  // A worker that leaves could not report its calls to the next host. But if it has died meanwhile,
+  // it would hold up the stop for their leases.
+  return session.stage != Stage::ended && (!session.is_leaving || session.connection == nullptr);
 }
 
 /// Short calls end here, so that they are not repeated if stepd stays away. Long ones do not delay
@@ -379,10 +392,17 @@ void SessionTable::keep_calls(Session& session) {
   const auto is_young = [this](const auto& entry) {
     return now_.steady - entry.second->sent_at < settings_.stop_grace / 2;
   };
-  if (session.calls.empty() || std::ranges::any_of(session.calls, is_young)) return;
-  log(Level::info, "worker keeps its calls", session);
-  session.stage = Stage::detached;
-  calls_.detach_all(session);
+  if (std::ranges::any_of(session.calls, is_young) || session.receipts.holds_results()) return;
+  if (!session.calls.empty()) {
+    log(Level::info, "worker keeps its calls", session);
+    session.stage = Stage::detached;
+    calls_.detach_all(session);
+  }
+  // The next holder counts the calls' leases from when it takes their jobs, so no pong may follow.
+  if (!session.hello.has_call_leases) return;
+  const Refusal refusal = unavailable(HostState::stopping);
+  if (session.connection != nullptr) close(*session.connection, &refusal);
+  remove(session, {});
 }
 
 void SessionTable::check_times() {

@@ -36,6 +36,7 @@ class SessionTable {
 
   /// If the host drains or stops, its workers leave or keep their calls (U7, U12).
   void follow_host();
+  void begin_stop() { is_stopping_ = true; }
   /// Applies all time limits.
   void check_times();
   /// Returns `Grant::is_revoked` with the id of each session that has one.
@@ -57,10 +58,11 @@ class SessionTable {
   [[nodiscard]] std::uint64_t revision() const { return revision_; }
 
  private:
-  /// Returns the session that has adopted this one's calls without the worker's knowledge, or null.
-  [[nodiscard]] Session* successor_of(const std::string& id);
-  /// Returns the session that a `hello` with this id resumes, or null.
-  [[nodiscard]] Session* resumable(const std::string& id);
+  /// Returns the session that has adopted these calls without the worker's knowledge, or null.
+  [[nodiscard]] Session* successor_of(const Hello& hello);
+  /// Returns the session that this `hello` resumes, or null.
+  [[nodiscard]] Session* resumable(const Hello& hello);
+  [[nodiscard]] bool may_keep_calls(const Session& session) const;
   void keep_calls(Session& session);
   void resume(Session& session, const Connection& connection, const Hello& hello);
   void require_slots(std::size_t slots, const Session* own) const;
@@ -87,6 +89,7 @@ class SessionTable {
   std::map<std::string, Session> sessions_;
   Pools pools_;
   engine::SteadyPoint unanswered_at_{};  // The host was last without its own lease then.
+  bool is_stopping_ = false;             // The host may also be draining or without its lease.
   bool has_dropped_pool_ = false;
   std::vector<engine::PoolSlots> published_slots_;
   std::uint64_t revision_ = 0;

@@ -42,6 +42,9 @@ struct Settings {
   std::function<void(const std::vector<WorkerLine>&)> on_lines{};
   /// Says whether another host would take over this one's jobs. It is optional.
   std::function<bool()> shares_work{};
+  /// Asks other hosts for their jobs (U17). It is optional, is called outside the lock, and may
+  /// throw StoreError.
+  std::function<void(engine::JobsWanted)> ask_for_jobs{};
 };
 
 }  // namespace stepd::workers

@@ -163,8 +163,11 @@ std::vector<WorkerLine> WorkerHub::list() const {
   return sessions_.lines();
 }
 
-void WorkerHub::check_sessions() {
-  change([this] { sessions_.follow_host(); });
+void WorkerHub::begin_stop() {
+  change([this] {
+    sessions_.begin_stop();
+    sessions_.follow_host();
+  });
 }
 
 SilentCalls WorkerHub::silent_calls() {

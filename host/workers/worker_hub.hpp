@@ -22,8 +22,8 @@ class WorkerHub final : public runtime::AttemptRunner {
   [[nodiscard]] std::unique_ptr<Receiver> connect(Grant grant, std::shared_ptr<Link> link);
   [[nodiscard]] std::vector<WorkerLine> list() const;
   [[nodiscard]] SilentCalls silent_calls();
-  /// Acts on `Settings::host_state` now, instead of within a moment.
-  void check_sessions();
+  /// The host is about to stop, so the workers leave or keep their calls (U7, U12).
+  void begin_stop();
   /// The engine has ended with every result on disk.
   void acknowledge_all();
   /// Tells the workers that the host has stopped, and closes their connections.

@@ -1,16 +1,15 @@
 """The calls of every kind of worker, while stepd or its database is away."""
 
-import shlex
 import signal
 import sys
 import time
 from datetime import datetime
-from pathlib import Path
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "workers"))
-from harness import HERE, PLUGIN, PYTHON, TREE, Scenario, listed_workers, submit  # noqa: E402
-from case import case, main, require, require_in, shown, step, wait_for  # noqa: E402
+from every_worker import (EMBEDDED, KINDS, begin_each, finish, require_undisturbed,  # noqa: E402
+                          start_workers, submit_each)
+from case import case, main, require, require_in, shown, wait_for  # noqa: E402
+from harness import Scenario, listed_workers  # noqa: E402
 from held_calls import reason  # noqa: E402
 from postgres import Cluster  # noqa: E402
 from released_flows import unpack_sources  # noqa: E402
@@ -19,47 +18,6 @@ LEASE = 8
 CONFIG = f'worker_lease = "{LEASE}s"\nstop_grace = "4s"\n'
 # A long call is then stopped after 8 s, killed after 10 s, and lost after 12 s.
 SHORT_OUTAGE = f'{CONFIG}worker_outage = "{LEASE}s"\n'
-EMBEDDED = {"python": "python", "node": "node"}
-KINDS = EMBEDDED | {
-    "plugin": PLUGIN,
-    "python-supervised": shlex.join(["env", "-C", str(HERE), PYTHON, "-Bm", "stepd", "worker",
-                                     "worker"]),
-    "node-supervised": shlex.join(["node", f"{TREE}/sdk/node/bin/stepd-node.js", "worker",
-                                   f"{HERE}/worker.mjs"])}
-
-
-def start_workers(test, kinds=KINDS, **settings):
-    """Each worker has its kind as its label."""
-    workers = [test.launch(command, labels=[kind], **settings) for kind, command in kinds.items()]
-    wait_for("the workers connect",
-             lambda: {each.name for each in workers} <= listed_workers(test.daemon).keys())
-    return workers
-
-
-def submit_each(test, kinds=KINDS, step_type="check.plain", timeout="10m"):
-    return [submit(test.daemon, {"steps": [step("it", step_type, runs_on=kind, timeout=timeout,
-                                                retry={"attempts_max": 1})]}) for kind in kinds]
-
-
-def begin_each(test, *arguments, **more):
-    return [test.next_call(job) for job in submit_each(test, *arguments, **more)]
-
-
-def require_undisturbed(calls, seconds):
-    until = time.monotonic() + seconds
-
-    def has_passed():
-        for call in calls:
-            require(not call.is_asked_to_stop(), f"{call} was stopped")
-        return time.monotonic() > until
-    wait_for("the outage is over", has_passed, interval=0.3)
-
-
-def finish(test, calls, *earlier_outcomes):
-    for call in calls:
-        if call.runs():
-            call.end()
-        test.ends(call["job"], "succeeded", *earlier_outcomes, "succeeded")
 
 
 @case("U12 U15 U16: calls and results outlast two outages of stepd", (), CONFIG)

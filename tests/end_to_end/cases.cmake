@@ -150,6 +150,8 @@ set(with_thread_sanitizer
   "U2 U7 N9: jobs follow a worker"
   "U7 D10: a stopping host"
   "U15 U16 N4: calls and results outlast"
+  "U17 U18: a worker whose jobs are bound"
+  "N9 U18: a drain idles no slot"
   "H1 H2 H4: results come in settling order"
   "N9: an orderly end frees the jobs")
 

@@ -49,12 +49,14 @@ def _(daemon):
     require_sqlite("a store that is not shared")
     daemon.start()
 
-    require(daemon.get("/v1/hosts") == {"shared": False, "hosts": []}, "hosts are listed")
-    require_in(["only host", "--store postgresql://"], said(daemon, "host", "list"))
-    for verb in ("show", "drain", "resume", "bury"):
-        require_in(["only host", "--store postgresql://"], said(daemon, "host", verb, "a", code=1))
+    listed = daemon.get("/v1/hosts")
+    require((listed["shared"], listed["hosts"]) == (False, []), "hosts are listed")
+    require_in(["only host", "--store postgresql://", f"{listed['only_host']['name']} is active"],
+               said(daemon, "host", "list"))
+    require_in(["only host", "--store postgresql://"], said(daemon, "host", "bury", "a", code=1))
+    for verb in ("show", "drain", "resume"):
+        require_in('no host "a"', said(daemon, "host", verb, "a", code=1))
     require("hosts" not in daemon.get("/v1/status"), "the status has hosts")
-    require_in("nothing to drain", said(daemon, "host", "drain", "--self", "--wait"))
     said(daemon, "health", "ready")
     for words in (("a", "--self"), ()):
         require_in(["HOST", "--self"], said(daemon, "host", "drain", *words, code=2))

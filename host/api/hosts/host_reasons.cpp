@@ -26,7 +26,20 @@ bool awaits_call(const engine::Reason& reason) {
   return std::ranges::count(codes, reason.code) > 0;
 }
 
+void add_draining(std::vector<engine::Reason>& reasons, std::string message, bool is_ready) {
+  const bool is_cause = is_ready || std::ranges::any_of(reasons, awaits_worker);
+  reasons.insert(
+      is_cause ? reasons.begin() : reasons.end(),
+      {.code = "all_hosts_draining", .message = std::move(message), .hints = {{"list_hosts"}}});
+}
+
 }  // namespace
+
+void add_only_host_draining(std::vector<engine::Reason>& reasons, const engine::JobState& job) {
+  if (job.settled) return;
+  add_draining(reasons, "stepd is draining, so no call starts: resume or restart it",
+               std::ranges::any_of(reasons, awaits_call));
+}
 
 std::vector<engine::Reason> why_on_any_host(const engine::JobState& job,
                                             const engine::Catalogue& catalogue,
@@ -139,12 +152,9 @@ std::vector<engine::Reason> HostReasons::added_to(std::vector<engine::Reason> re
     if (awaited) reason = *std::move(awaited);
   }
   if (!list_.hosts.empty() && std::ranges::all_of(list_.hosts, &storage::HostLine::draining)) {
-    const bool is_cause = is_ready || std::ranges::any_of(reasons, awaits_worker);
-    reasons.insert(is_cause ? reasons.begin() : reasons.end(),
-                   {.code = "all_hosts_draining",
-                    .message = "all hosts are draining, so no call starts: resume a host or start "
-                               "another",
-                    .hints = {{"list_hosts"}}});
+    add_draining(reasons,
+                 "all hosts are draining, so no call starts: resume a host or start another",
+                 is_ready);
   }
   if (auto silent = silent_holder()) reasons.insert(reasons.begin(), *std::move(silent));
   return reasons;

@@ -15,6 +15,9 @@ namespace stepd::http {
                                                           const engine::Catalogue& catalogue,
                                                           const engine::Mail& mail);
 
+/// Says that the host of an SQLite store is draining (N9).
+void add_only_host_draining(std::vector<engine::Reason>& reasons, const engine::JobState& job);
+
 /// What the hosts of a shared store add to `why` (N15). It serves one request, and borrows `hosts`
 /// and `job`. Throws StoreError.
 class HostReasons {

@@ -18,8 +18,8 @@ using storage::HostList;
 storage::Hosts& shared_hosts(const Scope& scope) {
   if (storage::Hosts* hosts = scope.host.hosts()) return *hosts;
   refuse(409, "store_not_shared",
-         "this stepd is the only host of its SQLite store, so there is none to show, drain or "
-         "bury: to run several hosts, start them with --store postgresql://...");
+         "this stepd is the only host of its SQLite store, so there is none to bury: to "
+         "run several hosts, start them with --store postgresql://...");
 }
 
 [[noreturn]] void refuse_unknown_host(const std::string& subject, const HostList& list) {
@@ -66,6 +66,13 @@ void write_host_fields(JsonWriter& json, const Scope& scope, const HostLine& hos
   json.member("calls_running", host.calls_running);
 }
 
+engine::Catalogue catalogue_of(const Scope& scope, const HostLine& host) {
+  storage::Hosts* hosts = scope.host.hosts();
+  if (hosts == nullptr) return *scope.host.catalogue();
+  const auto announced = hosts->catalogue(host.epoch);
+  return announced ? engine::decode_catalogue(*announced) : engine::Catalogue{};
+}
+
 void log_host_verb(const Scope& scope, const std::string& event, const HostLine& host,
                    const std::string& actor) {
   scope.settings.note(event + " name=" + in_quotes(host.identity.name) +
@@ -92,13 +99,14 @@ HostList once_host_knows(storage::Hosts& hosts, engine::Epoch epoch) {
 
 Reply set_host_draining(const Scope& scope, Request& request, bool draining) {
   const std::string actor = json_body_of(scope, request).name("actor");
-  storage::Hosts& hosts = shared_hosts(scope);
-  const HostLine before = find_host(request.subject, hosts.list());
+  storage::Hosts* hosts = scope.host.hosts();
+  const HostLine before = find_host(request.subject, all_hosts(scope));
   const bool changes = before.draining != draining;
-  if (hosts.set_draining(before.epoch, draining) && changes) {
+  if (hosts == nullptr) scope.host.set_draining(draining);
+  if ((hosts == nullptr || hosts->set_draining(before.epoch, draining)) && changes) {
     log_host_verb(scope, draining ? "host asked to drain" : "host asked to resume", before, actor);
   }
-  const HostList list = once_host_knows(hosts, before.epoch);
+  const HostList list = hosts == nullptr ? all_hosts(scope) : once_host_knows(*hosts, before.epoch);
   const HostLine* host = host_with(list, before.epoch);
   if (host == nullptr) refuse_unknown_host(request.subject, list);
   Reply reply;
@@ -113,31 +121,33 @@ Reply set_host_draining(const Scope& scope, Request& request, bool draining) {
 }  // namespace
 
 Answer list_hosts(const Scope& scope, Request&) {
-  storage::Hosts* hosts = scope.host.hosts();
-  const HostList list = hosts == nullptr ? HostList{} : hosts->list();
+  const bool is_shared = scope.host.hosts() != nullptr;
+  const HostList list = all_hosts(scope);
   Reply reply;
   JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("shared", hosts != nullptr);
-  json.key("hosts");
-  json.begin_array();
-  for (const HostLine& host : list.hosts) {
+  const auto write_host = [&](const HostLine& host) {
     json.begin_object();
     write_host_fields(json, scope, host, list);
     json.end_object();
-  }
+  };
+  json.begin_object();
+  json.member("shared", is_shared);
+  json.key("hosts");
+  json.begin_array();
+  if (is_shared) std::ranges::for_each(list.hosts, write_host);
   json.end_array();
+  if (!is_shared) {
+    json.key("only_host");
+    write_host(list.hosts.front());
+  }
   json.end_object();
   return reply;
 }
 
 Answer show_host(const Scope& scope, Request& request) {
-  storage::Hosts& hosts = shared_hosts(scope);
-  const HostList list = hosts.list();
+  const HostList list = all_hosts(scope);
   const HostLine host = find_host(request.subject, list);
-  const auto announced = hosts.catalogue(host.epoch);
-  const engine::Catalogue catalogue =
-      announced ? engine::decode_catalogue(*announced) : engine::Catalogue{};
+  const engine::Catalogue catalogue = catalogue_of(scope, host);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();

@@ -26,6 +26,21 @@ std::size_t count_hosts(const storage::HostList& list, HostState state) {
       list.hosts, [&](const storage::HostLine& host) { return state_of(host, list) == state; }));
 }
 
+storage::HostList all_hosts(const Scope& scope) {
+  if (storage::Hosts* hosts = scope.host.hosts()) return hosts->list();
+  const runtime::HostHealth health = scope.host.health();
+  const engine::TimePoint now = scope.host.now().wall;
+  return {.now = now,
+          .hosts = {{.identity = {.name = scope.settings.host_name,
+                                  .version = scope.settings.version,
+                                  .workers = static_cast<std::uint32_t>(scope.settings.calls_max)},
+                     .started_at = health.started_at,
+                     .beat_at = now,
+                     .draining = scope.host.is_draining(),
+                     .calls_running = health.calls_running,
+                     .jobs_held = health.jobs_in_memory}}};
+}
+
 const storage::HostLine* host_with(const storage::HostList& list, engine::Epoch epoch) {
   const auto found = std::ranges::find(list.hosts, epoch, &storage::HostLine::epoch);
   return found == list.hosts.end() ? nullptr : &*found;

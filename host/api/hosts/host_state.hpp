@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "host/api/api.hpp"
 #include "storage/hosts.hpp"
 
 namespace stepd::http {
@@ -24,6 +25,9 @@ inline constexpr std::array host_states{HostState::active, HostState::draining, 
                                           const storage::HostList& list);
 [[nodiscard]] HostState state_of(const storage::HostLine& host, const storage::HostList& list);
 [[nodiscard]] std::size_t count_hosts(const storage::HostList& list, HostState state);
+
+/// Returns the hosts on record, or on SQLite this host alone. Throws StoreError.
+[[nodiscard]] storage::HostList all_hosts(const Scope& scope);
 
 /// Null: the epoch has ended.
 [[nodiscard]] const storage::HostLine* host_with(const storage::HostList& list,

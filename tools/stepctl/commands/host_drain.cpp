@@ -44,6 +44,7 @@ ExitCode wait_until_drained(const Session& session, Answer answer, std::optional
 
 /// The epoch of the host that has sent this list; empty if it is not in it.
 std::string own_epoch(const json::object& list) {
+  if (list.contains("only_host")) return text_at(object_at(list, "only_host"), "epoch");
   for (const json::value& entry : list_at(list, "hosts")) {
     const json::object* host = entry.if_object();
     if (host != nullptr && true_at(*host, "this_host")) return text_at(*host, "epoch");
@@ -51,7 +52,7 @@ std::string own_epoch(const json::object& list) {
   return {};
 }
 
-/// Succeeds, so that the same shutdown hook serves one host and several.
+/// Succeeds, so that a shutdown hook works during a start, and with an SQLite store before 1.3.
 ExitCode report_nothing_to_drain(const Session& session, bool is_shared) {
   if (session.json) {
     session.output.print(indented(R"({"changed":false})"));

@@ -50,6 +50,11 @@ ExitCode view_hosts(const Session& session, const Answered& answered) {
     session.output.note(
         "this stepd is the only host of its SQLite store (to run several hosts: stepd --store "
         "postgresql://...)\n");
+    if (const json::object& host = object_at(answered.document, "only_host"); !host.empty()) {
+      session.output.note(printable("host " + text_at(host, "name") + " is " +
+                                    text_at(host, "state") + ": " + host_work_text(host)) +
+                          "\n");
+    }
     return ExitCode::done;
   }
   const json::array& hosts = list_at(answered.document, "hosts");
@@ -86,8 +91,10 @@ ExitCode view_host(const Session& session, const Answered& answered) {
   add_line(facts, "epoch", text_at(host, "epoch"));
   add_line(facts, "version", text_at(host, "version"));
   add_line(facts, "started", moment(host, "started_at", answered.answer.at));
-  add_line(facts, "heartbeat", moment(host, "last_beat_at", answered.answer.at));
-  add_line(facts, "lease", text_at(host, "lease"));
+  if (number_at(host, "epoch") != 0) {
+    add_line(facts, "heartbeat", moment(host, "last_beat_at", answered.answer.at));
+    add_line(facts, "lease", text_at(host, "lease"));
+  }
   add_line(facts, "workers", text_at(host, "workers"));
   add_line(facts, "work", host_work_text(host));
   print_facts(session, facts);
