@@ -70,7 +70,7 @@ Member::Member(Surroundings surroundings, storage::HostIdentity identity)
               .clock = at_.clock,
               .act_here = [this](auto verbs) { return at_.host.act_here(std::move(verbs)); },
               .log = at_.log,
-              .on_wanted = [this](auto wanted) { at_.host.jobs_wanted(std::move(wanted)); }}) {
+              .on_wanted = [this](auto wanted) { on_jobs_wanted_(std::move(wanted)); }}) {
   at_.host.share(at_.store, at_.committer_reader, *this);
 }
 

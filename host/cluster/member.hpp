@@ -64,6 +64,10 @@ class Member final : public runtime::Peers {
   [[nodiscard]] bool is_ready();
   /// Instead of `LiveHost::offer`.
   void offer(runtime::LiveHost::Plugins plugins);
+  /// Before `start`: sets what is done when another host asks for jobs. It must not block.
+  void on_jobs_wanted(std::function<void(engine::JobsWanted)> handler) {
+    on_jobs_wanted_ = std::move(handler);
+  }
   /// Asks the other hosts to release these jobs (U17), without waiting. Throws StoreError.
   void ask_for_jobs(engine::JobsWanted wanted);
   /// Those who wait for another host soon get an answer.
@@ -95,6 +99,7 @@ class Member final : public runtime::Peers {
   LeaseGuard guard_;
   Heartbeat heartbeat_;
   CatalogueExchange catalogues_;
+  std::function<void(engine::JobsWanted)> on_jobs_wanted_ = [](const auto&) {};
   VerbRelay relay_;
   std::atomic<bool> has_started_{false};
   std::atomic<bool> is_draining_{false};

@@ -148,7 +148,9 @@ class Daemon {
                  connections_, certificate_.get()}),
         server_(host_, access_, server_settings()) {
     access_.replace_sign_on(sign_on_of(config));
-    if (member_) member_->guard().wrap(workers_.hub());
+    if (!member_) return;
+    member_->guard().wrap(workers_.hub());
+    member_->on_jobs_wanted(std::bind_front(&workers::WorkerHub::release_jobs, &workers_.hub()));
   }
   ~Daemon();
   Daemon(const Daemon&) = delete;

@@ -31,7 +31,8 @@ struct CallTrack {
   bool is_detached = false;  // A worker may run it outside this host's sessions and slots (U6).
   bool is_kept = false;      // See CallsKept.
   bool is_own = false;       // Its job is one that stepd runs for itself.
-  SteadyPoint lost_at{};     // A call of an earlier holder is lost then, unless it is adopted.
+  Duration lease{};          // This is `WorkerCall::lease`.
+  SteadyPoint lost_at{};     // A detached call is lost then, unless it is adopted.
 
   [[nodiscard]] bool is_on_worker() const { return is_detached || worker_slot.type != nullptr; }
 };

@@ -17,6 +17,7 @@ void Engine::State::on(CallsKept& event) {
 void Engine::State::on(ShutdownAsked& event) {
   ending = true;
   for (auto& [id, active] : jobs) {
+    if (active->leaving) continue;
     HostEnding end{.spares_requests = event.spares_requests};
     for (const CallTable::Call& call : calls.of(active->state().id)) {
       if (call.track.is_kept || call.track.is_detached) end.kept.insert(call.number);
@@ -25,11 +26,14 @@ void Engine::State::on(ShutdownAsked& event) {
   }
 }
 
-void Engine::State::detach(CallTrack& track) {
+/// The worker may have had a pong until now, so its call's whole lease begins again.
+void Engine::State::detach(const CallId& call, CallTrack& track) {
   free_slot(track, true);
   track.worker_slot = {};
   track.is_detached = true;
   track.over = false;
+  track.lost_at = now.steady + std::max(settings.worker_lease, track.lease);
+  inherited_calls.emplace(track.lost_at, call);
 }
 
 /// A host that has a store to itself knows that the last pong was sent before its own start. The
@@ -46,7 +50,11 @@ void Engine::State::inherit_calls(ActiveJob& active) {
     const SteadyPoint since = is_shared() ? now.steady : started_at.value_or(now.steady);
     const SteadyPoint lost_at =
         since + std::max(is_on_worker ? settings.worker_lease : Duration{}, state.worker.lease);
-    calls.add(call, {.step = step, .phase = state.phase, .is_detached = true, .lost_at = lost_at});
+    calls.add(call, {.step = step,
+                     .phase = state.phase,
+                     .is_detached = true,
+                     .lease = state.worker.lease,
+                     .lost_at = lost_at});
     inherited_calls.emplace(lost_at, call);
     if (is_on_worker && is_shared() && state.worker.lease > settings.worker_lease) reserve(active);
   }
@@ -100,17 +108,12 @@ void Engine::State::pass_on(const ActiveJob& active, JobHead& head) {
   head.target = 0;
 }
 
-/// An adopted call is looked at again later, because its adoption may still fail (U12).
 void Engine::State::fire_adoption_timers() {
   while (!inherited_calls.empty() && inherited_calls.begin()->first <= now.steady) {
     const CallId call = inherited_calls.extract(inherited_calls.begin()).mapped();
     const CallTrack* track = calls.find(call);
-    // A job that has left and come back has a later timer too.
-    if (track == nullptr || track->over || track->is_kept || track->lost_at > now.steady) continue;
-    if (!track->is_detached) {
-      inherited_calls.emplace(now.steady + settings.worker_lease, call);
-      continue;
-    }
+    if (track == nullptr || track->over || track->is_kept || !track->is_detached) continue;
+    if (track->lost_at > now.steady) continue;  // It was detached again, and has a later timer.
     const ActiveJob* active = find(call.job);
     const bool was_on_host = active && !is_pool_build(active->state().steps[track->step].module);
     const char* message = was_on_host ? "the host ended while the call was under way"

@@ -77,7 +77,8 @@ void Engine::State::on(CallReported& event) {
   if (!track || std::exchange(track->over, true)) return;
   if (track->worker_slot.type != nullptr) {
     const bool is_returned = event.outcome.kind == OutcomeKind::not_started;
-    if (is_returned && event.outcome.error.code == call_detached_code) return detach(*track);
+    if (is_returned && event.outcome.error.code == call_detached_code)
+      return detach(event.call, *track);
     workers.measure(track->worker_slot, event, now.steady);
   }
   const bool ran_here = !track->is_on_worker();

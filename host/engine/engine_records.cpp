@@ -236,24 +236,23 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
               "a step is not called while one of its calls runs");
   if (active.permits.find(step) != nullptr) active.permits.use(step);
   auto request = std::make_unique<CallRequest>(request_of(active.state(), step, fencing_token));
-  if (request->deadline)
-    request->deadline = call_deadline(active.state(), end_of_deadline(active.state()), now.wall);
+  const JobState& job = active.state();
+  if (request->deadline) request->deadline = call_deadline(job, end_of_deadline(job), now.wall);
   if (records) request->flow_records = std::move(records);
   request->depth = static_cast<std::uint32_t>(active.ancestors.size());
   if (request->is_function)
-    complete_turn(*request, active.state(), *catalogue, now.steady < pools_expected_until);
-  const JobDefinition& definition = *active.state().definition;
+    complete_turn(*request, job, *catalogue, now.steady < pools_expected_until);
+  const JobDefinition& definition = *job.definition;
   name_call(*request, definition);
   request->checkpoint = std::exchange(active.state_on_record, {});
   if (const auto trace = trace_of(active.state())) request->trace = trace->call(request->id.number);
   // The wall clock may have been set back since.
-  const Duration waited = now.wall - active.state().steps[step].ready_since;
-  request->ready_since = now.steady - std::max(waited, Duration::zero());
+  request->ready_since = now.steady - std::max(now.wall - job.steps[step].ready_since, Duration{});
   if (pool != nullptr) {
     complete_for_worker(*request, active.state(), settings);
     workers.take(slot, *request);
   } else {
-    request->lease_extension = active.state().steps[step].worker.lease;
+    request->lease_extension = job.steps[step].worker.lease;
     // Quick calls are sent ahead as they are, before anybody could put a secret in.
     request->quick =
         request->secrets.empty() && !active.size.is_large() && lanes.is_quick(request->type);
@@ -273,7 +272,8 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
                           .tenant = active.tenant,
                           .asks = std::move(database),
                           .worker_slot = slot,
-                          .is_own = definition.is_own});
+                          .is_own = definition.is_own,
+                          .lease = job.steps[step].worker.lease});
   active.draft().effects.push_back(StartCall{std::move(request)});
 }
 

@@ -232,7 +232,7 @@ struct Engine::State {
   /// Counts the calls that may have outlived the job's last host as running until their lease ends.
   void inherit_calls(ActiveJob& active);
   void adopt(ActiveJob* active, const CallNamed& named, bool is_held_elsewhere);
-  void detach(CallTrack& track);
+  void detach(const CallId& call, CallTrack& track);
   void reserve(ActiveJob& active);
   void end_reservation(ActiveJob& active);
   [[nodiscard]] bool has_detached_call(JobId id) const;

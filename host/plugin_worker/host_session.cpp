@@ -60,7 +60,7 @@ void HostSession::tick() {
   bool has_expired = !has_call_leases_ && Clock::now() - renewed_at_ >= lease_ * 3 / 4;
   for (const auto& [number, call] : calls_) {
     // The stop comes a little early, so that `kill_after` ends a hung call before the worker exits.
-    if (is_cut_off && Clock::now() >= exit_at(*call) - lease_ * 3 / 10) {
+    if ((is_cut_off || has_call_leases_) && Clock::now() >= exit_at(*call) - lease_ * 3 / 10) {
       call->stop.request_stop();
       has_expired = has_expired || Clock::now() >= exit_at(*call);
     }

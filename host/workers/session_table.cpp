@@ -104,25 +104,24 @@ void SessionTable::greet(Connection& connection, Hello hello) {
     resume(*session, connection, hello);
     return attach(connection, *session, session->id == hello.session);
   }
-  const bool is_own = hello.session.starts_with(id_prefix_);
   if (!hello.has_call_leases) {
-    if (!is_own)
+    if (!hello.session.starts_with(id_prefix_))
       throw Refusal("unknown_session", "another host has the session, or stepd has restarted");
     throw Refusal("session_ended", "the session of the worker " + hello.name + " has ended");
   }
-  if (!is_own && !hello.calls.empty()) {
+  if (!hello.calls.empty())
     throw Refusal("unavailable", "stepd cannot adopt the worker's calls yet");
-  }
   // Nothing is left to adopt. The worker goes on at once, also beside a call that cannot stop.
-  hello.calls.clear();
   Session& session = begin(connection, std::move(hello));
   session.adopted = "[]";
   attach(connection, session, false);
 }
 
 bool SessionTable::may_adopt(const Hello& hello) {
-  return !hello.calls.empty() && !hello.session.starts_with(id_prefix_) &&
-         successor_of(hello) == nullptr && settings_.host_state() == HostState::serving;
+  if (hello.calls.empty() || (!hello.has_call_leases && hello.session.starts_with(id_prefix_)))
+    return false;
+  return resumable(hello) == nullptr && successor_of(hello) == nullptr &&
+         settings_.host_state() == HostState::serving;
 }
 
 /// The calls that were left to other hosts come again under the same id, but without the rest.
@@ -393,16 +392,36 @@ void SessionTable::keep_calls(Session& session) {
     return now_.steady - entry.second->sent_at < settings_.stop_grace / 2;
   };
   if (std::ranges::any_of(session.calls, is_young) || session.receipts.holds_results()) return;
-  if (!session.calls.empty()) {
-    log(Level::info, "worker keeps its calls", session);
-    session.stage = Stage::detached;
-    calls_.detach_all(session);
-  }
-  // The next holder counts the calls' leases from when it takes their jobs, so no pong may follow.
-  if (!session.hello.has_call_leases) return;
-  const Refusal refusal = unavailable(HostState::stopping);
+  if (session.hello.has_call_leases) return hand_over(session, unavailable(HostState::stopping));
+  if (session.calls.empty()) return;
+  log(Level::info, "worker keeps its calls", session);
+  session.stage = Stage::detached;
+  calls_.detach_all(session);
+}
+
+/// The next holder counts the calls' leases from when it takes their jobs, so no pong may follow.
+void SessionTable::hand_over(Session& session, const Refusal& refusal) {
+  if (!session.calls.empty()) log(Level::info, "worker keeps its calls", session);
   if (session.connection != nullptr) close(*session.connection, &refusal);
+  calls_.detach_all(session);
   remove(session, {});
+}
+
+/// A worker that has only just lost its connection soon finds this host again, and then gets the
+/// calls that were on their way. A load balancer leads nobody to a draining host.
+void SessionTable::follow_workers(const std::set<engine::JobId>& jobs) {
+  const auto is_wanted = [&jobs](const auto& each) {
+    return jobs.contains(each.second->request->id.job);
+  };
+  for (auto next = sessions_.begin(); next != sessions_.end();) {
+    Session& session = (next++)->second;
+    const bool is_away =
+        session.is_silent || (session.connection == nullptr && session.stage != Stage::working);
+    if (is_away && session.hello.has_call_leases && session.stage != Stage::ended &&
+        std::ranges::any_of(session.calls, is_wanted)) {
+      hand_over(session, {"unavailable", "another host has asked for the worker's calls"});
+    }
+  }
 }
 
 void SessionTable::check_times() {
@@ -505,7 +524,6 @@ void SessionTable::end_all() {
                           "stepd has stopped");
     session.stage = Stage::ended;
     if (session.connection == nullptr) continue;
-    if (session.hello.has_call_leases) send_pong(session, 0);
     close(*session.connection, &refusal);
   }
 }

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -37,6 +38,8 @@ class SessionTable {
   /// If the host drains or stops, its workers leave or keep their calls (U7, U12).
   void follow_host();
   void begin_stop() { is_stopping_ = true; }
+  /// Detaches the calls of the sessions that are out of reach and have a call of these jobs (U17).
+  void follow_workers(const std::set<engine::JobId>& jobs);
   /// Applies all time limits.
   void check_times();
   /// Returns `Grant::is_revoked` with the id of each session that has one.
@@ -64,6 +67,7 @@ class SessionTable {
   [[nodiscard]] Session* resumable(const Hello& hello);
   [[nodiscard]] bool may_keep_calls(const Session& session) const;
   void keep_calls(Session& session);
+  void hand_over(Session& session, const Refusal& refusal);
   void resume(Session& session, const Connection& connection, const Hello& hello);
   void require_slots(std::size_t slots, const Session* own) const;
   [[nodiscard]] std::string welcome(const Session& session, bool is_resumed) const;

@@ -170,6 +170,11 @@ void WorkerHub::begin_stop() {
   });
 }
 
+void WorkerHub::release_jobs(engine::JobsWanted wanted) {
+  change([&] { sessions_.follow_workers({wanted.jobs.begin(), wanted.jobs.end()}); });
+  at_.host.jobs_wanted(std::move(wanted));
+}
+
 SilentCalls WorkerHub::silent_calls() {
   SilentCalls silent;
   change([&] { silent = sessions_.silent_calls(); });

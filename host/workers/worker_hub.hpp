@@ -24,6 +24,8 @@ class WorkerHub final : public runtime::AttemptRunner {
   [[nodiscard]] SilentCalls silent_calls();
   /// The host is about to stop, so the workers leave or keep their calls (U7, U12).
   void begin_stop();
+  /// Another host asks for these jobs, because a worker has named their calls there (U17).
+  void release_jobs(engine::JobsWanted wanted);
   /// The engine has ended with every result on disk.
   void acknowledge_all();
   /// Tells the workers that the host has stopped, and closes their connections.

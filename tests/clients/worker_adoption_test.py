@@ -199,6 +199,30 @@ def _(daemon):
         require(not test.new_calls, test.new_calls)
 
 
+@case("U17: calls leave a healthy host that their worker can no longer reach", (), CONFIG)
+def _(daemon):
+    with Cluster(daemon, 2) as cluster, workers_on_first_host(cluster) as (test, balancer):
+        first, second = cluster.hosts
+        long, ending = begin_each(test), begin_each(test)
+
+        balancer.hosts = [second]
+        balancer.cut()
+        for call in ending:
+            call.end()
+
+        finish(test, ending)
+        wait_for_adoption(test, long, second)
+
+        second.stepctl("host", "drain", second.name)
+        balancer.hosts = [first]
+        balancer.cut()
+
+        second.stepctl("host", "drain", second.name, "--wait")
+        wait_for_adoption(test, long, first)
+        finish(test, long)
+        require(not test.new_calls, test.new_calls)
+
+
 @case("U18: a worker offers its free slots while its host is dead and not buried yet", (), CONFIG)
 def _(daemon):
     with Cluster(daemon, 2) as cluster, workers_on_first_host(cluster) as (test, balancer):
@@ -266,7 +290,7 @@ def _(daemon):
         running = begin_each(test)
         name = daemon.get("/v1/hosts")["only_host"]["name"]
 
-        daemon.stepctl("host", "drain", "--self")
+        daemon.stepctl("host", "drain", name)
         waiting = submit_each(test)
 
         require(daemon.get("/v1/status")["host"]["state"] == "draining", "it is drained too early")

@@ -57,6 +57,8 @@ def _(daemon):
     for verb in ("show", "drain", "resume"):
         require_in('no host "a"', said(daemon, "host", verb, "a", code=1))
     require("hosts" not in daemon.get("/v1/status"), "the status has hosts")
+    require_in(["nothing to drain", f"stepctl host drain {listed['only_host']['name']}"],
+               said(daemon, "host", "drain", "--self", "--wait"))
     said(daemon, "health", "ready")
     for words in (("a", "--self"), ()):
         require_in(["HOST", "--self"], said(daemon, "host", "drain", *words, code=2))

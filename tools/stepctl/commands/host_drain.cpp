@@ -44,7 +44,6 @@ ExitCode wait_until_drained(const Session& session, Answer answer, std::optional
 
 /// The epoch of the host that has sent this list; empty if it is not in it.
 std::string own_epoch(const json::object& list) {
-  if (list.contains("only_host")) return text_at(object_at(list, "only_host"), "epoch");
   for (const json::value& entry : list_at(list, "hosts")) {
     const json::object* host = entry.if_object();
     if (host != nullptr && true_at(*host, "this_host")) return text_at(*host, "epoch");
@@ -52,14 +51,20 @@ std::string own_epoch(const json::object& list) {
   return {};
 }
 
-/// Succeeds, so that a shutdown hook works during a start, and with an SQLite store before 1.3.
-ExitCode report_nothing_to_drain(const Session& session, bool is_shared) {
+/// Succeeds, so that the same shutdown hook serves one host and several. The only host of a store
+/// would fail its readiness check for as long as its longest call runs.
+ExitCode report_nothing_to_drain(const Session& session, const json::object& list) {
   if (session.json) {
     session.output.print(indented(R"({"changed":false})"));
+  } else if (true_at(list, "shared")) {
+    session.output.note("nothing to drain: this host has not joined its store\n");
   } else {
-    session.output.note(is_shared ? "nothing to drain: this host has not joined its store\n"
-                                  : "nothing to drain: this stepd is the only host of its SQLite "
-                                    "store, and works until it is stopped\n");
+    const std::string name = printable(text_at(object_at(list, "only_host"), "name"));
+    session.output.note(
+        "nothing to drain: this stepd is the only host of its SQLite store, and works until it is "
+        "stopped" +
+        (name.empty() ? "" : " (to drain it all the same: stepctl host drain " + name + ")") +
+        "\n");
   }
   return ExitCode::done;
 }
@@ -74,7 +79,7 @@ ExitCode run(const Session& session, const DrainHost& command) {
     if (!listed.is_good() || !list) return refuse(session, listed);
     // Unlike the name, the epoch is not shared with a predecessor or a successor.
     const std::string epoch = own_epoch(*list);
-    if (epoch.empty()) return report_nothing_to_drain(session, true_at(*list, "shared"));
+    if (epoch.empty()) return report_nothing_to_drain(session, *list);
     asked.set("host", epoch);
   }
   sign(asked);
