@@ -100,5 +100,11 @@ def _(daemon):
         project.shell(f"python3 {HERE}/python_worker_checks.py")
 
 
+@case("U18: the sessions of a Python worker keep their calls apart and all report its leaving", ())
+def _(daemon):
+    with Project(daemon) as project:
+        project.shell(f"python3 {HERE}/python_session_checks.py")
+
+
 if __name__ == "__main__":
     sys.exit(main())

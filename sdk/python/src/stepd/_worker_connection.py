@@ -1,10 +1,9 @@
-"""A worker's side of docs/reference/worker-protocol.md: sessions, the lease and leaving."""
+"""A worker's side of docs/reference/worker-protocol.md: its sessions, their calls, and leaving."""
 
 import asyncio
 import contextlib
 import logging
 import math
-import random
 import sys
 import threading
 from abc import ABC, abstractmethod
@@ -13,23 +12,16 @@ from typing import Protocol
 
 from . import errors
 from ._transport import Json, Transport
-from ._worker_call import RESULT
-from ._worker_link import LIMITS, LOG_BYTES_PER_PING, Link, encode, now, post
-from ._worker_session import OpenCall, Session
-from ._worker_socket import Socket
+from ._worker_host import DRAIN, TICK_SECONDS, HostConnection
+from ._worker_link import Link, now, post
+from ._worker_session import OpenCall, Session, call_in
 
-DRAIN = b'{"type":"drain"}'
-_TICK_SECONDS = 0.1
-_WELCOME_SECONDS = 10
-_REFUSALS_MAX = 3
-_PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.1, 2.0
 _LAST_SECONDS = 4.5  # of the five that U7 allows after the grace period
-_PING_AFTER_BYTES = 1 << 20  # Both sides keep their messages until a ping acknowledges them.
 _log = logging.getLogger("stepd.worker")
 
 
 class Executor(Protocol):
-    """Runs a session's calls, and puts their messages into the connection's link."""
+    """Runs the calls of all sessions, and puts their messages into the connection's link."""
 
     #: While it is set, no call begins.
     is_draining: bool
@@ -51,291 +43,168 @@ class Executor(Protocol):
 
 
 class Connection(ABC):
-    """Keeps a session until the worker has left. It runs in `loop`; any thread may call `leave`.
+    """Keeps a worker's sessions until it has left. It runs in `loop`; any thread may call `leave`.
 
-    A subclass supplies `_slots`, and ends the calls that do not stop.
+    A subclass supplies `executor`, reports the free slots, and ends the calls that do not stop.
     """
 
-    _slots: Executor
+    executor: Executor
 
     def __init__(self, settings: Transport, hello: Json, loop: asyncio.AbstractEventLoop) -> None:
-        self._settings = settings
-        self._hello: Json = hello | {"keeps_calls": True, "call_leases": True}
-        self._loop = loop
-        self._link = Link(loop, self._flush)
-        self._session: Session | None = None
-        self._socket: Socket | None = None
-        self._started = self._heard = now()
-        self._pause = _PAUSE_SECONDS_MIN
-        self._pings: dict[int, float] = {}  # when each unanswered one was sent; 0 is the hello
-        self._last_ping = self._bytes_since_ping = 0
-        self._next_ping = 0.0
-        self._grace_ends = math.inf
-        self._has_interrupted = self._has_said_bye = False
-        self._failure: errors.Error | None = None
-        #: Why the worker is not connected.
-        self.problem = ""
+        self.settings = settings
+        self.hello: Json = hello | {"keeps_calls": True, "call_leases": True}
+        self.link = Link(loop, self.flush)
+        self.started = now()
+        #: The last one is the current one, which gets new calls. All others are draining (U18).
+        self.hosts = [HostConnection(self)]
+        #: It is set while any session is connected.
         self.connected = threading.Event()
+        self._loop = loop
+        self._grace_ends = math.inf
+        self._has_interrupted = False
+        self._failure: errors.Error | None = None
+
+    @property
+    def problem(self) -> str:
+        """Why the worker is not connected."""
+        return self.hosts[-1].problem
 
     def leave(self, grace: float) -> None:
         """A later call can shorten the grace period."""
         post(self._loop, self._leave, grace)
 
-    @abstractmethod
-    def _lease_ends(self, call: OpenCall, why: str) -> None:
-        """The call still runs, and stepd is about to repeat it."""
+    def fail(self, error: errors.Error, grace: float) -> None:
+        _log.error("%s", error)
+        self._failure = error
+        self._leave(grace)
+
+    def is_leaving(self) -> bool:
+        return self._grace_ends < math.inf
 
     async def work(self) -> errors.Error | None:
         """Returns None if the worker has left in good order."""
-        connecting = asyncio.create_task(self._keep_connected())
-        while not connecting.done() and not self._has_left():
-            due = now() + _TICK_SECONDS
-            await asyncio.wait([connecting], timeout=_TICK_SECONDS)
-            # The time in which steps kept this thread from reading says nothing about the socket.
-            self._heard = min(now(), self._heard + max(0, now() - due))
-            self._check_lease()
+        self.hosts[0].start()
+        while (tasks := self._running_tasks()) and not self._has_left():
+            due = now() + TICK_SECONDS
+            await asyncio.wait(tasks, timeout=TICK_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+            blocked_seconds = max(0, now() - due)
+            for host in self.hosts:
+                host.check_lease(blocked_seconds)
             self._check_calls()
-            self._flush()
-        self._end_session()
-        connecting.cancel()
-        with contextlib.suppress(asyncio.CancelledError):
-            await connecting
+            self.flush()
+        self._end_sessions()
+        for task in tasks:
+            task.cancel()
+        for task in tasks:
+            with contextlib.suppress(asyncio.CancelledError):
+                await task
         return self._failure
 
-    async def _keep_connected(self) -> None:
-        while True:
-            if self._session and self._session.is_over:
-                while self._slots.calls():
-                    await asyncio.sleep(_TICK_SECONDS)
-                self._forget_session()
-            if self._is_leaving() and not self._session:
-                return
-            self._has_said_bye = False
-            self._heard = now()
-            self._socket = Socket(self._settings, self._say_hello, self._receive)
-            await self._socket.connect(self._patience())
-            error = await self._socket.closed
-            self._socket = None
-            self.connected.clear()
-            if self._needs_pause_after(error):
-                await asyncio.sleep(self._pause * random.uniform(0.75, 1))
-                self._pause = min(2 * self._pause, _PAUSE_SECONDS_MAX)
+    def flush(self) -> None:
+        self.collect()
+        for host in self.hosts:
+            host.flush()
 
-    def _needs_pause_after(self, error: errors.Error) -> bool:
-        if self._has_said_bye:
-            self._end_session()
-            return not self._is_leaving()
-        if error.code == "token_replaced":
-            return False
-        if error.status in (401, 403) or isinstance(error, errors.Refused) and not error.status:
-            _log.error("%s", error)
-            self._failure = error
-            self._end_session()
-            self._leave(0)
-            return False
-        if error.code == "unknown_session" and (session := self._session):
-            session.refusals += 1
-            is_hopeless = (session.refusals >= _REFUSALS_MAX and not self._slots.calls()
-                           and now() >= session.kill_time())
-            if is_hopeless or not self._has_work():
-                self._end_session()
-                return False
-        if error.code == "session_ended":
-            self._end_session()
-        if self.problem != str(error):
-            self.problem = str(error)
-            _log.warning("%s; trying again", error)
-        return True
-
-    def _patience(self) -> float:
-        return self._session.lease / 4 if self._session else _WELCOME_SECONDS
-
-    def _say_hello(self) -> None:
-        hello = self._hello | {"age_ms": round((now() - self._started) * 1000)}
-        if session := self._session:
-            with self._link.lock:  # No call ends between these readings.
-                session.unacknowledged += self._link.take()
-                hello |= session.fields_to_resume(self._slots.calls(), self._link.ended)
-        self._pings = {0: now()}
-        self._send([encode(hello, "the description")])
-
-    def _receive(self, messages: list[Json], size: int) -> None:
-        self._bytes_since_ping += size
-        for message in messages:
-            kind = message.get("type")
-            if kind == "error":
-                return self._take_error(message)
-            if kind == "welcome":
-                if self._hello.get("labels") and not message.get("labels"):
-                    return self._take_error({"code": "bad_hello", "message": (
-                        "it does not confirm the worker's labels: upgrade it to stepd 1.2")})
-                self._take_welcome(message)
-            elif not self._session or not self.connected.is_set():
-                continue
-            elif kind == "pong":
-                self._take_pong(self._session, message)
-            elif kind not in ("hello", "ping", "bye"):
-                self._session.received += 1
-                if kind == "call":
-                    self._session.last_call = message["call"]
-                self._slots.take(message)
-        self._slots.dispatch()
-        self._flush()
-
-    def _take_error(self, message: Json) -> None:
-        code = message.get("code") or ""
-        passes = code in ("unavailable", "unknown_session", "session_ended")
-        if self._socket:
-            self._socket.abort((errors.Unreachable if passes else errors.Refused)(
-                f"stepd at {self._settings.server} answers {code}: {message.get('message')}", code))
-
-    def _take_welcome(self, welcome: Json) -> None:
-        if self._session and not welcome.get("resumed") and welcome.get("adopted") is None:
-            return self._end_session()
-        _log.info("%s to stepd at %s as %s, with %d slots for %s",
-                  "reconnected" if self._session else "connected", self._settings.server,
-                  self._hello["name"], self._hello["slots"], ", ".join(self._hello["steps"]))
-        for warning in welcome.get("warnings") or ():
-            _log.warning("%s", warning)
-        for limit in LIMITS:
-            setattr(self._link, limit, welcome.get(limit) or getattr(self._link, limit))
-        if not (session := self._session) or not welcome.get("resumed"):
-            session = self._session = self._new_session(welcome)
-        session.refusals = 0
-        self._renew(session, 0, welcome)
-        self._heard = now()
-        self._pause, self.problem = _PAUSE_SECONDS_MIN, ""
-        self._send(session.unacknowledged)
-        self.connected.set()
-
-    def _new_session(self, welcome: Json) -> Session:
-        new = Session(welcome["session"], welcome["lease_ms"] / 1000,
-                      bool(welcome.get("call_leases")))
-        if old := self._session:
-            with self._link.lock:
-                old.unacknowledged += self._link.take()
-                adopted = set(welcome["adopted"])
-                new.take_over(old, adopted, self._slots.calls())
-                kept = [each for each in self._link.ended if each[0] in adopted]
-                self._link.ended.clear()
-                self._link.ended.extend(kept)
-            self._slots.is_draining = self._is_leaving()
-            self._slots.interrupt(new.disowned)
-            if self._is_leaving():
-                new.unacknowledged.insert(0, DRAIN)
-        return new
-
-    def _take_pong(self, session: Session, pong: Json) -> None:
-        self._renew(session, pong["ping"], pong)
-        if self._socket and self._slots.is_draining and not self._has_work():
-            self._send([b'{"type":"bye"}'])
-            self._has_said_bye = True
-            self.connected.clear()
-            self._socket.close()
-
-    def _renew(self, session: Session, ping: int, reply: Json) -> None:
-        session.acknowledge(reply.get("received") or 0)
-        session.renewed = self._pings.get(ping, session.renewed)
-        self._pings = {number: sent for number, sent in self._pings.items() if number > ping}
-        self._heard = max(self._heard, session.renewed)
-        with self._link.lock:
-            self._link.leased_until = session.renewed + session.lease / 2
-            self._link.log_bytes_left = LOG_BYTES_PER_PING
-            unconfirmed = len(session.unacknowledged) + len(self._link.lines)
-            for _ in range(len(self._link.ended) - unconfirmed):
-                self._link.ended.popleft()
-
-    def _flush(self) -> None:
-        if not (session := self._session):
+    def collect(self) -> None:
+        """Moves the link's messages to the sessions that they belong to."""
+        with self.link.lock:
+            lines = self.link.take()
+            ended, self.link.ended = self.link.ended, []
+        if len(self.hosts) == 1:
+            if session := self.hosts[0].session:
+                session.unacknowledged += lines
+                session.ended += ended
             return
-        is_drained = self._slots.is_draining and not self._slots.calls()
-        lines = self._link.take()
-        session.unacknowledged += lines
-        # The last results are acknowledged only once they are on disk, so this must not spin.
-        asks_to_leave = is_drained and (lines or now() - session.renewed > _TICK_SECONDS / 2)
-        if not self.connected.is_set():
-            return
-        self._bytes_since_ping += sum(map(len, lines))
-        if (now() >= self._next_ping or self._bytes_since_ping > _PING_AFTER_BYTES
-                or asks_to_leave and not self._pings):
-            self._last_ping += 1
-            self._pings[self._last_ping] = now()
-            self._next_ping = now() + session.lease / 20 - _TICK_SECONDS / 2
-            self._bytes_since_ping = 0
-            lines.append(b'{"type":"ping","ping":%d,"received":%d}'
-                         % (self._last_ping, session.received))
-        self._send(lines)
+        for line in lines:
+            if session := self._host_of(call_in(line)).session:
+                session.unacknowledged.append(line)
+        for each in ended:
+            host = self._host_of(each[0])
+            host.kept.discard(each[0])
+            if host.session:
+                host.session.ended.append(each)
 
-    def _send(self, lines: list[bytes]) -> None:
-        if self._socket:
-            self._socket.send(lines, self._link.frame_bytes_max)
+    def calls_of(self, host: HostConnection) -> Collection[OpenCall]:
+        calls = self.executor.calls()
+        if len(self.hosts) == 1:
+            return calls if host is self.hosts[0] else ()
+        return [call for call in calls if self._host_of(call.number) is host]
 
-    def _check_lease(self) -> None:
-        if self._socket and now() - self._heard > self._patience():
-            self._socket.drop(f"no answer for {self._patience():g} s")
-        if not (session := self._session):
-            return
-        silence = now() - session.renewed
-        if silence < session.lease / 2 and not session.is_over and not session.disowned:
-            return
-        calls = {call.number: call for call in self._slots.calls() if session.must_stop(call)}
-        self._slots.interrupt(calls)
-        session.disowned = {each: at for each, at in session.disowned.items() if each in calls}
-        for call in [each for each in self._slots.calls() if now() >= session.kill_time(each)]:
-            self._lease_ends(call, "a call outlived its lease after its session had ended"
-                             if call.number in session.disowned else
-                             f"the lease ended after {silence:.0f} s without an answer from stepd")
-        if now() >= session.kill_time() and not session.has_call_leases:
-            self._end_session()
+    def kept_calls(self) -> set[int]:
+        """The numbers of the calls that draining sessions have in the executor."""
+        return {number for host in self.hosts for number in host.kept}
+
+    def replace_current(self) -> None:
+        """The current session drains with its calls, and a new one offers the free slots."""
+        old = self.hosts[-1]
+        self.return_unbegun()
+        with self.link.lock:
+            self.collect()
+            old.is_draining, old.kept = True, {call.number for call in self.calls_of(old)}
+        self.hosts.append(HostConnection(self, old.last_call))
+        self.hosts[-1].start()
+
+    def return_unbegun(self) -> None:
+        """A draining session must have no waiting calls, since those begin on the current lease."""
+        was_draining = self.executor.is_draining
+        self.executor.drain()
+        self.executor.is_draining = was_draining
+
+    def begin_session(self, welcome: Json) -> None:
+        """The current session is a new one, for which stepd assumes all slots to be free."""
+        self.executor.is_draining = self.is_leaving()
+
+    def lease_renewed(self) -> None:  # noqa: B027
+        """Follows each `welcome` and `pong`, before any later call is taken."""
+
+    @abstractmethod
+    def lease_ends(self, call: OpenCall, why: str) -> None:
+        """The call still runs, and stepd is about to repeat it."""
+
+    def _running_tasks(self) -> list[asyncio.Task[None]]:
+        """Forgets the draining sessions that have ended, and raises what a task has raised."""
+        for host in [each for each in self.hosts if each.task.done()]:
+            host.task.result()
+            if host.is_draining:
+                self.hosts.remove(host)
+        return [each.task for each in self.hosts if not each.task.done()]
+
+    def _host_of(self, call: int | None) -> HostConnection:
+        for host in self.hosts:
+            if call in host.kept:
+                return host
+        return self.hosts[-1]
+
+    def _session_of(self, call: OpenCall) -> Session:
+        session = self._host_of(call.number).session
+        assert session, "a session is kept until its calls have ended"
+        return session
+
+    def _slots_taken_by(self, numbers: set[int]) -> int:
+        calls = self.executor.calls() if numbers else ()
+        return sum(call.number in numbers and not call.is_turn for call in calls)
 
     def _check_calls(self) -> None:
         if now() >= self._grace_ends and not self._has_interrupted:
             self._has_interrupted = True
-            self._slots.interrupt()
+            self.executor.interrupt()
 
-    def _end_session(self) -> None:
-        self.connected.clear()
-        self._slots.interrupt()
-        if self._session:
-            self._session.is_over = True
-        if self._socket:
-            self._socket.drop("the session is over")
-
-    def _forget_session(self) -> None:
-        if self._has_results():
-            _log.warning("the session has ended before stepd confirmed all results; it treats the "
-                         "calls without one as lost")
-        self._link.take()
-        self._link.ended.clear()
-        self._session = None
-        self._slots.is_draining = self._is_leaving()
+    def _end_sessions(self) -> None:
+        for host in self.hosts:
+            host.end_session()
 
     def _leave(self, grace: float) -> None:
-        if not self._is_leaving():
-            if (calls := self._slots.calls()) and grace < math.inf:
+        if not self.is_leaving():
+            if (calls := self.executor.calls()) and grace < math.inf:
                 _log.info("leaving; running calls (%d) have %g s to end", len(calls), grace)
-            with self._link.lock:
-                self._link.lines.append(DRAIN)
-            self._slots.drain()
+            for host in self.hosts:
+                if host.session:
+                    host.session.unacknowledged.append(DRAIN)
+            self.executor.drain()
         self._grace_ends = min(self._grace_ends, now() + min(grace, sys.maxsize))
-        self._flush()
-
-    def _is_leaving(self) -> bool:
-        return self._grace_ends < math.inf
+        self.flush()
 
     def _has_left(self) -> bool:
         """Whether a worker that cannot say `bye` has nothing more to wait for."""
-        if not self._is_leaving():
-            return False
-        if now() >= self._grace_ends + _LAST_SECONDS:
-            return True
-        # It tries once to resume, because calls that are on their way would count as lost.
-        return not self._socket and self._pause > _PAUSE_SECONDS_MIN and not self._has_work()
-
-    def _has_work(self) -> bool:
-        return bool(self._slots.calls()) or self._has_results()
-
-    def _has_results(self) -> bool:
-        sent = self._session.unacknowledged if self._session else []
-        with self._link.lock:
-            return any(line.startswith(RESULT) for line in sent + self._link.lines)
+        return self.is_leaving() and (now() >= self._grace_ends + _LAST_SECONDS
+                                      or not any(each.is_awaited() for each in self.hosts))

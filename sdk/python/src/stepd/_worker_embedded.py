@@ -16,7 +16,7 @@ from ._worker_connection import Connection
 from ._worker_context import StepContexts
 from ._worker_lifespan import Lifespan, enter_lifespans
 from ._worker_link import now
-from ._worker_session import OpenCall, Session
+from ._worker_session import OpenCall
 from ._worker_slots import Slots
 from ._worker_threads import new_background_loop, start_step_loop
 
@@ -26,7 +26,7 @@ _log = logging.getLogger("stepd.worker")
 class EmbeddedConnection(Connection):
     """Works on a thread of its own. A call that does not stop ends the process, if `exits`."""
 
-    _slots: Slots
+    executor: Slots
 
     def __init__(self, registry: Registry, settings: Transport, hello: Json,
                  step_loop: asyncio.AbstractEventLoop | None, *, grace: float, exits: bool,
@@ -34,16 +34,16 @@ class EmbeddedConnection(Connection):
         super().__init__(settings, hello | {"keeps_stuck_calls": not exits}, new_background_loop())
         self._grace = grace
         self._exits = exits
-        self._disowned_slots = 0
+        self._withheld_slots = 0
         self._stop_limit: float = hello["stop_limit_ms"] / 1000
         #: It gets None if the worker has left in good order.
         self.ended: Future[errors.Error | None] = Future()
         self.ended.set_running_or_notify_cancel()
         self._functions = FunctionCache(workflow_cache)
         step_loop = step_loop or start_step_loop(self._loop, self.ended)
-        self._slots = Slots(
-            registry, hello, self._link, step_loop, self._functions, contexts=contexts,
-            may_begin=lambda _: now() < self._link.leased_until)
+        self.executor = Slots(
+            registry, hello, self.link, step_loop, self._functions, contexts=contexts,
+            may_begin=lambda _: now() < self.link.leased_until)
         threading.Thread(target=self._run, args=(lifespans, step_loop), name="stepd-connection",
                          daemon=True).start()
 
@@ -58,8 +58,8 @@ class EmbeddedConnection(Connection):
         except Exception as error:
             _log.exception("the worker's connection has failed")
             failure = errors.Error(f"the worker's connection has failed: {error!r}")
-        self._end_session()
-        if calls := self._slots.calls():
+        self._end_sessions()
+        if calls := self.executor.calls():
             failure = errors.Error(f"a call of {calls[0]} does not stop: let it call "
                                    "call.heartbeat() more often", "stop_ignored")
         if failure and failure.code == "stop_ignored":
@@ -67,45 +67,44 @@ class EmbeddedConnection(Connection):
                 self._exit_process(str(failure))
             _log.error("%s; the worker has left", failure)
         entered.close()
-        self._slots.close()
+        self.executor.close()
         self._loop.close()
         self._functions.shrink(0)
         self.ended.set_result(failure)
 
-    def _lease_ends(self, call: OpenCall, why: str) -> None:
+    def lease_ends(self, call: OpenCall, why: str) -> None:
         if self._exits:
             self._exit_process(f"{why}, and a call of {call} still runs, which stepd will repeat "
                                "(if steps hold the GIL, run them with `python -m stepd worker`)")
 
-    def _new_session(self, welcome: Json) -> Session:
-        self._disowned_slots = 0
-        return super()._new_session(welcome)
+    def begin_session(self, welcome: Json) -> None:
+        super().begin_session(welcome)
+        self._withheld_slots = 0
+        self._report_capacity()
 
-    def _report_capacity(self, session: Session) -> None:
-        """stepd does not count the calls of an earlier session, which still have their slots."""
-        taken = sum(call.number in session.disowned and not call.is_turn
-                    for call in self._slots.calls()) if session.disowned else 0
-        if taken != self._disowned_slots:
-            self._disowned_slots = taken
-            with self._link.lock:
-                self._link.lines.append(
-                    b'{"type":"capacity","slots":%d}' % max(self._hello["slots"] - taken, 0))
+    def _report_capacity(self) -> None:
+        """stepd does not count the calls of other sessions, which still have their slots."""
+        if not (session := self.hosts[-1].session):
+            return
+        taken = self._slots_taken_by(self.kept_calls().union(session.disowned))
+        if taken != self._withheld_slots:
+            self._withheld_slots = taken
+            session.unacknowledged.append(
+                b'{"type":"capacity","slots":%d}' % max(self.hello["slots"] - taken, 0))
 
     def _check_calls(self) -> None:
-        if self._session:
-            self._report_capacity(self._session)
-        goes_on = not self._exits and self._session and self._session.has_call_leases
-        stuck = self._slots.stopped_before(now() - self._stop_limit)
-        if stuck and not goes_on and not self._failure:
-            self._failure = errors.Error(f"a call of {stuck[0]} has ignored its stop for "
-                                         f"{self._stop_limit:g} s", "stop_ignored")
-            _log.error("%s", self._failure)
-            self._leave(self._grace)
+        self._report_capacity()
+        stuck = [call for call in self.executor.stopped_before(now() - self._stop_limit)
+                 if self._exits or not self._session_of(call).has_call_leases]
+        if stuck and not self._failure:
+            self.fail(errors.Error(f"a call of {stuck[0]} has ignored its stop for "
+                                   f"{self._stop_limit:g} s", "stop_ignored"), self._grace)
         super()._check_calls()
 
     def _has_left(self) -> bool:
-        if self._is_leaving() and (calls := self._slots.calls()) and not self._has_results():
-            if len(self._slots.stopped_before(now() - self._stop_limit)) == len(calls):
+        if (self.is_leaving() and (calls := self.executor.calls())
+                and not any(each.has_results() for each in self.hosts)):
+            if len(self.executor.stopped_before(now() - self._stop_limit)) == len(calls):
                 return True
         return super()._has_left()
 
@@ -119,7 +118,7 @@ class EmbeddedConnection(Connection):
             writer = threading.Thread(target=last_words, daemon=True)
             writer.start()
             writer.join(0.3)
-            for call in self._slots.calls():
+            for call in self.executor.calls():
                 if call.background:
                     call.background.kill_processes()
         finally:

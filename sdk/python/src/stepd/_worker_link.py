@@ -7,7 +7,6 @@ import os
 import threading
 import time
 import weakref
-from collections import deque
 from collections.abc import Callable
 from typing import Any
 
@@ -22,7 +21,6 @@ if hasattr(time, "clock_gettime"):  # The lease must also run while the machine 
 #: The fields of `welcome` that a Link keeps.
 LIMITS = "frame_bytes_max", "output_bytes_max", "checkpoint_bytes_max", "jobs_max"
 LOG_BYTES_PER_PING = 512 << 10
-TICKETS_MAX = 50_000
 #: The number, ticket and seconds of a call.
 EndedCall = tuple[int, str | None, float]
 _BATCH_SECONDS = 0.001
@@ -58,13 +56,13 @@ class Link:
         self._flush = flush
         self.frame_bytes_max = self.output_bytes_max = self.checkpoint_bytes_max = FRAME_BYTES_MAX
         self.jobs_max = 0  # A stepd that does not announce it would ignore a result's jobs.
-        #: No call starts after this time, which is half of the lease.
+        #: No call starts after this time, which is half of the current session's lease.
         self.leased_until = 0.0
         #: It guards the members below and the state of all calls. A finalizer may log under it.
         self.lock = threading.RLock()
         self.lines: list[bytes] = []
-        #: The latest calls, whose results stepd may lack.
-        self.ended: deque[EndedCall] = deque(maxlen=TICKETS_MAX)
+        #: The calls whose results are in `lines`.
+        self.ended: list[EndedCall] = []
         self.log_bytes_left = 0
         self._is_woken = self._is_timed = False
         #: This is the copy in a child that a step has forked. It sends nothing.

@@ -1,16 +1,18 @@
 """What outlives a broken connection: the leases of calls, and the messages that stepd may lack."""
 
 import re
-from collections.abc import Collection, Iterable
+from collections import deque
+from collections.abc import Collection, Container, Iterable
 from dataclasses import dataclass, field
 from typing import Protocol
 
 from ._transport import Json
 from ._worker_call import RESULT
-from ._worker_link import TICKETS_MAX, EndedCall, now
+from ._worker_link import EndedCall, now
 
 #: Every line about a call begins like this, so the rest need not be parsed.
 HEAD = re.compile(rb'\{"type":"(\w+)","call":(\d+)')
+_TICKETS_MAX = 50_000
 
 
 class OpenCall(Protocol):
@@ -19,6 +21,7 @@ class OpenCall(Protocol):
     number: int
     request: Json
     arrived: float
+    is_turn: bool
     #: The lines of its unanswered asks, by number.
     asks: dict[int, bytes] | None
 
@@ -34,11 +37,12 @@ class Session:
     received: int = 0
     acknowledged: int = 0
     unacknowledged: list[bytes] = field(default_factory=list)
-    last_call: int = 0
+    #: So many of the session's messages need not be sent on the present socket any more.
+    sent: int = 0
+    #: The latest calls, whose results stepd may lack.
+    ended: deque[EndedCall] = field(default_factory=lambda: deque(maxlen=_TICKETS_MAX))
     #: The calls of earlier sessions that stepd has not adopted, each with its `kill_time`.
     disowned: dict[int, float] = field(default_factory=dict)
-    #: So many hosts in a row have not known the session.
-    refusals: int = 0
     #: It cannot be resumed, and is kept only until its calls have ended.
     is_over: bool = False
 
@@ -46,6 +50,19 @@ class Session:
         if count > self.acknowledged:
             del self.unacknowledged[:count - self.acknowledged]
             self.acknowledged = count
+        for _ in range(len(self.ended) - len(self.unacknowledged)):
+            self.ended.popleft()
+
+    def take_unsent(self) -> list[bytes]:
+        lines = self.unacknowledged[max(self.sent - self.acknowledged, 0):]
+        self.sent = self.acknowledged + len(self.unacknowledged)
+        return lines
+
+    def has_results(self) -> bool:
+        return any(line.startswith(RESULT) for line in self.unacknowledged)
+
+    def ended_among(self, numbers: Container[int | None]) -> deque[EndedCall]:
+        return deque((each for each in self.ended if each[0] in numbers), _TICKETS_MAX)
 
     def kill_time(self, call: OpenCall | None = None) -> float:
         """When the call must be gone (U15). The default is the earliest time for a new call."""
@@ -58,28 +75,28 @@ class Session:
         return (self.is_over or call.number in self.disowned
                 or now() >= self.kill_time(call) - self.lease / 4)
 
-    def fields_to_resume(self, calls: Iterable[OpenCall], ended: Iterable[EndedCall]) -> Json:
+    def fields_to_resume(self, calls: Iterable[OpenCall]) -> Json:
         """These fields of `hello` also let a restarted stepd adopt the calls (U12)."""
-        unconfirmed = {_call_in(line) for line in self.unacknowledged if line.startswith(RESULT)}
-        named = [each for each in ended if each[0] in unconfirmed]
+        unconfirmed = {call_in(line) for line in self.unacknowledged if line.startswith(RESULT)}
+        named = list(self.ended_among(unconfirmed))
         named += [(call.number, call.request.get("ticket"), now() - call.arrived)
                   for call in calls if call.number not in self.disowned]
-        return {"session": self.id, "received": self.received, "last_call": self.last_call,
+        return {"session": self.id, "received": self.received,
                 "calls": [{"call": number, "ticket": ticket, "elapsed_ms": round(seconds * 1000)}
-                          for number, ticket, seconds in named[-TICKETS_MAX:] if ticket]}
+                          for number, ticket, seconds in named[-_TICKETS_MAX:] if ticket]}
 
     def take_over(self, old: "Session", adopted: set[int], calls: Collection[OpenCall]) -> None:
         """Repeats the messages about the adopted calls, and disowns the other calls."""
-        lines = [line for line in old.unacknowledged if _call_in(line) in adopted]
+        lines = [line for line in old.unacknowledged if call_in(line) in adopted]
         repeated = set(lines)
         asks = [line for call in calls if call.number in adopted
                 for line in (call.asks or {}).values() if line not in repeated]
         self.unacknowledged = asks + lines
-        self.last_call = old.last_call
+        self.ended = old.ended_among(adopted)
         self.disowned = {call.number: old.kill_time(call) for call in calls
                          if call.number not in adopted}
 
 
-def _call_in(line: bytes) -> int | None:
+def call_in(line: bytes) -> int | None:
     head = HEAD.match(line)
     return int(head[2]) if head else None

@@ -54,9 +54,12 @@ _log = logging.getLogger(__name__)
 class _Running(Protocol):
     """A started worker's connection to stepd, or to its supervisor."""
 
-    problem: str
     connected: threading.Event
     ended: concurrent.futures.Future[errors.Error | None]
+
+    @property
+    def problem(self) -> str:
+        """Why it is not connected."""
 
     def leave(self, grace: float) -> None:
         """Any thread may call it."""

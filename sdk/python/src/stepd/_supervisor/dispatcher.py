@@ -1,4 +1,4 @@
-"""Gives a session's calls to step processes, relays their messages, and enforces the stop limit."""
+"""Gives a worker's calls to step processes, relays their messages, and enforces the stop limit."""
 
 import json
 from collections import deque
@@ -42,6 +42,8 @@ class Dispatcher:
         self.has_supervision = False
         #: No further process can start, so isolated calls must take turns with the others.
         self.lacks_spares = False
+        #: The calls of draining sessions have these slots, which the current one cannot offer.
+        self.kept_slots = 0
         self._calls: dict[int, RelayedCall] = {}
         self._waiting: deque[RelayedCall] = deque()
         self._waiting_isolated: deque[RelayedCall] = deque()
@@ -177,13 +179,6 @@ class Dispatcher:
         self.has_supervision = has_supervision
         self._reported_capacity = self._full_capacity
 
-    def reset(self) -> None:
-        """Prepares for a new session, whose calls are numbered from 1."""
-        assert not self._calls, "a session is kept until its calls have ended"
-        self.has_supervision = False
-        for process in self.processes:
-            process.scoreboard.clear_marks()
-
     def _start_stop_limit(self, call: RelayedCall) -> None:
         call.stopped_at = min(call.stopped_at, now())
         self._stopped.add(call)
@@ -256,6 +251,8 @@ class Dispatcher:
             capacity = (min(len(shared) * self._slots + len(held) - turns,
                             capacity[0] + len(self._stubborn_calls())),
                         len(shared) * self._turn_slots + turns)
+        if self.kept_slots:
+            capacity = max(capacity[0] - self.kept_slots, 0), capacity[1]
         if capacity != self._reported_capacity:
             self._reported_capacity = capacity
             # It precedes the results, so that stepd does not fill the slots that they free.

@@ -9,7 +9,7 @@ from .._credential_file import open_token_file
 from .._transport import Json, Transport
 from .._worker_connection import Connection
 from .._worker_link import LIMITS, now
-from .._worker_session import OpenCall, Session
+from .._worker_session import OpenCall
 from .._worker_socket import new_framing
 from .dispatcher import Dispatcher
 from .options import Options
@@ -39,8 +39,8 @@ class SupervisedConnection(Connection):
             "slots": slots, "turn_slots": hello["turn_slots"] * options.processes,
             "isolated_slots": min(slots, ISOLATED_SLOTS_MAX),
         }, asyncio.get_running_loop())
-        self.dispatcher = Dispatcher(self._link, hello, options)
-        self._slots = self.dispatcher
+        self.dispatcher = Dispatcher(self.link, hello, options)
+        self.executor = self.dispatcher
         self.grace: float = ready["grace"]
         self._exits: bool = ready["exits"]
         self._on_lease = on_lease
@@ -64,48 +64,50 @@ class SupervisedConnection(Connection):
         is_reported = self.dispatcher.remove(process)
         self._dispatch()
         if not is_reported:
-            self._end_session()  # stepd 1.0 records the calls as lost when the lease has run out.
+            # stepd 1.0 records the calls as lost when the lease has run out.
+            self.hosts[-1].end_session()
 
     def deadline_of(self, process: StepProcess) -> float:
         """When the watcher kills it: after the supervisor should have, and before stepd goes on."""
-        session = self._session
-        if not session or not self._exits or session.is_over and not process.calls:
+        if not self._exits:
             return math.inf
-        may_get_call = now() < self._link.leased_until
-        times = [session.kill_time()] if may_get_call else []
-        if session.disowned or not may_get_call:
-            times += map(session.kill_time, process.calls.values())
-        return min(times, default=math.inf) + session.lease / 8
+        current = self.hosts[-1].session
+        times = []
+        if current and not current.is_over and now() < self.link.leased_until:
+            times.append(current.kill_time() + current.lease / 8)  # It may get a call at any time.
+        if not times or current and current.disowned or len(self.hosts) > 1:
+            for call in process.calls.values():
+                session = self._session_of(call)
+                times.append(session.kill_time(call) + session.lease / 8)
+        return min(times, default=math.inf)
+
+    def begin_session(self, welcome: Json) -> None:
+        super().begin_session(welcome)
+        self.dispatcher.kept_slots = self._slots_taken_by(self.kept_calls())
+        self.dispatcher.begin_session(bool(welcome.get("supervision")))
+        if not self.hosts[-1].last_call:  # The calls are numbered from 1 again.
+            for process in self.dispatcher.processes:
+                process.scoreboard.clear_marks()
+
+    def lease_renewed(self) -> None:
+        self._announce()
+
+    def lease_ends(self, call: OpenCall, why: str) -> None:
+        if self._exits:
+            self.dispatcher.kill_busy(why, call.number)
 
     def _dispatch(self) -> None:
         self.dispatcher.dispatch()
-        self._flush()
+        self.flush()
 
     def _announce(self) -> None:
         """Tells the processes about the session, which also renews their allowance of log lines."""
         self._on_lease()
         self._announced = self.connected.is_set(), self.problem
         message = {"type": "session", "connected": self.connected.is_set(), "problem": self.problem,
-                   **{limit: getattr(self._link, limit) for limit in LIMITS}}
+                   **{limit: getattr(self.link, limit) for limit in LIMITS}}
         for process in self.dispatcher.processes:
             process.outbox.append(message)
-
-    def _new_session(self, welcome: Json) -> Session:
-        session = super()._new_session(welcome)
-        self.dispatcher.begin_session(bool(welcome.get("supervision")))
-        return session
-
-    def _take_welcome(self, welcome: Json) -> None:
-        super()._take_welcome(welcome)
-        self._announce()
-
-    def _take_pong(self, session: Session, pong: Json) -> None:
-        super()._take_pong(session, pong)
-        self._announce()
-
-    def _lease_ends(self, call: OpenCall, why: str) -> None:
-        if self._exits:
-            self.dispatcher.kill_busy(why, call.number)
 
     def _check_calls(self) -> None:
         super()._check_calls()
@@ -113,10 +115,7 @@ class SupervisedConnection(Connection):
             self.dispatcher.kill_busy("the worker was leaving, and a call did not stop")
         if self._announced != (self.connected.is_set(), self.problem):
             self._announce()
-        elif self._session and now() >= self._link.leased_until:
+        elif self.hosts[-1].session and now() >= self.link.leased_until:
             self._on_lease()
+        self.dispatcher.kept_slots = self._slots_taken_by(self.kept_calls())
         self.dispatcher.check()
-
-    def _forget_session(self) -> None:
-        super()._forget_session()
-        self.dispatcher.reset()
