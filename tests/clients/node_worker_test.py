@@ -37,6 +37,12 @@ EMBEDDED = ["node", "--input-type=module", "-e", """
 import { worker } from "./shop.mjs";
 await worker.run({ stopLimitMs: Number(process.argv[1] ?? 60_000) });
 """]
+# A suspension advances the uptime, but not the steady clock.
+UPTIME = """
+const os = require("node:os");
+const { uptime } = os;
+os.uptime = () => uptime() + (require("node:fs").existsSync("suspended") ? 3600 : 0);
+"""
 TOOLS = """
 import { execSync, fork } from "node:child_process";
 import { once } from "node:events";
@@ -273,6 +279,21 @@ def _(daemon):
 
         require(process.wait(60) == -signal.SIGKILL, printed(daemon))
     require_in(["the lease has ended", "shop.block", "event loop is blocked"], printed(daemon))
+
+
+@case("U15: the time for which a Node worker's machine was suspended counts against its lease", ())
+def _(daemon):
+    make_project(daemon)
+    (daemon.place / "uptime.cjs").write_text(UPTIME, "utf-8")
+    daemon.start()
+    with worker(daemon, command=["node", "-r", "./uptime.cjs", *COMMAND[1:], "worker", "shop.mjs"]):
+        submit(daemon, ("shop.block", {}))
+        wait_for_line(daemon, "blocking")
+
+        (daemon.place / "suspended").touch()
+
+        wait_for_line(daemon, "because the lease has ended")
+        require(version(daemon) == 1, printed(daemon))
 
 
 @case("U5: a Node worker with a blocked event loop dies at its stop limit", ())

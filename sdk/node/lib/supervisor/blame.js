@@ -36,13 +36,14 @@ function outcomeOf(call, { killed, feeder }, exit) {
 /**
  * Returns undefined if this stepd can learn of the death only through the end of the lease.
  * @param {OpenCall} call
- * @param {{ child: StepProcess, exit: Exit, hasSupervision: boolean }} death
+ * @param {StepProcess} child
+ * @param {Exit} exit
  */
-function resultOfDeath(call, { child, exit, hasSupervision }) {
+function resultOfDeath(call, child, exit) {
   if (call.failure) return call.failure.result;
   const found = outcomeOf(call, child, exit);
   // stepd 1.0 would park a step for the newer outcomes.
-  const outcome = hasSupervision ? found
+  const outcome = call.session.hasSupervision ? found
     : child.killed && (child.killed.stuck.includes(call) ? "cancelled" : "interrupted");
   const cause = child.killed
     ? { message: `the step process was killed because ${child.killed.because}` }

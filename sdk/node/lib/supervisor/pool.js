@@ -93,14 +93,14 @@ class Pool {
    */
   remove(child, exit) {
     this.#children = this.#children.filter((each) => each !== child);
-    const { session, hasSupervision } = this.link;
     for (const call of child.feeder.calls.values()) {
-      session?.sendBeat(call); // It may hold the last checkpoint.
-      session?.end(call, resultOfDeath(call, { child, exit, hasSupervision }));
+      const { session } = call;
+      session.sendBeat(call); // It may hold the last checkpoint.
+      session.end(call, resultOfDeath(call, child, exit));
     }
     this.link.advanceSoon();
     return [...child.feeder.calls.values()].filter((call) =>
-      hasSupervision && outcomeOf(call, child, exit) === "suspect").length;
+      call.session.hasSupervision && outcomeOf(call, child, exit) === "suspect").length;
   }
 
   /**
@@ -110,7 +110,7 @@ class Pool {
   end(child, result) {
     const call = child.feeder.remove(result);
     if (!call) return;
-    this.link.session?.end(call, call.isSuspect ? resultOfSuspect(result) : result);
+    call.session.end(call, call.isSuspect ? resultOfSuspect(result) : result);
     if (child.role === "isolated") child.role = "spare";
     this.link.advanceSoon();
   }
@@ -139,7 +139,7 @@ class Pool {
       if (call.isIsolated) {
         child.role = "isolated";
         call.withdrawAt = Infinity;
-        this.link.session?.started(call);
+        call.session.started(call);
       }
       this.#give(child, call, line);
     }
@@ -157,7 +157,7 @@ class Pool {
   renew(start, leaseMs) {
     this.#watcherDelayMs = WATCHER_DELAY * leaseMs;
     this.#lease = { startsUntil: start + leaseMs / 2,
-      killAt: this.settings.exits ? this.link.killAt() + this.#watcherDelayMs : null };
+      killAt: this.settings.exits ? start + leaseMs - leaseMs / 4 + this.#watcherDelayMs : null };
     for (const child of this.#children) this.#armWatchers(child, this.#killAt(child));
   }
 
@@ -166,10 +166,13 @@ class Pool {
    * @param {StepProcess} child
    */
   #killAt(child) {
-    if (!this.settings.exits) return null;
-    let time = child.isIdle || now() < this.#lease.startsUntil ? this.link.killAt() : Infinity;
-    for (const call of child.feeder.calls.values()) time = Math.min(time, this.link.killAt(call));
-    return time + this.#watcherDelayMs;
+    const { startsUntil, killAt } = this.#lease;
+    if (killAt === null) return null;
+    let time = child.isIdle || now() < startsUntil ? killAt : Infinity;
+    for (const call of child.feeder.calls.values()) {
+      time = Math.min(time, call.session.killAt(call) + this.#watcherDelayMs);
+    }
+    return time;
   }
 
   /**
@@ -195,7 +198,7 @@ class Pool {
 
   /** @type {Executor["withdraw"]} */
   withdraw(call, reason) {
-    if (this.#waiting.delete(call)) this.link.session?.end(call, notStarted(call.number));
+    if (this.#waiting.delete(call)) call.session.end(call, notStarted(call.number));
     else this.#childOf(call)?.withdraw(call, reason);
   }
 
@@ -228,7 +231,8 @@ class Pool {
     for (const child of this.#children) {
       if (child.isIdle) child.deadline = null;
       if (child.role === "ending") continue;
-      if (time >= this.#lease.startsUntil && !child.isIdle) {
+      if (!child.isIdle) {
+        // A retired session renews the leases of its calls without a call of `renew`.
         const killAt = this.#killAt(child);
         if (killAt !== child.deadline) this.#armWatchers(child, killAt);
       }
@@ -264,7 +268,7 @@ class Pool {
     const stopped = [...calls.values()].filter((call) => call.stoppedAt < Infinity);
     for (const call of stopped) {
       const hasTimedOut = call.stopReason === "timed_out" || call.stopReason === "silent";
-      call.isSuspect ||= hasTimedOut && isBlocked && calls.size > 1 && this.link.hasSupervision;
+      call.isSuspect ||= hasTimedOut && isBlocked && calls.size > 1 && call.session.hasSupervision;
       if (time - call.stoppedAt < STOP_IGNORED_MS + (call.excusedMs ?? 0)) continue;
       child.retire(`a call of ${call.stepType} (job ${call.job}) has not stopped`);
     }

@@ -1,5 +1,5 @@
 "use strict";
-// Runs calls on the main thread. It has no timers: link.js keeps every deadline.
+// Runs calls on the main thread. It has no timers: the link keeps every deadline.
 
 const { setImmediate: nextTurn } = require("node:timers/promises");
 const { Call } = require("../call.js");

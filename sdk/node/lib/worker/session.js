@@ -1,5 +1,6 @@
 "use strict";
-// What outlives a broken connection: a session's calls, and the messages that stepd may lack.
+// What outlives a broken connection: a session's calls, its lease, and the messages that stepd may
+// lack.
 
 const { now } = require("./cells.js");
 
@@ -9,6 +10,7 @@ const { now } = require("./cells.js");
 /**
  * @typedef {object} OpenCall A call that has no result yet.
  * @property {number} number
+ * @property {Session} session It changes when another host adopts the call.
  * @property {number} cell
  * @property {number} ticket
  * @property {string} stepType
@@ -62,6 +64,8 @@ class Session {
   /** @type {"open" | "draining" | "over"} One that is over only waits for its calls to end. */
   state = "open";
   received = 0;
+  /** When the last answered ping or `hello` was sent. */
+  leaseStart = 0;
   /** A call has ended without a result, so `bye` would wrongly promise that it never began. */
   mustLapse = false;
   /** @type {Map<number, OpenCall>} */
@@ -74,7 +78,7 @@ class Session {
   #acknowledged = 0;
   #sent = 0;
   #lastResult = 0;
-  #lastCall = 0;
+  #hasSentDrain = false;
   /** @type {{ written: number, claim: Claim }[]} The calls whose results stepd may lack. */
   #ended = [];
   /** @type {Map<string, { call: OpenCall, ask: number, line: string }>} */
@@ -82,11 +86,19 @@ class Session {
   #executor;
 
   /**
-   * @param {string} id
+   * @param {{ session: string, lease_ms: number, supervision?: boolean, call_leases?: boolean }}
+   *   welcome
+   * @param {number} lastCall The highest call number so far.
    * @param {import("./link.js").Executor} executor
    */
-  constructor(id, executor) {
-    this.id = id;
+  constructor(welcome, lastCall, executor) {
+    this.id = welcome.session;
+    this.leaseMs = welcome.lease_ms;
+    /** Whether stepd knows about capacity, step processes and adoption, which 1.0 does not. */
+    this.hasSupervision = welcome.supervision === true;
+    /** Whether stepd decides when the session is over, and lets it go on beside a stuck call. */
+    this.hasCallLeases = welcome.call_leases === true;
+    this.lastCall = lastCall;
     this.#executor = executor;
   }
 
@@ -97,6 +109,19 @@ class Session {
 
   get owesResults() {
     return this.state !== "over" && this.#lastResult > this.#acknowledged;
+  }
+
+  get hasWork() {
+    return this.calls.size > 0 || this.owesResults;
+  }
+
+  /**
+   * When a call must be gone. Without a call, this is when one without a lease of its own must be.
+   * @param {OpenCall} [call]
+   */
+  killAt(call) {
+    return Math.min(call?.disownedUntil ?? Infinity,
+      this.leaseStart + Math.max(call?.leaseMs ?? 0, this.leaseMs) - this.leaseMs / 4);
   }
 
   /** @param {string} line */
@@ -160,36 +185,42 @@ class Session {
     const open = [...this.calls.values()].filter((call) => call.disownedUntil === Infinity);
     const calls = [...this.#ended.map(({ claim }) => claim), ...open.map(claimOf)];
     return { calls: calls.filter(({ ticket }) => ticket).slice(-CLAIMS_MAX),
-      last_call: this.#lastCall };
+      last_call: this.lastCall };
   }
 
   /**
-   * Continues as the session of a restarted stepd.
-   * @param {string} id
+   * Moves the calls to the session of another or a restarted stepd, and stops those that it has not
+   * adopted. This session keeps its numbered messages, because its own host may still resume it.
+   * @param {Session} next
    * @param {Set<number>} adopted
-   * @param {(call: OpenCall) => number} killAt The other calls must be gone by then.
+   * @param {Set<number>} elsewhere These calls stay in this session.
    */
-  restartAs(id, adopted, killAt) {
+  handOver(next, adopted, elsewhere) {
     const unanswered = [...this.#asks.values()].map(({ line }) => line)
       .filter((line) => !this.#unacknowledged.includes(line));
-    const lines = [...unanswered, ...this.#unacknowledged.splice(0)];
-    this.id = id;
-    this.received = this.#acknowledged = this.#sent = this.#backlogLength = 0;
-    this.state = "open";
-    for (const line of lines) {
-      if (adopted.has(Number(CALL_OF_LINE.exec(line)?.[1]))) this.write(line);
+    for (const line of [...unanswered, ...this.#unacknowledged]) {
+      if (adopted.has(Number(CALL_OF_LINE.exec(line)?.[1]))) next.write(line);
     }
-    this.#ended = this.#ended.filter(({ claim }) => adopted.has(claim.call))
-      .map(({ claim }) => ({ claim, written: this.written }));
-    this.#lastResult = this.#ended.length > 0 ? this.written : 0;
+    next.#ended = this.#ended.filter(({ claim }) => adopted.has(claim.call))
+      .map(({ claim }) => ({ claim, written: next.written }));
+    next.#lastResult = next.#ended.length > 0 ? next.written : 0;
+    this.#ended = this.#ended.filter(({ claim }) => elsewhere.has(claim.call));
+    this.disowned.clear();
     for (const call of this.calls.values()) {
+      if (elsewhere.has(call.number)) continue;
+      this.calls.delete(call.number);
+      next.calls.set(call.number, call);
+      call.session = next;
       if (adopted.has(call.number)) continue;
-      call.disownedUntil = killAt(call);
-      this.disowned.add(call);
-      this.stop(call.number, "interrupted");
+      call.disownedUntil = this.killAt(call);
+      next.disowned.add(call);
+      next.stop(call.number, "interrupted");
     }
-    for (const { call, ask } of this.#asks.values()) {
-      if (!adopted.has(call.number)) this.answer({ call: call.number, ask }, "{}");
+    for (const [key, asked] of this.#asks) {
+      if (elsewhere.has(asked.call.number)) continue;
+      this.#asks.delete(key);
+      if (adopted.has(asked.call.number)) next.#asks.set(key, asked);
+      else this.#executor.answer(asked.call, asked.ask, "{}");
     }
   }
 
@@ -208,20 +239,22 @@ class Session {
    * @param {any} request
    * @param {string} line
    * @param {number} time
+   * @param {boolean} isTaken The executor has another call with this number.
    */
-  admit(request, line, time) {
+  admit(request, line, time, isTaken) {
     /** @type {OpenCall} */
     const call = {
-      number: request.call, cell: 0, ticket: 0, stepType: request.step_type, job: request.job,
+      number: request.call, session: this, cell: 0, ticket: 0,
+      stepType: request.step_type, job: request.job,
       kind: request.workflow ? "turn_slots" : "slots", isIsolated: request.isolated === true,
       isSuspect: false, hostTicket: request.ticket, leaseMs: request.lease_ms ?? 0,
       receivedAt: time, withdrawAt: request.ahead ? time + SLOT_WAIT_MS : Infinity,
       stoppedAt: Infinity, stopReason: undefined, disownedUntil: Infinity,
       beatEvery: Math.min((request.heartbeat_ms || Infinity) / 4, 1000), beatAt: 0, beat: undefined,
     };
-    this.#lastCall = Math.max(this.#lastCall, call.number);
+    this.lastCall = Math.max(this.lastCall, call.number);
     this.calls.set(call.number, call);
-    if (this.state === "open") this.#executor.admit(call, line);
+    if (this.state === "open" && !isTaken) this.#executor.admit(call, line);
     else this.end(call, notStarted(call.number));
   }
 
@@ -277,6 +310,13 @@ class Session {
   drain() {
     if (this.state === "open") this.state = "draining";
     for (const call of this.calls.values()) this.#executor.withdraw(call);
+  }
+
+  /** Drains the session and says so, which stepd takes to mean that the worker is leaving. */
+  leave() {
+    if (!this.#hasSentDrain) this.write('{"type":"drain"}');
+    this.#hasSentDrain = true;
+    this.drain();
   }
 
   /** @param {{ call: number, fields: Record<string, string> }} beat */

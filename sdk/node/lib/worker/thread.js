@@ -64,7 +64,7 @@ class MainThread {
   /** @type {Executor["admit"]} */
   admit(call, line) {
     if (this.#feeder.hasFreeCell) this.#feeder.add(call, line, this.#settings.hello.slots);
-    else this.#link.session?.end(call, notStarted(call.number));
+    else call.session.end(call, notStarted(call.number));
   }
 
   flush() {
@@ -105,18 +105,19 @@ class MainThread {
     const [link, feeder] = [this.#link, this.#feeder];
     feeder.tick(time);
     // stepd 1.0 would only send the calls again, so there they wait for the event loop.
-    if (feeder.isBlocked && link.hasSupervision) {
-      for (const call of feeder.calls.values()) this.withdraw(call);
+    for (const call of feeder.isBlocked ? feeder.calls.values() : []) {
+      if (call.session.hasSupervision) this.withdraw(call);
     }
     const limit = this.#settings.hello.stop_limit_ms;
     const stuck = this.#running().filter((call) => time - call.stoppedAt >= limit);
-    const goesOn = !this.#settings.exits && link.hasCallLeases && link.graceEnd === Infinity;
+    const goesOn = !this.#settings.exits && !link.isLeaving
+      && stuck.every(({ session }) => session.hasCallLeases);
     if (stuck.length === 0 || goesOn) return;
     if (!link.failure) {
       link.report({ code: "stop_ignored", message: `a call of ${stuck[0].stepType} has ignored `
         + `its stop for ${limit} ms, so the worker leaves: use call.signal or call.heartbeat()` });
       link.leave(this.#settings.graceMs);
-    } else if (stuck.length === feeder.calls.size && !link.session?.owesResults) {
+    } else if (stuck.length === feeder.calls.size && !link.owesResults) {
       link.end();
     }
   }
@@ -154,7 +155,7 @@ class MainThread {
   /** @param {string} result */
   #end(result) {
     const call = this.#feeder.remove(result);
-    if (call) this.#link.session?.end(call, result);
+    call?.session.end(call, result);
   }
 }
 
