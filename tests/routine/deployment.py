@@ -1,28 +1,69 @@
 """A running recipe, of which a new version can be deployed."""
 
 import contextlib
+import signal
 from concurrent.futures import ThreadPoolExecutor
 
 from broker_servers import free_ports
-from case import wait_for
+from case import require, wait_for
 from credential_files import TokenFile
 from examples import worker
 from recipe import Recipe
 
 
 class Deployment(Recipe):
-    """`changes` has triples of a file, a text and its new wording. Deploys alternate the two."""
+    """`changes` has triples of a file, a text and its new wording. Deploys alternate the two.
+
+    This is the plain set-up: one host on SQLite, with default settings. `set_ups.py` has others.
+    """
+
+    absence_seconds = 0  # With the default times, an absence would take too long for CI.
+    request_seconds = 0  # The request that meets an event lasts at least so long.
+    takes_work_at_any_time = False  # Work can be submitted while stepd is away.
 
     def __init__(self, daemon, name, changes=()):
         super().__init__(daemon, name)
         self.changes = changes
+        self.hosts = [daemon]
         self.rotations = []  # Each of these functions replaces one credential.
         self._worker_command = None
         self._tcp = f"tcp:127.0.0.1:{free_ports(1)[0]}"
+        self._worker_variables = f"STEPD_SERVER={self._tcp}"
         self._worker = contextlib.ExitStack()
+        self._servers = contextlib.ExitStack()
+
+    def __enter__(self):
+        """The servers of a set-up end with this block."""
+        return self
+
+    def __exit__(self, *failure):
+        self._servers.__exit__(*failure)
 
     def start_stepd(self, number, flags=""):
         super().start_stepd(number, f"{flags} --listen {self.daemon.server} --listen {self._tcp}")
+
+    def logs(self):
+        return "".join(host.log.read_text("utf-8") for host in self.hosts)
+
+    def submit(self, run, workflow, args):
+        """Starts the run's job, and returns its id."""
+        return run.post("/v1/jobs", {"workflow": workflow, "args": args})["id"]
+
+    def check(self):
+        """Requires that an event has not harmed the set-up itself."""
+
+    def restart(self, let_requests_end):
+        """Restarts one host after the other."""
+        for host in self.hosts:
+            host.signal(signal.SIGTERM)
+            let_requests_end()
+            require(host.exit_code() == 0, "stepd did not stop in good order")
+            host.start()
+            self.wait_until_ready()
+
+    def wait_until_ready(self):
+        wait_for("stepd is ready", lambda: all(
+            host.ask("GET", "/v1/health/ready")[0] == 200 for host in self.hosts))
 
     @contextlib.contextmanager
     def worker(self, command, *prefixes):
@@ -32,7 +73,7 @@ class Deployment(Recipe):
         """
         def rotate():
             def resumes():
-                return self.daemon.log.read_text("utf-8").count("worker resumed")
+                return self.logs().count("worker resumed")
 
             before = resumes()
             token.rotate()
@@ -43,12 +84,15 @@ class Deployment(Recipe):
                               *(f"--steps={each}" for each in prefixes))
             self.rotations.append(rotate)
             build, _, start = command.rpartition("\n")
-            command = f"{build}\nenv STEPD_SERVER={self._tcp} STEPD_TOKEN_FILE={token.path} {start}"
+            command = f"{build}\nenv {self._worker_variables} STEPD_TOKEN_FILE={token.path} {start}"
         self._worker_command = command
         with self._worker:
-            self._worker.enter_context(worker(self.daemon, command))
+            self._start_worker()
             yield
         self._worker_command = None
+
+    def _start_worker(self):
+        self._worker.enter_context(worker(self.daemon, self._worker_command))
 
     def deploy(self, let_requests_end):
         for file, old, new in self.changes:
@@ -56,7 +100,8 @@ class Deployment(Recipe):
             if file.endswith(".yaml"):
                 self.daemon.stepctl("apply", self.place / file)
         self.changes = [(file, new, old) for file, old, new in self.changes]
-        self._deploy_plugins()
+        for host in self.hosts:
+            self._deploy_plugins(host)
         if self._worker_command:
             with ThreadPoolExecutor(1) as thread:
                 stopped = thread.submit(self._worker.close)
@@ -65,14 +110,14 @@ class Deployment(Recipe):
                     for found in self.daemon.get("/v1/workers")["workers"]))
                 let_requests_end()
                 stopped.result()
-            self._worker.enter_context(worker(self.daemon, self._worker_command))
+            self._start_worker()
 
-    def _deploy_plugins(self):
+    def _deploy_plugins(self, host):
         versions = {found["id"]: found["version"].encode() + b"\0"
-                    for found in self.daemon.get("/v1/plugins")["plugins"]
+                    for found in host.get("/v1/plugins")["plugins"]
                     if found["state"] == "loaded"}
-        for file in list((self.daemon.state / "plugins").glob("*.so")):
+        for file in list((host.state / "plugins").glob("*.so")):
             # The next major version is patched into a copy, which is much faster than a build.
             old, build = versions[file.stem], self.place / "plugins" / file.name
             build.write_bytes(file.read_bytes().replace(old, bytes([old[0] + 1]) + old[1:]))
-            self.daemon.stepctl("plugin", "deploy", build)
+            host.stepctl("plugin", "deploy", build)

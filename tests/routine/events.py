@@ -1,10 +1,10 @@
 """The routine events. Each is judged by the partner's records, through its story's `check`."""
 
-import signal
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
-from case import require, wait_for, wait_for_state
+from case import SETTLED, require, shown, wait_for, wait_for_state
 
 
 class Event:
@@ -45,19 +45,20 @@ class Event:
         return set(self.daemon.stepctl("-q", "job", "list", "--all", *filters).stdout.split())
 
     def play(self, runs):
-        with ThreadPoolExecutor(max(len(runs), 1)) as threads:
+        with ThreadPoolExecutor(len(runs)) as threads:
             results = [threads.submit(run.play) for run in runs]
             try:
                 wait_for(f"all runs meet {type(self).__name__}", lambda: all(
                     not run.at or run in self.met or result.done()
                     for run, result in zip(runs, results)))
                 self.happen(runs)
+                self.recipe.check()
             finally:
                 self.begun.set()
                 self.over.set()
         faults = "".join(result.result() for result in results)
         require(not faults, faults)
-        log = self.daemon.log.read_text("utf-8").splitlines()
+        log = self.recipe.logs().splitlines()
         notices = [line for line in log if "job has a notice" in line]
         require(not notices or any(type(self) in run.doubts_after for run in runs),
                 f"{type(self).__name__} gave notices: {notices}")
@@ -68,13 +69,40 @@ class Nothing(Event):
 
 
 class Restart(Event):
-    """stepd gets SIGTERM, and the requests end within its grace."""
+    """stepd gets SIGTERM. The requests end within its grace, unless the set-up has long calls."""
 
     def happen(self, _runs):
-        self.daemon.signal(signal.SIGTERM)
-        self.begun.set()
-        require(self.daemon.exit_code() == 0, "stepd did not stop in good order")
-        self.daemon.start()
+        self.recipe.restart(self.begun.set)
+
+
+class Absence(Event):
+    """stepd or its database is away for longer than every lease.
+
+    Two runs wait at each request. One is answered when the absence begins. The other is answered
+    once stepd is back and the first one's job has ended.
+    """
+
+    def __init__(self, recipe):
+        super().__init__(recipe)
+        self._early = {}  # This has the run that is answered first, for each request's number.
+
+    def places(self, plain):
+        return [*super().places(plain)] * 2 if self.recipe.absence_seconds else []
+
+    def meet(self, run, connection):
+        is_early = self._early.setdefault(run.at, run) is run
+        self.met.append(run)
+        (self.begun if is_early else self.over).wait()
+        run.take_time(connection)
+
+    def happen(self, _runs):
+        with self.recipe.absence():
+            self.begun.set()
+            time.sleep(self.recipe.absence_seconds)
+            self.recipe.check()
+        wait_for("the results of the absence count", lambda: all(
+            shown(self.daemon, run.job)["state"] in SETTLED for run in self._early.values()),
+            interval=0.1)
 
 
 class Deploy(Event):
@@ -171,15 +199,19 @@ def go_through_routine(recipe, partner, *stories):
     undisturbed = [story(recipe, partner, nothing) for story in stories]
     nothing.play(undisturbed)
     require(all(plain.requests for plain in undisturbed), "a story has made no request")
-    for kind in (Restart, Deploy, Rotation, Outage, Resume, Hang, Cancel):
+    for kind in (Restart, Absence, Deploy, Rotation, Outage, Resume, Hang, Cancel):
         for plain in undisturbed if kind.is_for_every_story else undisturbed[:1]:
             if kind in plain.skips:
                 continue
             event = kind(recipe)
             runs = [type(plain)(recipe, partner, event, at) for at in event.places(plain)]
+            if not runs:
+                continue
+            if recipe.takes_work_at_any_time and kind.keeps_writes:
+                runs.append(type(plain)(recipe, partner, event))  # It begins during the event.
             event.play(runs)
             for run in runs if kind.keeps_writes else ():
                 require(run.writes == plain.writes,
                         f"{kind.__name__} at request {run.at} of job {run.job} gave {run.writes} "
                         f"writes, and not {plain.writes}: {run.history}")
-            print(f"{type(plain).__name__}: {kind.__name__} at {len(runs)} requests")
+            print(f"{type(plain).__name__}: {kind.__name__} in {len(runs)} runs")

@@ -26,6 +26,7 @@ from model_pipeline import two_workers  # noqa: E402
 from oauth_story import OAuthPartner, Stay, UnpaidStay  # noqa: E402
 from ordinary_partner import OrdinaryPartner  # noqa: E402
 from pipeline_story import PipelineDeployment, Rating  # noqa: E402
+from set_ups import Broker, LongCalls, TwoHosts, WebServer  # noqa: E402
 from story import Run  # noqa: E402
 from task_stories import NewPhoto, NewReader  # noqa: E402
 
@@ -354,16 +355,20 @@ def _(daemon):
             go_through_routine(recipe, partner, NewReader)
 
 
-@case("C3: the nestjs-tasks recipe goes through the routine", ())
-def _(daemon):
-    recipe = Deployment(daemon, "nestjs-tasks", [("tasks.mjs", "Ms: 60000", "Ms: 90000")])
+def run_photo_recipe(daemon, set_up, command=None):
+    recipe = set_up(daemon, "nestjs-tasks", [("tasks.mjs", "Ms: 60000", "Ms: 90000")])
     install_node_package(recipe.place)
     shell(daemon, recipe.block("Compile", 0)[0] + " --noCheck")
-    recipe.start_stepd(1)
-    with OrdinaryPartner() as partner:
+    with recipe, OrdinaryPartner() as partner:
+        recipe.start_stepd(1)
         recipe.edit("tasks.mjs", "http://127.0.0.1:8102", partner.url)
-        with recipe.worker(recipe.block("Start", 2)[0], "photos."):
+        with recipe.worker(command or recipe.block("Start", 2)[0], "photos."):
             go_through_routine(recipe, partner, NewPhoto)
+
+
+@case("C3: the nestjs-tasks recipe goes through the routine", ())
+def _(daemon):
+    run_photo_recipe(daemon, Deployment)
 
 
 class MailSession(socketserver.StreamRequestHandler):
@@ -565,6 +570,61 @@ def _(daemon):
     recipe = PipelineDeployment(daemon, "model-pipeline", [("rate.yaml", "10m", "20m")])
     with two_workers(recipe), OrdinaryPartner() as partner:
         go_through_routine(recipe, partner, Rating)
+
+
+class BrokerOfTwoHosts(Broker, TwoHosts):
+    pass
+
+
+class LongCallsOnTwoHosts(LongCalls, TwoHosts):
+    pass
+
+
+class LongCallsInWebServer(LongCalls, WebServer):
+    pass
+
+
+@case("C3 N4: trips from a broker go through the routine on two hosts", ("http", "wait", "redis"),
+      '[plugin.http]\ntimeout = "2m"\n')
+def _(daemon):
+    recipe = BrokerOfTwoHosts(daemon, "trip-booking", [("trip.yaml", "48h", "24h")])
+    with recipe, OrdinaryPartner() as partner:
+        recipe.start_stepd(1)
+        recipe.run("Start", 2)
+        recipe.subscribe("trip", "api", "traveller", "starts")
+        go_through_routine(recipe, partner, Trip)
+
+
+def run_billing_recipe(daemon, set_up, options="", command=None):
+    recipe = set_up(daemon, "subscription", [("billing.py", "timeout=90", "timeout=100")])
+    # On a busy machine, a call that outlasts an absence could reach the recipe's timeouts of 30 s.
+    recipe.edit("billing.py", "timeout=30", "timeout=90")
+    recipe.edit("billing.py", "Worker()", f"Worker(timeout=120, {options})")
+    with recipe, OrdinaryPartner() as partner:
+        recipe.start_stepd(1)
+        with recipe.worker(command or recipe.block("Start", 2)[0], "billing."):
+            go_through_routine(recipe, partner, Subscription)
+
+
+@case("C3 U17: long calls in Python go through the routine on two hosts", ("wait",))
+def _(daemon):
+    run_billing_recipe(daemon, LongCallsOnTwoHosts)
+
+
+@case("C3 U17: long calls in Node.js go through the routine on two hosts", ())
+def _(daemon):
+    run_photo_recipe(daemon, LongCallsOnTwoHosts)
+
+
+@case("C3 U15: long calls inside a Python web server go through the routine", ("wait",))
+def _(daemon):
+    run_billing_recipe(daemon, LongCallsInWebServer, "exits=False",
+                       "python3 -m uvicorn web_server:app --port")
+
+
+@case("C3 U15: a worker inside a Node.js web server goes through the routine", ())
+def _(daemon):
+    run_photo_recipe(daemon, WebServer, "node web_server.mjs")
 
 
 if __name__ == "__main__":

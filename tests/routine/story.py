@@ -1,6 +1,7 @@
 """A story is one use of a recipe. A run plays it, and meets an event at one of its requests."""
 
 import json
+import time
 
 from case import SETTLED, require, shown, wait_for
 from ordinary_partner import Customer
@@ -33,7 +34,7 @@ class Run(Customer):
         return json.loads(text)
 
     def submit(self, workflow, **args):
-        return self.post("/v1/jobs", {"workflow": workflow, "args": args})["id"]
+        return self.recipe.submit(self, workflow, args)
 
     def send_events(self, job):
         """Sends the events that a submitted or resumed job waits for, and returns the job."""
@@ -45,11 +46,13 @@ class Run(Customer):
             self.requests += 1
             self.history.append(str(what))
             number = self.requests
-        status = None
+        status, end = None, time.monotonic() + self.recipe.request_seconds
         if self.at is not None and number >= self.at:
             wait_for("the job is known", lambda: self.job)
             status = (self.event.meet(self, connection) if number == self.at
                       else self.event.later_status())
+        if number == (self.at or 1) and (seconds_left := end - time.monotonic()) > 0:
+            self.take_time(connection, seconds_left)
         with self._lock:
             self.writes += not status and not str(what).startswith(("GET", "RCPT"))
         return status
