@@ -96,10 +96,15 @@ class Absence(Event):
         run.take_time(connection)
 
     def happen(self, _runs):
-        with self.recipe.absence():
-            self.begun.set()
-            time.sleep(self.recipe.absence_seconds)
+        def has_lasted():
             self.recipe.check()
+            return time.monotonic() > end
+
+        with self.recipe.absence():
+            end = time.monotonic() + self.recipe.absence_seconds
+            self.begun.set()
+            wait_for("the set-up has outlasted the absence", has_lasted,
+                     patience=self.recipe.absence_seconds + 60, interval=0.5)
         wait_for("the results of the absence count", lambda: all(
             shown(self.daemon, run.job)["state"] in SETTLED for run in self._early.values()),
             interval=0.1)
