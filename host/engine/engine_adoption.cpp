@@ -162,7 +162,10 @@ void Engine::State::adopt(ActiveJob* active, const CallNamed& named, bool is_hel
     touch(*active);
     effects.push_back({.action = StartCall{std::move(request)}});
     const auto* stopping = std::get_if<Stopping>(&step.condition);
-    if (stopping != nullptr && !stopping->is_withheld) {
+    // A host that began to stop in the middle of an adoption could not keep the call (U12).
+    const bool outlasts_stop = stopping != nullptr && stopping->cause == StopCause::shutdown &&
+                               step.worker.lease > settings.worker_lease;
+    if (stopping != nullptr && !stopping->is_withheld && !outlasts_stop) {
       effects.push_back({.action = StopCall{named.call, stopping->cause}});
     }
   }
