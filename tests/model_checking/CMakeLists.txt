@@ -18,6 +18,8 @@ add_test(NAME "model_checking/the search comes across what it must"
   COMMAND ${model_check} sights)
 add_test(NAME "model_checking/a search cut short is not taken for a complete one"
   COMMAND ${model_check} self_test)
+add_test(NAME "model_checking/U17: a call that outlives its host overlaps with no repeat or undo"
+  COMMAND ${model_check} worker_call)
 get_directory_property(tests TESTS)
 set_tests_properties(${tests} PROPERTIES LABELS integration)
 # No change of the product's code can break the model, so its two largest searches run only

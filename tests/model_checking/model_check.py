@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Searches every state of job.pml with spin, and judges whether the search shows anything.
+"""Searches every state of a model with spin, and judges whether the search shows anything.
 
 usage: model_check.py FOLDER RUN...
 
@@ -12,6 +12,7 @@ FOLDER is where each run leaves its files. RUN is one of
   bugs        each of them but no_fence
   sights      the search comes across what it must, or it shows nothing
   self_test   a search that is cut short is not taken for a complete one, and no promise is idle
+  worker_call the second model, worker_call.pml: its complete search, its bugs and its sight
 """
 
 import os
@@ -23,6 +24,7 @@ from pathlib import Path
 
 MODEL = Path(__file__).resolve().parent / "job.pml"
 PROMISES = MODEL.parent / "promises.pml"
+WORKER_MODEL = MODEL.parent / "worker_call.pml"
 COMPLETE = ("-O2", "-DMEMLIM=4000")
 # Most of the time of a search that soon finds something goes into compiling it.
 BRIEF = ("-O0", "-DMEMLIM=4000")
@@ -56,6 +58,19 @@ BUGS = {
     "turns_too_late": "C3",
     "undoes_for_ever": "ends",
     "waits_for_lost_calls": "O2",
+}
+
+# These are the bugs of worker_call.pml, each with the promises of which it must break one.
+OVERLAP = {"A8", "C3"}
+WORKER_BUGS = {
+    "acknowledges_at_receipt": {"U16"},
+    "detaches_with_old_wait": OVERLAP,
+    "keeps_old_timer": OVERLAP,
+    "pongs_after_stop": OVERLAP,
+    "pongs_without_lease": OVERLAP,
+    "releases_adopted_call": OVERLAP,
+    "undoes_detached_call": {"C3"},
+    "waits_session_lease": OVERLAP,
 }
 
 
@@ -99,14 +114,14 @@ def require(command, folder):
     return done.stdout
 
 
-def search(folder, name, switches, flags, depth=DEPTH):
+def search(folder, name, switches, flags, depth=DEPTH, model=MODEL):
     """Runs spin's verifier of the model in `folder`/`name`."""
     if not shutil.which("spin"):
         sys.exit("model_check: there is no spin; tools/setup tests installs it")
     place = folder / name
     shutil.rmtree(place, ignore_errors=True)
     place.mkdir(parents=True)
-    require(("spin", "-a", *switches, MODEL), place)
+    require(("spin", "-a", *switches, model), place)
     kind, options = ("-DNP", ("-l",)) if "-DENDS" in switches else ("-DSAFETY", ())
     require((os.environ.get("CC", "gcc"), *flags, kind, "-o", "pan", "pan.c"), place)
     before = os.times()
@@ -116,9 +131,9 @@ def search(folder, name, switches, flags, depth=DEPTH):
     found = Search(text)
     found.seconds = after.children_user - before.children_user
     if found.errors:
-        story = require(("spin", "-k", "job.pml.trail", "-T", *switches, MODEL), place)
+        story = require(("spin", "-k", f"{model.name}.trail", "-T", *switches, model), place)
         found.story = "".join(f"\n    {line}" for line in story.splitlines()
-                              if line.startswith("host "))
+                              if line.startswith(("host ", "worker ", "time ")))
     return found
 
 
@@ -183,6 +198,23 @@ def run_self_test(folder):
     print(f"{len(bugs)} bugs break {len(promises)} promises; a search cut short is known as such")
 
 
+def run_worker_call(folder):
+    def search_with(name, *switches):
+        # A breadth-first search gives the shortest counterexample.
+        found = search(folder / "worker_call", name, switches, (*BRIEF, "-DBFS"),
+                       model=WORKER_MODEL)
+        print(f"{name}: breaks {found.broken or 'nothing'} after {found.line()}")
+        return found
+
+    yield fault_of_sound(search_with("sound"))
+    for bug in sorted(set(declared(WORKER_MODEL, r"mtype:bug = \{([^}]*)\}")) - {"nothing"}):
+        found = search_with(bug, f"-DBUG={bug}")
+        if found.broken not in WORKER_BUGS[bug]:
+            yield f"{bug} breaks {found.broken}, not one of {sorted(WORKER_BUGS[bug])}"
+    if search_with("sight", "-DSIGHT=true").broken != "sighted":
+        yield "no result is received again after a second adoption"
+
+
 def run(folder, name):
     """The faults found, as sentences."""
     if name in SOUND:
@@ -191,11 +223,12 @@ def run(folder, name):
         return [run_bug(folder, name)]
     if name == "bugs":
         return [run_bug(folder, bug) for bug in BUGS if bug != "no_fence"]
-    return {"sights": run_sights, "self_test": run_self_test}[name](folder)
+    runs = {"sights": run_sights, "self_test": run_self_test, "worker_call": run_worker_call}
+    return runs[name](folder)
 
 
 def main(arguments):
-    known = {*SOUND, *BUGS, "bugs", "sights", "self_test"}
+    known = {*SOUND, *BUGS, "bugs", "sights", "self_test", "worker_call"}
     if len(arguments) < 2 or not known.issuperset(arguments[1:]):
         print(__doc__, file=sys.stderr)
         return 2
