@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "host/model/shared_catalogue.hpp"
@@ -12,6 +13,13 @@ namespace stepd::cluster_tests {
 
 using namespace engine;
 using namespace std::chrono_literals;
+
+namespace {
+
+/// Any other message between hosts is the token of a client's request.
+constexpr std::string_view wanted_prefix = "wanted ";
+
+}  // namespace
 
 ClusterHost::ClusterHost(World& world, bool other_build)
     : world_(world),
@@ -31,7 +39,10 @@ ClusterHost::ClusterHost(World& world, bool other_build)
                           .quick_below = Duration::zero(),
                           .subscriptions = std::move(recorded.subscriptions),
                           .queues_and_limits = std::move(recorded.queues_and_limits),
-                          .has_due_semaphores = member_.alone};
+                          .has_due_semaphores = member_.alone,
+                          .worker_lease = session_lease,
+                          .worker_outage = worker_outage,
+                          .session_token = static_cast<std::uint32_t>(epoch().value)};
   engine_ = std::make_unique<Engine>(std::move(settings), std::make_shared<const Catalogue>(own_));
   heartbeat();
 }
@@ -41,13 +52,45 @@ bool ClusterHost::is_well() const {
   return is_alive() && !is_ending_ && now >= std::max(frozen_until_, cut_until_);
 }
 
+WorkerSessions* ClusterHost::sessions() {
+  return is_alive() && world_.now.steady >= frozen_until_ ? &sessions_ : nullptr;
+}
+
+bool ClusterHost::is_serving() const {
+  return !is_ending_ && has_lease() && !hosts_draining_.at(epoch());
+}
+
+bool ClusterHost::is_open(const CallId& call) const {
+  return engine_->open_worker_calls().contains(call);
+}
+
+void ClusterHost::offer_pool(PoolState state) {
+  extract_pools(own_);
+  own_ = with_pools(std::move(own_), pool_types(state));
+  has_announced_ = false;
+  offer_catalogue();
+}
+
+void ClusterHost::offer_catalogue() {
+  post(CatalogueChanged{std::make_shared<const Catalogue>(with_other_hosts(own_, others_))});
+}
+
+void ClusterHost::ask_for_job(JobId job) {
+  const std::string body = std::string(wanted_prefix) + std::to_string(job.value);
+  for (const auto& [host, drains] : hosts_draining_) {
+    if (host != epoch()) world_.shared.send({{epoch(), host, body}});
+  }
+}
+
 void ClusterHost::kill() {
   for (const Call& call : std::exchange(calls_, {})) world_.judge.call_ends(call.request, false);
   engine_.reset();
 }
 
 void ClusterHost::shut_down() {
-  if (!std::exchange(is_ending_, true)) post(ShutdownAsked{});
+  if (std::exchange(is_ending_, true)) return;
+  sessions_.keep_calls();
+  post(ShutdownAsked{});
 }
 
 void ClusterHost::tick() {
@@ -58,6 +101,7 @@ void ClusterHost::tick() {
   }
   if (!is_alive() || now < frozen_until_) return;
   end_calls();
+  sessions_.tick();
   if (is_prompt()) turn();
   if (now < cut_until_) return;
   try {
@@ -78,6 +122,13 @@ void ClusterHost::work_with_database() {
     take_news({.read_log = true}, {});
     release_replies();
     for (const storage::HostMessage& message : world_.shared.receive(epoch())) {
+      if (message.body.starts_with(wanted_prefix)) {
+        const JobId job{std::stoll(message.body.substr(wanted_prefix.size()))};
+        if (world_.shared.holder(job) == epoch()) ++world_.judge.seen["requests to a holder"];
+        sessions_.follow_workers(job);
+        post(JobsWanted{{job}});
+        continue;
+      }
       const auto request = world_.requests.find(std::stoull(message.body));
       if (request != world_.requests.end()) post(request->second);
     }
@@ -93,6 +144,7 @@ void ClusterHost::work_with_database() {
 void ClusterHost::heartbeat() {
   const SteadyPoint now = world_.now.steady;
   beat_at_ = now + cluster::heartbeat_interval;
+  if (!std::exchange(has_announced_, true)) world_.shared.announce(epoch(), encode_catalogue(own_));
   storage::HostList list = world_.shared.beat(epoch(), calls_.size());
   lease_.renew(now);
   learn(list);
@@ -105,23 +157,35 @@ void ClusterHost::heartbeat() {
 
 void ClusterHost::learn(const storage::HostList& list) {
   std::map<Epoch, bool> draining;
-  for (const storage::HostLine& host : list.hosts) draining[host.epoch] = host.draining;
-  if (draining == hosts_draining_) return;
-  std::vector<Catalogue> others;
+  std::uint64_t revisions = 0;
+  for (const storage::HostLine& host : list.hosts) {
+    draining[host.epoch] = host.draining;
+    revisions += host.catalogue_revision;
+  }
+  if (std::exchange(catalogue_revisions_, revisions) == revisions && draining == hosts_draining_)
+    return;
+  others_.clear();
   for (const auto& [host, drains] : draining) {
     const auto encoded = world_.shared.catalogue(host);
-    if (host != epoch() && !drains && encoded) others.push_back(decode_catalogue(*encoded));
+    if (host != epoch() && !drains && encoded) others_.push_back(decode_catalogue(*encoded));
   }
   const auto has_ended = [&draining](const auto& host) { return !draining.contains(host.first); };
-  post(HostsChanged{.shares_work = !others.empty(),
-                    .draining = draining.at(epoch()),
-                    .some_ended = std::ranges::any_of(hosts_draining_, has_ended)});
-  post(CatalogueChanged{std::make_shared<const Catalogue>(with_other_hosts(own_, others))});
+  if (draining != hosts_draining_) {
+    post(HostsChanged{.shares_work = !others_.empty(),
+                      .draining = draining.at(epoch()),
+                      .some_ended = std::ranges::any_of(hosts_draining_, has_ended)});
+  }
+  offer_catalogue();
   hosts_draining_ = std::move(draining);
 }
 
 void ClusterHost::begin_call(CallRequest request) {
   const SteadyPoint now = world_.now.steady;
+  if (request.is_adopted) return sessions_.hand_over(request.id);
+  if (request.on_worker) {
+    if (sessions_.send(request)) world_.judge.call_begins(epoch(), own_, request);
+    return;
+  }
   if (!lease_.allows_calls(now)) return post(CallReported{request.id, {.kind = OutcomeKind::lost}});
   world_.judge.call_begins(epoch(), own_, request);
   Duration takes = duration_of(request);
@@ -177,6 +241,7 @@ void ClusterHost::commit() {
   take_news({}, std::move(consequences.events));
   for (const BoxedCall& request : consequences.starts) begin_call(std::move(*request));
   for (const StopCall& stop : consequences.stops) {
+    sessions_.stop(stop.call);
     for (Call& call : calls_) {
       if (call.request.id == stop.call) call.stopped_as = OutcomeKind::cancelled;
     }
@@ -187,6 +252,9 @@ void ClusterHost::commit() {
 
 /// Forwards a verb that another host must answer, and holds the answer to an edit.
 void ClusterHost::take_reply(runtime::ReplyDesk::Delivery delivery) {
+  if (const auto* status = std::get_if<BlobStatus>(&delivery.second)) {
+    return sessions_.take_answer(delivery.first, *status);
+  }
   const auto request = world_.requests.find(delivery.first);
   if (request == world_.requests.end()) return;
   const auto* refused = std::get_if<Refused>(std::get_if<Verdict>(&delivery.second));
@@ -216,8 +284,10 @@ void ClusterHost::serve(const StoreRequest& request) {
   std::vector<Event> results;
   if (const auto* claim = std::get_if<ClaimJobs>(&request)) {
     storage::Claim claimed = store_.claim(epoch(), now, *claim);
-    results.emplace_back(
-        JobsClaimed{std::move(claimed.jobs), claimed.next_due, store_.fencing_token()});
+    results.emplace_back(JobsClaimed{.jobs = std::move(claimed.jobs),
+                                     .next_due = claimed.next_due,
+                                     .fencing_token = store_.fencing_token(),
+                                     .is_of_backlogs = !claim->backlogs.empty()});
   } else if (const auto* load = std::get_if<LoadJob>(&request)) {
     storage::SharedLoad loaded = store_.load_shared(epoch(), load->id);
     results.emplace_back(

@@ -11,6 +11,7 @@
 #include "host/runtime/batch.hpp"
 #include "tests/cluster/judge.hpp"
 #include "tests/cluster/shared_record.hpp"
+#include "tests/cluster/simulated_workers.hpp"
 #include "tests/support/chance.hpp"
 
 namespace stepd::cluster_tests {
@@ -27,6 +28,7 @@ struct World {
   tests::Chance chance;
   SharedRecord shared;
   Judge judge{shared, now};
+  WorkerBug worker_bug = WorkerBug::none;
   std::map<engine::ReplyToken, engine::Event> requests;  // of clients, until they are answered
   std::vector<runtime::ReplyDesk::Delivery> replies;     // on their way to the clients
 };
@@ -51,6 +53,17 @@ class ClusterHost {
   [[nodiscard]] bool is_alive() const { return engine_ != nullptr; }
   [[nodiscard]] bool is_well() const;
 
+  /// Returns null if the host is dead or frozen.
+  [[nodiscard]] WorkerSessions* sessions();
+  [[nodiscard]] bool has_lease() const { return lease_.allows_calls(world_.now.steady); }
+  [[nodiscard]] bool is_ending() const { return is_ending_; }
+  /// Says whether the host begins sessions.
+  [[nodiscard]] bool is_serving() const;
+  /// Says whether the outcome of this worker's call is not on disk yet.
+  [[nodiscard]] bool is_open(const engine::CallId& call) const;
+  void offer_pool(engine::PoolState state);
+  void ask_for_job(JobId job);
+
  private:
   struct Call {
     engine::CallRequest request{};
@@ -67,6 +80,7 @@ class ClusterHost {
   void work_with_database();
   void heartbeat();
   void learn(const storage::HostList& list);
+  void offer_catalogue();
   void begin_call(engine::CallRequest request);
   void end_calls();
   void turn();
@@ -84,7 +98,11 @@ class ClusterHost {
   storage::Membership member_;
   cluster::Lease lease_{lease_length};
   cluster::HostWatch watch_;
-  std::map<Epoch, bool> hosts_draining_;  // as of the last heartbeat
+  std::map<Epoch, bool> hosts_draining_;   // as of the last heartbeat
+  std::vector<engine::Catalogue> others_;  // These are the catalogues of those that do not drain.
+  std::uint64_t catalogue_revisions_ = 0;  // This is the sum over all hosts.
+  bool has_announced_ = true;
+  WorkerSessions sessions_{world_, *this};
   std::unique_ptr<engine::Engine> engine_;
 
   std::vector<engine::BatchOutcome> outcomes_;

@@ -33,6 +33,19 @@ class Story {
     check_notes();
   }
 
+  void play_with_workers(WorkerBug bug) {
+    cluster_.world().worker_bug = bug;
+    judge().hosts_stay = false;
+    for (int number = 0; number < 3; ++number) cluster_.start_worker(any_address());
+    for (int round = 0; round < 75; ++round) {
+      give_work_for_workers();
+      if (below(8) == 0) disturb(below(cluster_.size()));
+      if (below(20) == 0) disturb_worker(cluster_.worker(1 + below(2)));
+      cluster_.run_for(200ms);
+    }
+    cluster_.run_to_end();
+  }
+
   [[nodiscard]] Judge& judge() { return cluster_.world().judge; }
 
  private:
@@ -53,6 +66,21 @@ class Story {
     if (kind < 13) return count();
     if (kind < 15) return toggle_subscription();
     if (kind < 16) publish_note();
+  }
+
+  /// Only single steps outlast a lease. Otherwise a worker with a fixed address could lose its call
+  /// while the job waits for another one elsewhere (U17).
+  void give_work_for_workers() {
+    const std::uint64_t kind = below(20);
+    if (kind > 5) return;
+    const Duration pay = up_to(6s);
+    const Duration other = up_to(6s);
+    const Job job = kind < 2
+                        ? part(kind == 0 ? worker_outage + 15s : pay, "pay")
+                        : parallel_transfer(pay, kind < 5 ? "ship" : "debit", other, below(3) == 0);
+    cluster_.submit(job, [this](JobId id) {
+      if (below(3) == 0) cluster_.after(up_to(8s), [this, id] { cancel(id); });
+    });
   }
 
   void submit_with_verbs(const Job& job) {
@@ -163,6 +191,16 @@ class Story {
     cluster_.after(length + 1s, [this, place] { supervise(place); });
   }
 
+  [[nodiscard]] std::optional<std::size_t> any_address() {
+    return below(2) == 0 ? std::optional(below(cluster_.size())) : std::nullopt;
+  }
+
+  /// Afterwards the worker may reach only another host than the one that has its calls.
+  void disturb_worker(Worker& worker) {
+    worker.cut_off(below(3) == 0 ? worker_outage + up_to(20s) : up_to(5s));
+    worker.address = any_address();
+  }
+
   void supervise(std::size_t place) {
     if (!cluster_.host(place).is_alive()) return cluster_.start_host(place);
     if (!cluster_.host(place).is_well()) cluster_.after(1s, [this, place] { supervise(place); });
@@ -209,6 +247,16 @@ StoryResult play_story(std::uint64_t seed, StoreBug bug) {
   try {
     Story story(seed, bug);
     story.play();
+    return {.seen = story.judge().seen};
+  } catch (const Breach& breach) {
+    return {.breach = breach.what()};
+  }
+}
+
+StoryResult play_worker_story(std::uint64_t seed, WorkerBug bug) {
+  try {
+    Story story(seed, StoreBug::none);
+    story.play_with_workers(bug);
     return {.seen = story.judge().seen};
   } catch (const Breach& breach) {
     return {.breach = breach.what()};

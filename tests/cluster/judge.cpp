@@ -28,6 +28,9 @@ void Judge::call_begins(Epoch host, const Catalogue& own, const CallRequest& cal
   const JobId job = call.id.job;
   const bool is_limited = limit_is_confirmed && call.type == "credit";
   if (!running_.emplace(std::pair(job, call.step_index), Running{host, is_limited}).second) {
+    if (call.on_worker && call.phase == Phase::compensate) {
+      throw Breach("U6: the undo of " + call_text(call) + " begins before its call has ended");
+    }
     throw Breach("N4: two calls of " + call_text(call) + " overlap");
   }
   if (shared_.holder(job) != host) throw Breach("N1: " + call_text(call) + " runs off its holder");
@@ -44,6 +47,7 @@ void Judge::call_begins(Epoch host, const Catalogue& own, const CallRequest& cal
   if (std::cmp_equal(limited, credits_max)) ++seen["full limits"];
   check_token(host, call);
   check_build(own, call);
+  if (call.on_worker) check_worker_call(call);
   ++calls_by_host[host];
   if (has_effect(call.type) && call.phase == Phase::execute) {
     effects_[job].insert(idempotency_key(call, Phase::execute));
@@ -73,6 +77,25 @@ void Judge::check_build(const Catalogue& own, const CallRequest& call) {
   if (hosts_stay && executed_by != call.module) {
     throw Breach("N8: " + call_text(call) + " is compensated by another build");
   }
+}
+
+void Judge::check_worker_call(const CallRequest& call) {
+  jobs_on_workers_.insert(call.id.job);
+  ++seen[call.phase == Phase::execute ? "calls on workers" : "undos on workers"];
+  const auto [known, is_first] =
+      worker_calls_.try_emplace({call.id.job, call.step_index, call.phase}, false);
+  if (is_first) return;
+  ++seen["repeated calls"];
+  if (std::exchange(known->second, false)) return;
+  throw Breach("U17: " + call_text(call) + " is repeated although its worker was within reach");
+}
+
+void Judge::allow_repeat(const CallRequest& call) {
+  worker_calls_.at({call.id.job, call.step_index, call.phase}) = true;
+}
+
+void Judge::call_is_adopted(const CallId& call) {
+  ++seen[adopted_.insert(call).second ? "adoptions" : "further adoptions"];
 }
 
 void Judge::call_ends(const CallRequest& call, bool succeeded) {
@@ -119,7 +142,8 @@ void Judge::look_at_host(const storage::HostLine& host) {
       note_delay("N7: mail " + post.event.id + " does not reach " + host_text(holder),
                  news_patience);
     }
-    if (!host.draining || has_call_of(job)) continue;
+    // A worker's call may be open for its whole lease after it has ended.
+    if (!host.draining || has_call_of(job) || jobs_on_workers_.contains(job)) continue;
     ++seen["jobs of draining hosts"];
     note_delay("N9: the draining " + host_text(holder) + " keeps job " + to_text(job),
                heartbeat_patience);

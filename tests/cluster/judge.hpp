@@ -5,6 +5,7 @@
 #include <span>
 #include <stdexcept>
 #include <string>
+#include <tuple>
 #include <utility>
 
 #include "host/engine/engine.hpp"
@@ -25,6 +26,9 @@ class Judge {
   /// `own`: the step types of the host.
   void call_begins(Epoch host, const engine::Catalogue& own, const engine::CallRequest& call);
   void call_ends(const engine::CallRequest& call, bool succeeded);
+  void call_is_adopted(const engine::CallId& call);
+  /// The call's worker is out of reach for so long that its step may be called again.
+  void allow_repeat(const engine::CallRequest& call);
   void drain_ends(Epoch host) { draining_since_.erase(host); }
   /// Looks for work that is overdue. `well`: the hosts that run and can reach the database.
   void look(std::span<const Epoch> well);
@@ -54,6 +58,7 @@ class Judge {
 
   void check_token(Epoch host, const engine::CallRequest& call);
   void check_build(const engine::Catalogue& own, const engine::CallRequest& call);
+  void check_worker_call(const engine::CallRequest& call);
   void look_at_host(const storage::HostLine& host);
   /// The complaint holds now. It is thrown once it has held at every look for so long.
   void note_delay(const std::string& complaint, engine::Duration patience);
@@ -63,6 +68,10 @@ class Judge {
   const engine::Now& now_;
   std::map<std::pair<JobId, engine::StepIndex>, Running> running_;
   std::map<JobId, LastCall> last_calls_;
+  // These have been called on a worker. The value says whether one more call is allowed.
+  std::map<std::tuple<JobId, engine::StepIndex, engine::Phase>, bool> worker_calls_;
+  std::set<JobId> jobs_on_workers_;
+  std::set<engine::CallId> adopted_;
   std::map<std::pair<JobId, engine::StepIndex>, engine::ModuleHash> executed_by_;
   std::map<JobId, std::set<std::string>> effects_;  // by their idempotency keys
   std::map<Epoch, engine::SteadyPoint> draining_since_;

@@ -35,6 +35,12 @@ void TestCluster::start_host(std::size_t place) {
   hosts_[place] = std::make_unique<ClusterHost>(world_, mixed_builds_ && place % 2 == 1);
 }
 
+Worker& TestCluster::start_worker(std::optional<std::size_t> address) {
+  Worker& worker = workers_.emplace_back(world_);
+  worker.address = address;
+  return worker;
+}
+
 void TestCluster::submit(const Job& job, std::function<void(JobId)> on_accepted) {
   const SubmitKey key{"job " + std::to_string(token_), {std::string(32, 'c')}};
   ask(Submission{0, job, encode(*job), key},
@@ -84,6 +90,10 @@ void TestCluster::tick() {
   }
   const std::size_t first = world_.chance.below(size());
   for (std::size_t next = 0; next < size(); ++next) host((first + next) % size()).tick();
+  std::vector<WorkerSessions*> reachable;
+  reachable.reserve(size());
+  for (const auto& each : hosts_) reachable.push_back(each->sessions());
+  for (Worker& each : workers_) each.tick(reachable);
   serve_clients();
   if (++ticks_ % 5 != 0) return;
   std::vector<Epoch> well;

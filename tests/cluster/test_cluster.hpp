@@ -1,8 +1,10 @@
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "tests/cluster/cluster_host.hpp"
@@ -22,6 +24,9 @@ class TestCluster {
   [[nodiscard]] ClusterHost& host(std::size_t place) { return *hosts_.at(place); }
   /// Starts a host in place of a dead one, or at the place `size()`.
   void start_host(std::size_t place);
+  /// Without an `address`, which is a host's place, the worker is behind a load balancer.
+  Worker& start_worker(std::optional<std::size_t> address = {});
+  [[nodiscard]] Worker& worker(std::size_t number) { return workers_.at(number); }
 
   using OnReply = std::function<void(const runtime::Reply&)>;
   /// Sends the request to any host that is alive, and again if that host dies. A verb is also
@@ -56,6 +61,7 @@ class TestCluster {
   World world_;
   bool mixed_builds_;
   std::vector<std::unique_ptr<ClusterHost>> hosts_;
+  std::deque<Worker> workers_;
   std::map<engine::ReplyToken, Client> clients_;
   std::multimap<engine::SteadyPoint, std::function<void()>> actions_;
   engine::ReplyToken token_ = 0;

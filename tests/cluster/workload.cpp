@@ -15,7 +15,7 @@ using namespace std::chrono_literals;
 namespace {
 
 Job job_of(std::string name, const std::vector<std::string>& types, const std::string& args) {
-  static const Catalogue catalogue = step_types(false);
+  static const Catalogue catalogue = with_pools(step_types(false), pool_types(PoolState::serving));
   JobDefinition job{.name = std::move(name), .tenant = "default"};
   for (const std::string& type : types) {
     StepDefinition step{.id = type, .type = type, .args = text::JsonText(args)};
@@ -25,6 +25,8 @@ Job job_of(std::string name, const std::vector<std::string>& types, const std::s
   }
   return std::make_shared<const JobDefinition>(std::move(job));
 }
+
+std::string lasting(Duration takes) { return R"({"ms":)" + std::to_string(takes / 1ms) + "}"; }
 
 /// Zero if it is absent.
 std::size_t number_in(const CallRequest& call, std::string_view field) {
@@ -81,13 +83,32 @@ Catalogue step_types(bool other_build) {
   return catalogue;
 }
 
+std::vector<StepType> pool_types(PoolState state) {
+  std::vector<StepType> types;
+  for (const char* name : {"pay", "ship"}) {
+    StepType& type = types.emplace_back(step_types(false).types.at("debit"));
+    type.name = name;
+    type.plugin = "workers 1.0.0";
+    type.module = worker_pool;
+    type.pool = state;
+  }
+  return types;
+}
+
 Job transfer(bool doomed) {
   return job_of(doomed ? "doomed" : "transfer", {"debit", "credit", "export"}, "{}");
 }
 
-Job part(Duration takes) {
-  return job_of("part", {"debit"}, R"({"ms":)" + std::to_string(takes / 1ms) + "}");
+Job parallel_transfer(Duration pay, const std::string& other, Duration takes, bool doomed) {
+  JobDefinition job = *job_of(doomed ? "doomed" : "transfer", {"pay", other, "export"}, "{}");
+  job.steps[0].args = text::JsonText(lasting(pay));
+  job.steps[1].args = text::JsonText(lasting(takes));
+  job.steps[1].after = {};
+  job.steps[2].after = {0, 1};
+  return std::make_shared<const JobDefinition>(std::move(job));
 }
+
+Job part(Duration takes, const std::string& type) { return job_of("part", {type}, lasting(takes)); }
 
 Job split(std::size_t parts, Duration takes) {
   return job_of("split", {"split"},
@@ -110,7 +131,7 @@ Subscription audit_subscription() {
 }
 
 bool has_effect(const std::string& step_type) {
-  return step_type == "debit" || step_type == "credit";
+  return step_type == "debit" || step_type == "credit" || step_type == "pay" || step_type == "ship";
 }
 
 Duration duration_of(const CallRequest& call) {
