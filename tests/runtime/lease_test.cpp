@@ -39,9 +39,12 @@ struct LeasedHost {
     guard.renew(began);
   }
   static engine::CallId call(std::uint64_t number) { return {{1}, number}; }
-  void start(std::uint64_t number) {
+  void start(std::uint64_t number, engine::Duration extension = {}) {
+    start_call({.id = call(number), .lease_extension = extension});
+  }
+  void start_call(engine::CallRequest request) {
     std::vector<engine::BoxedCall> requests;
-    requests.push_back(std::make_unique<engine::CallRequest>(engine::CallRequest{call(number)}));
+    requests.push_back(std::make_unique<engine::CallRequest>(std::move(request)));
     guard.start(std::move(requests));
   }
   void end(std::uint64_t number, OutcomeKind kind) {
@@ -81,6 +84,62 @@ TEST_CASE_METHOD(LeasedHost, "N4 N6: calls are stopped 5 s before the lease ends
   end(2, OutcomeKind::succeeded);
   CHECK_FALSE(kill_at);
   CHECK(calls.outcomes == std::vector{OutcomeKind::lost, OutcomeKind::succeeded});
+}
+
+TEST_CASE_METHOD(LeasedHost, "N4: a call with an extension is stopped and killed so much later") {
+  start(1);
+  start(2, 30s);
+  start(3, 60s);
+
+  clock.pass(5s);
+  CHECK(guard.enforce().running == 1);
+  CHECK(calls.stopped == 1);
+  CHECK(kill_at == began + 7s);
+  end(1, OutcomeKind::cancelled);
+  CHECK(kill_at == began + 37s);
+
+  clock.pass(29999ms);
+  CHECK_FALSE(guard.enforce().is_overdue);
+  CHECK(calls.stopped == 1);
+  clock.pass(1ms);
+  guard.enforce();
+  CHECK(calls.stopped == 2);
+  clock.pass(2001ms);
+  CHECK(guard.enforce().is_overdue);
+
+  end(2, OutcomeKind::cancelled);
+  CHECK(kill_at == began + 67s);
+  end(3, OutcomeKind::retry);
+  CHECK(calls.outcomes == std::vector{OutcomeKind::lost, OutcomeKind::lost, OutcomeKind::retry});
+}
+
+TEST_CASE_METHOD(LeasedHost, "N4: an extension moves the kill timer only outside the lease") {
+  start(1, 30s);
+  guard.enforce();
+  CHECK(kill_at == began + 7s);
+
+  clock.pass(6s);
+  guard.enforce();
+  start(2);
+  CHECK(kill_at == began + 37s);
+  CHECK(calls.started == 1);
+
+  guard.renew(began + 6s);
+  CHECK(kill_at == began + 13s);
+  CHECK(calls.started == 2);
+  CHECK(calls.stopped == 0);
+}
+
+TEST_CASE_METHOD(LeasedHost, "N4 U15: a fenced host stops its requests but no call with a lease") {
+  start(1, 30s);
+  start_call({.id = call(2), .on_worker = true, .worker_lease = 40s});
+
+  guard.revoke();
+  end(1, OutcomeKind::cancelled);
+  end(2, OutcomeKind::cancelled);
+
+  CHECK(calls.stopped == 1);
+  CHECK(calls.outcomes == std::vector{OutcomeKind::lost, OutcomeKind::cancelled});
 }
 
 TEST_CASE_METHOD(LeasedHost, "N4: a host frozen after a commit starts its calls only on renewal") {

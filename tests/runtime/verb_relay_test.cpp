@@ -2,6 +2,7 @@
 
 #include <catch2/catch.hpp>
 #include <future>
+#include <map>
 
 #include "host/model/codec.hpp"
 #include "tests/runtime/fake_hosts.hpp"
@@ -24,7 +25,10 @@ struct TwoRelays {
       for (const engine::VerbRequested& asked : verbs) verdicts.push_back(act(number, asked));
       return verdicts;
     };
-    return {hosts, clock, act_here, [](const LogLine&) {}};
+    const auto on_wanted = [this, number](const engine::JobsWanted& asked) {
+      wanted_of.change([&](auto& all) { all[number] = asked.jobs; });
+    };
+    return {hosts, clock, act_here, [](const LogLine&) {}, on_wanted};
   }
   engine::Verdict act(std::int64_t host, const engine::VerbRequested& asked) {
     if (hosts.holder(asked.job) != engine::Epoch{host})
@@ -37,6 +41,7 @@ struct TwoRelays {
   tests::FakeHosts hosts;
   runtime::SystemClock clock;
   tests::Watched<VerbRelay::Verbs> done;
+  tests::Watched<std::map<std::int64_t, std::vector<engine::JobId>>> wanted_of;
   std::atomic<int> unsure_answers{0};
   VerbRelay one{host(1)};
   VerbRelay two{host(2)};
@@ -71,6 +76,24 @@ TEST_CASE_METHOD(TwoRelays, "N7: a told verb reaches the holder and an expired o
 
   REQUIRE(done.wait_until([](const auto& all) { return !all.empty(); }));
   CHECK(done.copy().front().tenant == "shop");
+}
+
+TEST_CASE_METHOD(TwoRelays, "U17: a request for jobs reaches the other host") {
+  const std::vector<engine::JobId> jobs{{2}, {std::int64_t{1} << 60U}};
+
+  hosts.send({{{1}, {2}, encode_message(engine::JobsWanted{jobs})}});
+
+  REQUIRE(wanted_of.wait_until([](const auto& all) { return !all.empty(); }));
+  CHECK((wanted_of.copy().at(2) == jobs));
+}
+
+TEST_CASE("N10 U17: only a request for jobs needs version 3 of the messages") {
+  const std::string wanted = encode_message(engine::JobsWanted{{{5}, {6}}});
+
+  CHECK(wanted.front() == 3);
+  CHECK(encode_message(ForwardedVerbs{9, {}, {{.job = {5}}}}).front() == 1);
+  CHECK(encode_message(ReturnedVerdicts{9, {}}).front() == 1);
+  CHECK_THROWS_AS(decode_message(wanted.substr(0, wanted.size() - 1)), engine::UnreadableRecord);
 }
 
 TEST_CASE("K5: a new start time survives its encoding") {
