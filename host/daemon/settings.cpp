@@ -1,5 +1,6 @@
 #include "host/daemon/settings.hpp"
 
+#include "host/cluster/member.hpp"
 #include "host/contained/plugin_program.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/suspect_file.hpp"
@@ -110,6 +111,10 @@ runtime::HostSettings host_settings(const Config& config,
   settings.engine.calls_max = config.workers;
   settings.engine.worker_lease = config.worker_lease;
   settings.engine.worker_outage = config.worker_outage.value_or(6 * config.worker_lease);
+  if (!config.store.url.empty()) {
+    settings.engine.place_token =
+        static_cast<std::uint32_t>(std::hash<std::string>{}(cluster::place_of(config.state_dir)));
+  }
   settings.engine.quotas = config.quotas;
   settings.engine.limits = config.limits;
   settings.engine.defaults = config.retry;

@@ -367,6 +367,7 @@ struct EngineSettings {
   Duration worker_lease = engine::worker_lease;
   Duration worker_outage{};         // A call's lease covers at most so long an outage (N4, U15).
   std::uint32_t session_token = 0;  // See WorkerCall. It is random.
+  std::uint32_t place_token = 0;    // Hosts with the same one never run at the same time (N6).
   bool simulates_waits = false;     // A rehearsal answers waits like other calls, so E14 is off.
   Quotas quotas{};
 };

@@ -45,8 +45,10 @@ void Engine::State::inherit_calls(ActiveJob& active) {
     const CallId call{job.id, state.last_call};
     if (!is_in_call(state) || calls.find(call) != nullptr) continue;
     const bool is_on_worker = is_pool_build(state.module);
-    const bool is_extended = is_shared() && state.worker.lease != Duration{};
-    if (!is_on_worker && (!is_extended || settings.crashed.contains(call))) continue;
+    // The request of a host that has had this state folder has ended with its process (A8).
+    const bool is_extended = is_shared() && state.worker.lease != Duration{} &&
+                             state.worker.session_token != settings.place_token;
+    if (!is_on_worker && !is_extended) continue;
     const SteadyPoint since = is_shared() ? now.steady : started_at.value_or(now.steady);
     const SteadyPoint lost_at =
         since + std::max(is_on_worker ? settings.worker_lease : Duration{}, state.worker.lease);

@@ -45,7 +45,8 @@ WorkerCall worker_call(const JobState& job, StepIndex step, const WorkerSlots::S
 WorkerCall host_call(const JobState& job, const CallStarted& call, const Catalogue& catalogue,
                      const EngineSettings& settings) {
   if (!settings.host_number) return {};
-  return {.lease = lease_extension(job, call, catalogue, settings)};
+  const Duration extension = lease_extension(job, call, catalogue, settings);
+  return {.lease = extension, .session_token = extension == Duration{} ? 0 : settings.place_token};
 }
 
 TimePoint call_deadline(const JobState& job, TimePoint end, TimePoint now) {

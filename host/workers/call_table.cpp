@@ -133,7 +133,6 @@ void CallTable::send(PreparedCall prepared, const Pools& pools) {
 }
 
 void CallTable::adopt(PreparedCall prepared, Session& session, const NamedCall& named) {
-  if (!session.hello.has_call_leases) prepared.request->worker_lease = {};
   prepared.request->ready_since = now_.steady - named.elapsed;
   Call& call = add(std::move(prepared), session, named.number);
   call.sent_at = call.began_at = call.request->ready_since;

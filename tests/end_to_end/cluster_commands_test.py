@@ -105,7 +105,8 @@ def _(daemon):
                 first)
 
 
-@case("N15: why names a silent holder and an awaited host until that is buried", plugins=PLUGINS)
+@case("N15: why names a silent holder and an awaited host until that is buried", PLUGINS,
+      'worker_outage = "1s"\n')
 def _(daemon):
     service = service_for(daemon)
     service.hold("held")

@@ -72,5 +72,23 @@ def _(daemon):
         require(service.calls[1].at - killed_at > 5, "the request was repeated too early")
 
 
+@case("N6: a host that restarts after a crash repeats its own request at once", PLUGINS,
+      'worker_outage = "1h"\n')
+def _(daemon):
+    with Cluster(daemon, 1) as cluster:
+        host = cluster.start()[0]
+        service = Service()
+        service.hold("pay")
+        job = run(host, post(f"{rest_api(service)}/pay") | {"timeout": "1h"})
+        service.wait_for_active("pay")
+
+        host.kill()
+        service.release()
+        host.start()
+
+        wait_for_state(host, job, "succeeded")
+        require(outcomes(host, job) == ["lost", "succeeded"], host.journal(job))
+
+
 if __name__ == "__main__":
     sys.exit(main())
