@@ -102,7 +102,9 @@ std::optional<Incoming> Receiver::finish(CURLcode code) {
   if (stage_ == Stage::headers && rejects_header(code)) {
     return unreadable("the response has a malformed header line");
   }
-  if (code == CURLE_WRITE_ERROR && !has_known_framing(incoming_.head)) {
+  // Some versions of libcurl try to decode such a body themselves.
+  const bool is_undecoded = code == CURLE_WRITE_ERROR || code == CURLE_BAD_CONTENT_ENCODING;
+  if (is_undecoded && !has_known_framing(incoming_.head)) {
     return unreadable("the response has an unsupported Transfer-Encoding");
   }
   if (inflater_ && !inflater_->is_complete() && (code == CURLE_OK || code == CURLE_WRITE_ERROR)) {
