@@ -139,9 +139,16 @@ class Page:
 
     def wait(self, expression):
         """Looks until it is true."""
+        def holds():
+            try:
+                return self.value(f"Boolean({expression})")
+            except AssertionError as error:
+                if "target navigated" not in str(error):
+                    raise
+                return False
+
         try:
-            wait_for(f"in the page: {expression}", lambda: self.value(f"Boolean({expression})"),
-                     PATIENCE)
+            wait_for(f"in the page: {expression}", holds, PATIENCE)
         except Trouble as trouble:
             seen = self.value("location.pathname + '\\n' + document.body.innerText.slice(0, 2000)")
             raise type(trouble)(f"{trouble}; it shows {seen}") from None

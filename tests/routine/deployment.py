@@ -1,6 +1,7 @@
 """A running recipe, of which a new version can be deployed."""
 
 import contextlib
+import re
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
@@ -119,5 +120,7 @@ class Deployment(Recipe):
         for file in list((host.state / "plugins").glob("*.so")):
             # The next major version is patched into a copy, which is much faster than a build.
             old, build = versions[file.stem], self.place / "plugins" / file.name
-            build.write_bytes(file.read_bytes().replace(old, bytes([old[0] + 1]) + old[1:]))
+            # A symbol version such as CXXABI_1.3.3 must stay.
+            build.write_bytes(re.sub(rb"(?<![_.])" + re.escape(old), bytes([old[0] + 1]) + old[1:],
+                                     file.read_bytes()))
             host.stepctl("plugin", "deploy", build)
