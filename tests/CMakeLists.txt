@@ -5,7 +5,7 @@
 #   integration   runs only with --integration
 #   dev, release  runs only on that build
 #   simulation    runs on the release build with --full
-#   threads       also runs under the thread sanitizer with --full
+#   threads       also runs under the thread sanitizer with --threads
 #   more_threads  likewise, in a long run
 #   long          runs only in a long run: on dev, or on the release build if labelled so too
 #   images        tests deploy/ on the release build in a long run; needs `tools/setup images`
