@@ -236,9 +236,9 @@ class WorkerStorm:
         self.wait_for_takeover()
         replica.proxy.restore()
 
-    def wait_after_host(self, replica: Replica) -> None:
-        """`stepd worker` keeps its calls if a host adopts them (U12), and nothing may overtake."""
-        if replica.command == PLUGIN:
+    def wait_after_host(self, replica: Replica, is_back: bool = False) -> None:
+        """Our workers keep their calls if a host adopts them (U12), and nothing may overtake."""
+        if replica.command == PLUGIN or is_back and replica.command in BUNDLED:
             self.pass_time(self.lease, 1.5 * self.lease)
         else:
             self.wait_for_takeover()
@@ -247,13 +247,13 @@ class WorkerStorm:
         host = self.hold.host
         host.kill()
         host.launch()
-        self.wait_after_host(replica)
+        self.wait_after_host(replica, is_back=True)
 
     def replace_host(self, replica):
         host = self.hold.host
         host.stop()
         host.launch()
-        self.wait_after_host(replica)
+        self.wait_after_host(replica, is_back=True)
 
     def freeze_host(self, replica):
         host = self.hold.host
