@@ -75,6 +75,15 @@ void send_pong(Session& session, std::uint64_t ping) {
                                      .take());
 }
 
+void send_drain(Session& session) {
+  session.channel.post(MessageWriter("drain").take());
+  session.flush();
+}
+
+bool shares_work(const Settings& settings) {
+  return settings.shares_work && settings.shares_work();
+}
+
 WorkerState state_of(const Session& session) {
   if (!session.is_reachable()) return WorkerState::disconnected;
   return session.stage == Stage::working ? WorkerState::connected : WorkerState::draining;
@@ -360,8 +369,7 @@ void SessionTable::follow_host() {
       keep_calls(session);
     } else if (session.stage == Stage::working) {
       session.stage = Stage::draining;
-      session.channel.post(MessageWriter("drain").take());
-      session.flush();
+      send_drain(session);
       note_change();
     }
   }
@@ -371,8 +379,7 @@ bool SessionTable::may_keep_calls(const Session& session) const {
   if (session.stage == Stage::keeping) return true;
   if (!session.hello.has_call_leases) {
     // Another host would take the jobs at once, and such a worker cannot follow them.
-    return session.stage == Stage::working && session.hello.keeps_calls &&
-           !(settings_.shares_work && settings_.shares_work());
+    return session.stage == Stage::working && session.hello.keeps_calls && !shares_work(settings_);
   }
   // A worker that leaves could not report its calls to the next host. But if it has died meanwhile,
   // it would hold up the stop for their leases.
@@ -382,7 +389,10 @@ bool SessionTable::may_keep_calls(const Session& session) const {
 /// Short calls end here, so that they are not repeated if stepd stays away. Long ones do not delay
 /// the stop.
 void SessionTable::keep_calls(Session& session) {
-  if (std::exchange(session.stage, Stage::keeping) != Stage::keeping) {
+  if (const Stage before = std::exchange(session.stage, Stage::keeping); before != Stage::keeping) {
+    // The worker's free slots go to another host meanwhile (U18).
+    if (before == Stage::working && session.hello.has_call_leases && shares_work(settings_))
+      send_drain(session);
     engine::CallsKept kept;
     for (const auto& [number, call] : session.calls) kept.calls.push_back(call->request->id);
     at_.host.keep_calls(std::move(kept));

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import signal
 import sys
 import time
 
@@ -197,6 +198,23 @@ def _(daemon):
         wait_for_free_slots(3)
         wait_for("the old sessions end", lambda: len(sessions_on(test, other)) == len(KINDS))
         require(not test.new_calls, test.new_calls)
+
+
+@case("U12 U18: a host that waits for young calls at its stop idles no slot", (),
+      f'worker_lease = "{LEASE}s"\nstop_grace = "10m"\n')
+def _(daemon):
+    with Cluster(daemon, 2) as cluster, workers_on_first_host(cluster) as (test, balancer):
+        stopping, other = cluster.hosts
+        young = begin_each(test)
+        balancer.hosts = [other]
+
+        stopping.signal(signal.SIGTERM)
+
+        wait_for("the workers connect", lambda: len(KINDS) == len(sessions_on(test, other)))
+        finish(test, begin_each(test))
+        require(not stopping.ended(within=0), "the host has not waited for its calls")
+        finish(test, young)
+        require(stopping.exit_code() == 0, "the host has not ended in order")
 
 
 @case("U17: calls leave a healthy host that their worker can no longer reach", (), CONFIG)

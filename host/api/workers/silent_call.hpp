@@ -27,6 +27,7 @@ class SilentCallReasons {
     if (found == calls_->end()) return reason;
     reason.message += is_on_worker ? "; its worker is out of reach, and may still be running it"
                                    : "; its host has ended, and its request may still be open";
+    reason.message += ", so the call counts as lost only when its lease ends";
     reason.until = found->second;
     return reason;
   }
