@@ -48,7 +48,8 @@ with raises(KeyError), transaction.atomic():
     place("rolled back")
     raise KeyError
 with raises(stepd.DatabaseFailed, "no_transaction"):
-    stepd.django.enqueue(fulfilment(1))
+    stepd.Outbox(connection).submit(fulfilment(1))
+stepd.django.enqueue(fulfilment(Order.objects.create(item="autocommit").id))
 
 # get_or_create commits nothing by itself, and on_commit waits for the commit.
 def order(item, then=lambda: None):
@@ -116,7 +117,8 @@ async def count_async() -> int:
 
 """
 LAST_STEP = '@worker.step("shop.ship")'
-PAID = ["after", "callback", "connection", "function", "lamp", "outbox", "outer", "twice"]
+PAID = ["after", "autocommit", "callback", "connection", "function", "lamp", "outbox", "outer",
+        "twice"]
 
 
 def follow_guide(project, database, settings):

@@ -4,7 +4,7 @@ from ._flow import Compensation, Event, Flow, Operations, Winner
 from ._flow_errors import StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged
 from ._flow_function import Workflow
 from ._flow_operation import Operation
-from ._steps_call import Call, Cancelled
+from ._steps_call import Call, Cancelled, current_call
 from ._steps_outcomes import CallRefused
 from ._steps_types import from_json
 from ._tables import table_statements
@@ -25,5 +25,5 @@ __all__ = [
     "Refused", "RequestRefused", "RowTaken", "Unreachable", "Unsure", "WaitTimeout", "WrongState",
     "Compensation", "Event", "Flow", "Operation", "Operations", "StepFailed", "StepInDoubt",
     "Winner", "Workflow", "WorkflowBug", "WorkflowChanged",
-    "from_json", "table_statements",
+    "current_call", "from_json", "table_statements",
 ]

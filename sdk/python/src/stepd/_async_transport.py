@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 
-from . import errors
+from . import _capture, errors
 from ._transport import Attempts, Json, Transport, encode, error_in, headers_of
 from ._watch import Watch
 from .results import Job, Update
@@ -84,6 +84,8 @@ class AsyncTransport:
                    timeout: float | None = None, hold: float = 0, retry_path: str = "") -> Json:
         """See `Transport.call`."""
         content = body if body is None or isinstance(body, bytes) else encode(body)
+        if capture := _capture.current():
+            return capture.answer(method, path, content)
         attempts = Attempts(method, key, self.settings.timeout if timeout is None else timeout,
                             hold)
         while True:
@@ -122,6 +124,7 @@ class AsyncTransport:
     @asynccontextmanager
     async def _exchange(self, method: str, path: str, content: bytes | None,
                         timeout: float) -> AsyncIterator[Response]:
+        _capture.refuse_request(method, path)
         headers = self.settings.current_headers()
         request = self._head(method, path, content, headers) + (content or b"")
         reader, writer = await self._connection(timeout)

@@ -4,7 +4,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from . import errors
-from ._transport import Caller, Json, JsonLines, encode, error_in
+from ._step_job import encode_job
+from ._transport import Caller, CheckedJob, CheckedLines, Json, JsonLines, encode, error_in
 from .results import Submitted
 from .transactions import with_key
 
@@ -35,7 +36,7 @@ def _portions(jobs: Iterable[Mapping[str, Any]]) -> Iterator[_Portion]:
     portion: _Portion = []
     size = 0
     for job in map(with_key, jobs):
-        line = encode(job)
+        line = encode_job(job)
         if portion and (len(portion) == _JOBS_MAX or size + len(line) > _BYTES_MAX):
             yield portion
             portion, size = [], 0
@@ -48,7 +49,8 @@ def _portions(jobs: Iterable[Mapping[str, Any]]) -> Iterator[_Portion]:
 def _submit_portion(transport: Caller, portion: _Portion,
                     results: list[Submitted | errors.Error]) -> None:
     """Appends a result for each job. Raises an error that further jobs would meet as well."""
-    body = JsonLines(b"\n".join(line for _, line in portion))
+    is_checked = all(isinstance(line, CheckedJob) for _, line in portion)
+    body = (CheckedLines if is_checked else JsonLines)(b"\n".join(line for _, line in portion))
     try:
         answers = transport.call("POST", "/v1/jobs:batch", body, key=portion[0][0])["lines"]
     except errors.Error as error:
@@ -58,7 +60,10 @@ def _submit_portion(transport: Caller, portion: _Portion,
     # If stepd stops reading a batch, its last answer stands for all further jobs.
     for (key, line), answer in zip(portion, answers + answers[-1:] * len(portion)):
         result = _result_of(answer, key)
-        if not failure and not isinstance(result, (Submitted, *_REFUSALS)):
+        # A checked job in a mixed batch may have been refused only for an older worker's schema.
+        may_pass = (isinstance(result, errors.Refused) and isinstance(line, CheckedJob)
+                    and not is_checked)
+        if not failure and (may_pass or not isinstance(result, (Submitted, *_REFUSALS))):
             try:  # A single submit outlasts a restart or a full quota.
                 result = _result_of(transport.call("POST", "/v1/jobs", line, key=key), key)
             except errors.Error as error:

@@ -62,6 +62,10 @@ class Database(ABC):
     @abstractmethod
     def insert_outbox(self, row_id: str, fields: dict[str, str | None], content: bytes) -> bool: ...
 
+    def has_outbox_row(self, row_id: str) -> bool:
+        """Only the test kit asks."""
+        raise NotImplementedError("it cannot be read from here")
+
     @abstractmethod
     def code_of(self, error: Exception) -> str:
         """The database's own error code."""
@@ -171,6 +175,9 @@ class Sql(Database):
         row |= {"id": literal(row_id), "content": literal(content)}
         return 1 == self.run(f"INSERT INTO stepd_outbox ({', '.join(row)}) "
                              f"VALUES ({', '.join(row.values())})")
+
+    def has_outbox_row(self, row_id: str) -> bool:
+        return 1 == self.run(f"SELECT 1 FROM stepd_outbox WHERE id = {literal(row_id)}")
 
 
 class Sqlite(Sql):
@@ -327,6 +334,8 @@ class SqlFunction(Sql):
             raise DatabaseFailed("the function that runs SQL must return the number of changed "
                                  f"rows, such as cursor.rowcount, not {count!r}", "no_row_count")
         return count
+
+    has_outbox_row = Database.has_outbox_row
 
     def set_output(self, key: str, output: bytes | None) -> bool:
         # Drivers do not agree on the row count of a SELECT. stepd reads the row after the commit.

@@ -15,6 +15,7 @@ from ._flow_fit import sort_sets
 from ._flow_operation import EventWait, Operation
 from ._flow_replay import Replay
 from ._round_trip import check_untyped
+from ._step_job import as_sent, default_fields
 from ._steps_call import Call, CallLog
 from ._steps_registry import Step
 from ._transport import Json
@@ -135,9 +136,12 @@ class Operations:
                                 "job, and pass only id to flow.options")
         if not isinstance(job, Mapping):
             self._replay.refuse("flow.submit takes a job: pass function.job(...), or a dict")
-        request, _, given = self._request(SUBMIT, (), dict(job))
+        request, _, given = self._request(SUBMIT, (), as_sent(job))
         request["args"] = with_secrets(request["args"], request.pop("secrets", {}))
-        return self._replay.add(request, canonical(without_notes(request["args"])), given, self._id,
+        # A deploy that changes a step's settings must not change the digest.
+        defaults = default_fields(request["args"])
+        own = {name: value for name, value in request["args"].items() if name not in defaults}
+        return self._replay.add(request, canonical(without_notes(own)), given, self._id,
                                 lambda output: str(output["id"]))
 
     @overload
@@ -258,6 +262,9 @@ class Operations:
         if isinstance(step, Step):
             args = step._noted(given, args)
         request = {"step": target, "args": args, **self._options}
+        if isinstance(step, Step) and "runs_on" in step._job_fields:
+            self._replay.require("runs_on", "the option runs_on")
+            request.setdefault("runs_on", step._job_fields["runs_on"])
         if secrets:
             request["secrets"] = secrets
         # A recorded operation may be older than the step's current parameters.
@@ -297,6 +304,12 @@ class Flow(Operations):
     def outermost_job(self) -> str:
         """The id of the job that the client started. In a sub-workflow, `job` differs from it."""
         return self._replay.identity("outermost_job")
+
+    @property
+    def first_job(self) -> str:
+        """Like `outermost_job`, but the same through all resumes."""
+        call = self._replay.call
+        return call.first_job if call.first_job != call.outermost_job else self.outermost_job
 
     @property
     def tenant(self) -> str:

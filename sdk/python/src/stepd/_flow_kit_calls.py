@@ -13,7 +13,7 @@ from . import errors
 from ._flow_arguments import SUBMIT, seconds_of, with_secrets
 from ._flow_errors import WorkflowBug
 from ._flow_function import Workflow
-from ._steps_call import Call, Channel, call_of
+from ._steps_call import Call, Channel, already_saved, call_of
 from ._steps_outcomes import Outcome, Refused
 from ._steps_registry import Registry, answer_for_error
 from ._transport import Json
@@ -32,23 +32,27 @@ class Stub:
 
 
 class _Channel(Channel):
-    def __init__(self, question: Json) -> None:
+    def __init__(self, question: Json, caller: "Caller") -> None:
+        self._caller = caller
         self.messages: list[Json] = []
         self.jobs: list[Json] = []
         self._question = question
 
     def heartbeat(self, progress: float | None, note: str | None, checkpoint: Any) -> None:
         if checkpoint is not None:
-            self.save(checkpoint)
+            self.save(checkpoint, {})
 
     def sleep(self, seconds: float) -> None:
         """Time is skipped."""
 
-    def save(self, checkpoint: Any) -> Future[None]:
+    def save(self, checkpoint: Any, jobs: Mapping[str, Any]) -> Future[None]:
         self._question["checkpoint"] = literal(checkpoint)
-        saved: Future[None] = Future()
-        saved.set_result(None)
-        return saved
+        self._caller.checkpoints.append(self._question["checkpoint"])
+        for name, job in jobs.items():
+            if (place := (self._question["idempotency_key"], name)) not in self._caller.saved_jobs:
+                self._caller.saved_jobs.add(place)
+                self._caller.submit_from_step(self._question, literal(job))
+        return already_saved()
 
     def publish(self, message: Mapping[str, Any]) -> None:
         self.messages.append(literal(message))
@@ -87,6 +91,9 @@ class Caller:
     key_prefix: str
     messages: list[Json] = field(default_factory=list)
     submitted: list[Json] = field(default_factory=list)
+    checkpoints: list[Any] = field(default_factory=list)
+    #: The idempotency key of the step, and the name, of each job of `call.save`.
+    saved_jobs: set[tuple[str, str]] = field(default_factory=set)
 
     def arguments(self, request: Json) -> Any:
         return with_secrets(request["args"], request.get("secrets", {}),
@@ -107,14 +114,11 @@ class Caller:
                 call, function = step._bind(copy.deepcopy(question), _refuse)
             except Outcome as error:
                 raise WorkflowBug(f"{question['step']}: {error}") from None
-            vars(call)["_channel"] = channel = _Channel(question)
+            vars(call)["_channel"] = channel = _Channel(question, self)
             result = self.registry._hooks_of[target].run(call, function, _step_loop)
             self.messages += channel.messages
-            try:
-                for job in channel.jobs:
-                    self._submit(job)
-            except Refused as error:
-                raise WorkflowBug(f"{question['step']}: call.submit would park: {error}") from None
+            for job in channel.jobs:
+                self.submit_from_step(question, job)
         elif target == SUBMIT:
             result = {"id": f"job-{self._submit(args)}"}
         elif target == "message.publish":
@@ -127,9 +131,15 @@ class Caller:
             return None
         return literal(checked(self.registry, call_of(question), {"output": result})["output"])
 
+    def submit_from_step(self, question: Json, job: Json) -> None:
+        try:
+            self._submit(job)
+        except Refused as error:
+            raise WorkflowBug(f"{question['step']}: call.submit would park: {error}") from None
+
     def _submit(self, job: Json) -> int:
-        for number, other in enumerate(self.submitted, 1):
-            if job.get("key") and other.get("key") == job["key"]:
+        for number, other in enumerate(self.submitted if job.get("key") else (), 1):
+            if other.get("key") == job["key"]:
                 if other != job:
                     raise Refused("key_taken", f"the key {job['key']} names another job")
                 return number
@@ -162,6 +172,8 @@ class Attempts:
         question, policy = self._question, self._policy
         question["args"] = self._caller.arguments(self._request)
         self._calls += 1
+        has_limit = isinstance(limit := policy["attempts_max"], (int, float))
+        question["last_attempt"] = has_limit and question["attempt"] >= limit
         try:
             output = self._caller.call(question)
         except (Outcome, errors.Refused) as error:
@@ -175,8 +187,7 @@ class Attempts:
             if self._calls >= _CALLS_MAX:
                 raise AssertionError(f"{question['step']} suspends itself without end: stub it")
             return int(answer["after_ms"])
-        has_limit = isinstance(limit := policy["attempts_max"], (int, float))
-        if answer["outcome"] in ("refused", "failed") or has_limit and question["attempt"] >= limit:
+        if answer["outcome"] in ("refused", "failed") or question["last_attempt"]:
             return answer
         if not has_limit and question["attempt"] >= _ATTEMPTS_MAX:
             raise AssertionError(

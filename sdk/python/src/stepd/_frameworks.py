@@ -43,6 +43,9 @@ class Framework(Database):
     def insert_outbox(self, row_id: str, fields: dict[str, str | None], content: bytes) -> bool:
         return self._open().insert_outbox(row_id, fields, content)
 
+    def has_outbox_row(self, row_id: str) -> bool:
+        return self._open().has_outbox_row(row_id)
+
     def code_of(self, error: Exception) -> str:
         return self._driver.code_of(self._original(error)) if self._driver else ""
 

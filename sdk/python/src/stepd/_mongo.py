@@ -81,6 +81,10 @@ class Mongo(Database):
             upsert=True, session=self.connection)
         return True
 
+    def has_outbox_row(self, row_id: str) -> bool:
+        session = self.connection if self.in_transaction() else None
+        return self._database.stepd_outbox.find_one({"_id": row_id}, session=session) is not None
+
     def code_of(self, error: Exception) -> str:
         return str(getattr(error, "code", None) or "")
 

@@ -9,11 +9,12 @@ from typing import Any
 from . import errors
 from ._flow_errors import WorkflowChanged
 from ._flow_function import Workflow
+from ._steps_registry import Step
 from ._transport import Json
 from ._worker_command import _load
 from .client import Client
 
-HELP = "Replay the running jobs against a module's functions, and list those that would stop."
+HELP = "Check unsettled jobs and schedules against a module's code, and list those that would stop."
 _RUNNING = "queued", "running", "waiting", "paused", "parked"
 _UNDER_WAY = "ready", "running", "retrying", "suspended", "parked"
 
@@ -30,25 +31,52 @@ def run(options: Mapping[str, Any]) -> None:
     """Exits with 1 if a job would stop. It runs no step and changes no job."""
     module, _, name = options["target"].partition(":")
     steps = _load(module, name or "worker")._steps
-    replayed = stopped = 0
+    replayed, stopped, stranded = 0, [], 0
     try:
         with Client(options["server"], token_file=options["token_file"],
                     ca_file=options["ca_file"], tenant=options["tenant"]) as client:
-            for job, step_type, problem in _verdicts(client, steps):
+            replaced = _replaced_types(client, set(steps))
+            for job, step_type, problem in _verdicts(client, steps, replaced):
                 replayed += 1
                 if problem:
-                    stopped += 1
+                    stopped.append((job, step_type))
                     print(job, step_type, problem, flush=True)
+            listed = set(stopped)
+            for each in _pending_problems(client, steps, replaced):
+                if (each["job"], each["step_type"]) not in listed:
+                    stranded += 1
+                    print(each["job"] or f"schedule:{each['schedule']}", each["step_type"],
+                          each["message"], flush=True)
     except errors.Error as error:
         sys.exit(f"stepd: {error}")
-    print(f"{stopped} of {replayed} running functions would stop", file=sys.stderr)
-    if stopped:
+    print(f"{len(stopped)} of {replayed} running functions would stop", file=sys.stderr)
+    if stranded:
+        print(f"{stranded} pending steps of jobs and schedules would not run", file=sys.stderr)
+    if stopped or stranded:
         sys.exit(1)
 
 
-def _verdicts(client: Client, steps: Mapping[str, object]) -> Iterator[tuple[str, str, str | None]]:
+def _pending_problems(client: Client, steps: Mapping[str, Step[Any, Any]],
+                      replaced: set[str]) -> Iterator[Json]:
+    """Yields the steps still to run whose type or arguments this code does not take."""
+    body = {"steps": {name: step._describe(for_worker=True) for name, step in steps.items()},
+            "removed": sorted(replaced - steps.keys())}
+    while True:
+        try:
+            page = client.request("POST", "/v1/step-types:check", body)
+        except errors.NotFound:
+            print("not checked: pending steps and schedules, because stepd is older than 1.3",
+                  file=sys.stderr)
+            return
+        yield from page["problems"]
+        if page["next"] is None:
+            return
+        body["after"] = page["next"]
+
+
+def _verdicts(client: Client, steps: Mapping[str, object],
+              replaced: set[str]) -> Iterator[tuple[str, str, str | None]]:
     """Yields the job, the type and the problem of each running function."""
-    replaced = _replaced_types(client, set(steps))
     types = client.request("GET", "/v1/step-types")["step_types"]
     own = {name for name, step in steps.items() if isinstance(step, Workflow)}
     for name in sorted(own | {each["type"] for each in types if each.get("workflow_function")}):

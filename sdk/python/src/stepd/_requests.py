@@ -1,5 +1,6 @@
 """What the synchronous and the asynchronous client have in common."""
 
+import logging
 import os
 import uuid
 from abc import ABC, abstractmethod
@@ -10,6 +11,7 @@ from urllib.parse import quote, urlencode
 
 from . import errors
 from ._credential_file import open_token_file
+from ._step_job import as_sent
 from ._transport import Json, Transport, default_server, duration, job_path
 
 Answer = TypeVar("Answer")  # the response, or a coroutine that returns it
@@ -35,6 +37,14 @@ def hold_of_run(job: Mapping[str, Any], timeout: float | None) -> float:
     if job.get("on_settled") == "rerun_unsuccessful":
         return 0  # repeating an interrupted wait could start another rerun
     return HOLD_SECONDS if timeout is None else min(max(timeout, 0), HOLD_SECONDS)
+
+
+def warn_of_rerun(path: str, answer: Json) -> Json:
+    """Logs the warnings in the response to a rerun, and returns any response as it is."""
+    if path.endswith(":rerun"):
+        for warning in answer.get("warnings") or ():
+            logging.getLogger("stepd").warning("job %s: %s", answer["job"], warning)
+    return answer
 
 
 def search_path(query: Mapping[str, Any]) -> str:
@@ -122,6 +132,8 @@ class Requests(ABC, Generic[Answer, Summaries]):
         `when` is a cron expression or a period. `fields` are the schedule's others, such as
         `overlap`.
         """
+        if isinstance(job, Mapping):
+            job = as_sent(job, has_start_time=True)
         document = _present({"kind": "schedule", "name": name, "job": job, "zone": zone, **fields,
                              "every" if isinstance(when, timedelta) else "cron": when})
         return self._call("POST", "/v1/definitions:apply", {"documents": [document]}, name)
@@ -178,8 +190,8 @@ class Requests(ABC, Generic[Answer, Summaries]):
         """Runs a settled job again. `job` in the result is the new job's id.
 
         `from_step` is a step's id, or an operation of a function, such as "order[7]".
-        `failed` continues the job where it failed. If its `finally` or a deferred step has run,
-        that also needs `repeat_cleanups`.
+        `failed` continues the job where it failed, and with `latest` by its workflow's newest
+        version. If its `finally` or a deferred step has run, that also needs `repeat_cleanups`.
         """
         return self._act(job_id, "rerun", {"from": from_step, "latest": latest, "failed": failed,
                                            "repeat_cleanups": repeat_cleanups, **request})

@@ -1,26 +1,103 @@
 """Makes the job that runs one step or workflow function, with its arguments as literal data."""
 
 import asyncio
+import weakref
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from . import errors
-from ._flow_arguments import with_secrets
+from ._flow_arguments import duration_text, with_secrets
 from ._flow_errors import WorkflowBug
 from ._flow_fit import JobArguments
 from ._flow_loop import FlowLoop
 from ._round_trip import warn_once
-from ._transport import Json
+from ._transport import CheckedJob, Json, encode
 from ._values import literal
 
 if TYPE_CHECKING:
     from ._steps_registry import Step
+
+_REFERENCES = {"$ref", "$secret", "$literal", "$default", "$cel", "$text"}
+_NEVER_NULL = {"queue", "priority", "tags", "expected_errors", "delay"}
+#: The steps that have made a job, by type. A job stays plain data, so it cannot refer to its step.
+_makers: "weakref.WeakValueDictionary[str, Step[Any, Any]]" = weakref.WeakValueDictionary()
+
+
+def apply_settings(step: "Step[Any, Any]", **settings: Any) -> None:
+    """Sets the fields that a step or workflow function gives to each of its jobs."""
+    fields = {name: value for name, value in settings.items() if value is not None}
+    if isinstance(fields.get("queue"), Mapping):
+        step._description["queue"], fields["queue"] = literal(fields["queue"]), step._type
+    if "delay" in fields:
+        fields["delay"] = duration_text(fields["delay"])
+    step._job_fields = literal(fields)
 
 
 def job_for(step: "Step[Any, Any]", step_id: str, values: tuple[Any, ...], args: Json) -> Json:
     loop: object = asyncio._get_running_loop()
     data = (_arguments_in_function(step, loop, values, args) if isinstance(loop, FlowLoop)
             else _escaped(checked_arguments(step, values, args)))
-    return {"name": step._type, "steps": [{"id": step_id, "step": step._type, "args": data}]}
+    _makers[step._type] = step
+    job = {"name": step._type, "steps": [{"id": step_id, "step": step._type, "args": data}]}
+    if step._job_fields:
+        job.update(literal(step._job_fields))
+    return job
+
+
+def _maker_of(step: Any) -> "Step[Any, Any] | None":
+    step_type = step.get("step") if isinstance(step, dict) else None
+    return _makers.get(step_type) if isinstance(step_type, str) else None
+
+
+def default_fields(job: Mapping[str, Any]) -> set[str]:
+    """The names of the fields that are as the definition of the job's step has them."""
+    steps = job.get("steps")
+    maker = _maker_of(steps[0]) if isinstance(steps, list) and len(steps) == 1 else None
+    return {name for name, value in (maker._job_fields if maker else {}).items()
+            if job.get(name) == value}
+
+
+def as_sent(job: Mapping[str, Any], *, has_start_time: bool = False) -> Json:
+    """Removes the settings that None overrides, and a default delay beside a start time."""
+    if not isinstance(job, Mapping):
+        raise errors.Refused(f"a job is a dict, not a {type(job).__name__}", "not_a_job")
+    sent = {name: value for name, value in job.items()
+            if value is not None or name not in _NEVER_NULL}
+    if (has_start_time or "run_at" in sent) and "delay" in default_fields(sent):
+        del sent["delay"]
+    return sent
+
+
+def encode_job(job: Mapping[str, Any]) -> bytes:
+    """Marks a job whose arguments fit this code, so that an older worker's schema lets it pass."""
+    text, steps = encode(job), job.get("steps")
+    is_checked = isinstance(steps, list) and "finally" not in job and all(map(_fits, steps))
+    return CheckedJob(text) if is_checked else text
+
+
+def _fits(step: Any) -> bool:
+    """The caller may have changed the job since `job_for`, so the arguments are checked again."""
+    maker = _maker_of(step)
+    if not maker or not maker._checks_whole_schema or step.keys() & {"compensate", "catch", "else"}:
+        return False
+    try:
+        maker._load_arguments(unescaped(step["args"]))
+    except Exception:  # The application's validators may raise anything.
+        return False
+    return True
+
+
+def unescaped(value: Any) -> Any:
+    """The data that a step's arguments stand for. Raises ValueError if they have a reference."""
+    if isinstance(value, list):
+        return [unescaped(item) for item in value]
+    if not isinstance(value, dict):
+        return value
+    if value.keys() == {"$literal"}:
+        return value["$literal"]
+    if not _REFERENCES.isdisjoint(value):
+        raise ValueError("the arguments have a reference")
+    return {name: unescaped(item) for name, item in value.items()}
 
 
 def _has_reference(value: Any) -> bool:
@@ -30,7 +107,7 @@ def _has_reference(value: Any) -> bool:
 
 
 def _escaped(args: Json) -> Json:
-    if args.keys() & {"$ref", "$secret", "$literal", "$default", "$cel", "$text"}:
+    if args.keys() & _REFERENCES:
         return {"$literal": args}
     return {name: {"$literal": value} if _has_reference(value) else value
             for name, value in args.items()}
@@ -62,6 +139,7 @@ def checked_arguments(step: "Step[Any, Any]", values: tuple[Any, ...], args: Jso
             step._load_arguments(data)
         step._check_sent(given, data, warn_once)
     except (TypeError, ValueError) as error:
-        raise errors.Refused(f"the arguments do not fit {step._type}: {error}",
+        hint = step._phases["execute"].hint_at_injection(values, args)
+        raise errors.Refused(f"the arguments do not fit {step._type}: {error}{hint}",
                              "bad_arguments") from None
     return data

@@ -10,8 +10,11 @@ from contextvars import ContextVar
 from dataclasses import dataclass, fields
 from typing import Any, ClassVar
 
+from . import _capture
+from ._step_job import as_sent
 from ._steps_outcomes import Failed
 from ._value_notes import without_notes
+from ._values import literal
 
 _log = logging.getLogger("stepd.steps")
 
@@ -42,7 +45,7 @@ class Channel:
     def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
 
-    def save(self, checkpoint: Any) -> Future[None]:
+    def save(self, checkpoint: Any, jobs: Mapping[str, Any]) -> Future[None]:
         raise Failed("needs_worker", "call.save works only in a worker: run the step in a "
                      "stepd.Worker, or raise Suspend with the checkpoint")
 
@@ -53,6 +56,46 @@ class Channel:
     def submit(self, job: Mapping[str, Any]) -> None:
         raise Failed("needs_worker", "call.submit works only in a worker: run the step in a "
                      "stepd.Worker, or submit with a Client")
+
+
+def already_saved() -> Future[None]:
+    saved: Future[None] = Future()
+    saved.set_result(None)
+    return saved
+
+
+class _TestChannel(Channel):
+    """The channel of a `Call()` that a test has made. Only an active TaskKit keeps what it gets."""
+
+    def save(self, checkpoint: Any, jobs: Mapping[str, Any]) -> Future[None]:
+        capture = self._capture("save")
+        capture.checkpoints.append(literal(checkpoint))
+        for job in jobs.values():
+            capture.add_job(literal(job))
+        return already_saved()
+
+    def publish(self, message: Mapping[str, Any]) -> None:
+        self._capture("publish").add_message(literal(message))
+
+    def submit(self, job: Mapping[str, Any]) -> None:
+        self._capture("submit").add_job(literal(job))
+
+    def _capture(self, verb: str) -> _capture.Capture:
+        if current_call():  # A step has called another one directly, and the work would be lost.
+            raise Failed("needs_worker", f"call.{verb} does nothing on a Call(): pass on the "
+                         "step's own call, or use stepd.current_call()")
+        return _capture.current() or _capture.Capture()
+
+
+call_in_context: ContextVar["Call | None"] = ContextVar("stepd_call", default=None)
+
+
+def current_call() -> "Call | None":
+    """The call of the step that this code runs in. It is None elsewhere, as in a workflow function.
+
+    It is a context variable, so `asyncio.to_thread` passes it on, but `threading.Thread` does not.
+    """
+    return call_in_context.get()
 
 
 #: The call that gets the records of `logging` which are made in this context.
@@ -136,9 +179,13 @@ class Call:
     outermost_job: str = ""
     #: The labels of the worker that runs the call, sorted.
     labels: Sequence[str] = ()
+    #: In a worker: stepd will not retry a failure of this call. It needs stepd 1.3.
+    last_attempt: bool = False
+    #: Like `outermost_job`, but the same through all resumes.
+    first_job: str = ""
 
     # A worker sets it on the instance. It is not a field, so that `asdict(call)` is plain data.
-    _channel: ClassVar[Channel] = Channel()
+    _channel: ClassVar[Channel] = _TestChannel()
 
     @property
     def cancelled(self) -> bool:
@@ -162,13 +209,18 @@ class Call:
         """Like `time.sleep`, but raises Cancelled as soon as the call must stop."""
         self._channel.sleep(seconds)
 
-    def save(self, checkpoint: Any) -> None:
-        """Returns once the checkpoint is on disk, or raises Cancelled or stepd.NotStored."""
-        self._channel.save(checkpoint).result()
+    def save(self, checkpoint: Any, *, jobs: Mapping[Any, Mapping[str, Any]] | None = None) -> None:
+        """Returns once the checkpoint is on disk, or raises Cancelled or stepd.NotStored.
 
-    async def save_async(self, checkpoint: Any) -> None:
+        `jobs` maps names, such as the ids of rows, to up to 10,000 jobs. They are committed with
+        the checkpoint, and stay however the call ends. A name submits only once in this step.
+        """
+        self._channel.save(checkpoint, _named_jobs(jobs)).result()
+
+    async def save_async(self, checkpoint: Any, *,
+                         jobs: Mapping[Any, Mapping[str, Any]] | None = None) -> None:
         """`save` for an `async` function."""
-        await asyncio.wrap_future(self._channel.save(checkpoint))
+        await asyncio.wrap_future(self._channel.save(checkpoint, _named_jobs(jobs)))
 
     def publish(self, type: str, body: Any = None, *, correlation: str | None = None,
                 headers: Mapping[str, str] | None = None, id: str | None = None) -> None:
@@ -184,7 +236,13 @@ class Call:
         """
         if not isinstance(job, Mapping):
             raise TypeError("call.submit takes a job: pass step.job(...), or a dict")
-        self._channel.submit(job)
+        self._channel.submit(as_sent(job))
+
+
+def _named_jobs(jobs: Mapping[Any, Mapping[str, Any]] | None) -> dict[str, Any]:
+    if not isinstance(jobs, Mapping | None):
+        raise TypeError("call.save needs a name for each job: pass jobs={name: step.job(...)}")
+    return {str(name): as_sent(job) for name, job in (jobs or {}).items()}
 
 
 def names_of(call: Call) -> str:
@@ -202,6 +260,7 @@ def call_of(request: Mapping[str, Any]) -> Call:
         if name in given and value is not None:
             given[name] = value
     given["outermost_job"] = given["outermost_job"] or given["job"]
+    given["first_job"] = given["first_job"] or given["outermost_job"]
     if given["output"]:
         given["output"] = without_notes(given["output"])
     call = object.__new__(Call)

@@ -5,8 +5,10 @@ import importlib
 import inspect
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
 from typing import Any
+
+from ._steps_call import Call, call_in_context
 
 Hook = Callable[[Any], Any]  # returns a context manager for a call
 
@@ -56,9 +58,25 @@ class Hooks:
             hooks += outer._all()
         return hooks + self._hooks
 
-    def run(self, call: object, function: Callable[[], Any],
+    def run(self, call: Call, function: Callable[[], Any],
             loop: Callable[[], asyncio.AbstractEventLoop]) -> Any:
         """Blocks. A coroutine, such as a decorated `async` function returns, runs in `loop()`."""
+        token = call_in_context.set(call)
+        try:
+            return self._run(call, function, loop)
+        finally:
+            call_in_context.reset(token)
+
+    async def run_async(self, call: Call, function: Callable[[], Any]) -> Any:
+        token = call_in_context.set(call)
+        try:
+            return await self._run_async(call, function)
+        finally:
+            with suppress(ValueError):  # The collector closes a dropped task in another context.
+                call_in_context.reset(token)
+
+    def _run(self, call: Call, function: Callable[[], Any],
+             loop: Callable[[], asyncio.AbstractEventLoop]) -> Any:
         if not (hooks := _framework_hooks(is_async=False) + self._all()):
             return _awaited(function(), loop)
         errors: list[BaseException] = []
@@ -72,7 +90,7 @@ class Hooks:
             raise errors[-1]
         return result
 
-    async def run_async(self, call: object, function: Callable[[], Any]) -> Any:
+    async def _run_async(self, call: Call, function: Callable[[], Any]) -> Any:
         if not (hooks := _framework_hooks(is_async=True) + self._all()):
             return await function()
         errors: list[BaseException] = []

@@ -1,10 +1,12 @@
 """Models of Pydantic 1 and 2, which is not imported here."""
 
+import contextlib
 import dataclasses
 import datetime
 import decimal
 import functools
 import json
+import operator
 import sys
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -55,7 +57,7 @@ def may_order_sets(kind: Any) -> bool:
 def model_schema(kind: Any, schema_of: Callable[[Any], dict[str, Any]]) -> dict[str, Any]:
     """The types of the fields. The model checks its constraints when it is loaded.
 
-    Pydantic's own schemas have keywords that stepd refuses, and those of version 1 omit null.
+    Pydantic's own schemas have keywords that stepd 1.2 refuses, and those of version 1 omit null.
     """
     is_new = hasattr(kind, "model_validate")
     fields = fields_of(kind)
@@ -133,8 +135,21 @@ def _validate(kind: Any, value: Any, text: str) -> Any:
         return kind.parse_obj(value)
     except ValueError as error:
         problems: list[dict[str, Any]] = getattr(error, "errors", list)()
+        if parsed := [each["loc"] for each in problems if each["type"] == "json_type"]:
+            if (again := _with_json_text(json.loads(text), parsed)) != json.loads(text):
+                return _validate(kind, again, json.dumps(again))
         raise ValueError("; ".join(": ".join([*map(str, each["loc"]), each["msg"]])
                                    for each in problems) or str(error)) from None
+
+
+def _with_json_text(data: Any, places: list[tuple[Any, ...]]) -> Any:
+    """Pydantic 2 writes a field of the type Json as data, but reads it only as text."""
+    for *path, last in filter(None, places):
+        with contextlib.suppress(LookupError, TypeError):  # A place may name a union's member.
+            holder = functools.reduce(operator.getitem, path, data)
+            if not isinstance(holder[last], str):
+                holder[last] = json.dumps(holder[last])
+    return data
 
 
 def dump_model(model: Any) -> Any:

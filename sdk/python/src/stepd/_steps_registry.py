@@ -8,12 +8,13 @@ import logging
 import re
 import traceback
 import typing
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
 from . import errors
-from ._round_trip import RoundTrip
-from ._step_job import job_for
+from ._flow_arguments import Duration
+from ._round_trip import RoundTrip, warn_once
+from ._step_job import apply_settings, job_for
 from ._steps_call import Call, call_of, names_of
 from ._steps_hooks import Hooks
 from ._steps_outcomes import Failed, Outcome, Refused, Retry, TookEffect, TookNoEffect
@@ -32,6 +33,7 @@ _P = ParamSpec("_P")
 _R = TypeVar("_R")
 _F = TypeVar("_F", bound=Callable[..., Any])
 _RETRY_FIELDS = ("attempts_max", "initial_ms", "max_ms", "multiplier", "jitter")
+_UNCONSTRAINING = {"title", "description", "default", "examples", "deprecated"}
 _log = logging.getLogger("stepd.steps")
 
 
@@ -40,9 +42,10 @@ class BadInput(Refused):
 
 
 class _Signature:
-    """The parameters of a step's function, compensation or probe, except the `leading` ones."""
+    """The parameters of a step's function, compensation or probe, that a call supplies."""
 
-    def __init__(self, function: Callable[..., Any], leading: int = 0) -> None:
+    def __init__(self, function: Callable[..., Any], leading: int = 0,
+                 injected: Sequence[str] = ()) -> None:
         self.function = function
         self.is_async = inspect.iscoroutinefunction(function)
         self.name = getattr(function, "__name__", repr(function))
@@ -53,7 +56,9 @@ class _Signature:
         self.call_names: list[str] = []
         self.defaults: dict[str, Any] = {}  # of all other parameters; Parameter.empty: required
         self.rest: str | None = None  # the name of **kwargs
-        parameters = list(inspect.signature(function).parameters.items())[leading:]
+        self.keywords: set[str] = set()  # See `Forms.keywords`.
+        parameters = [each for each in inspect.signature(function).parameters.items()
+                      if each[0] not in injected][leading:]
         self.positional = [name for name, parameter in parameters
                            if parameter.kind is parameter.POSITIONAL_OR_KEYWORD]
         for name, parameter in parameters:
@@ -68,10 +73,18 @@ class _Signature:
 
     def form(self, name: str) -> Form:
         try:
-            return Forms(self.module).of(self.hints.get(name, Any))
+            return Forms(self.module, keywords=self.keywords).of(self.hints.get(name, Any))
         except TypeError as error:
             raise TypeError(f"{self.name}: parameter {name}: {error}; use a dataclass, a model, a "
-                            "TypedDict, a JSON type or Any") from None
+                            f"TypedDict, a JSON type or Any{self.hint_at_injection()}") from None
+
+    def hint_at_injection(self, values: Sequence[Any] = (), named: Iterable[str] = ()) -> str:
+        """`functools.wraps` also shows the parameters that the decorator supplies."""
+        missing = [name for name in self.defaults.keys() - set(named)
+                   if self.defaults[name] is inspect.Parameter.empty]
+        if len(missing) <= len(values) or not hasattr(self.function, "__wrapped__"):
+            return ""
+        return "; if a decorator supplies a parameter, name it in the step's option `injected`"
 
     def arguments(self) -> Form:
         return object_form(
@@ -138,7 +151,10 @@ class Step(Generic[_P, _R]):
         functools.update_wrapper(self, function)
         self._type = step_type
         self._function = function
-        execute = _Signature(function, self._leading)
+        settings = dict(settings)
+        self._injected: Sequence[str] = settings.pop("injected", ())
+        self._job_fields: dict[str, Any] = {}
+        execute = _Signature(function, self._leading, self._injected)
         self._phases = {"execute": execute}
         self._forms = {name: execute.form(name) for name in execute.defaults}
         self._rest = execute.form(execute.rest) if execute.rest else ANY
@@ -148,6 +164,8 @@ class Step(Generic[_P, _R]):
         result = execute.hints.get("return", Any)
         self._output = Forms(execute.module, for_result=True, is_lenient=True).of(result)
         self._has_own_schema = settings.get("args_schema") is not None
+        #: Otherwise, only stepd checks some constraints on the arguments.
+        self._checks_whole_schema = not self._has_own_schema and execute.keywords <= _UNCONSTRAINING
         self._output_trip = RoundTrip(result, self._output.load)
         self._has_basic_output = is_basic(result)
         self._description: dict[str, Any] = {
@@ -164,6 +182,7 @@ class Step(Generic[_P, _R]):
     def job(self, /, *values: Any, **args: Any) -> dict[str, Any]:
         """The job that runs this step. Add fields as in `step.job(...) | {"delay": "1h"}`.
 
+        Such a field replaces the step's setting, and None removes it.
         The arguments are data, never references. Raises stepd.Refused if they do not fit.
         """
         return job_for(self, "task", values, args)
@@ -180,7 +199,7 @@ class Step(Generic[_P, _R]):
         return self._add("probe", function)
 
     def _add(self, phase: str, function: _F) -> _F:
-        signature, execute = _Signature(function), self._phases["execute"]
+        signature, execute = _Signature(function, 0, self._injected), self._phases["execute"]
         for name in signature.defaults:
             if name not in self._forms and not execute.rest:
                 raise TypeError(f"{signature.name}: {execute.name} has no parameter {name}; to "
@@ -208,6 +227,10 @@ class Step(Generic[_P, _R]):
             description["args_schema"] = without_own_defaults(description["args_schema"])
         else:
             description.pop("heartbeat_ms", None)
+            for kind in description.keys() & {"queue", "limit"}:
+                del description[kind]
+                warn_once(f"the {kind} of {self._type} is not in force, because a step server "
+                          "cannot define one: use stepctl apply")
         if not self._has_own_schema and any(trip.is_needed and trip.rivals
                                             for trip in self._trips.values()):
             description["args_schema"] = allowing_notes(description["args_schema"])
@@ -372,6 +395,10 @@ class Registry:
              read_only: bool | Mapping[str, Sequence[str]] = False,
              args_schema: Mapping[str, Any] | None = None,
              output_schema: Mapping[str, Any] | None = None, heartbeat: float | None = None,
+             limit: Mapping[str, Any] | None = None, injected: Sequence[str] = (),
+             queue: str | Mapping[str, Any] | None = None, priority: int | None = None,
+             runs_on: str | None = None, tags: Mapping[str, Any] | None = None,
+             expected_errors: Sequence[str] | None = None, delay: Duration | None = None,
              ) -> Callable[[Callable[_P, _R]], Step[_P, _R]]:
         """Decorates a function as the step `step_type`, such as "shop.charge".
 
@@ -383,6 +410,12 @@ class Registry:
 
         In a worker, a call is stopped after `heartbeat` seconds without `call.heartbeat()`, and
         such a step has no default timeout. A step server ignores the option.
+
+        Each job of the step gets `queue`, `priority`, `runs_on`, `tags`, `expected_errors` and
+        `delay`. `limit` has the fields of a limit on its calls, and `queue` may have those of a
+        queue; a worker defines both under the step's type. `runs_on` also applies to operations.
+
+        `injected` names the parameters that another decorator supplies. They are not arguments.
         """
         require_step_type(step_type, '@steps.step("shop.charge")')
         require_retry_fields(step_type, retry)
@@ -390,27 +423,37 @@ class Registry:
                     "read_only": None if read_only is False else read_only,
                     "timeout_ms": None if timeout is None else round(timeout * 1000),
                     "heartbeat_ms": None if heartbeat is None else round(heartbeat * 1000),
-                    "args_schema": args_schema, "output_schema": output_schema}
+                    "args_schema": args_schema, "output_schema": output_schema,
+                    "limit": literal(limit),
+                    "injected": [injected] if isinstance(injected, str) else injected}
 
         def register(function: Callable[_P, _R]) -> Step[_P, _R]:
             step = Step(step_type, function, settings)
+            apply_settings(step, queue=queue, priority=priority, runs_on=runs_on, tags=tags,
+                           expected_errors=expected_errors, delay=delay)
             self._add(step_type, step, self._hooks)
             return step
 
         return register
 
-    def workflow(self, name: str, *, title: str | None = None) -> Callable[
+    def workflow(self, name: str, *, title: str | None = None,
+                 queue: str | Mapping[str, Any] | None = None, priority: int | None = None,
+                 runs_on: str | None = None, tags: Mapping[str, Any] | None = None,
+                 expected_errors: Sequence[str] | None = None,
+                 delay: Duration | None = None) -> Callable[
             [Callable[Concatenate["Flow", _P], Coroutine[Any, Any, _R]]], "Workflow[_P, _R]"]:
         """Decorates an `async` function as the workflow `name`, such as "shop.order". Workers only.
 
         Its first parameter is a Flow, and the others are the workflow's arguments. Hooks surround
-        its steps, but not the function.
+        its steps, but not the function. The settings of its jobs are as for `step`.
         """
         from ._flow_function import Workflow  # That module imports this one.
         require_step_type(name, '@worker.workflow("shop.order")')
 
         def register(function: Any) -> Any:
             workflow: Workflow[Any, Any] = Workflow(name, function, title)
+            apply_settings(workflow, queue=queue, priority=priority, runs_on=runs_on, tags=tags,
+                           expected_errors=expected_errors, delay=delay)
             self._add(name, workflow, self._hooks)
             return workflow
 

@@ -105,6 +105,8 @@ class Forms:
     is_lenient: bool = False
     #: The enclosing types, each with a list that receives its form, for one that contains itself.
     outer: tuple[tuple[Any, list[Form]], ...] = ()
+    #: It receives the keywords that `Annotated` adds to a schema, which `load` does not check.
+    keywords: set[str] = dataclasses.field(default_factory=set)
 
     def of(self, annotation: Any) -> Form:
         """Raises TypeError if the type has no JSON form, unless this is for a result."""
@@ -135,7 +137,8 @@ class Forms:
         A stricter one would refuse references that work, and input that a model can convert.
         """
         try:
-            return Forms(is_basic=True, outer=self.outer).of(annotation).schema
+            basic = Forms(is_basic=True, outer=self.outer, keywords=self.keywords)
+            return basic.of(annotation).schema
         except (TypeError, NameError):
             return {}
 
@@ -145,6 +148,7 @@ class Forms:
             form = self.of(arguments[0])
             keywords = {keyword: value for extra in arguments[1:] if isinstance(extra, abc.Mapping)
                         for keyword, value in extra.items()}
+            self.keywords.update(keywords)
             return Form(form.schema | keywords, form.load)
         if origin in (typing.Union, types.UnionType):
             forms = [self.of(each) for each in arguments]

@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Protocol
 from urllib.parse import quote
 
-from . import errors
+from . import _capture, errors
 from ._credential_file import CredentialFile, open_ca_file
 from ._round_trip import checked_json
 from ._values import Encoder
@@ -44,12 +44,22 @@ class JsonLines(bytes):
     """The response to such a body also has an object on each line, which `call` puts in `lines`."""
 
 
+class CheckedJob(bytes):
+    """The JSON of a job whose arguments fit the sender's own code."""
+
+
+class CheckedLines(JsonLines):
+    """A batch that has only such jobs."""
+
+
 def headers_of(content: bytes | None) -> dict[str, str]:
     """A request with a body carries the active span, if the application uses OpenTelemetry."""
     if not content:
         return {}
     kind = "x-ndjson" if isinstance(content, JsonLines) else "json"
     headers = {"Content-Type": f"application/{kind}"}
+    if isinstance(content, (CheckedJob, CheckedLines)):
+        headers["X-Stepd-Checked"] = "true"
     current_span = getattr(sys.modules.get("opentelemetry.trace"), "get_current_span", None)
     if current_span and (span := current_span().get_span_context()).is_valid:
         headers["traceparent"] = (
@@ -268,6 +278,8 @@ class Transport:
         to `retry_path`, which asks for no delay: a proxy would end each of them like the first.
         """
         content = body if body is None or isinstance(body, bytes) else encode(body)
+        if capture := _capture.current():
+            return capture.answer(method, path, content)
         attempts = Attempts(method, key, self.timeout if timeout is None else timeout, hold)
         while True:
             try:
@@ -285,6 +297,7 @@ class Transport:
         """One attempt. Yields a successful response; raises Unreachable if a retry may help."""
         from http.client import HTTPException
 
+        _capture.refuse_request(method, path)
         connection = self._connection(timeout)
         sock = connection.sock
         headers = self.current_headers()

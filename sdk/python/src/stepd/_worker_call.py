@@ -38,6 +38,7 @@ NOT_STARTED = b'"outcome":"not_started"'
 RESULT = b'{"type":"result"'
 _TEXT_CHARACTERS_MAX = 8000
 _HELD_LOG_BYTES_MAX = 64 << 10
+_SAVED_JOBS_BYTES_MAX = 16 << 20
 _CANCELLATIONS = (Cancelled, asyncio.CancelledError, concurrent.futures.CancelledError)
 _log = logging.getLogger("stepd.worker")
 
@@ -80,6 +81,9 @@ class WorkerCall(Channel):
 
     # Most calls never change these, so they are not set for each one.
     has_slot = has_begun = has_ended = False
+    #: A checkpoint skips work if a job or message has come between it and an earlier one.
+    _has_checkpoint = _has_sent_after_checkpoint = False
+    _saving_jobs: Future[None] | None = None
     background: BackgroundWork | None = None
     asks: dict[int, bytes] | None = None  # These are the lines of its unanswered asks.
     _task: asyncio.Task[Any] | None = None
@@ -231,8 +235,18 @@ class WorkerCall(Channel):
             stopped.wait(seconds)
         self._raise_if_stopped()
 
-    def save(self, checkpoint: Any) -> Future[None]:
-        return self._ask(b'"checkpoint":' + self._encode_checkpoint(checkpoint))
+    def save(self, checkpoint: Any, jobs: Mapping[str, Any]) -> Future[None]:
+        if not jobs:
+            return self._ask(b'"checkpoint":' + self._encode_checkpoint(checkpoint))
+        if "save_jobs" not in self._link.features:
+            raise ValueError("call.save with jobs needs stepd 1.3: upgrade it")
+        field = b'"jobs":' + encode(jobs, "the jobs of call.save", _SAVED_JOBS_BYTES_MAX)
+        field += b',"checkpoint":' + self._encode_checkpoint(checkpoint)
+        with self._link.lock:
+            if self._saving_jobs and not self._saving_jobs.done():
+                raise RuntimeError("another call.save with jobs has not returned: wait for it")
+            saved = self._saving_jobs = self._ask(field)
+        return saved
 
     def _ask(self, field: bytes) -> Future[None]:
         if self._link.is_forked:
@@ -267,6 +281,7 @@ class WorkerCall(Channel):
             raise RuntimeError(f"a forked child cannot {verb} a {noun}: return it to the step")
         if self.has_ended:
             raise RuntimeError(f"the call of {self} has ended: {verb} before the step returns")
+        self._has_sent_after_checkpoint = self._has_checkpoint
         return encode(value, f"the {noun}")
 
     def log(self, level: str, message: str, values: Mapping[str, Any]) -> None:
@@ -472,13 +487,17 @@ class WorkerCall(Channel):
                 answer["workflow"], "the function's answer", bytes_max)
         if "checkpoint" in answer:
             self._encode_checkpoint(answer["checkpoint"])
+            answer = answer | {"skips": True} if self._has_sent_after_checkpoint else answer
             with link.lock:
                 self._drop_held_checkpoint()
         texts = {name: _text(answer[name]) for name in ("code", "message") if name in answer}
         return encode(answer | texts, "the step's result", bytes_max)[1:-1]
 
     def _encode_checkpoint(self, checkpoint: Any) -> bytes:
-        return encode(checkpoint, "the checkpoint", self._link.checkpoint_bytes_max)
+        """The field `skips` follows the value, so that the two are always sent together."""
+        text = encode(checkpoint, "the checkpoint", self._link.checkpoint_bytes_max)
+        self._has_checkpoint = True
+        return text + b',"skips":true' if self._has_sent_after_checkpoint else text
 
     def _drop_held_checkpoint(self) -> None:
         """It would overwrite a newer one."""

@@ -242,6 +242,11 @@ class HostConnection:
                   hello["slots"], ", ".join(hello["steps"]))
         for warning in welcome.get("warnings") or ():
             _log.warning("%s", warning)
+        link.features = welcome.get("features") or []  # This host may be older than the last.
+        for name, step in hello["steps"].items() if "definitions" not in link.features else ():
+            for kind in sorted(step.keys() & {"queue", "limit"}):
+                _log.warning("the %s of %s is not in force, because stepd at %s is older than 1.3: "
+                             "upgrade it, or use stepctl apply", kind, name, server)
         for limit in LIMITS:
             setattr(link, limit, welcome.get(limit) or getattr(link, limit))
         if not (session := self.session) or not welcome.get("resumed"):

@@ -12,8 +12,9 @@ from ._async_databases import AsyncpgPool, async_database_of
 from ._async_transport import AsyncTransport
 from ._bridge import bridged, wait_for
 from ._flow_arguments import Duration
-from ._requests import Requests, hold_of_run, schedule_path, search_path
+from ._requests import Requests, hold_of_run, schedule_path, search_path, warn_of_rerun
 from ._start import job_of, keyed_job_of, typed_start
+from ._step_job import encode_job
 from ._transport import Json, duration, job_path
 from ._value_wait import ValueWait
 from ._watch import AFTER_LAST_ROW
@@ -101,8 +102,8 @@ class AsyncClient(Requests[Coroutine[Any, Any, Json], AsyncIterator[Json]]):
         began = time.monotonic()
         body = with_key(job)
         hold = hold_of_run(body, timeout)
-        found = Job(await self._streams.call("POST", f"/v1/jobs?wait={duration(hold)}", body,
-                                             key=body["key"], hold=hold))
+        found = Job(await self._streams.call("POST", f"/v1/jobs?wait={duration(hold)}",
+                                             encode_job(body), key=body["key"], hold=hold))
         if found.settled:
             return found
         warn_of_unknown_types(found)
@@ -112,7 +113,7 @@ class AsyncClient(Requests[Coroutine[Any, Any, Json], AsyncIterator[Json]]):
 
     async def submit(self, job: Mapping[str, Any]) -> Submitted:
         body = with_key(job)
-        answer = await self._streams.call("POST", "/v1/jobs", body, key=body["key"])
+        answer = await self._streams.call("POST", "/v1/jobs", encode_job(body), key=body["key"])
         return Submitted(answer["id"], body["key"], answer["existing"], answer["warnings"])
 
     async def submit_many(self, jobs: Iterable[Mapping[str, Any]]) -> list[Submitted]:
@@ -182,9 +183,8 @@ class AsyncClient(Requests[Coroutine[Any, Any, Json], AsyncIterator[Json]]):
         return AsyncPreparedJob(await bridged(
             lambda: PreparedJob(_BridgedTransport(self._streams), database, job)))
 
-    def _call(self, method: str, path: str, body: Any,
-              key: str | None) -> Coroutine[Any, Any, Json]:
-        return self._streams.call(method, path, body, key=key)
+    async def _call(self, method: str, path: str, body: Any, key: str | None) -> Json:
+        return warn_of_rerun(path, await self._streams.call(method, path, body, key=key))
 
     async def _pages(self, query: Json) -> AsyncIterator[Json]:
         while True:

@@ -8,8 +8,9 @@ from typing import Any, Self, TypeVar, overload
 from . import _batch, _watch, errors
 from ._flow_arguments import Duration
 from ._requests import HOLD_SECONDS as HOLD_SECONDS  # noqa: F401  It was released in this module.
-from ._requests import Requests, hold_of_run, schedule_path, search_path
+from ._requests import Requests, hold_of_run, schedule_path, search_path, warn_of_rerun
 from ._start import keyed_job_of, typed_start
+from ._step_job import encode_job
 from ._transport import Json, duration, job_path
 from ._value_wait import ValueWait
 from .results import Job, Submitted, Transacted, Update
@@ -52,8 +53,8 @@ class Client(Requests[Json, Iterator[Json]]):
         began = time.monotonic()
         body = with_key(job)
         hold = hold_of_run(body, timeout)
-        found = Job(self._transport.call("POST", f"/v1/jobs?wait={duration(hold)}", body,
-                                         key=body["key"], hold=hold))
+        found = Job(self._transport.call("POST", f"/v1/jobs?wait={duration(hold)}",
+                                         encode_job(body), key=body["key"], hold=hold))
         if found.settled:
             return found
         warn_of_unknown_types(found)
@@ -64,7 +65,7 @@ class Client(Requests[Json, Iterator[Json]]):
     def submit(self, job: Mapping[str, Any]) -> Submitted:
         """Returns once the job is on disk. A job without a key gets a random one."""
         body = with_key(job)
-        answer = self._transport.call("POST", "/v1/jobs", body, key=body["key"])
+        answer = self._transport.call("POST", "/v1/jobs", encode_job(body), key=body["key"])
         return Submitted(answer["id"], body["key"], answer["existing"], answer["warnings"])
 
     def submit_many(self, jobs: Iterable[Mapping[str, Any]]) -> list[Submitted]:
@@ -148,7 +149,7 @@ class Client(Requests[Json, Iterator[Json]]):
         return PreparedJob(self._transport, database, job)
 
     def _call(self, method: str, path: str, body: Any, key: str | None) -> Json:
-        return self._transport.call(method, path, body, key=key)
+        return warn_of_rerun(path, self._transport.call(method, path, body, key=key))
 
     def _pages(self, query: Json) -> Iterator[Json]:
         while True:

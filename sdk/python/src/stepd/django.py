@@ -11,6 +11,7 @@ from asgiref.sync import ThreadSensitiveContext, sync_to_async
 from django.db import DEFAULT_DB_ALIAS, connections  # type: ignore[import]
 from django.db.migrations.operations.base import Operation  # type: ignore[import]
 
+from ._frameworks import Django
 from ._start import job_of, typed_start
 from ._tables import Driver, table_statements
 from .transactions import Outbox
@@ -20,14 +21,19 @@ __all__ = ["CreateTables", "enqueue", "publish", "start"]
 _DRIVERS: dict[str, Driver] = {"sqlite": "sqlite", "postgresql": "postgres", "mysql": "mariadb"}
 
 
+class _AnyMode(Django):
+    def require_transaction(self) -> None:
+        """Outside `atomic`, the row is committed at once, as the application's own rows are."""
+
+
 def enqueue(job: Mapping[str, Any], *, using: str = DEFAULT_DB_ALIAS,
             tenant: str | None = None) -> str:
-    """Starts the job if the enclosing `atomic` blocks commit. See `Outbox.submit`.
+    """Starts the job if the enclosing `atomic` blocks commit, or at once if there are none.
 
-    It writes one row and sends no request, so stepd may be down. stepd's configuration of the
-    database needs `outbox = true`.
+    It writes one row and sends no request, so stepd may be down; see `Outbox.submit`. stepd's
+    configuration of the database needs `outbox = true`.
     """
-    return Outbox(connections[using], tenant=tenant).submit(job)
+    return Outbox(_AnyMode(connections[using]), tenant=tenant).submit(job)
 
 
 @typed_start
@@ -38,8 +44,9 @@ def start(target: object, /, *values: Any, **args: Any) -> str:
 
 def publish(type: str, body: Any = None, *, correlation: str | None = None,
             using: str = DEFAULT_DB_ALIAS, tenant: str | None = None) -> str:
-    """Publishes the message if the enclosing `atomic` blocks commit. Returns its id."""
-    return Outbox(connections[using], tenant=tenant).publish(type, body, correlation=correlation)
+    """Publishes the message when `enqueue` would start a job. Returns its id."""
+    outbox = Outbox(_AnyMode(connections[using]), tenant=tenant)
+    return outbox.publish(type, body, correlation=correlation)
 
 
 class CreateTables(Operation):  # type: ignore[misc]

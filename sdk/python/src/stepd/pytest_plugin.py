@@ -1,4 +1,4 @@
-"""The pytest fixture `start_stepd`. pytest loads it wherever the package is installed."""
+"""The fixtures `start_stepd` and `task_kit`. pytest loads them from the installed package."""
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from .testing import Daemon
+from .testing import Daemon, TaskKit
 
 
 @pytest.fixture
@@ -20,3 +20,10 @@ def start_stepd(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[..., Daemo
             return daemon
 
         yield start
+
+
+@pytest.fixture
+def task_kit() -> Iterator[Callable[..., TaskKit]]:
+    """Makes a `stepd.testing.TaskKit`, which is active until the test ends."""
+    with ExitStack() as kits:
+        yield lambda *arguments, **options: kits.enter_context(TaskKit(*arguments, **options))

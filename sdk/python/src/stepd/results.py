@@ -22,6 +22,11 @@ class Job(dict[str, Any]):
         return str(self["id"])
 
     @property
+    def first_id(self) -> str:
+        """The id of the job that this one resumes, through all resumes; otherwise its own."""
+        return str(self.get("first_id") or self["id"])
+
+    @property
     def state(self) -> str:
         """Such as "running", "parked", "succeeded", "compensated" or "failed"."""
         return str(self["state"])

@@ -28,7 +28,7 @@ from concurrent.futures import ThreadPoolExecutor
 from http import HTTPStatus
 from typing import Any
 
-from ._steps_call import Call, Cancelled
+from ._steps_call import Call, Cancelled, Channel
 from ._steps_outcomes import (
     CallRefused, EffectUnknown, Failed, Outcome, Refused, Retry, Suspend, TookEffect, TookNoEffect,
 )
@@ -191,7 +191,9 @@ class Steps(Registry):
         if step is None:
             raise Retry("step_unavailable", f"this server has no step {question['step_type']}")
         timing.start_by_ms = question.get("start_by_ms")
-        return step._bind(question)
+        call, function = step._bind(question)
+        vars(call)["_channel"] = Channel()
+        return call, function
 
     def _answer(self, body: bytes) -> bytes:
         timing, call = Timing(), None

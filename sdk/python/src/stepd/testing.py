@@ -1,4 +1,4 @@
-"""A private stepd for an application's tests, and a kit that tests workflows without one."""
+"""A private stepd for an application's tests, and kits that test its code without one."""
 
 import json
 import os
@@ -13,11 +13,12 @@ from typing import Self
 
 from . import errors
 from ._flow_kit import WorkflowKit, WorkflowRun
+from ._task_kit import Enqueued, TaskKit
 from .client import Client
 from .steps import Steps
 from .worker import Worker
 
-__all__ = ["Daemon", "WorkflowKit", "WorkflowRun"]
+__all__ = ["Daemon", "Enqueued", "TaskKit", "WorkflowKit", "WorkflowRun"]
 
 _START_SECONDS_MAX = 60
 

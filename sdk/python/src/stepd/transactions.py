@@ -8,10 +8,11 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Any, Literal
 
-from . import errors
+from . import _capture, errors
 from ._databases import PENDING, Database, SqlFunction
 from ._frameworks import database_of
 from ._start import job_of, typed_start
+from ._step_job import as_sent, encode_job
 from ._transport import Caller, duration, encode, job_path
 from .results import Transacted
 
@@ -27,9 +28,8 @@ _DUPLICATE_KEY_CODES = ("23505", "1062", "1555", "2067")  # PostgreSQL, MySQL an
 
 def with_key(job: Mapping[str, Any]) -> dict[str, Any]:
     """The job with a key, so that a repeated request makes no second job."""
-    if not isinstance(job, Mapping):
-        raise errors.Refused(f"a job is a dict, not a {type(job).__name__}", "not_a_job")
-    return {**job, "key": uuid.uuid4().hex} if job.get("key") is None else dict(job)
+    sent = as_sent(job)
+    return sent | {"key": uuid.uuid4().hex} if sent.get("key") is None else sent
 
 
 def warn_of_unknown_types(answer: Mapping[str, Any]) -> None:
@@ -90,7 +90,7 @@ class PreparedJob:
         body["transaction"] = {**body.get("transaction", {}), "database": database}
         # A job left by an earlier run may be discarded while stepd answers, which frees its key.
         for _ in range(ATTEMPTS_MAX):
-            answer = transport.call("POST", "/v1/jobs", body, key=body["key"])
+            answer = transport.call("POST", "/v1/jobs", encode_job(body), key=body["key"])
             if answer["state"] != "discarded":
                 break
         self.id: str = answer["id"]
@@ -342,7 +342,8 @@ class Outbox:
             if field in job:
                 raise errors.Refused(f"a job in an outbox cannot have `{field}`: remove it",
                                      "not_in_outbox")
-        return self._write(job, kind="job", type=None, correlation=None)
+        return self._write(as_sent(job) if isinstance(job, Mapping) else job, kind="job", type=None,
+                           correlation=None)
 
     @typed_start
     def start(self, target: object, /, *values: Any, **args: Any) -> str:
@@ -382,4 +383,6 @@ class Outbox:
             if not self._database.insert_outbox(row_id, fields, text):
                 raise errors.DatabaseFailed("stepd_outbox did not take the row: check its "
                                             "triggers and rules", "not_written")
+        if capture := _capture.current():
+            capture.add_row(self._database, row_id, fields, json.loads(text))
         return row_id

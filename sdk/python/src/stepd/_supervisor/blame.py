@@ -63,7 +63,8 @@ def spared_at_shutdown(line: bytes) -> bytes:
 
 
 def _with_outcome(result: Json, outcome: str, message: str) -> bytes:
-    kept = {name: result[name] for name in ("type", "call", "checkpoint") if name in result}
+    kept = {name: result[name] for name in ("type", "call", "checkpoint", "skips")
+            if name in result}
     return encode(kept | {"outcome": outcome, "message": message}, "the result")
 
 
