@@ -8,6 +8,7 @@ import * as stepd from "stepd";
 import * as steps from "stepd/steps";
 import * as testing from "stepd/testing";
 import * as worker from "stepd/worker";
+import { z } from "zod";
 
 import clientSource from "./source/lib/index.js";
 import stepsSource from "./source/lib/steps.js";
@@ -105,6 +106,22 @@ export async function start(client: stepd.Client, postgres: pg.Pool, single: pg.
   // @ts-expect-error: a stub has its step's types
   kit.stub(reserve, () => "reserved");
   (await kit.run(order, { order: 42 })).output satisfies string | undefined;
+}
+
+const Reminder = z.object({ due: z.iso.date().transform(Date.parse), to: z.string().default("") });
+const remind = shop.define("shop.remind", { argsSchema: Reminder, limit: { rate: "5/s" },
+  queue: { per_key: { key: "args.to", concurrency: 1 } }, execute: ({ due }) => due + 1 });
+const renew = shop.workflow("shop.renew",
+  { argsSchema: Reminder, priority: 1, execute: (flow, { to }) => flow.firstJob + to.trim() });
+const loose = shop.define("shop.loose",
+  { argsSchema: z.toJSONSchema(z.object({ id: z.int() })), execute: (args: object) => args });
+
+export async function test(kit: testing.TaskKit) {
+  (await kit.run(remind, { due: "2030-01-01" }, { lastAttempt: true })) satisfies number;
+  renew.job({ due: "2030-01-01" }, { priority: null });
+  // @ts-expect-error: a sender passes the schema's input
+  remind.job({ due: 1 });
+  await stepd.currentCall()?.save(1, { jobs: { one: loose.job({} as object) } });
 }
 
 type Body = paths["/v1/jobs"]["post"]["requestBody"]["content"]["application/json"];

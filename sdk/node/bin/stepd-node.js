@@ -33,7 +33,8 @@ The options replace those in the module.
 
 usage: stepd-node replay FILE[:EXPORT] [--server ADDRESS] [--token-file FILE] [--tenant NAME]
 
-Replays the running jobs against the functions of FILE, and lists those that would stop.`;
+Replays the running jobs against the functions of FILE, and checks pending steps and schedules
+against its step types. Lists those that would stop.`;
 const RELOAD_GRACE_MS = 2000;
 const PROCESSES_MAX = 256;
 

@@ -5,12 +5,13 @@ const { KeyTaken, Refused, StepdError, Unsure } = require("./errors.js");
 const { parse } = require("./json.js");
 const { withKey } = require("./transactions.js");
 const { JsonLines, encode, errorIn } = require("./transport.js");
+const handles = require("./workflow/handles.js");
 
 /**
  * @typedef {import("./transport.js").Transport} Transport
  * @typedef {import("../types/index.js").Submitted} Submitted
  * @typedef {Parameters<import("../types/index.js").Client["submitMany"]>[0]} Jobs
- * @typedef {{ key: string, line: string }[]} Portion
+ * @typedef {{ key: string, line: string, isChecked: boolean }[]} Portion
  */
 
 const JOBS_MAX = 1000;
@@ -29,7 +30,7 @@ async function* portionsOf(jobs) {
       yield portion.splice(0);
       size = 0;
     }
-    portion.push({ key: job.key, line });
+    portion.push({ key: job.key, line, isChecked: handles.isChecked(job) });
     size += bytes;
   }
   if (portion.length > 0) yield portion;
@@ -61,18 +62,20 @@ function isFailure(result) {
  */
 async function submitPortion(transport, portion, results) {
   const body = new JsonLines(portion.map(({ line }) => line));
-  const answers = await transport.call("POST", "/v1/jobs:batch", body, { key: portion[0].key })
+  const options = { key: portion[0].key, isChecked: portion.every((each) => each.isChecked) };
+  const answers = await transport.call("POST", "/v1/jobs:batch", body, options)
     .catch((error) => {
       results.push(...portion.map(({ key }) => errorOfJob(error, key)));
       throw error;
     });
   let failure;
-  for (const [index, { key, line }] of portion.entries()) {
+  for (const [index, { key, line, isChecked }] of portion.entries()) {
     // If stepd stops reading a batch, its last answer stands for all further jobs.
     let result = resultOf(answers[index] ?? answers.at(-1), key);
-    if (!failure && isFailure(result)) {
-      // A single submit outlasts a restart or a full quota.
-      result = await transport.call("POST", "/v1/jobs", parse(line), { key })
+    const lackedHeader = isChecked && !options.isChecked && result instanceof Refused;
+    if (!failure && (isFailure(result) || lackedHeader)) {
+      // A single submit outlasts a restart or a full quota, and has a header of its own.
+      result = await transport.call("POST", "/v1/jobs", parse(line), { key, isChecked })
         .then((answer) => resultOf(answer, key))
         .catch((error) => (result instanceof Unsure ? result : error));
       if (isFailure(result)) failure = result;

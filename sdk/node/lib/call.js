@@ -4,9 +4,19 @@
 const { setTimeout: sleep } = require("node:timers/promises");
 const { checkOptions } = require("./options.js");
 const { Cancelled, Failed } = require("./outcomes.js");
+const { originOf } = require("./workflow/handles.js");
 
 /** @typedef {import("../types/steps.js").ActiveCall} Declared */
 /** @typedef {keyof Declared["log"]} Level */
+
+/** @type {(method: string, job: any) => void} */
+function requireJob(method, job) {
+  if (!job?.steps && !job?.workflow) {
+    throw new TypeError(`call.${method} takes a job: pass step.job(args), or an object with steps`);
+  }
+  const why = originOf(job)?.whyInvalid;
+  if (why) throw new TypeError(why); // stepd trusts a step to have checked them.
+}
 
 class Call {
   #running;
@@ -24,9 +34,11 @@ class Call {
     this.tenant = request.tenant;
     this.job = request.job;
     this.outermostJob = request.outermost_job ?? request.job;
+    this.firstJob = request.first_job ?? this.outermostJob;
     this.labels = request.labels ?? [];
     this.step = request.step;
     this.attempt = request.attempt;
+    this.lastAttempt = request.last_attempt ?? false;
     this.outcomeUnknown = request.outcome_unknown ?? false;
     this.fencingToken = request.fencing_token ?? 0;
     this.idempotencyKey = request.idempotency_key;
@@ -79,8 +91,14 @@ class Call {
   }
 
   /** @type {Declared["save"]} */
-  async save(checkpoint) {
-    await this.#onWorker("save").save(checkpoint);
+  async save(checkpoint, options = {}) {
+    checkOptions("save", options, ["jobs"]);
+    const { jobs = {} } = options;
+    if (Array.isArray(jobs) || jobs instanceof Map || Object(jobs).steps instanceof Array) {
+      throw new TypeError("call.save takes an object of named jobs, as in { jobs: { [id]: job } }");
+    }
+    for (const job of Object.values(jobs)) requireJob("save", job);
+    await this.#onWorker("save").save(checkpoint, Object.keys(jobs).length > 0 ? jobs : undefined);
   }
 
   /** @type {Declared["publish"]} */
@@ -91,9 +109,7 @@ class Call {
 
   /** @type {Declared["submit"]} */
   submit(job) {
-    if (!job?.steps && !job?.workflow) {
-      throw new TypeError("call.submit takes a job: pass step.job(args), or an object with steps");
-    }
+    requireJob("submit", job);
     this.#onWorker("submit").submit(job);
   }
 

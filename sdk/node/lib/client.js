@@ -9,7 +9,7 @@ const { checkOptions } = require("./options.js");
 const { prepare, transact, warnOfUnknownTypes, withKey } = require("./transactions.js");
 const { Transport, jobPath } = require("./transport.js");
 const { jobOf, valueOf, wait, watch } = require("./watch.js");
-const { jobToStart } = require("./workflow/handles.js");
+const { isChecked, jobToStart, originOf } = require("./workflow/handles.js");
 
 /** @typedef {import("../types/index.js").Client} Declared */
 
@@ -37,7 +37,7 @@ class Client {
     const hold = body.on_settled === "rerun_unsuccessful"
       ? 0 : Math.round(Math.min(Math.max(timeout, 0), HOLD_MILLISECONDS));
     const found = await this.#transport.call("POST", `/v1/jobs?wait=${hold}ms`, body,
-      { key: body.key, hold });
+      { key: body.key, hold, isChecked: isChecked(body) });
     if (found.settled_at) return jobOf(found);
     warnOfUnknownTypes(found);
     const settled = await wait(this.#transport, found.id, deadline - performance.now());
@@ -48,7 +48,8 @@ class Client {
   async submit(job) {
     const body = withKey(job);
     const { key } = body;
-    return { ...await this.#transport.call("POST", "/v1/jobs", body, { key }), key };
+    const options = { key, isChecked: isChecked(body) };
+    return { ...await this.#transport.call("POST", "/v1/jobs", body, options), key };
   }
 
   /**
@@ -68,6 +69,10 @@ class Client {
   /** @type {Declared["schedule"]} */
   schedule(name, when, job, options) {
     const timing = typeof when === "number" ? { every: `${when}ms` } : { cron: when };
+    // A schedule says when its jobs start, so the task's own delay does not apply.
+    if (job?.delay && originOf(job)?.settings.delay === job.delay) {
+      job = { ...job, delay: undefined };
+    }
     const documents = [{ ...options, kind: "schedule", name, ...timing, job }];
     return this.#transport.call("POST", "/v1/definitions:apply", { documents }, { key: name });
   }
@@ -192,9 +197,13 @@ class Client {
   }
 
   /** @type {Declared["rerun"]} */
-  rerun(id, options) {
-    return this.#act(id, "rerun", options,
+  async rerun(id, options) {
+    const answer = await this.#act(id, "rerun", options,
       { repeatCleanups: undefined, repeat_cleanups: options?.repeatCleanups });
+    for (const warning of answer.warnings ?? []) {
+      process.emitWarning(`job ${answer.job}: ${warning}`, { type: "StepdWarning" });
+    }
+    return answer;
   }
 
   /** @type {Declared["undo"]} */

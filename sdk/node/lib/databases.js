@@ -117,6 +117,11 @@ class Sql {
     return 1 === await this.run(`INSERT INTO stepd_outbox (id, ${Object.keys(fields)}, content) `
       + `VALUES (${values}, ${base64Literal(content)})`);
   }
+
+  /** @param {string} id Resolves to whether the row has existed. Only the test kit needs this. */
+  async deleteOutbox(id) {
+    return 1 === await this.run(`DELETE FROM stepd_outbox WHERE id = ${literal(id)}`);
+  }
 }
 
 /** A client of `pg`. */
@@ -363,6 +368,11 @@ class Mongo {
       { $setOnInsert: { ...fields, content }, $currentDate: { number: { $type: "timestamp" } } },
       { ...this.#options, upsert: true });
     return true;
+  }
+
+  /** @type {Sql["deleteOutbox"]} */
+  async deleteOutbox(id) {
+    return (await this.#db.collection("stepd_outbox").deleteOne({ _id: id })).deletedCount === 1;
   }
 
   /** @param {any} error */

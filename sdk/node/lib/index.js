@@ -1,6 +1,7 @@
 "use strict";
 
 const { Client } = require("./client.js");
+const { currentCall } = require("./current_call.js");
 const {
   StepdError, Refused, NotAllowed, NotFound, KeyTaken, WrongState, NotStored, Unreachable, Unsure,
   WaitTimeout, DatabaseFailed, RowTaken, CommitUnknown,
@@ -12,5 +13,5 @@ const { tableStatements } = require("./tables.js");
 module.exports = {
   Client, Outbox, StepdError, Refused, NotAllowed, NotFound, KeyTaken, WrongState, NotStored,
   Unreachable, Unsure, WaitTimeout, DatabaseFailed, RowTaken, CommitUnknown, tableStatements,
-  RequestRefused: Refused,
+  currentCall, RequestRefused: Refused,
 };

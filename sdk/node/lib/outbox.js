@@ -5,8 +5,10 @@ const { randomUUID } = require("node:crypto");
 
 const { databaseOf, requireTransaction, translating } = require("./databases.js");
 const errors = require("./errors.js");
+const { parse } = require("./json.js");
 const { encodeAcceptable, isObject } = require("./transactions.js");
-const { jobToStart } = require("./workflow/handles.js");
+const { Transport } = require("./transport.js");
+const { jobToStart, originOf } = require("./workflow/handles.js");
 
 /** @typedef {import("../types/index.js").JobToSubmit} JobToSubmit */
 
@@ -32,6 +34,8 @@ class Outbox {
       throw new errors.Refused(`a job in an outbox cannot have \`${field}\`: remove it`,
         "not_in_outbox");
     }
+    const why = originOf(job)?.whyInvalid;
+    if (why) throw new errors.Refused(why, "not_in_outbox"); // stepd trusts an outbox.
     return this.#write({ tenant: this.#tenant, kind: "job", type: null, correlation: null }, job);
   }
 
@@ -81,6 +85,7 @@ class Outbox {
       throw new errors.DatabaseFailed("stepd_outbox did not take the row: check its triggers and "
         + "rules", "not_written");
     });
+    Transport.standIn?.wroteOutbox(id, { database: this.#database, fields, content: parse(text) });
     return id;
   }
 }

@@ -3,7 +3,8 @@
 
 const { guardGetters, toSend } = require("./inferred.js");
 const { checkOptions } = require("./options.js");
-const { Step } = require("./workflow/handles.js");
+const { convertedSchemas, parsedArguments } = require("./standard_schema.js");
+const { JOB_SETTINGS, Step } = require("./workflow/handles.js");
 
 /** @typedef {import("../types/steps.js").ActiveCall} ActiveCall */
 /** @typedef {import("../types/steps.js").StepDefinition<any, any, ActiveCall>} StepDefinition */
@@ -17,7 +18,7 @@ const { Step } = require("./workflow/handles.js");
 const STEP_TYPE = /^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$/;
 const FUNCTIONS = ["execute", "compensate", "probe"];
 const SETTINGS = ["title", "description", "argsSchema", "outputSchema", "timeoutMs", "retry",
-  "notRepeatable", "readOnly", "heartbeatMs"];
+  "notRepeatable", "readOnly", "heartbeatMs", "limit", ...JOB_SETTINGS];
 const RETRY_SETTINGS = ["attemptsMax", "initialMs", "maxMs", "multiplier", "jitter"];
 
 /** @param {StepDefinition} step */
@@ -37,6 +38,15 @@ function described(step) {
   };
 }
 
+/** @param {any} definition It may be an instance of a class. */
+function copyOfDefinition(definition) {
+  const own = typeof definition === "function" ? { execute: definition } : definition;
+  const step = { ...own };
+  for (const name of SETTINGS) if (own[name] !== undefined) step[name] = own[name];
+  for (const name of FUNCTIONS) if (own[name]) step[name] = own[name].bind?.(own) ?? own[name];
+  return step;
+}
+
 /**
  * Returns the definition with a worker's defaults. `Registry.step` then refuses an invalid one.
  * @param {any} definition
@@ -45,12 +55,9 @@ function described(step) {
  */
 function withDefaults(definition, { timeoutMs, retry }) {
   if (!definition || (timeoutMs === undefined && !retry)) return definition;
-  const own = typeof definition === "function" ? { execute: definition } : definition;
-  const step = { ...own };
-  // The definition may be an instance of a class.
-  for (const name of [...FUNCTIONS, ...SETTINGS]) step[name] = own[name]?.bind?.(own) ?? own[name];
+  const step = copyOfDefinition(definition);
   if (!step.heartbeatMs) step.timeoutMs ??= timeoutMs;
-  step.retry = { ...own.retry };
+  step.retry = { ...step.retry };
   for (const [name, value] of Object.entries(retry ?? {})) step.retry[name] ??= value;
   return step;
 }
@@ -91,7 +98,8 @@ function invoke({ step, hooks, hasHandle }, args, call, isTyped) {
   const log = (/** @type {string} */ message) => call.log.warn(message);
   guardGetters("arguments", call.stepType, args, log);
   guardGetters("result", call.stepType, call.output, log);
-  const run = () => step[call.phase]?.(args, call);
+  const parsed = parsedArguments(args, step.argsSchema);
+  const run = () => step[call.phase]?.(parsed, call);
   // A lazy thenable must start here, where its requests and programs count as the call's.
   const running = Promise.resolve(hooks.length > 0 ? hooked(hooks, call, run) : run());
   // Only a handle and a compensation infer the type of the result.
@@ -121,7 +129,7 @@ class Registry {
         `"${stepType}" is not a step type: write lowercase words with dots, as in "shop.charge"`);
     }
     if (this.#steps.has(stepType)) throw new TypeError(`the step ${stepType} is defined twice`);
-    const step = typeof definition === "function" ? { execute: definition } : definition;
+    let step = typeof definition === "function" ? { execute: definition } : definition;
     if (typeof step?.execute !== "function") {
       throw new TypeError(`the step ${stepType} needs a function, or an object with execute`);
     }
@@ -136,6 +144,11 @@ class Registry {
       }
     }
     checkOptions(`the retry policy of ${stepType}`, step.retry, RETRY_SETTINGS);
+    if (step.limit != null && typeof step.limit !== "object") {
+      throw new TypeError(`the limit of ${stepType} must be an object, as in { concurrency: 5 }`);
+    }
+    const schemas = convertedSchemas(stepType, step, { recordsDefaults: false });
+    if (schemas) step = { ...copyOfDefinition(step), ...schemas };
     this.#steps.set(stepType, { step, hooks: [] });
     return this;
   }
@@ -147,7 +160,7 @@ class Registry {
   define(stepType, definition) {
     const entry = /** @type {Entry} */ (this.step(stepType, definition).#steps.get(stepType));
     entry.hasHandle = true;
-    return new Step(stepType, this);
+    return new Step(stepType, this, entry.step);
   }
 
   /**
@@ -184,13 +197,17 @@ class Registry {
   }
 
   /**
-   * Turns a step that has just been added into a workflow function.
+   * Turns a step that has just been added into a workflow function, and returns its definition.
    * @param {Registry} registry
    * @param {string} type
    */
   static markWorkflow(registry, type) {
     const entry = /** @type {Entry} */ (registry.#steps.get(type));
-    entry.step = { ...entry.step, workflow: entry.step.execute };
+    const { execute, argsSchema } = entry.step;
+    /** @type {WorkflowFunction} */
+    const workflow = (flow, args) => execute(flow, /** @type {any} */ (
+      parsedArguments(args, argsSchema)));
+    return (entry.step = { ...entry.step, workflow: argsSchema ? workflow : execute });
   }
 
   /**
@@ -224,4 +241,15 @@ function schemaOf({ type, handles }, find) {
   return (registry ? Registry.entry(registry, type) : find(type))?.step.argsSchema;
 }
 
-module.exports = { FUNCTIONS, RETRY_SETTINGS, Registry, described, invoke, schemaOf, withDefaults };
+/**
+ * Returns the documents that a worker's `hello` has for the step, if any.
+ * @param {StepDefinition} step
+ */
+function definitionsOf({ limit, queue }) {
+  const ownQueue = (typeof queue === "object" && queue) || undefined;
+  return (limit || ownQueue) && { limit: limit ?? undefined, queue: ownQueue };
+}
+
+module.exports = {
+  FUNCTIONS, RETRY_SETTINGS, Registry, definitionsOf, described, invoke, schemaOf, withDefaults,
+};

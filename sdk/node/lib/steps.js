@@ -6,12 +6,14 @@ const { once } = require("node:events");
 const http = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Call } = require("./call.js");
+const { currentCall, runAsCall } = require("./current_call.js");
+const { warnProcess } = require("./inferred.js");
 const { parse, stringify } = require("./json.js");
 const { checkOptions } = require("./options.js");
 const {
   Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, returned, thrown,
 } = require("./outcomes.js");
-const { FUNCTIONS, Registry, described, invoke } = require("./registry.js");
+const { FUNCTIONS, Registry, definitionsOf, described, invoke } = require("./registry.js");
 
 /** @typedef {import("../types/steps.js").ListenOptions} ListenOptions */
 /** @typedef {Record<string, unknown>} Answer */
@@ -226,7 +228,10 @@ class Steps extends Registry {
     /** @type {"describe" | "execute" | "compensate" | "probe"} */
     const phase = question?.phase;
     if (phase === "describe") {
-      const steps = Registry.entries(this).map(([name, { step }]) => [name, described(step)]);
+      const steps = Registry.entries(this).map(([name, { step }]) => {
+        if (definitionsOf(step)) warnProcess(`the limit or queue of ${name} needs a Worker`);
+        return [name, described(step)];
+      });
       return { outcome: "succeeded", output: { steps: Object.fromEntries(steps) } };
     }
     if (!FUNCTIONS.includes(phase)) {
@@ -247,12 +252,15 @@ class Steps extends Registry {
         "the step server is busy, and could not start the call in time");
     }
     const startedAt = performance.now();
-    const run = async () => returned(phase, await invoke(entry, question.args, new Call(question)));
+    const call = new Call(question);
+    const run = async () =>
+      returned(phase, await runAsCall(call, () => invoke(entry, question.args, call)));
     const answer = await run().catch((error) => thrown(error, question));
     return { ...answer, took_ms: Math.round(performance.now() - startedAt) };
   }
 }
 
 module.exports = {
-  Steps, Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, CallRefused: Refused,
+  Steps, Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, currentCall,
+  CallRefused: Refused,
 };

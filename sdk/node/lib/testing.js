@@ -11,6 +11,7 @@ const { setTimeout: sleep } = require("node:timers/promises");
 const { Client } = require("./client.js");
 const { NotFound, StepdError, Unreachable } = require("./errors.js");
 const { WorkflowKit } = require("./kit/index.js");
+const { TaskKit } = require("./kit/tasks.js");
 const { checkOptions } = require("./options.js");
 const { WorkflowBug, WorkflowChanged } = require("./workflow/errors.js");
 
@@ -122,4 +123,4 @@ async function startDaemon(options = {}) {
   }
 }
 
-module.exports = { startDaemon, WorkflowKit, WorkflowBug, WorkflowChanged };
+module.exports = { startDaemon, TaskKit, WorkflowKit, WorkflowBug, WorkflowChanged };

@@ -10,6 +10,7 @@ const errors = require("./errors.js");
 const { parse } = require("./json.js");
 const { Loan } = require("./loan.js");
 const { encode, jobPath, messageOf } = require("./transport.js");
+const handles = require("./workflow/handles.js");
 
 /**
  * @typedef {import("./databases.js").Database} Database
@@ -265,7 +266,8 @@ async function prepare(transport, name, job) {
   await requestedChecks.get(transport);
   // A job left by an earlier run may be discarded while stepd answers, which frees its key.
   for (let attempt = 1; ; attempt++) {
-    const answer = await transport.call("POST", "/v1/jobs", body, { key: body.key });
+    const answer = await transport.call("POST", "/v1/jobs", body,
+      { key: body.key, isChecked: handles.isChecked(body) });
     if (answer.state === "prepared") warnOfUnknownTypes(answer);
     if (answer.state !== "discarded" || attempt === ATTEMPTS_MAX) {
       return new PreparedJob(transport, name, answer);

@@ -226,8 +226,18 @@ class Backoff {
   }
 }
 
+/**
+ * @typedef {object} StandIn A `TaskKit` takes the place of stepd.
+ * @property {object} kit
+ * @property {(path: string, content?: string | JsonLines) => Promise<unknown>} answer
+ * @property {(id: string, row: { database: unknown, fields: object, content: unknown }) => void}
+ *   wroteOutbox
+ */
+
 /** The connections to one stepd. */
 class Transport {
+  /** @type {StandIn | undefined} */
+  static standIn;
   #address;
   #agent;
   #endpoint;
@@ -259,20 +269,26 @@ class Transport {
    * `key` is what makes a repeat harmless. Without one, only a GET is sent again after its response
    * was lost. `hold` is how long stepd may delay its response on purpose. Repeats go to
    * `retryPath`, which asks for no delay: a proxy would end each of them like the first.
+   * `isChecked` says that this package has checked the arguments of all jobs in the body.
    * @param {string} method
    * @param {string} path
    * @param {unknown} [body]
-   * @param {{key?: string, timeout?: number, hold?: number, retryPath?: string}} [options]
+   * @param {{key?: string, timeout?: number, hold?: number, retryPath?: string,
+   *   isChecked?: boolean}} [options]
    * @returns {Promise<any>}
    */
-  async call(method, path, body, { key, timeout = this.timeout, hold = 0, retryPath = path } = {}) {
+  async call(method, path, body, options = {}) {
+    const { key, timeout = this.timeout, hold = 0, retryPath = path, isChecked } = options;
     const content = body === undefined || body instanceof JsonLines ? body : encode(body);
+    const recorded = Transport.standIn && await Transport.standIn.answer(path, content);
+    if (recorded) return recorded;
     const backoff = new Backoff(timeout);
     const lastDeadline = backoff.deadline + hold;
     for (let unsure = false; ; path = retryPath) {
       const began = performance.now();
       try {
-        const response = await this.open(method, path, content, backoff.remaining() + hold);
+        const response = await this.open(method, path, content, backoff.remaining() + hold,
+          isChecked ? { "X-Stepd-Checked": "true" } : undefined);
         const text = await this.#text(response);
         return body instanceof JsonLines
           ? text.trim().split("\n").map((line) => this.#json(line)) : this.#json(text);
@@ -302,14 +318,19 @@ class Transport {
    * @param {string} path
    * @param {string | JsonLines | undefined} content
    * @param {number} silenceMax milliseconds without a byte from stepd
+   * @param {Record<string, string>} [more] headers
    * @returns {Promise<import("node:http").IncomingMessage>}
    */
-  async open(method, path, content, silenceMax) {
+  async open(method, path, content, silenceMax, more) {
+    if (Transport.standIn) {
+      throw new errors.StepdError(`a TaskKit cannot answer ${method} ${path}: close it, and use `
+        + "startDaemon", "needs_daemon");
+    }
     const { secure, prefix, ...address } = this.#address;
     const [kind, text] = content instanceof JsonLines
       ? ["application/x-ndjson", content.text] : ["application/json", content];
     const own = currentHeaders(this.#endpoint);
-    const headers = { ...own, ...text && { "Content-Type": kind, ...traceHeaders() } };
+    const headers = { ...own, ...more, ...text && { "Content-Type": kind, ...traceHeaders() } };
     const request = protocolOf(secure).request({
       ...address, method, path: prefix + path, headers, agent: this.#agent,
       timeout: Math.min(Math.ceil(silenceMax), TIMER_MAX),

@@ -4,22 +4,24 @@
 
 const os = require("node:os");
 const { isGeneratorFunction } = require("node:util/types");
+const { currentCall } = require("./current_call.js");
 const { StepdError } = require("./errors.js");
 const { checkOptions } = require("./options.js");
 const {
   Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled,
 } = require("./outcomes.js");
-const { RETRY_SETTINGS, Registry, described, withDefaults } = require("./registry.js");
+const { RETRY_SETTINGS, Registry, definitionsOf, withDefaults } = require("./registry.js");
+const { convertedSchemas } = require("./standard_schema.js");
 const { encode, endpointOf } = require("./transport.js");
 const { AFTER_CALLS, CHANNEL, openThread } = require("./worker/channel.js");
+const { descriptionsOf } = require("./worker/descriptions.js");
 const { launchWithin } = require("./worker/lifespan.js");
 const { Runner } = require("./worker/runner.js");
 const {
   emitForApplication, onSignals, runHandlers, scheduleHandlers,
 } = require("./worker/signals.js");
 const { StepFailed, StepInDoubt } = require("./workflow/errors.js");
-const { Workflow } = require("./workflow/handles.js");
-const { digestOf } = require("./workflow/operations.js");
+const { JOB_SETTINGS, Workflow } = require("./workflow/handles.js");
 
 /** @typedef {import("../types/worker.js").WorkerOptions} WorkerOptions */
 /** @typedef {import("../types/worker.js").StepDefaults} StepDefaults */
@@ -31,7 +33,7 @@ const { digestOf } = require("./workflow/operations.js");
 const OPTIONS = ["server", "token", "tokenFile", "caFile", "concurrency", "name", "build",
   "graceMs", "stopLimitMs", "exits", "workflowCache", "labels", "delaysHandlers"];
 const WORKFLOW_FIELDS = ["execute", "title", "description", "argsSchema", "outputSchema",
-  "timeoutMs"];
+  "timeoutMs", ...JOB_SETTINGS];
 const DAY_MS = 86_400_000;
 const RANGES = { concurrency: [1, 10_000], graceMs: [0, DAY_MS], stopLimitMs: [1, DAY_MS],
   workflowCache: [0, 1_000_000] };
@@ -74,16 +76,12 @@ function settingsOf(options, entries, pid) {
     build = process.env.STEPD_BUILD ?? "", graceMs = 20_000, stopLimitMs = 60_000, exits = true,
     workflowCache = 10_000, labels = [], delaysHandlers = true,
   } = options;
-  const steps = entries.map(([type, { step }]) => [type, {
-    ...described(step),
-    heartbeat_ms: step.heartbeatMs,
-    ...step.workflow && { workflow: true, source: digestOf(step.workflow.toString()) },
-  }]);
   return {
     endpoint: endpointOf(options),
     hello: { name, build, labels, slots: concurrency, stop_limit_ms: stopLimitMs,
       turn_slots: entries.some(([, { step }]) => step.workflow) ? concurrency : 0 },
-    steps: encode(Object.fromEntries(steps)),
+    steps: encode(descriptionsOf(entries)),
+    definers: entries.filter(([, { step }]) => definitionsOf(step)).map(([type]) => type),
     graceMs,
     delaysHandlers,
     exits,
@@ -162,8 +160,9 @@ class Worker extends Registry {
       checkOptions(`the workflow function ${name}`, definition, WORKFLOW_FIELDS);
     }
     this.#requireStopped("define its steps before it starts");
-    Registry.markWorkflow(super.step(name, definition), name);
-    return new Workflow(name, this);
+    const schemas = convertedSchemas(name, definition, { recordsDefaults: true });
+    super.step(name, schemas ? { ...definition, ...schemas } : definition);
+    return new Workflow(name, this, Registry.markWorkflow(this, name));
   }
 
   /** @param {import("../types/steps.js").Hook} hook */
@@ -250,5 +249,5 @@ class Worker extends Registry {
 
 module.exports = {
   Worker, Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, StepFailed,
-  StepInDoubt, CallRefused: Refused,
+  StepInDoubt, currentCall, CallRefused: Refused,
 };

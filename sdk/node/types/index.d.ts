@@ -6,9 +6,10 @@ import type {
   ScheduleOptions, Submitted, Update, ValuesUpdate,
 } from "./jobs.js";
 import type { Received } from "./values.js";
-import type { ArgsAnd, StartOptions, Startable, TypedJob } from "./workflow.js";
+import type { ArgsAnd, Overrides, StartOptions, Startable, TypedJob } from "./workflow.js";
 
 export * from "./jobs.js";
+export { currentCall } from "./steps.js";
 export type { Received };
 
 export interface ClientOptions {
@@ -120,7 +121,8 @@ export class Client {
    */
   submitMany(jobs: Iterable<JobToSubmit> | AsyncIterable<JobToSubmit>): Promise<Submitted[]>;
   /** Submits a job that runs the step or workflow function, also while no worker is connected. */
-  start<Args>(target: Startable<Args>, ...rest: ArgsAnd<Args, StartOptions>): Promise<Submitted>;
+  start<Args>(target: Startable<Args>, ...rest: ArgsAnd<Args, Overrides<StartOptions>>):
+    Promise<Submitted>;
   /** Submits a job that runs the stored workflow or the known function of this name. */
   start(name: string, args?: object, options?: StartOptions): Promise<Submitted>;
   /**
@@ -183,11 +185,11 @@ export class Client {
   /**
    * Runs a settled job again, as the new job `job`. `from` is a step, or such as "order[7]".
    * `failed` continues the job where it failed. If its `finally` or a deferred step has run, that
-   * also needs `repeatCleanups`.
+   * also needs `repeatCleanups`. With `latest`, it continues on the corrected workflow.
    */
   rerun(id: string, options?: ActionOptions &
     { from?: string; latest?: boolean; failed?: boolean; repeatCleanups?: boolean }):
-    Promise<ActionResult & { job: string }>;
+    Promise<ActionResult & { job: string; warnings?: string[] }>;
   /** Compensates a job that succeeded, in the new job `job`. */
   undo(id: string, options?: ActionOptions): Promise<ActionResult & { job: string }>;
   /** Deletes a settled job and its journal. */
@@ -229,7 +231,8 @@ export class Outbox {
   /** Resolves to the id of the message that carries the job. */
   submit(job: Omit<JobToSubmit, "key" | "on_settled" | "transaction">): Promise<string>;
   /** Like `Client.start`, but resolves like `submit`. */
-  start<Args>(target: Startable<Args>, ...rest: ArgsAnd<Args, OutboxOptions>): Promise<string>;
+  start<Args>(target: Startable<Args>, ...rest: ArgsAnd<Args, Overrides<OutboxOptions>>):
+    Promise<string>;
   start(name: string, args?: object, options?: OutboxOptions): Promise<string>;
   /** Resolves to the message's id. */
   publish(type: string, body?: object, options?: { correlation?: string }): Promise<string>;

@@ -73,6 +73,8 @@ export interface JobToSubmit {
   delay?: string;
   pin?: "compatible" | "exact" | "latest";
   priority?: number;
+  /** A failure with one of these codes asks for no attention, if it has left nothing behind. */
+  expected_errors?: readonly string[];
   /** Only workers with this label run the calls. Null stands for any worker. */
   runs_on?: string | Computed | null;
   transaction?: { database?: string; check_after?: string };
@@ -90,6 +92,30 @@ export interface ScheduleOptions {
   catch_up?: "latest" | "all" | "none";
   catch_up_window?: string;
   jitter?: string;
+}
+
+/** What queues and limits have in common. `rate` is such as "5/s" or "100/15m". */
+export interface Throttle {
+  concurrency?: number;
+  rate?: string;
+  burst?: number;
+}
+
+/** The fields of a `kind: queue` document other than its name. */
+export interface QueueDefinition extends Throttle {
+  per_key?: Throttle & { key: string };
+  /** Such as "skip" or "debounce". Default: "queue_all". */
+  overlap?: string;
+  debounce?: { quiet: string; max_wait?: string };
+  /** Each of them gets the queue. Default: ["default"]. */
+  tenants?: readonly string[];
+}
+
+/** The fields of a `kind: limit` document other than its name and step. */
+export interface LimitDefinition extends Throttle {
+  breaker?: { failures?: number; pause?: string };
+  per_key?: Omit<LimitDefinition, "per_key" | "if"> & { key: string };
+  if?: string;
 }
 
 export type JobState =
@@ -111,6 +137,8 @@ export interface JobSummary {
 }
 
 export interface Job<Output = unknown> extends JobSummary {
+  /** The first job of a series of resumes, or else `id`. stepd 1.2 omits it. */
+  first_id?: string;
   /** Why the job rolled back or is parked. */
   reason: string | null;
   args: unknown;

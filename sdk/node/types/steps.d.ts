@@ -1,8 +1,8 @@
 // Functions as steps of stepd, and the server that offers them by the `remote` protocol.
 
-import type { JobToSubmit } from "./jobs.js";
+import type { JobToSubmit, LimitDefinition, QueueDefinition } from "./jobs.js";
 import type { Received } from "./values.js";
-import type { Task } from "./workflow.js";
+import type { Duration, Task } from "./workflow.js";
 
 export type { Received };
 
@@ -61,6 +61,10 @@ export interface ActiveCall<Output = unknown> extends Call<Output> {
   readonly phase: "execute" | "compensate" | "probe";
   /** The job that was submitted. In an operation or a loop, `job` is one of its child jobs. */
   readonly outermostJob: string;
+  /** Like `outermostJob`, but the same through all resumes of that job. */
+  readonly firstJob: string;
+  /** A failure of this call will not be retried. It is always false with stepd 1.2. */
+  readonly lastAttempt: boolean;
   /** The labels of the worker that runs the call, sorted. */
   readonly labels: readonly string[];
   /** It never falls within a job. A call with a lower one than the job's last call is outdated. */
@@ -83,12 +87,46 @@ export interface ActiveCall<Output = unknown> extends Call<Output> {
   heartbeat(heartbeat?: Heartbeat): void;
   /** Waits, or rejects with `Cancelled`. */
   sleep(milliseconds: number): Promise<void>;
-  /** Resolves once the checkpoint is on disk, and rejects if it may not be. Needs a worker. */
-  save(checkpoint: unknown): Promise<void>;
+  /**
+   * Resolves once the checkpoint is on disk, and rejects if it may not be. Needs a worker.
+   * `jobs` are submitted in the same commit, whatever the call's outcome. A name that this step has
+   * used before submits nothing.
+   */
+  save(checkpoint: unknown, options?: { jobs?: Record<string, DetachedJob> }): Promise<void>;
   /** Publishes a message if and when the call's success is recorded. Needs a worker. */
   publish(type: string, body?: object, options?: PublishOptions): void;
   /** Submits an independent job once, if the call's success is recorded. Needs a worker. */
-  submit(job: Omit<JobToSubmit, "on_settled" | "transaction">): void;
+  submit(job: DetachedJob): void;
+}
+
+type DetachedJob = Omit<JobToSubmit, "on_settled" | "transaction">;
+
+/** The call of the step that is running this code, or undefined outside a step. */
+export function currentCall(): ActiveCall | undefined;
+
+/** A schema of zod 4.2 or later, or of another library with Standard Schema and its JSON Schema. */
+export interface StandardSchema {
+  readonly "~standard": { readonly types?: { input: unknown; output: unknown } | undefined };
+}
+
+export type InputOf<Schema extends StandardSchema> =
+  NonNullable<Schema["~standard"]["types"]>["input"];
+export type ParsedBy<Schema extends StandardSchema> =
+  NonNullable<Schema["~standard"]["types"]>["output"];
+/** The result of `z.toJSONSchema` also has `~standard`, but counts as plain JSON Schema. */
+export type WithSchema<Schema> = { argsSchema: "$schema" extends keyof Schema ? never : Schema };
+
+/** `job` and `start` put these into each job. Their options override them, and null removes one. */
+export interface JobSettings {
+  /** A queue's name, or the definition of a queue that is named after the step type. */
+  queue?: string | QueueDefinition;
+  priority?: number;
+  /** A worker's label. It also applies when a function runs the step by its handle. */
+  runsOn?: string;
+  tags?: object;
+  /** A failure with one of these codes asks for no attention, if it has left nothing behind. */
+  expectedErrors?: readonly string[];
+  delay?: Duration;
 }
 
 export type ProbeResult<Output> = { tookEffect: true; output?: Output } | { tookEffect: false };
@@ -97,7 +135,7 @@ export type ProbeResult<Output> = { tookEffect: true; output?: Output } | { took
  * An integer beyond `Number.MAX_SAFE_INTEGER` arrives as a `bigint`, and may be returned as one.
  * Set `Context` to `ActiveCall` if the functions use more than `Call` has.
  */
-export interface StepDefinition<Args, Output, Context extends Call = Call> {
+export interface StepDefinition<Args, Output, Context extends Call = Call> extends JobSettings {
   /** Returns the step's output, or throws an `Outcome`. Any other exception counts as `Retry`. */
   execute: (args: Args, call: Context) => Output | Promise<Output>;
   /** Undoes the step. It may be called although the step took no effect, and must then succeed. */
@@ -106,7 +144,7 @@ export interface StepDefinition<Args, Output, Context extends Call = Call> {
   probe?: (args: Args, call: Context) => ProbeResult<Output> | Promise<ProbeResult<Output>>;
   title?: string;
   description?: string;
-  /** JSON Schema, which stepd checks. By default, any object. */
+  /** JSON Schema, which stepd checks, or a `StandardSchema`. By default, any object. */
   argsSchema?: object;
   outputSchema?: object;
   /** For one call; 30000 by default. */
@@ -120,6 +158,8 @@ export interface StepDefinition<Args, Output, Context extends Call = Call> {
     multiplier?: number;
     jitter?: number;
   };
+  /** On a worker, a limit on the calls of this step type over all workers. */
+  limit?: LimitDefinition;
   /** Without a probe, the step is parked, not called again, when its effect is unknown. */
   notRepeatable?: boolean;
   /**
@@ -146,12 +186,22 @@ export interface StepServer {
 
 /** What `Steps` and `Worker` have in common. */
 declare class Registry {
+  /** With such a schema, the functions get the arguments as the library has parsed them. */
+  step<Schema extends StandardSchema, Output>(
+    stepType: string,
+    definition: StepDefinition<ParsedBy<Schema>, Output, ActiveCall> & WithSchema<Schema>,
+  ): this;
   /** Adds the step `stepType`, such as "shop.charge". */
   step<Args = Record<string, unknown>, Output = unknown>(
     stepType: string,
     definition: StepDefinition<Args, Output, ActiveCall>
       | StepDefinition<Args, Output, ActiveCall>["execute"],
   ): this;
+  /** A sender passes the schema's input, and `job` throws a TypeError if that is invalid. */
+  define<Schema extends StandardSchema, Output>(
+    stepType: string,
+    definition: StepDefinition<ParsedBy<Schema>, Output, ActiveCall> & WithSchema<Schema>,
+  ): Task<InputOf<Schema>, Output>;
   /** Like `step`, but returns the step with its types, for `client.start` and `flow.run`. */
   define<Args = Record<string, unknown>, Output = unknown>(
     stepType: string,

@@ -1,10 +1,10 @@
-// For an application's tests: a private stepd, and a test kit for workflow functions.
+// For an application's tests: a private stepd, and test kits for tasks and workflow functions.
 
-import type { Client, JobToSubmit } from "./index.js";
+import type { Client, Connection, JobToSubmit } from "./index.js";
 import type { ActiveCall, Registry, StepDefinition, Steps } from "./steps.js";
 import type { Received } from "./values.js";
 import type { Worker } from "./worker.js";
-import type { ArgsAnd, Duration, StepHandle, Workflow } from "./workflow.js";
+import type { ArgsAnd, Duration, Startable, StepHandle, Workflow } from "./workflow.js";
 
 export interface DaemonOptions {
   /** The text of its configuration. */
@@ -99,8 +99,9 @@ export class WorkflowKit {
   /**
    * Runs the function, and replays it after every result. It rejects if the function has a bug or
    * is not deterministic, if a step throws anything but an `Outcome`, or if a compensation fails.
+   * A task is run as a function's only operation, and so with its retries.
    */
-  run<Args, Output>(workflow: Workflow<Args, Output>, ...args: ArgsAnd<Args, never>):
+  run<Args, Output>(workflow: Workflow<Args, Output> | Startable<Args, Output>, ...args: ArgsAnd<Args, never>):
     Promise<WorkflowRun<Received<Output>>>;
   /**
    * Yields one run for each operation of a plain run, in which that operation fails with the code
@@ -113,6 +114,43 @@ export class WorkflowKit {
    * has printed. It runs no step.
    */
   replay(history: string | object): Promise<void>;
+}
+
+export interface TaskKitOptions {
+  /** The kit reads `stepd_outbox` with this. Default: the connection that has written the row. */
+  outbox?: Connection;
+  tenant?: string;
+}
+
+/** A job with its fields. `args` are those of its task. */
+export interface Enqueued extends Omit<JobToSubmit, "args"> {
+  /** It is undefined unless the job is one step or workflow with literal arguments. */
+  stepType?: string;
+  args?: Record<string, unknown>;
+}
+
+export type CallFields = Partial<Pick<ActiveCall, "attempt" | "lastAttempt" | "checkpoint">>;
+
+/**
+ * Until `close`, it records the jobs and messages of every client, outbox and task in this process,
+ * and no request reaches a daemon. `client.run` runs its task at once. Delays, queues and limits
+ * have no effect.
+ */
+export class TaskKit {
+  constructor(worker: Registry, options?: TaskKitOptions);
+  /** It runs the workflow functions, and takes their stubs and events. */
+  readonly workflows: WorkflowKit;
+  /** The checkpoints that tasks have saved, in order. */
+  readonly checkpoints: unknown[];
+  /** The jobs that have not run. Those of a failed call or of a rollback are not among them. */
+  enqueued(): Promise<Enqueued[]>;
+  messages(): Promise<{ type: string; body?: object }[]>;
+  /** Makes one attempt of a task, or runs a function. It rejects with what that throws. */
+  run<Args, Output>(task: Startable<Args, Output>, ...rest: ArgsAnd<Args, CallFields>):
+    Promise<Received<Output>>;
+  /** Runs the worker's enqueued jobs, and those that they enqueue, until one throws. */
+  runEnqueued(): Promise<(Omit<Enqueued, "output"> & { output: unknown })[]>;
+  close(): void;
 }
 
 /** The function has misused its flow. On a worker, the code is `workflow_bug`. */

@@ -1,12 +1,16 @@
 // A worker connects to stepd and runs functions as steps. It needs the package `ws`.
 
 import type { ClientOptions } from "./index.js";
-import type { Registry, StepDefinition } from "./steps.js";
+import type {
+  InputOf, ParsedBy, Registry, StandardSchema, StepDefinition, WithSchema,
+} from "./steps.js";
 import type { Workflow, WorkflowDefinition, WorkflowFunction } from "./workflow.js";
 
-export type { ActiveCall, Call, Heartbeat, Hook, StepDefinition, StopReason } from "./steps.js";
+export type {
+  ActiveCall, Call, Heartbeat, Hook, JobSettings, StandardSchema, StepDefinition, StopReason,
+} from "./steps.js";
 export {
-  CallRefused, Cancelled, EffectUnknown, Failed, Outcome, Refused, Retry, Suspend,
+  CallRefused, Cancelled, EffectUnknown, Failed, Outcome, Refused, Retry, Suspend, currentCall,
 } from "./steps.js";
 export type { Received } from "./values.js";
 export type {
@@ -59,6 +63,11 @@ export class Worker extends Registry {
    * the last call. The first lifespan is the outermost.
    */
   lifespan(lifespan: Lifespan): this;
+  /** The function gets the arguments as the schema has parsed them. */
+  workflow<Schema extends StandardSchema, Output>(
+    name: string,
+    definition: WorkflowDefinition<ParsedBy<Schema>, Output> & WithSchema<Schema>,
+  ): Workflow<InputOf<Schema>, Output>;
   /** Adds the workflow function `name`, such as "shop.order". */
   workflow<Args = Record<string, unknown>, Output = unknown>(
     name: string,

@@ -1,7 +1,7 @@
 // Workflow functions. `stepd/worker` exports all of this.
 
 import type { JobToSubmit } from "./jobs.js";
-import type { Logger, StepDefinition } from "./steps.js";
+import type { JobSettings, Logger, StepDefinition } from "./steps.js";
 import type { Received, Sendable } from "./values.js";
 
 /** Milliseconds, or a string such as "200ms", "1h 30m" or "7d". */
@@ -16,6 +16,11 @@ export interface StepHandle<Args = Record<string, unknown>, Output = unknown> {
 
 /** The fields of a job other than what it runs. */
 export type StartOptions = Omit<JobToSubmit, "steps" | "workflow" | "args" | "output">;
+
+type Settings = "queue" | "priority" | "tags" | "expected_errors" | "delay";
+/** Like `Options`, but null removes a setting of the definition. */
+export type Overrides<Options> = Omit<Options, Settings>
+  & { [Name in Settings]?: JobToSubmit[Name] | null };
 
 /** A job whose output has a known type. */
 export interface TypedJob<Output> extends JobToSubmit {
@@ -34,6 +39,8 @@ export type ArgsAnd<Args, Options> = [Args] extends [infer Same]
 export interface Startable<Args, Output = unknown> extends StepHandle<Args, Output> {
   /** The job that runs it, for `submit`, `run` and the like. `args` are data, never references. */
   job(...rest: ArgsAnd<Args, StartOptions>): TypedJob<Output>;
+  /** Null removes a setting of the definition. */
+  job(...rest: ArgsAnd<Args, Overrides<StartOptions>>): TypedJob<Output>;
 }
 
 /** A step with its types, as `define` returns it. */
@@ -53,7 +60,7 @@ export interface Workflow<Args = Record<string, unknown>, Output = unknown>
 /** It must be deterministic, and await nothing but its flow. */
 export type WorkflowFunction<Args, Output> = (flow: Flow, args: Args) => Output | Promise<Output>;
 
-export interface WorkflowDefinition<Args, Output> extends Pick<StepDefinition<Args, Output>,
+export interface WorkflowDefinition<Args, Output> extends JobSettings, Pick<StepDefinition<Args, Output>,
   "title" | "description" | "argsSchema" | "outputSchema" | "timeoutMs"> {
   execute: WorkflowFunction<Args, Output>;
 }
@@ -131,6 +138,8 @@ export interface Flow {
   readonly job: string;
   /** The job that was submitted. In a sub-workflow, `job` is one of its child jobs. */
   readonly outermostJob: string;
+  /** Like `outermostJob`, but the same through all resumes of that job. */
+  readonly firstJob: string;
   readonly tenant: string;
   /** Writes to stepd's log, and is silent during a replay. */
   readonly log: Logger;

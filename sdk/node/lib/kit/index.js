@@ -21,6 +21,9 @@ function entryOf(workflow) {
   const registry = Step.registryOf(workflow);
   const entry = registry && Registry.entry(registry, workflow.stepType);
   if (entry?.step.workflow) return { entry, run: entry.step.workflow };
+  /** @type {import("../registry.js").WorkflowFunction} A task is run as the only operation. */
+  const run = (flow, args) => flow.run(workflow, args);
+  if (entry) return { entry, run };
   throw new TypeError("this is not a workflow function: pass what worker.workflow() has returned");
 }
 

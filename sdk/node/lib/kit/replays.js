@@ -18,6 +18,7 @@ const { canonical } = require("../workflow/values.js");
  * @property {string} step_type
  * @property {string} job
  * @property {string} [outermost_job]
+ * @property {string} [first_job]
  * @property {string} step
  * @property {string} tenant
  * @property {string} idempotency_key
@@ -87,8 +88,9 @@ function exactCopyOf(value) {
  */
 function executionOf(run, exported, more) {
   const { step_type: stepType, job, outermost_job: outermostJob = job, tenant } = exported;
+  const { first_job: firstJob = outermostJob, idempotency_key: idempotencyKey } = exported;
   return new Execution(run, exactCopyOf(exported.args),
-    { stepType, job, outermostJob, tenant, idempotencyKey: exported.idempotency_key, ...more });
+    { stepType, job, outermostJob, firstJob, tenant, idempotencyKey, ...more });
 }
 
 /**

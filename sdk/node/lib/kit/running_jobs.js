@@ -1,9 +1,11 @@
 "use strict";
-// `stepd-node replay` replays the running jobs against a worker's functions (rule H6).
+// `stepd-node replay` replays the running jobs against a worker's functions (rule H6), and has
+// stepd check the pending steps and the schedules against its step types.
 
 const { Client } = require("../client.js");
 const { NotAllowed, NotFound } = require("../errors.js");
 const { Registry } = require("../registry.js");
+const { descriptionsOf } = require("../worker/descriptions.js");
 const { WorkflowChanged } = require("../workflow/errors.js");
 const { WorkflowKit } = require("./index.js");
 
@@ -51,9 +53,10 @@ async function replacedTypes(client, worker) {
  * Yields the job, the type and the problem of each running function.
  * @param {Client} client
  * @param {Registry} worker
+ * @param {string[]} replaced
  */
-async function* verdicts(client, worker) {
-  const [kit, replaced] = [new WorkflowKit(worker), await replacedTypes(client, worker)];
+async function* verdicts(client, worker, replaced) {
+  const kit = new WorkflowKit(worker);
   /** @type {{ type: string, workflow_function?: boolean }[]} */
   const types = (await find(client, "/v1/step-types")).step_types;
   const functions = types.filter((each) => each.workflow_function).map((each) => each.type);
@@ -77,19 +80,53 @@ async function* verdicts(client, worker) {
 }
 
 /**
+ * Prints the pending steps and the schedules that this code could not run, and counts them.
+ * @param {Client} client
+ * @param {Registry} worker
+ * @param {string[]} replaced
+ * @param {Set<string>} reported These jobs have been printed.
+ */
+async function checkPending(client, worker, replaced, reported) {
+  const steps = descriptionsOf(Registry.entries(worker));
+  const removed = [...new Set(replaced)].filter((type) => !Object.hasOwn(steps, type));
+  let found = 0;
+  for (let after; after !== null;) {
+    /** @type {any} */
+    const page = await client.request("POST", "/v1/step-types:check", { steps, removed, after })
+      .catch((error) => (error instanceof NotFound ? undefined : Promise.reject(error)));
+    if (!page) {
+      console.error("not checked: pending steps and schedules, because stepd is older than 1.3");
+      return 0;
+    }
+    for (const { job, schedule, step_type: type, message } of page.problems) {
+      if (reported.has(job)) continue;
+      found += 1;
+      console.log(job ?? `schedule:${schedule}`, type, `would not run: ${message}`);
+    }
+    after = page.next;
+  }
+  if (found > 0) console.error(`${found} pending steps of jobs and schedules would not run`);
+  return found;
+}
+
+/**
  * Prints the jobs that would stop, and resolves to the exit status. It changes no job.
  * @param {Registry} worker
  * @param {ConstructorParameters<typeof Client>[0]} options
  */
 async function replayRunningJobs(worker, options) {
+  const client = new Client(options);
+  const [replaced, reported] = [await replacedTypes(client, worker), new Set()];
   let [replayed, stopped] = [0, 0];
-  for await (const [job, type, problem] of verdicts(new Client(options), worker)) {
+  for await (const [job, type, problem] of verdicts(client, worker, replaced)) {
     replayed += 1;
     if (!problem) continue;
     stopped += 1;
+    reported.add(job);
     console.log(job, type, problem);
   }
   console.error(`${stopped} of ${replayed} running functions would stop`);
+  stopped += await checkPending(client, worker, replaced, reported);
   await new Promise((resolve) => process.stdout.write("", resolve));
   return stopped > 0 ? 1 : 0;
 }

@@ -2,6 +2,7 @@
 // The calls of one phase of a step in the test kit, under stepd's retry policy.
 
 const { Call } = require("../call.js");
+const { runAsCall } = require("../current_call.js");
 const { Failed, Outcome, Refused, Retry, Suspend, returned } = require("../outcomes.js");
 const { invoke } = require("../registry.js");
 const { millisecondsOf } = require("../workflow/values.js");
@@ -31,6 +32,10 @@ function isReadOnly({ step: { readOnly } }, { args }) {
 class StepRun {
   /** Whether a call that has not succeeded may have had an effect. */
   isInDoubt = false;
+  /** @type {Outcome | undefined} What the last call has thrown. */
+  error;
+  /** @type {Set<string>} */
+  #savedJobs = new Set();
   #calls = 0;
   /** @type {any} */
   #request;
@@ -43,9 +48,10 @@ class StepRun {
    * @param {import("./world.js").World} world
    * @param {import("../registry.js").Entry} entry
    * @param {import("./world.js").Body} body
-   * @param {{ name: string, phase?: "compensate", output?: unknown, isCleanup?: boolean }} place
+   * @param {{ name: string, phase?: "compensate", output?: unknown, isCleanup?: boolean,
+   *   request?: object }} place
    */
-  constructor(world, entry, body, { name, phase, output, isCleanup }) {
+  constructor(world, entry, body, { name, phase, output, isCleanup, request }) {
     this.#world = world;
     this.#entry = entry;
     this.#body = body;
@@ -53,7 +59,7 @@ class StepRun {
     const key = `${world.job}/${name}`;
     this.#request = { step_type: body.step ?? body.workflow, phase: phase ?? "execute", output,
       tenant: world.tenant, job: world.job, step: name, attempt: 1, execute_key: key,
-      idempotency_key: phase ? `${key}/${phase}` : key };
+      idempotency_key: phase ? `${key}/${phase}` : key, ...request };
     const [given, declared] = phase ? [] : [body.retry, entry.step.retry];
     const attempts = declared?.attemptsMax
       ?? (entry.step.compensate || body.compensate ? SAGA_ATTEMPTS : Infinity);
@@ -74,6 +80,7 @@ class StepRun {
       return { state: "succeeded", output: await this.#invoke() };
     } catch (error) {
       if (!(error instanceof Outcome)) throw error;
+      this.error = error;
       const next = this.#after(error);
       if (typeof next !== "number" || ++this.#calls < CALLS_MAX) return next;
       throw new Error(`${this.#request.step} has not ended after ${CALLS_MAX} calls `
@@ -116,23 +123,32 @@ class StepRun {
     const messages = [];
     /** @type {any[]} */
     const jobs = [];
-    /** @param {unknown} checkpoint */
-    const save = (checkpoint) => {
-      if (checkpoint !== undefined) request.checkpoint = copyOf(checkpoint);
+    /** @param {any} job */
+    const submit = (job) => {
+      const { error } = world.submit(job);
+      if (error) throw new Error(`${request.step}: call.submit would park: ${error.message}`);
+    };
+    /** @type {(checkpoint: unknown, named?: object) => void} */
+    const save = (checkpoint, named = {}) => {
+      for (const [name, job] of Object.entries(named)) {
+        if (!this.#savedJobs.has(name)) submit(copyOf(job));
+        this.#savedJobs.add(name);
+      }
+      if (checkpoint === undefined) return;
+      request.checkpoint = copyOf(checkpoint);
+      world.checkpoints?.push(request.checkpoint);
     };
     /** @type {any} */
     const running = { stopReason() {}, signal() {}, log: world.log, save,
       beat: (/** @type {any} */ { checkpoint }) => save(checkpoint),
       submit: (/** @type {object} */ job) => jobs.push(copyOf(job)),
       publish: (/** @type {object} */ message) => messages.push(copyOf(message)) };
-    const call = new Call(exactCopyOf(request), running);
-    const result = await invoke(this.#entry, args, call, this.#body.typed);
+    const isLast = request.attempt >= this.#policy.attempts;
+    const call = new Call(exactCopyOf({ last_attempt: isLast, ...request }), running);
+    const result = await runAsCall(call, () => invoke(this.#entry, args, call, this.#body.typed));
     const { output } = returned(request.phase, result);
     world.report.messages.push(...messages);
-    for (const job of jobs) {
-      const { error } = world.submit(job);
-      if (error) throw new Error(`${request.step}: call.submit would park: ${error.message}`);
-    }
+    jobs.forEach(submit);
     return copyOf(output);
   }
 }

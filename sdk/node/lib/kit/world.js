@@ -4,6 +4,7 @@
 const { randomUUID } = require("node:crypto");
 const { warnProcess } = require("../inferred.js");
 const { Registry } = require("../registry.js");
+const { validated } = require("../standard_schema.js");
 const { whyUnreadable } = require("../worker/arguments.js");
 const { Step } = require("../workflow/handles.js");
 const { SUBMIT } = require("../workflow/operations.js");
@@ -47,6 +48,8 @@ const failure = (code, message) => ({ state: "failed", error: { code, message } 
 class World {
   job = randomUUID();
   report = emptyReport();
+  /** @type {unknown[] | undefined} It gets those of the steps. */
+  checkpoints;
   /** @type {{ at: number, action: () => unknown }[]} The next action is the last. */
   #agenda = [];
   /** @type {Set<Registry>} */
@@ -188,7 +191,7 @@ class World {
     for (const [pointer, secret] of Object.entries(secrets)) {
       putAt(copy, pathOf(pointer), this.setup.secrets?.[secret] ?? `secret:${secret}`);
     }
-    const why = argsSchema && whyUnreadable(copy, argsSchema);
+    const why = argsSchema && (whyUnreadable(copy, argsSchema) ?? validated(copy, argsSchema)?.why);
     if (why) throw new TypeError(`the arguments of ${name} do not fit its schema: ${why}`);
     return copy;
   }

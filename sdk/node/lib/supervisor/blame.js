@@ -57,9 +57,9 @@ function resultOfDeath(call, child, exit) {
  * @param {string} line The call's own result.
  */
 function resultOfSuspect(line) {
-  const { type, call, outcome, checkpoint } = parse(line);
+  const { type, call, outcome, checkpoint, skips } = parse(line);
   if (!CHARGED.includes(outcome)) return line;
-  return stringify({ type, call, outcome: "suspect", checkpoint,
+  return stringify({ type, call, outcome: "suspect", checkpoint, skips,
     message: "the call timed out while its step process was blocked with several calls" });
 }
 
@@ -68,9 +68,9 @@ function resultOfSuspect(line) {
  * @param {string} line The call's own result.
  */
 function sparedAtShutdown(line) {
-  const { type, call, outcome, code, checkpoint } = parse(line);
+  const { type, call, outcome, code, checkpoint, skips } = parse(line);
   if (outcome !== "retry" || code !== "exception") return line;
-  return stringify({ type, call, outcome: "interrupted", checkpoint,
+  return stringify({ type, call, outcome: "interrupted", checkpoint, skips,
     message: "the worker was shut down" });
 }
 

@@ -2,17 +2,15 @@
 // The programs that the calls of a step process have started. A call that was stopped, or has
 // failed before a compensation or cleanup, lasts until they end, because they could act after it.
 
-const { AsyncLocalStorage } = require("node:async_hooks");
 const { ChildProcess } = require("node:child_process");
 const { setTimeout: sleep } = require("node:timers/promises");
+const { calls } = require("../current_call.js");
 const { now } = require("../worker/cells.js");
 const { hasHadChildren, membersOf } = require("../worker/groups.js");
 
 const POLL_MS = 100;
 
 class Programs {
-  /** @type {AsyncLocalStorage<object>} */
-  #caller = new AsyncLocalStorage();
   /** @type {Map<ChildProcess, object>} The call of each child that still runs. */
   #children = new Map();
   /** @type {Promise<import("../worker/groups.js").Member[] | undefined> | undefined} */
@@ -22,7 +20,8 @@ class Programs {
   /** @param {(call: number, result: string) => void} hold It gets a failure that has to wait. */
   constructor(hold) {
     this.#hold = hold;
-    const [caller, children] = [this.#caller, this.#children];
+    calls.users += 1; // A step process only runs calls, so its storage is never disabled.
+    const [caller, children] = [calls.storage, this.#children];
     // Node.js 18 has no diagnostics channel for children. All asynchronous starts use this method.
     const spawn = Reflect.get(ChildProcess.prototype, "spawn");
     Reflect.set(ChildProcess.prototype, "spawn", /** @this {ChildProcess} */ function () {
@@ -37,7 +36,7 @@ class Programs {
    * @param {() => unknown} step
    */
   track(call, step) {
-    return this.#caller.run(call, step);
+    return calls.storage.run(call, step);
   }
 
   /**

@@ -1,8 +1,28 @@
 "use strict";
 // During a deploy, a call's arguments may have been accepted by another version's schema (U4).
-// Only their shape is checked here: types, required fields and unknown fields.
+// A worker checks only their shape (types, required fields and unknown fields), and the patterns
+// that stepd cannot compile. A sender also checks the values.
+
+const { isDeepStrictEqual } = require("node:util");
 
 const DEPTH_MAX = 200;
+const BEYOND_RE2 = /\(\?<?[=!]|(?<!\\)\\([1-9ku]|[pP]\{\w+[_=])/;
+const NOT_CHECKED = ["multipleOf", "uniqueItems", "not", "minProperties", "maxProperties"];
+/** @type {(value: unknown) => boolean} */
+const isNumber = (value) => typeof value === "number" || typeof value === "bigint";
+/** @type {Record<string, (value: any, bound: any) => boolean>} Whether the value breaks a rule. */
+const BREAKS = {
+  const: (value, only) => !isDeepStrictEqual(value, only),
+  enum: (value, all) => ![...all].some((each) => isDeepStrictEqual(value, each)),
+  minimum: (value, bound) => isNumber(value) && value < bound,
+  maximum: (value, bound) => isNumber(value) && value > bound,
+  exclusiveMinimum: (value, bound) => isNumber(value) && value <= bound,
+  exclusiveMaximum: (value, bound) => isNumber(value) && value >= bound,
+  minLength: (value, bound) => typeof value === "string" && [...value].length < bound,
+  maxLength: (value, bound) => typeof value === "string" && [...value].length > bound,
+  minItems: (value, bound) => Array.isArray(value) && value.length < bound,
+  maxItems: (value, bound) => Array.isArray(value) && value.length > bound,
+};
 
 /**
  * @typedef {object} Context
@@ -12,6 +32,7 @@ const DEPTH_MAX = 200;
  * @property {Record<string, unknown> | undefined} defaults
  * @property {number} depth
  * @property {boolean} fills Whether missing fields get their defaults.
+ * @property {{ isComplete: boolean }} [sender] It learns whether a rule was skipped.
  */
 
 /** @param {unknown} value */
@@ -30,9 +51,34 @@ function referenced(root, reference) {
     .reduce((schema, name) => schema?.[name.replaceAll("~1", "/").replaceAll("~0", "~")], root);
 }
 
+/** @type {(pattern: string, text: string) => boolean | undefined} */
+function matches(pattern, text) {
+  try {
+    return new RegExp(pattern, "u").test(text);
+  } catch {
+    return undefined; // JavaScript cannot read this pattern.
+  }
+}
+
+/** @type {(value: unknown, schema: any, context: Context) => string | undefined} */
+function brokenRule(value, schema, { sender }) {
+  const { pattern, format } = schema;
+  const isText = typeof value === "string";
+  const fits = isText && pattern && (sender || BEYOND_RE2.test(pattern))
+    ? matches(pattern, value) : undefined;
+  if (fits === false) return "pattern";
+  if (!sender) return undefined;
+  if ((isText && (pattern || format) && !fits) || NOT_CHECKED.some((name) => name in schema)) {
+    sender.isComplete = false;
+  }
+  return Object.keys(BREAKS).find((name) => schema[name] !== undefined
+    && BREAKS[name](value, schema[name]));
+}
+
 /** @type {(value: any, schema: any, context: Context) => string | undefined} */
 function fieldMismatch(value, schema, context) {
   const { properties = {}, required = [], additionalProperties } = schema;
+  const patterned = Object.entries(schema.patternProperties ?? {});
   for (const name of context.fills ? Object.keys(properties) : []) {
     if (Object.hasOwn(value, name)) continue;
     const [defaults, place] = [context.defaults ?? {}, `${context.place}.${name}`];
@@ -47,16 +93,20 @@ function fieldMismatch(value, schema, context) {
   }
   for (const name of Object.keys(value)) {
     const isListed = Object.hasOwn(properties, name);
-    const found = mismatch(value[name], isListed ? properties[name] : additionalProperties, {
-      ...context, path: `${context.path}.${name}`,
-      place: `${context.place}.${isListed ? name : "*"}` });
+    const own = isListed ? properties[name]
+      : patterned.find(([pattern]) => matches(pattern, name))?.[1] ?? additionalProperties;
+    const inner = { ...context, path: `${context.path}.${name}`,
+      place: `${context.place}.${isListed ? name : "*"}` };
+    const found = mismatch(value[name], own, inner) ?? mismatch(name, schema.propertyNames, inner);
     if (found) return found;
   }
   return undefined;
 }
 
 /** @type {(value: unknown[], schema: any, context: Context) => string | undefined} */
-function itemMismatch(value, { prefixItems, items }, context) {
+function itemMismatch(value, schema, context) {
+  const [prefixItems, items] = Array.isArray(schema.items)
+    ? [schema.items, schema.additionalItems] : [schema.prefixItems, schema.items];
   for (const [index, item] of value.entries()) {
     const found = mismatch(item, prefixItems?.[index] ?? items,
       { ...context, path: `${context.path}[${index}]`,
@@ -76,6 +126,8 @@ function mismatch(value, schema, outer) {
   if (!types.includes(type) && !(type === "integer" && types.includes("number"))) {
     return `${context.path} has the type ${type}, not ${types.join(" or ")}`;
   }
+  const rule = brokenRule(value, schema, context);
+  if (rule) return `${context.path} does not meet its ${rule}`;
   const own = type === "object" ? fieldMismatch(value, schema, context)
     : type === "array" && itemMismatch(value, schema, context);
   if (own) return own;
@@ -97,10 +149,17 @@ function mismatch(value, schema, outer) {
  * @param {unknown} args
  * @param {object} schema
  * @param {Record<string, unknown>} [defaults] These go before the schema's, and gain those used.
+ * @param {Context["sender"]} [sender]
  */
-function whyUnreadable(args, schema, defaults) {
+function whyUnreadable(args, schema, defaults, sender) {
   return mismatch(args, schema,
-    { root: schema, path: "args", place: "args", defaults, depth: 0, fills: true });
+    { root: schema, path: "args", place: "args", defaults, depth: 0, fills: true, sender });
 }
 
-module.exports = { whyUnreadable };
+/** @type {(args: unknown, schema: object) => { why?: string, isComplete: boolean }} */
+function checkedFully(args, schema) {
+  const sender = { isComplete: true };
+  return { why: whyUnreadable(args, schema, undefined, sender), ...sender };
+}
+
+module.exports = { checkedFully, whyUnreadable };

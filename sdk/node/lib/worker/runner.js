@@ -3,9 +3,11 @@
 
 const { setImmediate: nextTurn } = require("node:timers/promises");
 const { Call } = require("../call.js");
+const { calls, enterCall, leaveCall } = require("../current_call.js");
 const { parse } = require("../json.js");
 const { returned } = require("../outcomes.js");
 const { FUNCTIONS, invoke } = require("../registry.js");
+const { validated } = require("../standard_schema.js");
 const { whyUnreadable } = require("./arguments.js");
 const { now } = require("./cells.js");
 const { RunningCall } = require("./running_call.js");
@@ -16,8 +18,12 @@ const { Turns } = require("./turns.js");
 /** @typedef {import("../registry.js").Entry} Entry */
 /** @typedef {{ free: number, waiting: Waiting[], ahead: Waiting[] }} Lane */
 /**
+ * `checkpoint` and `jobs` are JSON. With `operations`, the history has only their arguments.
+ * @typedef {{ checkpoint?: string, jobs?: string, skips?: boolean, operations?: number[] }} Subject
+ */
+/**
  * @typedef {{ type: "beat", call: number, fields: Record<string, string> }
- *   | { type: "ask", call: number, ask: number, checkpoint?: string, operations?: number[] }
+ *   | { type: "ask", call: number, ask: number } & Subject
  *   | { type: "wake", job: string, step: string }
  *   | { type: "log", call: number, line: string }} AboutCall
  */
@@ -63,7 +69,7 @@ const ANSWER_WAIT_MS_MAX = 30_000;
 // A refusal has had no effect, so nothing has to wait for its programs.
 const HAS_NOT_FAILED = /^\{"type":"result","call":\d+,"outcome":"(succeeded|suspended|refused)"/;
 /** @type {Programs} */
-const UNTRACKED = { track: (_, step) => step(), ended: async () => {} };
+const UNTRACKED = { track: (call, step) => calls.storage.run(call, step), ended: async () => {} };
 
 /**
  * @param {Entry | undefined} entry
@@ -87,7 +93,7 @@ function nextOf({ free, waiting, ahead }) {
 }
 
 class Runner {
-  limits = { frame: Infinity, output: Infinity, checkpoint: Infinity, jobs: 0 };
+  limits = { frame: Infinity, output: Infinity, checkpoint: Infinity, jobs: 0, savesJobs: false };
   #entries;
   #programs;
   #turns;
@@ -158,8 +164,7 @@ class Runner {
   /**
    * Asks stepd to save the checkpoint, or without one for the history of a workflow function.
    * @param {number} call
-   * @param {{ checkpoint?: string, operations?: number[] }} subject With `operations`, the history
-   *   has only their arguments.
+   * @param {Subject} subject
    * @returns {Promise<string>} The JSON of the answer, which is "{}" if stepd is out of reach.
    */
   ask(call, subject) {
@@ -199,9 +204,10 @@ class Runner {
     const entry = this.#entries.get(request.step_type);
     const defaults = request.workflow && { ...request.workflow.memo?.defaults };
     const message = whyUnavailable(entry, request, defaults);
-    if (!entry || message) {
-      return this.#end(waiting,
-        running.end({ outcome: "not_started", code: "step_unavailable", message }, 0));
+    const invalid = !message && validated(request.args, entry?.step.argsSchema)?.why;
+    if (!entry || message || invalid) {
+      return this.#end(waiting, running.end({ outcome: "not_started", code: "step_unavailable",
+        message: message ?? invalid, bad_input: invalid ? true : undefined }, 0));
     }
     const began = now();
     if (began >= this.cells.startsUntil) return this.#end(waiting, notStarted(request.call));
@@ -209,9 +215,10 @@ class Runner {
     this.#laneOf(request).free -= 1;
     const mayBeUndone = request.phase === "execute"
       && (entry.step.compensate || request.has_compensation);
+    const call = new Call(request, running);
+    if (!request.workflow) enterCall(running, call);
     let answer;
     try {
-      const call = new Call(request, running);
       const step = () => invoke(entry, request.args, call, request.typed);
       answer = request.workflow ? await this.#turns.take(waiting, call, defaults)
         : returned(request.phase, await this.#programs.track(running,
@@ -219,6 +226,7 @@ class Runner {
     } catch (error) {
       answer = running.answerTo(error);
     }
+    if (!request.workflow) leaveCall(running);
     const milliseconds = now() - began;
     const wasStopped = running.stopReason() !== undefined;
     const result = running.end(answer, milliseconds);

@@ -8,6 +8,7 @@ const { OpenRequests } = require("./open_requests.js");
 
 const TEXT_LENGTH_MAX = 8192;
 const LOG_FIELDS_MAX = 64;
+const JOBS_BYTES_MAX = 16 << 20;
 const ROLLBACKS = ["abandon", "cancel", "turned_back"];
 const TIMEOUTS = ["timed_out", "silent"];
 
@@ -57,6 +58,8 @@ function mayBeHangUp(error) {
 }
 
 class RunningCall {
+  /** @type {import("../current_call.js").Holder["call"]} */
+  call;
   #runner;
   #place;
   #hasEnded = false;
@@ -67,6 +70,12 @@ class RunningCall {
   #controller;
   /** @type {string | undefined} */
   #checkpoint;
+  /**
+   * A failure drops the jobs and messages, and the next call skips those between two checkpoints.
+   * @type {"no checkpoint" | "checkpoint" | "sent after it" | "skips"}
+   */
+  #paging = "no checkpoint";
+  #isSavingJobs = false;
   /** @type {string[] | undefined} */
   #messages;
   /** @type {string[] | undefined} */
@@ -134,17 +143,36 @@ class RunningCall {
     if (Number.isFinite(progress)) fields.progress = `${Math.min(Math.max(progress ?? 0, 0), 1)}`;
     if (note !== undefined) fields.note = JSON.stringify(textOf(note));
     if (checkpoint !== undefined) fields.checkpoint = this.#keep(checkpoint);
+    if (fields.checkpoint && this.#paging === "skips") fields.skips = "true";
     this.#runner.post({ type: "beat", call: this.number, fields });
   }
 
-  /** @param {unknown} checkpoint */
-  async save(checkpoint) {
+  /** @type {(checkpoint: unknown, jobs?: object) => Promise<void>} */
+  async save(checkpoint, jobs) {
     const answer = !this.#hasEnded
-      && await this.#runner.ask(this.number, { checkpoint: this.#keep(checkpoint) });
+      && await (jobs ? this.#saveJobs(checkpoint, jobs) : this.#ask(this.#keep(checkpoint)));
     if (answer && JSON.parse(answer).saved === true) return;
     const reason = this.stopReason();
     throw reason ? new Cancelled(reason)
       : new Retry("not_saved", "stepd has not saved the checkpoint; see its log");
+  }
+
+  /** @type {(checkpoint: string, jobs?: string) => Promise<string>} */
+  #ask(checkpoint, jobs) {
+    return this.#runner.ask(this.number, { checkpoint, jobs, skips: this.#paging === "skips" });
+  }
+
+  /** @type {(checkpoint: unknown, jobs: object) => Promise<string>} */
+  #saveJobs(checkpoint, jobs) {
+    if (!this.#runner.limits.savesJobs) {
+      throw new Error("call.save with jobs needs stepd 1.3: upgrade it, and retry the step");
+    }
+    if (this.#isSavingJobs) throw new TypeError("an earlier call.save has jobs: await it first");
+    const text = limited("the list of jobs", encode(jobs), JOBS_BYTES_MAX);
+    const answer = this.#ask(this.#keep(checkpoint), text);
+    this.#checkpoint = undefined; // The result would save it even if its jobs are lost.
+    this.#isSavingJobs = true;
+    return answer.finally(() => (this.#isSavingJobs = false));
   }
 
   /**
@@ -164,12 +192,14 @@ class RunningCall {
   publish(message) {
     if (this.#hasEnded) throw new Error("the call has ended: publish before the step returns");
     (this.#messages ??= []).push(encode(message));
+    if (this.#paging === "checkpoint") this.#paging = "sent after it";
   }
 
   /** @param {object} job */
   submit(job) {
     if (this.#hasEnded) throw new Error("the call has ended: submit before the step returns");
     (this.#jobs ??= []).push(encode(job));
+    if (this.#paging === "checkpoint") this.#paging = "sent after it";
   }
 
   /**
@@ -245,7 +275,8 @@ class RunningCall {
    * @param {number} milliseconds
    */
   #result(fields, milliseconds) {
-    const checkpoint = this.#checkpoint ? `,"checkpoint":${this.#checkpoint}` : "";
+    const skips = this.#paging === "skips" ? ',"skips":true' : "";
+    const checkpoint = this.#checkpoint ? `,"checkpoint":${this.#checkpoint}${skips}` : "";
     return limited("the result", `{"type":"result","call":${this.number},${fields}${checkpoint},`
       + `"duration_us":${Math.round(milliseconds * 1000)}}`, this.#runner.limits.frame);
   }
@@ -256,6 +287,8 @@ class RunningCall {
    */
   #keep(value) {
     this.#checkpoint = limited("the checkpoint", encode(value), this.#runner.limits.checkpoint);
+    if (this.#paging === "no checkpoint") this.#paging = "checkpoint";
+    if (this.#paging === "sent after it") this.#paging = "skips";
     return this.#checkpoint;
   }
 }

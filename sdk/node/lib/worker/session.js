@@ -327,13 +327,15 @@ class Session {
     if (now() >= call.beatAt) this.sendBeat(call);
   }
 
-  /** @param {{ call: number, ask: number, checkpoint?: string, operations?: number[] }} ask */
-  ask({ call: number, ask, checkpoint, operations }) {
+  /** @param {{ call: number, ask: number } & import("./runner.js").Subject} ask */
+  ask({ call: number, ask, checkpoint, jobs, skips, operations }) {
     const call = this.calls.get(number);
     if (!call) return;
     if (call.disownedUntil < Infinity) return this.#executor.answer(call, ask, "{}");
     delete call.beat?.checkpoint; // The older one must not overwrite this one.
-    const subject = checkpoint !== undefined ? `"checkpoint":${checkpoint}`
+    delete call.beat?.skips;
+    const subject = checkpoint !== undefined
+      ? `"checkpoint":${checkpoint}${jobs ? `,"jobs":${jobs}` : ""}${skips ? ',"skips":true' : ""}`
       : JSON.stringify({ history: true, arguments: operations }).slice(1, -1);
     const line = `{"type":"ask","call":${number},"ask":${ask},${subject}}`;
     this.#asks.set(`${number} ${ask}`, { call, ask, line });

@@ -157,7 +157,7 @@ class SessionClient {
   #welcomed(connection, welcome) {
     const earlier = this.session;
     if (earlier && !welcome.resumed && !welcome.adopted) return this.abandonSession();
-    const { endpoint, hello } = this.#settings;
+    const { endpoint, hello, definers = [] } = this.#settings;
     if (hello.labels.length > 0 && !welcome.labels?.length) {
       return this.#refused({ code: "bad_hello",
         message: "it does not confirm the worker's labels: upgrade it to stepd 1.2" });
@@ -165,6 +165,9 @@ class SessionClient {
     log(`connected to stepd at ${endpoint.server} as ${hello.name}`
       + (welcome.resumed ? ", and resumed the session" : ""));
     for (const warning of welcome.warnings ?? []) log(warning);
+    if (definers.length > 0 && !welcome.resumed && !welcome.features?.includes("definitions")) {
+      log(`the limits and queues of ${definers.join(", ")} are not in force: upgrade to stepd 1.3`);
+    }
     connection.state = "welcomed";
     const session = earlier && welcome.resumed ? earlier : this.#beginSession(welcome);
     session.resumeAt(welcome.received ?? 0);
@@ -181,6 +184,7 @@ class SessionClient {
       output: welcome.output_bytes_max ?? Number.MAX_SAFE_INTEGER,
       checkpoint: welcome.checkpoint_bytes_max ?? Number.MAX_SAFE_INTEGER,
       jobs: welcome.jobs_max ?? 0,
+      savesJobs: welcome.features?.includes("save_jobs") ?? false,
     });
   }
 

@@ -79,7 +79,7 @@ class Turns {
    * @returns {Promise<Record<string, unknown>>}
    */
   async take({ request: { call: number, args, workflow: turn, typed }, size }, call, defaults) {
-    const { stepType, job, outermostJob, tenant, idempotencyKey } = call;
+    const { stepType, job, outermostJob, firstJob, tenant, idempotencyKey } = call;
     let cached = this.#cache.get(idempotencyKey);
     if (cached?.name !== turn.cache || cached?.execution.sent !== turn.operations) {
       cached = undefined;
@@ -92,7 +92,7 @@ class Turns {
     this.forget(idempotencyKey);
     if (!cached) {
       const run = /** @type {WorkflowFunction} */ (this.#entries.get(stepType)?.step.workflow);
-      const identity = { stepType, job, outermostJob, tenant, idempotencyKey, defaults,
+      const identity = { stepType, job, outermostJob, firstJob, tenant, idempotencyKey, defaults,
         schemaOf: this.#schemaOf, isTyped: typed };
       cached = { execution: new Execution(run, args, identity), size: 0 };
       cached.execution.onStray = this.#wake.bind(this, cached, call.step);

@@ -30,6 +30,7 @@ const { Waits } = require("./waits.js");
  * @property {string} stepType
  * @property {string} job
  * @property {string} outermostJob
+ * @property {string} firstJob
  * @property {string} tenant
  * @property {string} idempotencyKey
  * @property {Record<string, unknown>} [defaults] Those that the arguments have been given.

@@ -7,7 +7,7 @@ const { formFor } = require("../inferred.js");
 const { checkOptions } = require("../options.js");
 const { Registry } = require("../registry.js");
 const { messageOf } = require("../transport.js");
-const { Step, handlesByJobStep } = require("./handles.js");
+const { Step, origins, withoutSettings } = require("./handles.js");
 const { CALL_OPTIONS, OPERATION, Operation, SUBMIT, typeOf } = require("./operations.js");
 const { markRead, withoutReading } = require("./reading.js");
 const { Secret, durationText, timeText } = require("./values.js");
@@ -92,6 +92,11 @@ class Flow {
     return this.#execution.origin?.job ?? this.#execution.identity.outermostJob;
   }
 
+  get firstJob() {
+    const { firstJob, outermostJob } = this.#execution.identity;
+    return firstJob === outermostJob ? this.outermostJob : firstJob;
+  }
+
   get log() {
     /** @type {(level: keyof Declared["log"]) => Declared["log"]["info"]} */
     const at = (level) => (message, fields) => this.#execution.log(level, message, fields);
@@ -164,7 +169,7 @@ class Flow {
         throw new TypeError("this is not a job: pass a function's job(args), or an object with "
           + "workflow or steps");
       }
-      return { kind: "step", target, args: job, options };
+      return { kind: "step", target, args: job, digested: withoutSettings(job), options };
     }, (output) => output.id);
   }
 
@@ -312,7 +317,7 @@ class Flow {
   #prepare = (target, args) => {
     if (target === SUBMIT && !args?.key && Array.isArray(args?.steps)) {
       return { ...args, steps: args.steps.map((/** @type {any} */ step) => {
-        const handle = handlesByJobStep.get(step);
+        const handle = origins.get(step)?.handle;
         return handle ? { ...step, args: this.#prepare(handle, step.args) } : step;
       }) };
     }

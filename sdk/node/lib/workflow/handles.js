@@ -3,14 +3,46 @@
 
 const { Refused } = require("../errors.js");
 const { toSend } = require("../inferred.js");
-const { isPlain } = require("../json.js");
+const { isPlain, parse } = require("../json.js");
+const { validated } = require("../standard_schema.js");
 const { encode } = require("../transport.js");
+const { checkedFully } = require("../worker/arguments.js");
+const { durationText } = require("./values.js");
 
 /** @typedef {import("../registry.js").Registry} Registry */
 /** @typedef {import("../../types/workflow.js").StartOptions} StartOptions */
+/**
+ * @typedef {object} Origin What `job` knows about the step that it has made.
+ * @property {Step} handle
+ * @property {Record<string, unknown>} settings The job has these fields from the definition.
+ * @property {boolean} [isChecked] The arguments meet every rule of their schema.
+ * @property {string} [whyInvalid]
+ */
 
-/** @type {WeakMap<object, Step>} It has the steps from `job` whose arguments are not plain. */
-const handlesByJobStep = new WeakMap();
+const JOB_SETTINGS = ["queue", "priority", "runsOn", "tags", "expectedErrors", "delay"];
+const NEVER_NULL = ["queue", "priority", "tags", "expected_errors", "delay"];
+/** @type {WeakMap<object, Origin>} */
+const origins = new WeakMap();
+
+/** @param {any} job */
+function originOf(job) {
+  return job?.steps?.length === 1 ? origins.get(job.steps[0]) : undefined;
+}
+
+/** @param {any} job Whether stepd may skip its check of all arguments in the job. */
+function isChecked(job) {
+  return Boolean(originOf(job)?.isChecked) && !job.finally;
+}
+
+/**
+ * A deploy may change a definition's settings, so a function's digests must not cover them.
+ * @param {any} job
+ */
+function withoutSettings(job) {
+  const settings = originOf(job)?.settings ?? {};
+  return Object.fromEntries(Object.entries(job).filter(([name, value]) =>
+    !Object.hasOwn(settings, name) || settings[name] !== value));
+}
 
 /**
  * Keeps stepd from reading the application's data as references or secrets.
@@ -22,14 +54,29 @@ function literal(args) {
 
 class Step {
   #registry;
+  #schema;
+  /** @type {[string, any][]} */
+  #settings;
 
   /**
    * @param {string} stepType
    * @param {Registry} registry
+   * @param {import("../registry.js").StepDefinition} definition
    */
-  constructor(stepType, registry) {
+  constructor(stepType, registry, definition) {
+    const { argsSchema, queue, priority, runsOn, tags, expectedErrors, delay } = definition;
     this.stepType = stepType;
     this.#registry = registry;
+    this.#schema = argsSchema;
+    this.#settings = Object.entries({ queue: queue && typeof queue === "object" ? stepType : queue,
+      priority, runs_on: runsOn, tags, expected_errors: expectedErrors,
+      delay: durationText(delay ?? undefined) }).filter(([, value]) => value != null);
+  }
+
+  /** @param {unknown} handle */
+  static runsOnOf(handle) {
+    return handle instanceof Step
+      ? handle.#settings.find(([name]) => name === "runs_on")?.[1] : undefined;
   }
 
   /**
@@ -52,9 +99,35 @@ class Step {
     if (!isPlain(args)) {
       // A repeated key must match the job's content. A note would change it; an exponent does not.
       step.args = toSend("arguments", stepType, step.args, { form: () => "numbers" });
-      handlesByJobStep.set(step, this);
     }
-    return { name: stepType, ...options, steps: [step] };
+    /** @type {any} */
+    const job = { name: stepType, ...options, steps: [step] };
+    /** @type {Origin["settings"]} */
+    const settings = {};
+    for (const [name, value] of this.#settings) {
+      if (job[name] !== undefined || (name === "delay" && job.run_at)) continue;
+      job[name] = settings[name] = structuredClone(value);
+    }
+    for (const name of NEVER_NULL) if (job[name] === null) delete job[name];
+    origins.set(step, { handle: this, settings, ...this.#check(step.args) });
+    return job;
+  }
+
+  /**
+   * Only a library's schema throws, because programs expect stepd to refuse what misses the others.
+   * @param {unknown} sent
+   */
+  #check(sent) {
+    if (!this.#schema) return undefined;
+    const received = parse(encode(sent));
+    const args = received?.$literal ?? received;
+    const { why, isComplete } = checkedFully(args, this.#schema);
+    const parsed = validated(args, this.#schema);
+    const reason = why ?? parsed?.why;
+    if (!reason) return { isChecked: isComplete || parsed !== undefined };
+    const whyInvalid = `the arguments of ${this.stepType} do not fit its schema: ${reason}`;
+    if (parsed) throw new TypeError(whyInvalid);
+    return { whyInvalid };
   }
 }
 
@@ -73,4 +146,6 @@ function jobToStart(workflow, args = {}, options = {}) {
     + "worker.workflow() has returned", "not_a_job");
 }
 
-module.exports = { Step, Workflow, handlesByJobStep, jobToStart };
+module.exports = {
+  JOB_SETTINGS, Step, Workflow, isChecked, jobToStart, originOf, origins, withoutSettings,
+};

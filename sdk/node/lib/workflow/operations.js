@@ -4,6 +4,7 @@
 const crypto = require("node:crypto");
 const { checkOptions } = require("../options.js");
 const { RETRY_SETTINGS } = require("../registry.js");
+const { Step } = require("./handles.js");
 const { argumentFields, durationText } = require("./values.js");
 
 /** @typedef {import("../../types/workflow.js").RunOptions<any>} RunOptions */
@@ -12,6 +13,7 @@ const { argumentFields, durationText } = require("./values.js");
  * @property {"step" | "workflow"} kind
  * @property {any} target A handle or a name.
  * @property {unknown} args
+ * @property {unknown} [digested] The digest covers this in place of `args`.
  * @property {RunOptions} options
  */
 /** @typedef {(target: any, args: any) => unknown} Prepare Returns the arguments to write. */
@@ -58,7 +60,7 @@ function policyOf(retry) {
  * @returns {string}
  */
 function fieldsOf({ kind, target, args, options }, prepare) {
-  const { retry, timeout, heartbeat, within, runsOn, compensate } = options;
+  const { retry, timeout, heartbeat, within, runsOn = Step.runsOnOf(target), compensate } = options;
   const type = typeOf(target);
   let fields = `"${kind}":${JSON.stringify(type)},`;
   if (retry !== undefined) fields += `"retry":${JSON.stringify(retry && policyOf(retry))},`;
@@ -80,9 +82,9 @@ function fieldsOf({ kind, target, args, options }, prepare) {
  * @param {Request} request
  * @param {(pointer: string) => unknown} [onSet]
  */
-function digestOfRequest({ kind, target, args, options }, onSet) {
+function digestOfRequest({ kind, target, args, digested = args, options }, onSet) {
   const content = options.id === undefined
-    ? argumentFields(args, { sorts: true, allowsSecrets: true, onSet }) : "";
+    ? argumentFields(digested, { sorts: true, allowsSecrets: true, onSet }) : "";
   return digestOf(`${kind} ${typeOf(target)} ${content}`);
 }
 
