@@ -128,6 +128,7 @@ void insert_rerun(DerivationRows& rows, LetterRows& letters, NewJob rerun,
   rows.insert(rerun);
   if (!rerun.key) rows.share_key(from.origin, rerun.id);
   rows.clear_attention(from.origin);
+  if (from.resumes) rows.move_events(from.origin, rerun.id);
   for (const LetterRow& dead : letters.dead_letters(from.origin)) revive(letters, dead, rerun.id);
   if (delivery && delivery->job != from.origin) revive(letters, *delivery, rerun.id);
 }

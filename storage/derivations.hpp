@@ -47,6 +47,8 @@ class DerivationRows {
   virtual void copy_compensation_blobs(JobId origin, JobId undo) = 0;
   /// Gives the rerun the key of its origin, if that has one.
   virtual void share_key(JobId origin, JobId rerun) = 0;
+  /// Addresses the events that name the origin, and that no wait has had, to the rerun.
+  virtual void move_events(JobId origin, JobId rerun) = 0;
   virtual void clear_attention(JobId id) = 0;
   virtual void remove_derived(JobId origin) = 0;
 };

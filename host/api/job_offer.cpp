@@ -62,8 +62,9 @@ Judged judge(engine::ParsedJob parsed, const Rules& rules) {
   parsed.definition.tenant = rules.tenant;
   parsed.definition.submitter = rules.scope.caller.actor;
   parsed.definition.trace = rules.scope.trace;
-  engine::Validated validated = engine::validate_submitted(
-      std::move(parsed.definition), *rules.catalogue, settings.defaults, settings.limits);
+  engine::Validated validated =
+      engine::validate_submitted(std::move(parsed.definition), *rules.catalogue, settings.defaults,
+                                 settings.limits, rules.sender);
   note_secret_refused(validated.problems, rules);
   if (!validated.problems.empty()) return {job_refused(std::move(validated.problems))};
   if (validated.definition.admission || !parsed.workflows.empty()) {

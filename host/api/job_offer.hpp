@@ -8,6 +8,7 @@
 
 #include "host/api/api.hpp"
 #include "host/definition/job_parser.hpp"
+#include "host/definition/validate.hpp"
 #include "host/http/problem.hpp"
 #include "host/runtime/host.hpp"
 #include "host/runtime/stored_workflows.hpp"
@@ -20,6 +21,7 @@ struct Rules {
   const std::string& tenant;
   std::shared_ptr<const engine::Catalogue> catalogue;  // shared with the host; of this moment
   bool strict = false;
+  engine::Sender sender = engine::Sender::any;
   mutable engine::QueueLookup queues = runtime::stored_queues(scope.host.reader(), tenant);
 };
 

@@ -259,7 +259,10 @@ Answer show_why(const Scope& scope, Request& request) {
   }
   if (scope.host.is_draining()) add_only_host_draining(reasons, job);
   write_reasons(json, "reasons", reasons);
-  if (is_resumable(scope, loaded, job)) json.member("resumable", true);
+  if (is_resumable(scope, loaded, job)) {
+    json.member("resumable", true);
+    if (is_resumable_with_latest(scope, loaded, job)) json.member("resumable_with_latest", true);
+  }
   json.end_object();
   return reply;
 }

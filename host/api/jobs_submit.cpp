@@ -21,8 +21,10 @@ namespace {
 
 constexpr int offers_max = 5;  // of one job, when others are after its key, too
 
-Rules rules_of(const Scope& scope, const std::string& tenant, const Query& query) {
-  return {scope, tenant, scope.host.catalogue(), query.truth("strict").value_or(false)};
+Rules rules_of(const Scope& scope, const std::string& tenant, const Request& request) {
+  const bool is_checked = request.head.field("X-Stepd-Checked") == "true";
+  return {scope, tenant, scope.host.catalogue(), request.query.truth("strict").value_or(false),
+          is_checked ? engine::Sender::knows_code : engine::Sender::any};
 }
 
 struct Accepted {
@@ -374,7 +376,7 @@ class BatchUpload final : public Pending {
   BatchUpload(const Scope& scope, Request& request)
       : scope_(scope),
         tenant_(request.tenant),
-        rules_(rules_of(*scope_, tenant_, request.query)),
+        rules_(rules_of(*scope_, tenant_, request)),
         lines_(request.body, static_cast<std::size_t>(scope.settings.job_bytes_max)) {}
 
   std::optional<Answer> poll(const Turn&) override {
@@ -421,7 +423,7 @@ class BatchUpload final : public Pending {
 Answer submit_job(const Scope& scope, Request& request) {
   const std::optional<engine::Duration> wait = wait_of(request.query);
   const std::string_view text = request.body.all(scope.settings.job_bytes_max);
-  Judged judged = within_quotas(scope, judge(text, rules_of(scope, request.tenant, request.query)));
+  Judged judged = within_quotas(scope, judge(text, rules_of(scope, request.tenant, request)));
   if (const auto* problem = std::get_if<Problem>(&judged.result)) return reply_to(*problem);
   return Later{std::make_shared<SingleSubmit>(scope, request.tenant, std::move(judged), wait)};
 }

@@ -337,6 +337,7 @@ void write_reasons(JsonWriter& json, std::string_view name,
     if (!reason.path.empty()) json.member("path", reason.path);
     if (!reason.path.empty()) json.member("phase", engine::name_of(reason.phase));
     write_next(json, reason.hints);
+    if (reason.accepts_arguments) json.member("accept_arguments", true);
     json.end_object();
   }
   json.end_array();
@@ -384,6 +385,9 @@ std::string job_json(const JobState& job, engine::JobWord state, const JobKin& k
   json.member("pin", engine::name_of(definition.pin));
   write_workflow(json, definition.workflow);
   write_admission(json, job);
+  if (definition.first_id != engine::JobId{}) {
+    json.member("first_id", engine::to_text(definition.first_id));
+  }
   write_origin(json, definition.origin);
   write_derived(json, kin.derived);
   write_undo(json, kin.undo);

@@ -1,3 +1,4 @@
+#include "host/api/definitions/unsettled_jobs.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/render.hpp"
@@ -6,8 +7,10 @@
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/dtm_key.hpp"
 #include "host/model/names.hpp"
+#include "host/model/tags.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::http {
@@ -25,6 +28,32 @@ engine::SentEvent event_in(const JsonBody& body, const Scope& scope, const std::
   event.job = engine::parse_job_id(job);
   if (!event.job) invalid("wrong_value", "/job", "is \"" + job + "\", not a job id");
   return event;
+}
+
+/// Returns the unsettled job that continues this one by a resume or a partial rerun (J17).
+std::optional<engine::JobId> successor_of(storage::Reader& reader, const std::string& tenant,
+                                          engine::JobId job) {
+  const auto loaded = engine::unless_damaged(reader.find(job));
+  engine::JobId first = job;
+  if (loaded && loaded->tenant == tenant) {
+    const engine::JobDefinition definition = engine::decode_definition(loaded->definition);
+    if (definition.first_id != engine::JobId{} && !definition.enclosure)
+      first = definition.first_id;
+  }
+  const UnsettledJobs later = find_unsettled(
+      reader, tenant, {engine::tag_text(engine::first_id_tag, engine::to_text(first))});
+  if (later.ids.empty() || later.ids.front() <= job) return std::nullopt;
+  return later.ids.front();
+}
+
+/// The event of a repeated request may have moved on with a resume, and then names another job.
+runtime::EventAnswer send_to_series(runtime::Host& host, engine::SentEvent event) {
+  runtime::EventAnswer answer = host.send(event);
+  const bool has_missed = std::holds_alternative<runtime::NoAddressee>(answer) ||
+                          std::holds_alternative<runtime::EventIdTaken>(answer);
+  if (!event.job || !has_missed) return answer;
+  event.job = successor_of(host.reader(), event.tenant, *event.job);
+  return event.job ? host.send(std::move(event)) : answer;
 }
 
 /// What the sender is told that did not get its event on record, where that is about events.
@@ -83,7 +112,7 @@ void write_event(JsonWriter& json, const Scope& scope, const storage::EventLine&
 
 Answer send_event(const Scope& scope, Request& request) {
   const engine::SentEvent event = event_in(json_body_of(scope, request), scope, request.tenant);
-  const runtime::EventAnswer answer = scope.host.send(event);
+  const runtime::EventAnswer answer = send_to_series(scope.host, event);
   refuse_unrecorded(scope.host, answer);
   std::visit(Refusing(event), answer);
   const auto& accepted = std::get<runtime::EventAccepted>(answer);

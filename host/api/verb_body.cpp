@@ -47,8 +47,8 @@ void read_rerun(Verb& verb, const JsonBody& body) {
   verb.latest = body.member("latest") == "true";
   verb.from_failure = body.member("failed") == "true";
   verb.repeats_cleanups = body.member("repeat_cleanups") == "true";
-  if (verb.from_failure && (verb.latest || !verb.step.empty())) {
-    invalid("not_allowed", verb.latest ? "/latest" : "/from",
+  if (verb.from_failure && !verb.step.empty()) {
+    invalid("not_allowed", "/from",
             "cannot be combined with failed, which continues the job's own steps where they "
             "failed: keep one of the two");
   }

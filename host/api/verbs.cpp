@@ -86,6 +86,16 @@ engine::Verdict ask(const Scope& scope, const engine::LoadedJob& job, const Verb
       .front();
 }
 
+/// The resume has been accepted, so a failed read only costs its warnings.
+void warn_about_resume(JsonWriter& json, const Scope& scope, engine::JobId resumed) try {
+  const auto job = engine::unless_damaged(scope.host.reader().find(resumed));
+  if (!job) return;
+  const engine::JobDefinition definition = engine::decode_definition(job->definition);
+  if (definition.origin) write_resume_warnings(json, definition, *definition.origin);
+} catch (const storage::StoreError&) {
+  return;
+}
+
 }  // namespace
 
 std::optional<engine::Refused> decide_for_dtm(const Scope& scope, const engine::LoadedJob& job,
@@ -215,6 +225,7 @@ Answer act_on_job(const Scope& scope, Request& request, const Verb& verb) {
   json.member("changed", changed);
   if (made != engine::JobId{}) json.member("job", engine::to_text(made));
   if (verb.kind == Verb::Kind::rerun) json.member("new_keys", has_new_keys(scope, made));
+  if (verb.from_failure) warn_about_resume(json, scope, made);
   json.end_object();
   return reply;
 }

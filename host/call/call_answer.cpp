@@ -64,7 +64,7 @@ stepd_status CallAnswer::set_output(stepd_str json) {
     output_problem_ = {"output_too_big",
                        "has an output of " + std::to_string(json.len) + " bytes and the limit is " +
                            std::to_string(limits_.output_bytes_max) +
-                           "; return less, or raise the limit",
+                           "; return less, or raise output_bytes_max in [limits]",
                        {}};
     return STEPD_TOO_BIG;
   }

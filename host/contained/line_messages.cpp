@@ -67,8 +67,8 @@ inline void fields(Reader& reader, Epoch& epoch) {
   epoch.value = bits.count();
 }
 
-/// Another process has no use for this host's clock, and never runs stepd.flow.
-template <class A, OneOf<SteadyPoint, FlowOutcome> T>
+/// Another process has no use for this host's clock, never runs stepd.flow, and is no worker.
+template <class A, OneOf<SteadyPoint, FlowOutcome, Declarations> T>
 void fields(A&, T&) {}
 
 /// What it stands for stays with the host that has checked it; so below.

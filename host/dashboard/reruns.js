@@ -8,8 +8,9 @@ import { after, ask, verbButton } from "./verb_dialog.js";
 import { isSettled, statesFor } from "./verbs.js";
 
 /**
- * @typedef {{refusal: ?string} & Record<typeof PLAN_LISTS[number], string[]>} Plan
- * @typedef {{reruns: {resume?: Plan, whole?: Plan}}} JobWithPlans
+ * @typedef {{refusal: ?string, warnings?: {message: string}[]} &
+ *   Record<typeof PLAN_LISTS[number], string[]>} Plan
+ * @typedef {{workflow?: object, reruns: {resume?: Plan, whole?: Plan}}} JobWithPlans
  */
 
 const PLAN_LISTS = /** @type {const} */ (["kept", "same_key", "new_key", "cleanups"]);
@@ -35,7 +36,8 @@ function planText(plan) {
   const listed = (/** @type {string[]} */ paths) =>
     paths.slice(0, PATHS_SHOWN).join(", ") + (paths.length > PATHS_SHOWN ? ", …" : "");
   return PLAN_LISTS.filter((name) => plan[name].length > 0)
-    .map((name) => say(`resume.${name}`, { steps: listed(plan[name]) })).join(" ");
+    .map((name) => say(`resume.${name}`, { steps: listed(plan[name]) }))
+    .concat(plan.warnings?.map(({ message }) => `${message}.`) ?? []).join(" ");
 }
 
 /**
@@ -47,7 +49,8 @@ export function resumeButton(job, page) {
   if (!plan || plan.refusal) return null;
   const button = verbButton("verb", "rerun_failed", null, () => ask({
     title: say("verb.rerun_failed"), does: `${say("does.rerun_failed")} ${planText(plan)}`,
-    fields: [...(plan.cleanups.length > 0 ? ["repeat_cleanups!"] : []), "reason"],
+    fields: [...(job.workflow ? ["latest"] : []),
+      ...(plan.cleanups.length > 0 ? ["repeat_cleanups!"] : []), "reason"],
     outcome: after(page), command: jobCommand("rerun_failed", job) }));
   button.classList.toggle("confirm", !button.disabled);
   return button;

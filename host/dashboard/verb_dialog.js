@@ -225,7 +225,7 @@ function bulkWords(kind, verb, n) {
   return { title: `${say(`${prefix}verb.${verb}`)}: ${say(`${kind}.n`, { n })}`,
     does: `${say("many.each")} ${say(`${prefix}does.${verb}`)}`,
     fields: { delete: [], discard: [], replay: ["latest", "reason"],
-      rerun_failed: ["reason", "repeat_cleanups"] }[verb] ?? ["reason"] };
+      rerun_failed: ["latest", "reason", "repeat_cleanups"] }[verb] ?? ["reason"] };
 }
 
 /**

@@ -169,8 +169,10 @@ std::string_view Document::variable(std::string_view name, std::string& buffer) 
   }
   if (name == "job") {
     const JobId outermost = job.enclosure ? job.enclosure->outermost : id;
-    if (buffer.empty()) buffer = R"({"id":)" + text::in_quotes(to_text(outermost)) + "}";
-    return buffer;
+    if (!buffer.empty()) return buffer;
+    const JobId first = job.first_id != JobId{} ? job.first_id : outermost;
+    return buffer =
+               R"({"id":")" + to_text(outermost) + R"(","first_id":")" + to_text(first) + "\"}";
   }
   if (name == "steps" || job.scope.empty()) return {};
   return text::child(job.scope.view(), name);

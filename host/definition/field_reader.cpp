@@ -69,6 +69,16 @@ text::JsonText FieldReader::object(const Sent& sent, std::string_view expected) 
   return text::JsonText(text::without_blanks(sent.text));
 }
 
+std::vector<std::string> FieldReader::error_codes(const Sent& sent) {
+  std::vector<std::string> codes;
+  if (!expect(sent, Kind::array, "a list of error codes")) return codes;
+  text::JsonCursor cursor(sent.text);
+  for (cursor.open(); cursor.more();) {
+    codes.push_back(text({cursor.take(), sent.place.at(codes.size())}, "a string: an error code"));
+  }
+  return codes;
+}
+
 std::string FieldReader::expression(const Sent& sent) {
   if (sent.kind() == Kind::boolean) return std::string(sent.text);
   std::string source =

@@ -49,6 +49,7 @@ class FieldReader {
   std::uint32_t count(const Sent& sent, std::uint32_t most);
   bool truth(const Sent& sent);
   text::JsonText object(const Sent& sent, std::string_view expected);
+  std::vector<std::string> error_codes(const Sent& sent);
   /// The source of a CEL expression, not parsed yet.
   std::string expression(const Sent& sent);
 

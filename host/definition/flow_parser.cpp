@@ -135,16 +135,14 @@ Handler JobReader::handler(const Sent& sent, const std::string& id) {
   Handler handler{.body = body(sent, call_in(sent, id, "a catch", catch_fields))};
   if (const Sent doubt = sent.member("in_doubt")) handler.filter.in_doubt = truth(doubt);
   const Sent codes = sent.member("codes");
-  if (!codes || !expect(codes, Kind::array, "a list of error codes")) return handler;
-  text::JsonCursor cursor(codes.text);
-  cursor.open();
-  for (std::size_t index = 0; cursor.more(); ++index) {
-    const Sent code{cursor.take(), codes.place.at(index)};
-    handler.filter.codes.push_back(text(code, "a string: an error code"));
-    if (matches({}, handler.filter.codes.back())) continue;
-    refuse(code.place, "not_allowed", "cannot be caught: it rolls the whole job back; remove it");
+  if (!codes) return handler;
+  handler.filter.codes = error_codes(codes);
+  for (std::size_t index = 0; index < handler.filter.codes.size(); ++index) {
+    if (matches({}, handler.filter.codes[index])) continue;
+    refuse(codes.place.at(index), "not_allowed",
+           "cannot be caught: it rolls the whole job back; remove it");
   }
-  if (handler.filter.codes.empty()) {
+  if (handler.filter.codes.empty() && codes.kind() == Kind::array) {
     refuse(codes.place, "not_allowed", "must not be empty; leave it out to catch every error");
   }
   return handler;

@@ -52,13 +52,13 @@ void add_queue_arguments(JobDefinition& job, const Catalogue& catalogue, const L
 }
 
 Validated validate_submitted(JobDefinition&& job, const Catalogue& catalogue,
-                             const PolicyDefaults& defaults, const Limits& limits) {
+                             const PolicyDefaults& defaults, const Limits& limits, Sender sender) {
   if (!is_made_from_function(job, catalogue)) {
     add_queue_arguments(job, catalogue, limits);
-    return validate(std::move(job), catalogue, defaults, limits);
+    return validate(std::move(job), catalogue, defaults, limits, sender);
   }
   job.args = literal_arguments(job, limits);
-  Validated validated = validate(std::move(job), catalogue, defaults, limits);
+  Validated validated = validate(std::move(job), catalogue, defaults, limits, sender);
   JobDefinition& valid = validated.definition;
   if (valid.args.empty()) return validated;
   // The link comes last, because the arguments of a workflow must not name a secret.

@@ -12,6 +12,7 @@ void add_queue_arguments(JobDefinition& job, const Catalogue& catalogue, const L
 /// as one step, because the function's name is unknown until a worker has offered it. Such a job
 /// gets the `args` and `workflow` that it would have if it had been started by that name (H1).
 [[nodiscard]] Validated validate_submitted(JobDefinition&& job, const Catalogue& catalogue,
-                                           const PolicyDefaults& defaults, const Limits& limits);
+                                           const PolicyDefaults& defaults, const Limits& limits,
+                                           Sender sender = Sender::any);
 
 }  // namespace stepd::engine

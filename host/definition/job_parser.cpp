@@ -25,10 +25,10 @@
 namespace stepd::engine {
 namespace {
 
-constexpr FieldNames<18> job_members{"name",     "key",     "on_settled",  "args",  "output",
-                                     "deadline", "steps",   "priority",    "pin",   "transaction",
-                                     "workflow", "tags",    "expressions", "queue", "run_at",
-                                     "delay",    "finally", "runs_on"};
+constexpr FieldNames<19> job_members{
+    "name",     "key",   "on_settled",  "args",     "output",         "deadline",    "steps",
+    "priority", "pin",   "transaction", "workflow", "tags",           "expressions", "queue",
+    "run_at",   "delay", "finally",     "runs_on",  "expected_errors"};
 constexpr std::array<std::string_view, 2> transaction_members{"database", "check_after"};
 constexpr std::array<std::string_view, 5> retry_members{"attempts_max", "initial", "max",
                                                         "multiplier", "jitter"};
@@ -94,6 +94,8 @@ bool JobReader::take_of_job(std::string_view name, const Sent& sent) {
     job.pin = pin(sent);
   } else if (name == "runs_on") {
     job.runs_on = runs_on(sent);
+  } else if (name == "expected_errors") {
+    job.expected_errors = error_codes(sent);
   } else if (name == "transaction") {
     job.transaction = transaction(sent);
   } else if (name == "tags") {
@@ -166,7 +168,7 @@ std::vector<StepDefinition> JobReader::steps(const Sent& sent) {
     refuse(sent.place, "too_many_steps",
            (is_alone ? "has " : "brings the job to ") + std::to_string(expansion_.steps) +
                " steps; the limit is " + std::to_string(limits_.steps_max) +
-               ": split it into several jobs");
+               ": split it into several jobs, or raise steps_max in [limits]");
     return steps;
   }
   steps.reserve(texts.size());

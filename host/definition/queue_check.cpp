@@ -28,10 +28,11 @@ class QueueCheck {
   const SemaphoreDefinition* known(const std::string& name, const char* pointer) {
     const SemaphoreDefinition* queue = queues_.queue(name);
     if (queue != nullptr) return queue;
-    problems_.push_back({std::string(unknown_queue_code), pointer,
-                         "names the queue " + text::in_quotes(name) +
-                             ", which this tenant does not have; apply it first (see: GET "
-                             "/v1/queues)"});
+    problems_.push_back(
+        {std::string(unknown_queue_code), pointer,
+         "names the queue " + text::in_quotes(name) +
+             ", which this tenant does not have; apply it first, or start the worker "
+             "that defines it (see: GET /v1/queues)"});
     return nullptr;
   }
 

@@ -217,8 +217,9 @@ void ReferenceCheck::check_use(const Use& use, const Site& site) {
     return use.refuse("bad_reference", misplaced_secret);
   }
   if (name == "job" && is_running) {
-    if (use.path.size() == 1 || (use.path.size() == 2 && use.path[1] == "id")) return;
-    return use.refuse("bad_reference", "but job has only the field id");
+    if (use.path.size() == 1) return;
+    if (use.path.size() == 2 && (use.path[1] == "id" || use.path[1] == "first_id")) return;
+    return use.refuse("bad_reference", "but job has only the fields id and first_id");
   }
   const bool is_of_steps = name == "steps" && is_running;
   if (is_of_steps && !use.reference && use.path.size() < 3) {

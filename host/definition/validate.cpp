@@ -11,6 +11,7 @@
 #include <string_view>
 #include <utility>
 
+#include "host/definition/argument_check.hpp"
 #include "host/definition/arguments.hpp"
 #include "host/definition/flow_check.hpp"
 #include "host/definition/ignored_settings.hpp"
@@ -55,25 +56,15 @@ bool holds_literal(const json::value& value) {
                         *object, [](const auto& each) { return holds_literal(each.value()); }));
 }
 
-/// The schema check takes a reference for any type; an expression is made to look like one.
-void mask_expressions(json::value& value) {
-  if (json::array* array = value.if_array()) {
-    for (json::value& element : *array) mask_expressions(element);
-  }
-  json::object* object = value.if_object();
-  if (!object || object->contains("$literal")) return;
-  if (object->contains("$cel") || object->contains("$text")) (*object)["$ref"] = "";
-  for (auto& member : *object) mask_expressions(member.value());
-}
-
 class Judge {
  public:
   Judge(JobDefinition definition, const Catalogue& catalogue, const PolicyDefaults& defaults,
-        const Limits& limits, const Nesting& nesting)
+        const Limits& limits, Sender sender, const Nesting& nesting)
       : job_(std::move(definition)),
         catalogue_(catalogue),
         defaults_(defaults),
         limits_(limits),
+        sender_(sender),
         nesting_(nesting) {}
 
   Validated validated() &&;
@@ -114,6 +105,7 @@ class Judge {
   const Catalogue& catalogue_;
   const PolicyDefaults& defaults_;
   const Limits& limits_;
+  const Sender sender_;
   const Nesting nesting_;
   json::monotonic_resource memory_;
   StepsById by_id_;
@@ -136,7 +128,8 @@ Validated Judge::validated() && {
              limits_.steps_max + (job_.transaction ? 1 : 0) + (finally_of(job_) ? 1 : 0)) {
     refuse(steps, "too_many_steps",
            "has " + std::to_string(job_.steps.size()) + " steps; the limit is " +
-               std::to_string(limits_.steps_max) + ": split it into several jobs");
+               std::to_string(limits_.steps_max) +
+               ": split it into several jobs, or raise steps_max in [limits]");
   } else {
     ids();
     if (knows_predecessors()) {
@@ -237,7 +230,8 @@ void Judge::size(const text::JsonText& text, std::size_t bytes_max, const text::
   refuse(place, "too_large",
          "has " + std::to_string(text.view().size()) + " bytes; the limit is " +
              std::to_string(bytes_max) +
-             ": store large content elsewhere and pass a reference to it");
+             ": store large content elsewhere and pass a reference to it, or raise args_bytes_max "
+             "in [limits]");
 }
 
 void Judge::ids() {
@@ -316,7 +310,7 @@ void Judge::flow(StepIndex index, const StepGraph& graph, ReferenceCheck& refere
   const bool follows_pivot =
       pivot_ && !may_be_skipped(job_.steps[*pivot_]) && graph.precedes(*pivot_, index);
   const auto validate_body = [this](JobDefinition body, const Nesting& nesting) {
-    return Judge(std::move(body), catalogue_, defaults_, limits_, nesting).validated();
+    return Judge(std::move(body), catalogue_, defaults_, limits_, sender_, nesting).validated();
   };
   SharedFlow checked = check_flow({.job = job_,
                                    .step = index,
@@ -471,6 +465,7 @@ void Judge::args(StepIndex index, ReferenceCheck& references, const text::Place&
                                {.pointer = here.pointer(),
                                 .references_fit = step.args_have_references,
                                 .secrets_fit = !job_.secrets.empty()});
+  if (!verdict.problems.empty() && sender_ == Sender::knows_code && type->is_of_workers()) return;
   for (text::Problem& problem : verdict.problems) {
     // The warning that an expression is passed on as data explains this problem.
     const auto cause =
@@ -493,8 +488,9 @@ void Judge::output(ReferenceCheck& references) {
 }  // namespace
 
 Validated validate(JobDefinition definition, const Catalogue& catalogue,
-                   const PolicyDefaults& defaults, const Limits& limits) {
-  Validated validated = Judge(std::move(definition), catalogue, defaults, limits, {}).validated();
+                   const PolicyDefaults& defaults, const Limits& limits, Sender sender) {
+  Validated validated =
+      Judge(std::move(definition), catalogue, defaults, limits, sender, {}).validated();
   validated.definition.has_stable_keys = may_run_functions(validated.definition);
   return validated;
 }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -20,8 +21,13 @@ struct Validated {
   std::vector<text::Problem> warnings{};  // a step type that is not loaded (J8); see lint.hpp
 };
 
+/// An application that is deployed with its workers may send an argument that they do not know yet.
+/// Their schema does not refuse such a job, which then waits for newer workers (U4).
+enum class Sender : std::uint8_t { any, knows_code };
+
 /// Judges a definition whole and completes it from the catalogue (J2, J6, J7, J8).
 [[nodiscard]] Validated validate(JobDefinition definition, const Catalogue& catalogue,
-                                 const PolicyDefaults& defaults, const Limits& limits);
+                                 const PolicyDefaults& defaults, const Limits& limits,
+                                 Sender sender = Sender::any);
 
 }  // namespace stepd::engine

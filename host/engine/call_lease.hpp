@@ -5,17 +5,18 @@
 #include <string_view>
 
 #include "host/engine/engine.hpp"
-#include "host/rules/job_state.hpp"
+#include "host/rules/call_timeouts.hpp"
+#include "host/rules/step_bodies.hpp"
 
 namespace stepd::engine {
 
 /// Returns for how long after its worker's last answered ping a call may still be running (U15).
 /// The worker lets it run for its timeout, within `worker_outage`, and needs half of the session's
 /// lease to end it. A turn cannot do anything without its host.
-[[nodiscard]] inline Duration call_lease(const StepTypeSnapshot& type, Phase phase,
+[[nodiscard]] inline Duration call_lease(const JobState& job, const CallStarted& call,
                                          const EngineSettings& settings) {
-  if (type.is_function) return settings.worker_lease;
-  const Duration timeout = phase == Phase::compensate ? type.compensate_timeout : type.timeout;
+  if (is_function(job, call.step)) return settings.worker_lease;
+  const Duration timeout = timeouts_of_call(job, call.step, call.raised).timeout;
   const Duration patience =
       timeout == Duration{} ? settings.worker_outage : std::min(timeout, settings.worker_outage);
   return std::max(patience + settings.worker_lease / 2, settings.worker_lease);

@@ -69,6 +69,7 @@ struct BlobOffered {
   StepBlob::Kind kind = StepBlob::Kind::checkpoint;
   std::string key{};
   std::string bytes{};
+  std::vector<Spawn> spawns{};  // These jobs start in the commit of the checkpoint (W3).
 };
 
 /// An event is to be recorded, and given to whoever waits for it (W2).

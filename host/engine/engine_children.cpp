@@ -1,5 +1,4 @@
 #include <algorithm>
-#include <array>
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/engine/engine_state.hpp"
@@ -33,12 +32,8 @@ void inherit_permits(JobDefinition& child, const JobState& parent) {
   }
 }
 
-/// Only these step types of the database plugins start the jobs of an outbox (P16).
 bool starts_outbox_job(const StepDefinition& step, const Spawn& spawn) {
-  constexpr std::array<std::string_view, 8> types{
-      "sqlite.start",  "sqlite.mend",  "postgres.start", "postgres.mend",
-      "mariadb.start", "mariadb.mend", "mongodb.start",  "mongodb.mend"};
-  return spawn.key == outbox_child_key && std::ranges::count(types, step.type) > 0;
+  return spawn.key == outbox_child_key && starts_outbox_jobs(step.type);
 }
 
 /// The earlier run has used the keys of its `finally` and its deferred steps (A11).
@@ -131,6 +126,7 @@ JobDefinition Engine::State::define_child(const JobState& job, StepIndex step, c
   if (definition.enclosure) {
     definition.enclosure = enclosure_for(job, step, *std::move(definition.enclosure));
     definition.priority = job.priority;
+    definition.first_id = job.definition->first_id;
     if (definition.runs_on.empty() && !label_of(job, step).empty()) {
       definition.runs_on = runs_on_of(job, step);
     }

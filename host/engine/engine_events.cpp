@@ -37,6 +37,11 @@ bool awaits_first_check(const JobState& job) {
   return step && std::holds_alternative<Suspended>(job.steps[*step].condition);
 }
 
+/// A running call may start jobs with a checkpoint whenever its success could start them (W3).
+bool may_start_jobs(const JobState& job, const CallTrack& call) {
+  return is_in_call(job.steps[call.step]) && goes_on_with(job, call.step, Outcome{});
+}
+
 }  // namespace
 
 Verdict Engine::State::unreadable(JobId id) {
@@ -109,13 +114,18 @@ void Engine::State::on(BlobOffered& event) {
   ActiveJob* active = find(event.call.job);
   const CallTrack* track = calls.find(event.call);
   const bool is_alive = active && track && !track->over;
-  if (!is_alive) {
+  if (!is_alive || (!event.spawns.empty() && !may_start_jobs(active->state(), *track))) {
     effects.push_back({.action = AnswerBlob{event.call, event.reply, BlobStatus::fenced}});
     return;
   }
   // The call's own phase: its step may have been given up beside it.
   const StepIndex step = track->step;
   const Phase phase = track->phase;
+  if (!event.spawns.empty()) {
+    const auto count = static_cast<std::uint32_t>(event.spawns.size());
+    active->write({ChildrenSpawned{.step = step, .count = count}}, now.wall);
+    spawn(*active, step, event.spawns);
+  }
   active->draft().blobs.push_back(
       {event.kind, step, phase, std::move(event.key), std::move(event.bytes)});
   active->draft().effects.push_back(AnswerBlob{event.call, event.reply, BlobStatus::stored});

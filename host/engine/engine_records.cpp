@@ -32,12 +32,11 @@ void complete_turn(CallRequest& turn, const JobState& job, const Catalogue& cata
   turn.may_linger = expects_pools && may_linger(job.steps[turn.step_index]);
 }
 
-WorkerCall worker_call(const JobState& job, StepIndex step, const WorkerSlots::Slot& slot,
-                       const WorkerSlots& workers, const EngineSettings& settings) {
+WorkerCall worker_call(const JobState& job, const CallStarted& started,
+                       const WorkerSlots::Slot& slot, const WorkerSlots& workers,
+                       const EngineSettings& settings) {
   WorkerCall call{settings.worker_lease, settings.session_token, slot.is_suspect};
-  if (workers.has_call_leases(slot.pool)) {
-    call.lease = call_lease(*snapshot(job, step), job.steps[step].phase, settings);
-  }
+  if (workers.has_call_leases(slot.pool)) call.lease = call_lease(job, started, settings);
   return call;
 }
 
@@ -61,6 +60,9 @@ void complete_for_worker(CallRequest& call, const JobState& job, const EngineSet
   call.has_compensation = static_cast<bool>(job.definition->steps[call.step_index].compensation);
   const auto& enclosure = job.definition->enclosure;
   call.precedes_cleanup = finally_of(*job.definition) || (enclosure && enclosure->precedes_finally);
+  call.first_job = job.definition->first_id;
+  call.is_last_attempt = call.attempts_max != 0 && call.attempt >= call.attempts_max &&
+                         !is_retried_past_limit(job, call.step_index);
 }
 
 bool begins_backoff(const Entry& entry) {
@@ -221,8 +223,9 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   auto records = active.tallies ? tallied_records(active, step) : nullptr;
   Entries entries = start(active.state(), step, rulebook(), pool);
   if (auto* started = std::get_if<CallStarted>(&entries.back())) {
-    started->worker = pool != nullptr ? worker_call(active.state(), step, slot, workers, settings)
-                                      : host_call(active.state(), *started, *catalogue, settings);
+    started->worker = pool != nullptr
+                          ? worker_call(active.state(), *started, slot, workers, settings)
+                          : host_call(active.state(), *started, *catalogue, settings);
   }
   active.write(std::move(entries), now.wall);
   if (active.hand_over) active.hand_over->last_calls.erase(step);

@@ -13,6 +13,7 @@
 #include "host/model/database.hpp"
 #include "host/model/id.hpp"
 #include "host/model/message.hpp"
+#include "host/model/rare.hpp"
 #include "host/model/retry_policy.hpp"
 #include "host/model/secret.hpp"
 #include "host/text/json_text.hpp"
@@ -49,6 +50,14 @@ struct PoolWorkers {
   friend bool operator==(const PoolWorkers&, const PoolWorkers&) = default;
 };
 
+/// A worker's step type brings these definitions along, under its own name (U19).
+struct Declarations {
+  text::JsonText limit{};  // This and the next are whole documents, or empty.
+  text::JsonText queue{};
+  std::vector<std::string> queue_tenants{};
+  friend bool operator==(const Declarations&, const Declarations&) = default;
+};
+
 /// A step type as a value: what a plugin says of it, without a pointer into the plugin.
 struct StepType {
   std::string name{};  // "bank.transfer_out"
@@ -75,7 +84,8 @@ struct StepType {
   PoolState pool = PoolState::none;
   PoolWorkers workers{};
   bool is_function = false;              // It is a workflow function (H1).
-  std::optional<Connector> connector{};  // Other hosts are not told of this.
+  std::optional<Connector> connector{};  // Other hosts are not told of this and the next.
+  Rare<Declarations> declared{};
 
   [[nodiscard]] bool is_of_workers() const { return pool != PoolState::none; }
   /// Returns the build that `pin: exact` records.

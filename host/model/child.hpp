@@ -1,5 +1,7 @@
 #pragma once
 
+#include <algorithm>
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -29,6 +31,14 @@ struct ParentLink {
 /// The name under which the database plugins start a job that an application has committed in its
 /// outbox (P16).
 inline constexpr std::string_view outbox_child_key = "from the outbox";
+
+/// Only these step types of the database plugins start the jobs of an outbox (P16).
+[[nodiscard]] inline bool starts_outbox_jobs(std::string_view type) {
+  constexpr std::array<std::string_view, 8> types{
+      "sqlite.start",  "sqlite.mend",  "postgres.start", "postgres.mend",
+      "mariadb.start", "mariadb.mend", "mongodb.start",  "mongodb.mend"};
+  return std::ranges::count(types, type) > 0;
+}
 
 /// What a step with bodies tells every body below it (B1). The store keeps one set for each step.
 struct BodyMarks {

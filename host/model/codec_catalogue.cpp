@@ -32,7 +32,7 @@ void build_fields(A& archive, typename A::template Field<StepType> type,
   auto& [name, version, accepts_from, kind, offers_probe, not_repeatable, retry, compensate_retry,
          timeout, heartbeat, compensate_timeout, args_schema, output_schema, title, description,
          plugin, module, message_saga, hears, elsewhere, read_only, pool, workers, is_function,
-         connector] = type;
+         connector, declared] = type;
   archive(name, version, accepts_from, kind, retry, compensate_retry, timeout, heartbeat);
   archive(compensate_timeout, title, description, plugin, module);
   archive.flags(offers_probe, not_repeatable, message_saga);

@@ -72,6 +72,7 @@ bool step_has_runs_on(const StepDefinition& step) {
 }
 
 std::uint64_t lowest_version_for(const JobDefinition& job) {
+  if (job.first_id != JobId{} || !job.expected_errors.empty()) return 19;
   if (job.origin && job.origin->resumption) return 18;
   if (!job.runs_on.empty() || std::ranges::any_of(job.steps, step_has_runs_on)) return 18;
   if (job.has_stable_keys || (job.origin && job.origin->operations)) return 17;
@@ -123,6 +124,7 @@ std::string encode(const JobDefinition& definition) {
   writer.since(12, definition.dtm, definition.is_own);
   writer.since(17, definition.has_stable_keys);
   writer.since(18, definition.runs_on);
+  writer.since(19, definition.first_id, definition.expected_errors);
   return writer.take();
 }
 
@@ -145,6 +147,7 @@ JobDefinition decode_definition(std::string_view bytes) {
   reader.since(12, definition.dtm, definition.is_own);
   reader.since(17, definition.has_stable_keys);
   reader.since(18, definition.runs_on);
+  reader.since(19, definition.first_id, definition.expected_errors);
   reader.end();
   check_predecessors(definition, reader);
   return definition;

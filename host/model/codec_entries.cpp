@@ -77,11 +77,19 @@ void fields(A& archive, typename A::template Field<ArgumentsResolved> entry) {
 }
 
 template <class A>
+void fields(A& archive, typename A::template Field<CallTimeouts> timeouts) {
+  auto& [timeout, heartbeat] = timeouts;
+  archive(timeout, heartbeat);
+}
+
+template <class A>
 void fields(A& archive, typename A::template Field<CallStarted> entry) {
-  auto& [step, phase, call, attempt, calls, version, module, request_timeout, worker] = entry;
+  auto& [step, phase, call, attempt, calls, version, module, request_timeout, worker, raised] =
+      entry;
   archive(step, phase, call, attempt, calls, version, module);
   archive.since(15, request_timeout);
   archive.since(16, worker.lease, worker.session_token, worker.is_suspect);
+  archive.since(19, raised);
 }
 
 template <class A>
@@ -285,6 +293,7 @@ bool is_of_deferral(const Entry& entry) {
 
 /// The oldest version that can hold it.
 std::uint64_t version_of(const Entry& entry) {
+  if (const auto* call = std::get_if<CallStarted>(&entry); call && call->raised) return 19;
   if (std::holds_alternative<LabelResolved>(entry)) return 18;
   if (is_of_deferral(entry)) return 17;
   if (is_of_worker(entry)) return 16;

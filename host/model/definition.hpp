@@ -178,6 +178,10 @@ struct JobDefinition {
   bool has_stable_keys = false;
   // It applies to the steps that have none, and is a template only until the arguments are known.
   text::JsonText runs_on{};
+  // The outermost job goes back to this job through resumes and partial reruns (J17). It is zero if
+  // the outermost job is the first itself.
+  JobId first_id{};
+  std::vector<std::string> expected_errors{};  // These first causes ask for no attention (P16).
   friend bool operator==(const JobDefinition&, const JobDefinition&) = default;
 };
 

@@ -49,6 +49,7 @@ struct CallStarted {
   ModuleHash module{};
   Duration request_timeout{};  // A service may work on the call so long. If zero, C8 ignores it.
   WorkerCall worker{};
+  Rare<CallTimeouts> raised{};  // The call has these in place of its step's recorded ones (A5).
   friend bool operator==(const CallStarted&, const CallStarted&) = default;
 };
 

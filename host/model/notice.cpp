@@ -57,6 +57,12 @@ constexpr auto notice_catalogue = std::to_array<NoticeKind>({
     {NoticeCode::cancelled_by_return, "cancelled_by_return",
      "the function returned before it had the result of {}, so that was cancelled or undone; to "
      "keep its effect, await it before the return"},
+    {NoticeCode::event_set_aside, "event_set_aside",
+     "a retry has set {} aside, because it does not fit its type; the function waits for another "
+     "event until the original deadline"},
+    {NoticeCode::submits_dropped, "submits_dropped",
+     "a call did not succeed, so its jobs and messages were dropped, but its checkpoint skips some "
+     "of them; check what is missing, and pass such jobs to call.save"},
 });
 static_assert(std::ranges::is_sorted(notice_catalogue, {}, &NoticeKind::code));
 static_assert(static_cast<std::size_t>(notice_catalogue.back().code) + 1 ==
@@ -85,9 +91,11 @@ std::string message_of(const Notice& notice) {
 bool has_notice(std::span<const Notice> notices, const Notice& notice) {
   // Each loser of a function's races may have left an effect of its own.
   int room = notice.code == NoticeCode::loser_in_doubt ? 20 : 1;
+  const bool is_of_operator =
+      notice.code == NoticeCode::arguments_accepted || notice.code == NoticeCode::event_set_aside;
   for (const Notice& each : notices) {
     if (each.code != notice.code || each.step != notice.step) continue;
-    if (notice.code != NoticeCode::arguments_accepted) --room;
+    if (!is_of_operator) --room;
     if (room == 0 || each.subject == notice.subject) return true;
   }
   return false;

@@ -32,6 +32,8 @@ enum class NoticeCode : std::uint8_t {
   arguments_accepted,
   events_unused,
   cancelled_by_return,
+  event_set_aside,
+  submits_dropped,
 };
 
 /// A row of the catalogue.
@@ -52,8 +54,8 @@ inline constexpr std::string_view notice_below_tag = "stepd:notice_below";
 [[nodiscard]] std::optional<NoticeCode> parse_notice_code(std::string_view name);
 [[nodiscard]] std::string message_of(const Notice& notice);
 
-/// Returns whether the notice would be a repeat. A step has each code once, but up to 20 losers
-/// and all accepted changes.
+/// Returns whether the notice would be a repeat. A step has each code once, but up to 20 losers,
+/// and all changes and events that an operator has accepted or set aside.
 [[nodiscard]] bool has_notice(std::span<const Notice> notices, const Notice& notice);
 
 /// A notice is stored as a verb of stepd, so hosts of release 1.1 can share the store.

@@ -182,6 +182,13 @@ struct WorkerCall {
   friend bool operator==(const WorkerCall&, const WorkerCall&) = default;
 };
 
+/// These bound one call, and its silence. Zero means that there is no bound.
+struct CallTimeouts {
+  Duration timeout{};
+  Duration heartbeat{};
+  friend bool operator==(const CallTimeouts&, const CallTimeouts&) = default;
+};
+
 /// One step as the fold over the journal leaves it.
 struct StepState {
   Phase phase = Phase::execute;
@@ -227,6 +234,9 @@ struct StepState {
   WorkerCall worker{};
   Rare<std::vector<ModuleHash>> yielded_by{};  // These builds have missed a patch (H3).
   text::JsonText runs_on{};                    // See LabelResolved.
+  Rare<CallTimeouts> raised{};                 // See CallStarted.
+  Rare<std::string>
+      accepted_once{};  // A retry has accepted this for the function's next turn (H3).
   friend bool operator==(const StepState&, const StepState&) = default;
 };
 

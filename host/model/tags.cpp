@@ -67,6 +67,10 @@ std::vector<std::string> tags_of(const JobDefinition& job) {
   if (job.submitter.starts_with(job_submitter_prefix)) {
     tags.push_back(tag_text(submitter_tag, job.submitter));
   }
+  if (job.first_id != JobId{} && !job.enclosure && job.origin &&
+      job.origin->kind == Origin::Kind::rerun) {
+    tags.push_back(tag_text(first_id_tag, to_text(job.first_id)));
+  }
   return tags;
 }
 

@@ -25,6 +25,8 @@ inline constexpr std::string_view submitter_tag = "submitted_by";
 inline constexpr std::string_view retried_tag_text = "stepd:retried=true";
 /// A body with such a step has this tag, whose value is the id of the outermost job.
 inline constexpr std::string_view retried_below_tag = "stepd:retried_below";
+/// A resumed or partly rerun job has its `first_id` in this tag (J17).
+inline constexpr std::string_view first_id_tag = "stepd:first_id";
 
 [[nodiscard]] std::string tag_text(std::string_view name, std::string_view value);
 

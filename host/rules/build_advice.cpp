@@ -41,6 +41,19 @@ std::string advice_on_fixed_build(const JobState& job, StepIndex step, const Cat
   return stays + " until `stepctl job retry` moves it to the deployed build " + loaded->plugin;
 }
 
+std::string advice_on_timeout(const JobState& job, StepIndex step, const Catalogue& catalogue) {
+  const StepDefinition& definition = job.definition->steps[step];
+  const StepState& state = job.steps[step];
+  if (state.last_error.code != timed_out_code || has_bodies(job, step) ||
+      state.phase != Phase::execute || catalogue.connectors.contains(definition.type)) {
+    return {};
+  }
+  if (definition.timeout || definition.heartbeat) {
+    return ". The job sets this timeout itself, so a deploy does not change it";
+  }
+  return ". If the step needs more time, raise its timeout and deploy; this job then gets it too";
+}
+
 bool is_pinned_to_plugin(const JobState& job, StepIndex step) {
   const StepTypeSnapshot* recorded = snapshot(job, step);
   return recorded != nullptr && recorded->build && !is_pool_build(*recorded->build);

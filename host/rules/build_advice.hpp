@@ -22,4 +22,8 @@ namespace stepd::engine {
 /// Says what to do when the build to which the step is pinned cannot take its call.
 [[nodiscard]] std::string advice_on_missing_build(const JobState& job, StepIndex step);
 
+/// Returns a further sentence for a step whose last call has timed out, and nothing for others.
+[[nodiscard]] std::string advice_on_timeout(const JobState& job, StepIndex step,
+                                            const Catalogue& catalogue);
+
 }  // namespace stepd::engine

@@ -15,6 +15,7 @@
 #include "host/rules/request_rules.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
+#include "host/rules/unfit_arguments.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -247,7 +248,7 @@ class CallEnd {
                outcome_.error.code == effect_left_code) {
       entries_.push_back(after(Left{}));
     } else if (is_turn() && is_workflow_changed(outcome_.kind, outcome_.error)) {
-      try_another_build(ParkReason::workflow_changed);
+      end_changed_turn();
     } else if (is_turn() && is_patch_missed(outcome_.kind, outcome_.error)) {
       const std::optional<Duration>& pause = outcome_.retry_after;
       entries_.emplace_back(pause ? after(Retrying{{rules_.now + *pause, *pause}})
@@ -339,6 +340,20 @@ class CallEnd {
     entries_.push_back(std::move(entry));
   }
 
+  /// A retry may have accepted the differences of this turn beforehand (H3).
+  void end_changed_turn() {
+    const std::string change = change_in(outcome_.error);
+    const Notice accepted{NoticeCode::arguments_accepted, index_, change};
+    if (!step_.accepted_once || *step_.accepted_once != any_changed_arguments || change.empty() ||
+        has_notice(job_.notices, accepted)) {
+      return try_another_build(ParkReason::workflow_changed);
+    }
+    add_notice(accepted);
+    StepMoved entry = after(Ready{});
+    entry.attempts = step_.attempts;
+    entries_.emplace_back(std::move(entry));
+  }
+
   /// This build does not fit the function's history or the input, which uses no attempt (H3, U4).
   void try_another_build(ParkReason if_none) {
     StepMoved entry = after(Ready{});
@@ -358,7 +373,7 @@ class CallEnd {
     if (pivot_given_up) return surrender_as(std::move(entry), AbandonReason::cancel);
     const RetryPolicy& policy = policy_of(type_, step_.phase);
     if (!policy.allows_another(entry.attempts) &&
-        (!job_.past_pivot || limits_cleanup() || is_caught_outside(job_, entry, error()))) {
+        (!is_retried_past_limit(job_, index_) || is_caught_outside(job_, entry, error()))) {
       return surrender_as(std::move(entry), AbandonReason::attempts_used_up);
     }
     Duration wait =
@@ -366,12 +381,6 @@ class CallEnd {
     if (outcome_.retry_after) wait = std::max(wait, *outcome_.retry_after);
     entry.to = Retrying{{rules_.now + wait, wait}};
     push_watched(std::move(entry));
-  }
-
-  /// A step of a cleanup is tried without end, unless its own `retry` says otherwise (C5).
-  [[nodiscard]] bool limits_cleanup() const {
-    return cleans_up(*job_.definition) &&
-           job_.definition->steps[index_].retry.attempts_max.has_value();
   }
 
   /// A compensation that fails again and again is to be seen by somebody (C5), and so is a bug in a
@@ -474,6 +483,11 @@ class CallEnd {
 
 }  // namespace
 
+bool is_retried_past_limit(const JobState& job, StepIndex step) {
+  return job.past_pivot &&
+         !(cleans_up(*job.definition) && job.definition->steps[step].retry.attempts_max);
+}
+
 bool goes_on_with(const JobState& job, StepIndex step, const Outcome& outcome) {
   const StepState& state = job.steps[step];
   const auto* stopping = std::get_if<Stopping>(&state.condition);
@@ -490,6 +504,10 @@ bool goes_on_with(const JobState& job, StepIndex step, const Outcome& outcome) {
 Entries call_over(const JobState& job, StepIndex step, const Outcome& outcome,
                   const Rulebook& rules) {
   if (transaction_of(*job.definition) == step) return check_back_over(job, step, outcome, rules);
+  if (outcome.kind == OutcomeKind::refused) {
+    const auto unfit = as_bad_input(job, step, outcome, rules.catalogue);
+    if (unfit) return CallEnd{job, step, *unfit, rules}.entries();
+  }
   return CallEnd{job, step, outcome, rules}.entries();
 }
 

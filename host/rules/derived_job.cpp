@@ -121,6 +121,8 @@ class Deriving {
       made_.derivation.message_id = message->id;
       made_.derivation.subscriber = message->subscriber;
     }
+    const JobId first = old_.first_id != JobId{} ? old_.first_id : job_.id;
+    made_.definition.first_id = prepared().resumed || from ? first : JobId{};
     begin(from);
     if (prepared().resumed) {
       resume(*prepared().resumed);
@@ -148,6 +150,7 @@ class Deriving {
     made_.definition.key_root.clear();
     made_.definition.origin.emplace(origin).resumption->entries.clear();
     made_.derivation.newest_rerun_seen = JobId{};  // Any earlier rerun has taken over the work.
+    made_.derivation.resumes = true;
     add_resumed_entries(made_.first_row, origin);
     // Only what an earlier rerun has kept from a successful job can still be undone.
     std::set<JobId> sources;
@@ -174,7 +177,7 @@ class Deriving {
     }
   }
 
-  /// The whole job runs again as another version of its workflow; its links stay (V4).
+  /// The job runs again, or is resumed, as another version of its workflow; its links stay (V4).
   void use_replacement() {
     JobDefinition& job = made_.definition;
     const JobDefinition& latest = *verb_.replacement;
@@ -189,6 +192,7 @@ class Deriving {
     if (job.admission) job.admission->queue.clear();
     if (latest.admission) job.admission.ensure().queue = latest.admission->queue;
     if (latest.deadline) job.deadline = latest.deadline;
+    if (!latest.expected_errors.empty()) job.expected_errors = latest.expected_errors;
   }
 
   Made undo() {

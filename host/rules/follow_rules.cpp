@@ -6,6 +6,7 @@
 #include "host/model/resumption.hpp"
 #include "host/rules/abandoned_race.hpp"
 #include "host/rules/body_rules.hpp"
+#include "host/rules/call_timeouts.hpp"
 #include "host/rules/deferred_steps.hpp"
 #include "host/rules/dtm_verbs.hpp"
 #include "host/rules/function_rules.hpp"
@@ -16,6 +17,7 @@
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
+#include "host/rules/unfit_arguments.hpp"
 #include "host/rules/wait_rules.hpp"
 #include "host/rules/withdrawn_builds.hpp"
 
@@ -279,6 +281,51 @@ Resolution resolved_for(const JobState& job, StepIndex step, const StepType& typ
   return resolve_args(job, step, anything, rules.args_bytes_max, rules.now);
 }
 
+/// Returns one of this host's plugins whose schema takes the step's arguments as they are written.
+const StepType* build_for_arguments(const JobState& job, StepIndex step,
+                                    const Catalogue& catalogue) {
+  const StepTypeSnapshot& recorded = known_snapshot(job, step);
+  const auto fits = [&](const StepType& type, bool withdrawn) {
+    return !withdrawn && !type.elsewhere && !type.is_of_workers() &&
+           may_run(type, recorded, job.definition->pin) &&
+           (type.version != recorded.version || !misfit_after_deploy(job, step, type));
+  };
+  return first_build(catalogue, job.definition->steps[step].type, fits);
+}
+
+/// The arguments of a step's first call, and the build that gets them.
+struct FirstCall {
+  const StepType* build = nullptr;  // It is null if no build takes them.
+  Resolution args{};
+};
+
+FirstCall first_call(const JobState& job, StepIndex step, const StepType& type,
+                     const Rulebook& rules) {
+  FirstCall call{.build = &type, .args = resolved_for(job, step, type, rules)};
+  if (!std::holds_alternative<Error>(call.args) || type.is_of_workers()) return call;
+  auto misfit = misfit_after_deploy(job, step, type);
+  if (!misfit) return call;
+  const StepType* other = build_for_arguments(job, step, rules.catalogue);
+  if (other == nullptr) return {.args = *std::move(misfit)};
+  return {.build = other, .args = resolved_for(job, step, *other, rules)};
+}
+
+/// Ends or parks a step whose arguments cannot be resolved, or do not fit.
+Entries without_arguments(const JobState& job, StepIndex step, FirstCall call) {
+  Error error = std::get<Error>(std::move(call.args));
+  const Phase phase = job.steps[step].phase;
+  if (phase == Phase::execute && call.build != nullptr) {
+    Entries entries;
+    give_up(entries, job,
+            {step, moved(job, step, Ready{}), AbandonReason::bad_arguments, std::move(error)});
+    return entries;
+  }
+  const ParkReason reason = phase == Phase::execute      ? ParkReason::bad_input
+                            : phase == Phase::compensate ? ParkReason::compensation_ended
+                                                         : ParkReason::effect_in_doubt;
+  return {moved(job, step, Parked{reason, std::move(error)})};
+}
+
 /// A build that takes a step over may write where the recorded one only read (B7).
 void withdraw_read_only(Entries& entries, const JobState& job, StepIndex step,
                         const StepType& build) {
@@ -322,6 +369,12 @@ Entries follow(const JobState& job, const Rulebook& rules, ConditionBudget& budg
 
 bool has_untried_build(const JobState& job, StepIndex step, const Catalogue& catalogue) {
   const StepState& state = job.steps[step];
+  // A step that has parked before its first call has no build on record.
+  if (state.last_call == 0) {
+    const StepType* next = pinned_build(job, step, catalogue);
+    return (next != nullptr && next->is_of_workers()) ||
+           build_for_arguments(job, step, catalogue) != nullptr;
+  }
   const auto is_untried = [&](const StepType& type, bool withdrawn) {
     return !withdrawn && type.pool != PoolState::vacant && type.module != state.module &&
            std::ranges::count(state.changed_in, type.module) == 0 &&
@@ -360,8 +413,8 @@ Obstacle obstacle(const JobState& job, StepIndex step, const Catalogue& catalogu
 std::optional<text::JsonText> next_args(const JobState& job, StepIndex step,
                                         const Rulebook& rules) {
   if (!needs_resolving(job, step)) return args_of(job, step);
-  Resolution resolution = resolved_for(job, step, *build_for(job, step, rules.catalogue), rules);
-  auto* args = std::get_if<text::JsonText>(&resolution);
+  FirstCall call = first_call(job, step, *build_for(job, step, rules.catalogue), rules);
+  auto* args = std::get_if<text::JsonText>(&call.args);
   return args != nullptr ? std::optional(std::move(*args)) : std::nullopt;
 }
 
@@ -370,26 +423,21 @@ Entries start(const JobState& job, StepIndex step, const Rulebook& rules, const 
   const StepState& state = job.steps[step];
   const StepType* type = pool != nullptr ? pool : build_for(job, step, rules.catalogue);
   if (needs_resolving(job, step)) {
-    Resolution resolution = resolved_for(job, step, *type, rules);
-    if (auto* error = std::get_if<Error>(&resolution)) {
-      if (state.phase != Phase::execute) {
-        const ParkReason reason = state.phase == Phase::compensate ? ParkReason::compensation_ended
-                                                                   : ParkReason::effect_in_doubt;
-        entries.push_back(moved(job, step, Parked{reason, std::move(*error)}));
-        return entries;
-      }
-      give_up(entries, job,
-              {step, moved(job, step, Ready{}), AbandonReason::bad_arguments, std::move(*error)});
-      return entries;
+    FirstCall call = first_call(job, step, *type, rules);
+    if (std::holds_alternative<Error>(call.args)) {
+      return without_arguments(job, step, std::move(call));
     }
-    auto& args = std::get<text::JsonText>(resolution);
+    type = call.build;
+    auto& args = std::get<text::JsonText>(call.args);
     if (args != args_of(job, step)) entries.push_back(ArgumentsResolved{step, std::move(args)});
   }
   const text::JsonText& given =
       entries.empty() ? args_of(job, step) : std::get<ArgumentsResolved>(entries.front()).args;
-  const Duration request_timeout = type->is_of_workers() && !type->connector
-                                       ? Duration{}
-                                       : request_timeout_of(job, step, given, rules.catalogue);
+  Rare<CallTimeouts> raised = raised_timeouts(job, step, *type);
+  const Duration request_timeout =
+      type->is_of_workers() && !type->connector
+          ? Duration{}
+          : request_timeout_of(job, step, given, rules.catalogue, raised);
   if (state.phase == Phase::execute) {
     withdraw_read_only(entries, job, step, *type);
     adopt_compensation(entries, job, step, *type, rules);
@@ -401,7 +449,8 @@ Entries start(const JobState& job, StepIndex step, const Rulebook& rules, const 
                                 .calls = state.calls + 1,
                                 .version = type->version,
                                 .module = type->module,
-                                .request_timeout = request_timeout});
+                                .request_timeout = request_timeout,
+                                .raised = std::move(raised)});
   return entries;
 }
 
@@ -411,6 +460,7 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
   const StepTypeSnapshot& type = known_snapshot(job, step);
   const bool compensates = state.phase == Phase::compensate;
   const std::optional<JobId> undone = undone_job(definition);
+  const CallTimeouts timeouts = timeouts_of_call(job, step, state.raised);
   CallRequest request{.id = {job.id, state.last_call},
                       .epoch = epoch,
                       .tenant = definition.tenant,
@@ -424,8 +474,8 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
                       .attempt = state.attempts + 1,
                       .attempts_max = policy_of(type, state.phase).attempts_max,
                       .outcome_unknown = state.in_doubt,
-                      .timeout = compensates ? type.compensate_timeout : type.timeout,
-                      .heartbeat = type.heartbeat,
+                      .timeout = timeouts.timeout,
+                      .heartbeat = timeouts.heartbeat,
                       .step_timeout = step_timeout_of(job, step),
                       .args = args_of(job, step),
                       .own_output = state.phase == Phase::execute ? text::JsonText{} : state.output,

@@ -9,6 +9,15 @@
 #include "host/text/json_cursor.hpp"
 
 namespace stepd::engine {
+namespace {
+
+std::string name_in_details(const Error& error, std::string_view field) {
+  constexpr std::size_t name_bytes_max = 300;
+  const std::string_view name = text::child(error.details.view(), field);
+  return name.starts_with('"') && name.size() <= name_bytes_max ? text::unquoted(name) : "";
+}
+
+}  // namespace
 
 void note_unfit_build(JobState& job, const CallEnded& entry) {
   StepState& step = job.steps[entry.step];
@@ -23,6 +32,7 @@ void note_unfit_build(JobState& job, const CallEnded& entry) {
   }
   if (entry.outcome != OutcomeKind::not_started) {
     step.unfit_since.reset();
+    if (step.accepted_once) step.accepted_once = {};
   } else if ((is_pool_build(step.module) && entry.error.code == pool_unfit_code) ||
              entry.error.code == type_missing_code) {
     step.unfit_since = step.unfit_since.value_or(job.last_at);
@@ -56,16 +66,23 @@ std::optional<std::string> missing_type_of(const StepState& step) {
   return type.starts_with('"') ? std::optional(text::unquoted(type)) : std::nullopt;
 }
 
+std::string change_in(const Error& error) { return name_in_details(error, "change"); }
+
 std::string parked_change(const StepState& step) {
-  constexpr std::size_t name_bytes_max = 300;
   const auto* parked = std::get_if<Parked>(&step.condition);
   if (parked == nullptr || parked->reason != ParkReason::workflow_changed) return {};
-  const std::string_view name = text::child(parked->error.details.view(), "change");
-  return name.starts_with('"') && name.size() <= name_bytes_max ? text::unquoted(name) : "";
+  return change_in(parked->error);
+}
+
+std::string mistyped_event(const StepState& step) {
+  if (step.last_error.code != "bad_result") return {};
+  const std::string wait = name_in_details(step.last_error, "event");
+  return wait.empty() ? wait : "event " + wait;
 }
 
 text::JsonText accepted_changes(const JobState& job, StepIndex step) {
-  std::string list;
+  const Rare<std::string>& once = job.steps[step].accepted_once;
+  std::string list = once ? "[" + text::in_quotes(*once) : "";
   for (const Notice& notice : job.notices) {
     if (notice.code != NoticeCode::arguments_accepted || notice.step != step) continue;
     list.append(list.empty() ? "[" : ",") += text::in_quotes(notice.subject);

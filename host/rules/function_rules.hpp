@@ -5,6 +5,8 @@
 #include <string_view>
 #include <vector>
 
+#include "host/model/verb.hpp"
+#include "host/rules/body_rules.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/rules/why.hpp"
 
@@ -19,6 +21,10 @@ inline constexpr std::string_view type_missing_code = "type_missing";
 /// This is the verb of the journal entry, the code of the reason, and the code of the error with
 /// which a body that has succeeded passes its flag to its parent.
 inline constexpr std::string_view hidden_effect_code = "hidden_effect";
+/// A journal entry with this verb has, as its reason, what a retry accepts in the next turn only.
+inline constexpr std::string_view accept_verb = "accept";
+/// That reason stands for whichever arguments differ in that turn (H3).
+inline constexpr std::string_view any_changed_arguments = "changed arguments";
 
 [[nodiscard]] inline bool is_patch_missed(OutcomeKind kind, const Error& error) {
   return kind == OutcomeKind::not_started && error.code == patch_missed_code;
@@ -42,13 +48,23 @@ void note_unfit_build(JobState& job, const CallEnded& entry);
 /// Returns the step type for which a function waits before it repeats its turn.
 [[nodiscard]] std::optional<std::string> missing_type_of(const StepState& step);
 
-/// Returns the SDK's name for the changed arguments over which the step has parked, or nothing.
+/// Returns the SDK's name for the changed arguments that the error reports, or nothing.
+[[nodiscard]] std::string change_in(const Error& error);
+/// Does the same for the error over which the step has parked.
 [[nodiscard]] std::string parked_change(const StepState& step);
+/// Returns "event NAME" if the last turn has failed on the type of that wait's event (H14).
+[[nodiscard]] std::string mistyped_event(const StepState& step);
 /// Returns the JSON list of the names that an operator has accepted, or an empty text.
 [[nodiscard]] text::JsonText accepted_changes(const JobState& job, StepIndex step);
 
 /// Returns whether the step is a function that will get another turn when a result arrives.
 [[nodiscard]] bool is_between_turns(const JobState& job, StepIndex step);
+
+[[nodiscard]] inline bool accepts_waiting_function(const JobState& job, StepIndex step,
+                                                   const Verb& retry) {
+  return retry.retry_mode == Verb::RetryMode::accept_arguments && is_between_turns(job, step) &&
+         waits_for_bodies(job, step);
+}
 
 /// Returns the entry that flags the job, or ends the flag if `fact` is empty.
 [[nodiscard]] Entry hidden_effect_entry(StepIndex step, std::string fact);

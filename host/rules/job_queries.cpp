@@ -3,9 +3,39 @@
 
 #include "host/definition/step_graph.hpp"
 #include "host/rules/job_state.hpp"
+#include "host/rules/step_bodies.hpp"
 
 /// These functions answer questions about a job's state. `job_state.cpp` builds that state.
 namespace stepd::engine {
+namespace {
+
+/// A step with bodies passes on the error of one of them, whatever its own effect is by then.
+bool has_ended_cleanly(const JobState& job, StepIndex step, const Cause& cause) {
+  const StepState& state = job.steps[step];
+  if (std::holds_alternative<Left>(state.condition) || state.children.requests_due) return false;
+  if (job.definition->steps[step].flow || is_function(job, step)) return true;
+  if (state.unanswered && state.effect != Effect::done) return false;
+  if (step != cause.step) {
+    return state.effect != Effect::possible || std::holds_alternative<Compensated>(state.condition);
+  }
+  const auto* abandoned = std::get_if<Abandoned>(&state.condition);
+  return abandoned != nullptr && abandoned->reason == AbandonReason::refused &&
+         state.effect == Effect::none;
+}
+
+/// The job has rolled back for one of its `expected_errors`, and nothing is left or in doubt (P16).
+bool has_ended_as_expected(const JobState& job) {
+  if (!job.cause || job.cause->kind != Cause::Kind::step_abandoned ||
+      std::ranges::count(job.definition->expected_errors, job.cause->error.code) == 0) {
+    return false;
+  }
+  for (StepIndex step = 0; step < job.steps.size(); ++step) {
+    if (!has_ended_cleanly(job, step, *job.cause)) return false;
+  }
+  return true;
+}
+
+}  // namespace
 
 const StepTypeSnapshot* snapshot(const JobState& job, StepIndex step) {
   const auto late = job.late_snapshots.find(step);
@@ -71,7 +101,8 @@ const text::JsonText& args_of(const JobState& job, StepIndex step) {
 bool failed_after_commit(const JobState& job) {
   if (job.settled != SettledState::failed && job.settled != SettledState::compensated) return false;
   const JobDefinition& definition = *job.definition;
-  return (definition.transaction || definition.from_outbox) && !undone_job(definition);
+  return (definition.transaction || definition.from_outbox) && !undone_job(definition) &&
+         !has_ended_as_expected(job);
 }
 
 bool can_reuse_keys(const JobState& job) {

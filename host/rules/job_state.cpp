@@ -77,6 +77,7 @@ class Fold {
     step.last_call = entry.call;
     step.request_timeout = entry.request_timeout;
     step.worker = entry.worker;
+    if (step.raised || entry.raised) step.raised = entry.raised;
     step.children.news = false;
     if (step.has_unseen_event && job_.definition->steps[entry.step].type != event_step_type) {
       step.has_unseen_event = false;
@@ -109,6 +110,10 @@ class Fold {
       if (!is_recalled_race(step)) step.last_error = {};
     } else {
       step.last_error = entry.error;
+      if (entry.outcome == OutcomeKind::timed_out && entry.error.code.empty()) {
+        step.last_error.code = timed_out_code;
+        step.last_error.message = "the call has exceeded its timeout or heartbeat timeout";
+      }
     }
   }
 
@@ -186,7 +191,14 @@ class Fold {
 
   void operator()(const OperatorActed& entry) const {
     if (entry.verb == hidden_effect_code) return apply_hidden_effect(job_, entry);
-    if (auto notice = notice_in(entry)) return job_.notices.push_back(*std::move(notice));
+    if (entry.verb == accept_verb && entry.step) {
+      job_.steps[*entry.step].accepted_once = entry.reason;
+      return;
+    }
+    if (auto notice = notice_in(entry)) {
+      if (notice->code == NoticeCode::arguments_accepted) job_.steps[notice->step].changed_in = {};
+      return job_.notices.push_back(*std::move(notice));
+    }
     if ((job_.definition->message || job_.definition->enclosure) && entry.verb == "retry")
       job_.chain_restarted = true;
     if (entry.verb == "retry") {

@@ -10,6 +10,7 @@
 #include "host/model/worker_pool.hpp"
 #include "host/rules/abandoned_race.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/call_timeouts.hpp"
 #include "host/rules/job_machine.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
@@ -191,14 +192,12 @@ Duration step_timeout_of(const JobState& job, StepIndex step) {
 }
 
 Duration request_timeout_of(const JobState& job, StepIndex step, const text::JsonText& args,
-                            const Catalogue& catalogue) {
+                            const Catalogue& catalogue, const Rare<CallTimeouts>& raised) {
   const StepDefinition& definition = job.definition->steps[step];
   const Connector* connector = writing_connector(job, step, args, catalogue);
   if (connector == nullptr || (connector->has_barrier && !definition.compensation)) return {};
   if (connector->is_remote) {
-    const StepTypeSnapshot& type = known_snapshot(job, step);
-    const bool executes = job.steps[step].phase == Phase::execute;
-    return std::max(connector->timeout, executes ? type.timeout : type.compensate_timeout);
+    return std::max(connector->timeout, timeouts_of_call(job, step, raised).timeout);
   }
   if (runs_program(definition)) return connector->timeout;
   const std::string_view given = text::child(args.view(), "timeout");

@@ -17,7 +17,8 @@ namespace stepd::engine {
 /// Returns how long the service may work on the step's next call. It is zero if the step is no
 /// connector's, if the call only reads, or if a barrier shuts out a late request.
 [[nodiscard]] Duration request_timeout_of(const JobState& job, StepIndex step,
-                                          const text::JsonText& args, const Catalogue& catalogue);
+                                          const text::JsonText& args, const Catalogue& catalogue,
+                                          const Rare<CallTimeouts>& raised = {});
 
 /// Returns whether an orderly stop lets the step's present call finish (A12).
 [[nodiscard]] bool is_writing_request(const JobState& job, StepIndex step,

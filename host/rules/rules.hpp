@@ -109,6 +109,10 @@ void take_timeout(Entries& entries, const JobState& job, StepIndex step,
 [[nodiscard]] bool is_about_transaction(const JobState& job, const Verb& verb);
 [[nodiscard]] Decision asked_of_transaction(const JobState& job, const Verb& verb);
 
+/// The step is retried even after its attempts are used up, because its job is past a pivot (C4).
+/// That holds for a step of a cleanup too, unless its own `retry` says otherwise (C5).
+[[nodiscard]] bool is_retried_past_limit(const JobState& job, StepIndex step);
+
 /// What a call wants started or published is, together with an outcome that is no failure; of
 /// execute not once the job turns back (W3, M9, C3).
 [[nodiscard]] bool goes_on_with(const JobState& job, StepIndex step, const Outcome& outcome);

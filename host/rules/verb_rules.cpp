@@ -200,6 +200,7 @@ class VerbRules {
     if (is_delayed) entries_.emplace_back(Admitted{Gate::start_time});
     bool found = is_delayed || verb_.reaches_bodies;
     for (const StepIndex step : job_.progress.active) {
+      found = accept_in_next_turn(step) || found;
       const bool parked = std::holds_alternative<Parked>(job_.steps[step].condition);
       if (!waits(job_.steps[step]) || (waits_for_letter(job_, step) && !parked)) continue;
       if (waits_for_bodies(job_, step) || (verb_.from_ancestor && !is_stuck(job_.steps[step]))) {
@@ -241,6 +242,7 @@ class VerbRules {
       entries_.emplace_back(*std::move(ended));
       return std::move(entries_);
     }
+    if (accept_in_next_turn(step)) return std::move(entries_);
     if (verb_.reaches_bodies && !is_stuck(job_.steps[step])) return std::move(entries_);
     if (waits_for_bodies(job_, step)) {
       return refuse_step(step, "has no body with a step that is parked or in a backoff");
@@ -262,6 +264,22 @@ class VerbRules {
     if (!is_between_turns(job_, step)) return refuse_step(step, "is no waiting function");
     entries_.emplace_back(woken(job_, step));
     return std::move(entries_);
+  }
+
+  /// Wakes a waiting function, so that it need not park before its changes are accepted (H3).
+  bool accept_in_next_turn(StepIndex step) {
+    if (!accepts_waiting_function(job_, step, verb_)) return false;
+    accept_once(step, std::string(any_changed_arguments));
+    entries_.emplace_back(woken(job_, step));
+    return true;
+  }
+
+  void accept_once(StepIndex step, std::string subject) {
+    if (subject.empty()) return;
+    entries_.emplace_back(OperatorActed{.verb = std::string(accept_verb),
+                                        .actor = verb_.actor,
+                                        .reason = std::move(subject),
+                                        .step = step});
   }
 
   void accept_arguments(StepIndex step) {
@@ -422,6 +440,7 @@ class VerbRules {
       return;
     }
     if (verb_.retry_mode == Verb::RetryMode::accept_arguments) accept_arguments(step);
+    if (is_function(job_, step)) accept_once(step, mistyped_event(job_.steps[step]));
     unbind(entries_, job_, step);
     StepMoved entry = woken(job_, step);
     // Its record was refused while it waited.

@@ -107,7 +107,8 @@ class StepReason {
         return reason("waiting_for_version", "waiting for step type " + type + version() +
                                                  ": the loaded plugin provides version " +
                                                  std::to_string(catalogue_.find(type)->version) +
-                                                 ", which is not compatible");
+                                                 ", which is not compatible; deploy a build that "
+                                                 "accepts the job's version");
       case Obstacle::build_missing:
         return reason("waiting_for_build",
                       "waiting for the build of step type " + type + version() +
@@ -177,6 +178,13 @@ class StepReason {
                                  : "attempt " + std::to_string(state_.attempts) + of + " failed";
     std::string message = what + " (" + in_words(state_.last_error) + "); a retry is scheduled";
     message += advice_on_fixed_build(job_, index_, catalogue_, state_.last_error);
+    message += advice_on_timeout(job_, index_, catalogue_);
+    if (type.is_function && !mistyped_event(state_).empty()) {
+      return reason("retrying",
+                    message + ". If the type is wrong, deploy a fix. If the event is wrong, a " +
+                        "retry sets it aside and waits for another",
+                    retrying.due.at, {{"retry_job", to_text(job_.id)}});
+    }
     if (type.is_function && !is_run_by_host(job_, index_) && state_.lost_in_row == 0) {
       message += ". A bug in a function rolls nothing back: " + advice_on_bug(job_, index_);
     } else if (state_.attention && job_.past_pivot && !cleans_up(*job_.definition)) {
@@ -237,17 +245,20 @@ class StepReason {
     const bool has_changed = awaits_untried_build(parked.reason);
     const bool takes_fix = has_changed && !is_pinned_to_plugin(job_, index_);
     const char* fix = "a deploy of code that fits (and a retry, if only settings change), or ";
-    const char* decision =
-        parked_change(job_.steps[index_]).empty()
-            ? "an operator's decision"
-            : "a retry with --accept-arguments, which keeps the recorded results";
+    const bool accepts = !parked_change(state_).empty();
+    const char* decision = accepts
+                               ? "a retry with --accept-arguments, which keeps the recorded results"
+                               : "an operator's decision";
+    if (accepts) hints.resize(1);
     const std::string why = has_changed ? parked.error.message : in_words(parked.error);
-    return reason("parked",
-                  "parked (" + std::string(name_of(parked.reason)) + (why.empty() ? "" : ": ") +
-                      why + ")" + advice_on_fixed_build(job_, index_, catalogue_, parked.error) +
-                      "; needs " + (takes_fix ? fix : "") + decision +
-                      advice_on_doubt(job_, index_, parked.error),
-                  std::nullopt, std::move(hints));
+    Reason found = reason(
+        "parked",
+        "parked (" + std::string(name_of(parked.reason)) + (why.empty() ? "" : ": ") + why + ")" +
+            advice_on_fixed_build(job_, index_, catalogue_, parked.error) + "; needs " +
+            (takes_fix ? fix : "") + decision + advice_on_doubt(job_, index_, parked.error),
+        std::nullopt, std::move(hints));
+    found.accepts_arguments = accepts;
+    return found;
   }
   Reason operator()(const Pending&) const { return nothing(); }
   Reason operator()(const Succeeded&) const { return nothing(); }

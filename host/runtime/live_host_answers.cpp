@@ -50,13 +50,16 @@ engine::ParsedJob job_of_one_step(const plugin::CheckJob& wish, const std::strin
   return parsed;
 }
 
-/// Returns a catalogue in which `build` takes the new steps of all types that it offers.
+/// Returns a catalogue in which `build` takes the new steps of all types that it offers, or null if
+/// it does so already.
 std::shared_ptr<const engine::Catalogue> preferring_build(const engine::Catalogue& current,
                                                           engine::ModuleHash build) {
-  auto catalogue = std::make_shared<engine::Catalogue>(current);
+  std::shared_ptr<engine::Catalogue> catalogue;
   for (const auto& [name, builds] : current.earlier) {
     for (const engine::EarlierBuild& earlier : builds) {
-      if (earlier.type.module == build) catalogue->types.insert_or_assign(name, earlier.type);
+      if (earlier.type.module != build) continue;
+      if (!catalogue) catalogue = std::make_shared<engine::Catalogue>(current);
+      catalogue->types.insert_or_assign(name, earlier.type);
     }
   }
   return catalogue;
@@ -104,9 +107,11 @@ class LiveHost::Answers final {
       return FunctionSubmits(host_, rules.limits, rules.defaults).body_for(call_, wish.json);
     }
     auto types = host_.catalogue();
-    if (is_pinned_function()) types = preferring_build(*types, call_.module);
+    // An operation is written for the build that asks for it, which may have been replaced (H3).
+    const auto own = call_.is_function ? preferring_build(*types, call_.module) : nullptr;
+    if (own) types = own;
     engine::ParsedJob parsed = wish.step_type.empty()
-                                   ? parse(wish.json, rules.limits, *types)
+                                   ? parse(wish.json, rules.limits, own.get())
                                    : job_of_one_step(wish, call_.step, rules.limits);
     if (!parsed.problems.empty()) return told(parsed.problems);
     if (!parsed.definition.key.empty()) {
@@ -139,7 +144,7 @@ class LiveHost::Answers final {
         call_.is_function
             ? engine::validate(std::move(parsed.definition), *types, rules.defaults, rules.limits)
             : engine::validate_submitted(std::move(parsed.definition), *types, rules.defaults,
-                                         rules.limits);
+                                         rules.limits, sender());
     if (validated.problems.empty() && !data.empty()) {
       validated.problems = engine::bind_arguments(validated.definition, std::move(data));
     }
@@ -191,20 +196,21 @@ class LiveHost::Answers final {
   }
 
  private:
-  /// The operations of such a function stay on its build (H3).
-  [[nodiscard]] bool is_pinned_function() const {
-    return call_.is_function && call_.flow_job->pin == engine::Pin::exact;
+  [[nodiscard]] engine::Sender sender() const {
+    return engine::starts_outbox_jobs(call_.type) ? engine::Sender::knows_code
+                                                  : engine::Sender::any;
   }
 
-  /// The stored row of a function has the newest schema, which may not fit a pinned caller.
+  /// The stored row of a function has the newest schema, which may not fit a caller of an earlier
+  /// build. Only such a caller has `types`.
   [[nodiscard]] engine::ParsedJob parse(std::string_view json, const engine::Limits& limits,
-                                        const engine::Catalogue& types) const {
-    if (!is_pinned_function()) return parse_with_workflows(json, limits, reader_, call_.tenant);
+                                        const engine::Catalogue* types) const {
+    if (types == nullptr) return parse_with_workflows(json, limits, reader_, call_.tenant);
     constexpr int tries_max = 10;
     for (int tries = 1;; ++tries) {
       WorkflowReads reads(reader_, call_.tenant);
       const auto find = [&](const engine::WorkflowName& name) {
-        const engine::StepType* type = types.find(name.name);
+        const engine::StepType* type = types->find(name.name);
         const bool is_own = type != nullptr && type->is_function && type->module == call_.module;
         const auto row = is_own ? workflow_row(reader_, call_.tenant, name) : std::nullopt;
         if (!is_own || !row || row->key.kind != engine::DefinitionKind::function) {

@@ -33,6 +33,10 @@ void Patterns::add(const json::value& schema) {
   const json::object* keywords = schema.if_object();
   if (keywords == nullptr) return;
   for (const auto& [key, value] : *keywords) {
+    if (key == "patternProperties" && value.is_object()) {
+      for (const auto& each : value.get_object())
+        compiled_.emplace(each.key(), compiled(each.key()));
+    }
     const json::string* pattern = key == "pattern" ? value.if_string() : nullptr;
     if (pattern == nullptr) {
       add(value);

@@ -94,8 +94,9 @@ class Check {
   void elements(json::array& list, const json::object& schema, const Place& place);
   void object(json::object& object, const json::object& schema, const Place& place);
   void complete(json::object& object, const json::object& properties);
-  void members(json::object& object, const json::object* properties, const json::value* others,
+  void members(json::object& object, const json::object* properties, const json::object& schema,
                const Place& place);
+  bool by_name_patterns(json::value& member, const json::value& patterns, const Place& place);
   void unknown_member(const Place& place, const json::object* properties);
   void allowed_values(const json::value& value, const json::object& schema, const Place& place);
   void combinations(json::value& value, const json::object& schema, const Place& place);
@@ -257,6 +258,9 @@ void Check::list(json::array& list, const json::object& schema, const Place& pla
 void Check::elements(json::array& list, const json::object& schema, const Place& place) {
   const json::value* first = schema.if_contains("prefixItems");
   const json::value* rest = schema.if_contains("items");
+  if (rest != nullptr && rest->is_array()) {
+    first = std::exchange(rest, schema.if_contains("additionalItems"));
+  }
   const json::array* prefix = first ? first->if_array() : nullptr;
   for (std::size_t index = 0; index < list.size(); ++index) {
     const bool in_prefix = prefix && index < prefix->size();
@@ -278,7 +282,7 @@ void Check::object(json::object& object, const json::object& schema, const Place
     }
   }
   size(object.size(), {"minProperties", "maxProperties", "members"}, schema, place);
-  members(object, properties, schema.if_contains("additionalProperties"), place);
+  members(object, properties, schema, place);
 }
 
 void Check::complete(json::object& object, const json::object& properties) {
@@ -291,18 +295,43 @@ void Check::complete(json::object& object, const json::object& properties) {
   }
 }
 
-void Check::members(json::object& object, const json::object* properties, const json::value* others,
-                    const Place& place) {
+void Check::members(json::object& object, const json::object* properties,
+                    const json::object& schema, const Place& place) {
+  const json::value* others = schema.if_contains("additionalProperties");
+  const json::value* names = schema.if_contains("propertyNames");
+  const json::value* patterns = schema.if_contains("patternProperties");
   for (auto& [key, member] : object) {
     const Place here = place.at(view_of(key));
+    if (names != nullptr) {
+      json::value name(key);
+      const SchemaVerdict verdict = tried(name, *names, here);
+      if (!verdict.problems.empty()) {
+        refuse(here, "bad_name", "has a name that " + verdict.problems.front().message);
+      }
+    }
+    const bool is_matched = patterns != nullptr && by_name_patterns(member, *patterns, here);
     if (const json::value* property = properties ? properties->if_contains(key) : nullptr) {
       value(member, *property, here);
-    } else if (others && others->is_bool() && !others->get_bool()) {
+    } else if (others == nullptr || is_matched) {
+      continue;
+    } else if (others->is_bool() && !others->get_bool()) {
       unknown_member(here, properties);
-    } else if (others) {
+    } else {
       value(member, *others, here);
     }
   }
+}
+
+/// Returns whether one of the `patternProperties` applies to the member.
+bool Check::by_name_patterns(json::value& member, const json::value& patterns, const Place& place) {
+  if (!patterns.is_object()) return false;
+  bool is_matched = false;
+  for (const auto& [pattern, schema] : patterns.get_object()) {
+    if (!patterns_.is_found(view_of(pattern), place.key)) continue;
+    is_matched = true;
+    value(member, schema, place);
+  }
+  return is_matched;
 }
 
 void Check::unknown_member(const Place& place, const json::object* properties) {
@@ -407,7 +436,7 @@ class DefaultsCheck {
     if (!schema.is_object()) return;
     for (const auto& [keyword, content] : schema.get_object()) {
       const Place here = place.at(view_of(keyword));
-      const std::optional<Takes> kind = takes(view_of(keyword));
+      const std::optional<Takes> kind = takes(view_of(keyword), content);
       if (kind == Takes::schema) below(content, here);
       if (kind == Takes::schemas && content.is_array()) {
         std::size_t index = 0;

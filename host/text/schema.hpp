@@ -51,6 +51,9 @@ using JsonTypes = std::bitset<7>;
 /// or not supported, and values a keyword does not take. A plugin using them is refused.
 [[nodiscard]] std::vector<std::string> unsupported_keywords(const boost::json::value& schema);
 
+/// Removes the patterns that cannot be checked, so that the schema accepts more.
+void drop_unusable_patterns(boost::json::value& schema);
+
 /// The first pattern of a schema that cannot be checked, with its place, the reason and the remedy;
 /// empty: all can.
 [[nodiscard]] std::string unusable_pattern(const boost::json::value& schema);

@@ -23,21 +23,30 @@ constexpr std::pair<std::string_view, Takes> keywords[] = {
     {"$id", Takes::annotation},
     {"$ref", Takes::reference},
     {"$schema", Takes::annotation},
+    {"additionalItems", Takes::schema},
     {"additionalProperties", Takes::schema},
     {"allOf", Takes::schemas},
     {"anyOf", Takes::schemas},
     {"const", Takes::value},
     {"contentEncoding", Takes::annotation},
     {"contentMediaType", Takes::annotation},
+    {"contentSchema", Takes::annotation},
     {"default", Takes::value},
+    {"definitions", Takes::named_schemas},
     {"deprecated", Takes::annotation},
     {"description", Takes::annotation},
+    {"discriminator", Takes::annotation},
     {"enum", Takes::values},
+    {"example", Takes::annotation},
     {"examples", Takes::annotation},
     {"exclusiveMaximum", Takes::number},
     {"exclusiveMinimum", Takes::number},
     {"format", Takes::annotation},
+    {"ge", Takes::annotation},  // Pydantic writes ge, gt, le and lt for the bounds of a union.
+    {"gt", Takes::annotation},
     {"items", Takes::schema},
+    {"le", Takes::annotation},
+    {"lt", Takes::annotation},
     {"maxItems", Takes::count},
     {"maxLength", Takes::count},
     {"maxProperties", Takes::count},
@@ -50,8 +59,10 @@ constexpr std::pair<std::string_view, Takes> keywords[] = {
     {"not", Takes::schema},
     {"oneOf", Takes::schemas},
     {"pattern", Takes::pattern},
+    {"patternProperties", Takes::named_schemas},
     {"prefixItems", Takes::schemas},
     {"properties", Takes::named_schemas},
+    {"propertyNames", Takes::schema},
     {"readOnly", Takes::annotation},
     {"required", Takes::names},
     {"title", Takes::annotation},
@@ -93,7 +104,10 @@ class Audit {
     }
     for (const auto& [key, value] : schema.get_object()) {
       const std::string_view keyword(key.data(), key.size());
-      const auto kind = takes(keyword);
+      const auto kind = takes(keyword, value);
+      if (keyword == "patternProperties" && value.is_object()) {
+        for (const auto& each : value.get_object()) is_noted(each.key(), pointer);
+      }
       if (!kind || (keyword == "$id" && !pointer.empty())) {
         found_.push_back(std::string(keyword) + at(pointer));
       } else if (!is_taken(*kind, value, pointer_to(pointer, keyword))) {
@@ -176,7 +190,8 @@ class Audit {
 
 }  // namespace
 
-std::optional<Takes> takes(std::string_view keyword) {
+std::optional<Takes> takes(std::string_view keyword, const json::value& content) {
+  if (keyword == "items" && content.is_array()) return Takes::schemas;  // Draft 7 has such tuples.
   if (keyword.starts_with("x-")) return Takes::annotation;
   const auto* const found =
       std::ranges::lower_bound(keywords, keyword, {}, &std::pair<std::string_view, Takes>::first);
@@ -234,6 +249,32 @@ std::vector<std::string> unsupported_keywords(const json::value& schema) {
   Audit audit(schema);
   audit.schema(schema, "");
   return std::move(audit).found();
+}
+
+void drop_unusable_patterns(json::value& schema) {
+  json::object* object = schema.if_object();
+  if (object == nullptr) return;
+  const json::value* pattern = object->if_contains("pattern");
+  if (pattern != nullptr && pattern->is_string() && !pattern_fault(pattern->get_string()).empty()) {
+    object->erase("pattern");
+  }
+  const json::value* names = object->if_contains("patternProperties");
+  const auto is_unusable = [](const auto& each) { return !pattern_fault(each.key()).empty(); };
+  if (names != nullptr && names->is_object() &&
+      std::ranges::any_of(names->get_object(), is_unusable)) {
+    object->erase("patternProperties");
+    object->erase("additionalProperties");
+  }
+  for (auto& [keyword, content] : *object) {
+    const auto kind = takes(keyword, content);
+    if (kind == Takes::schema) drop_unusable_patterns(content);
+    if (kind == Takes::schemas && content.is_array()) {
+      for (json::value& each : content.get_array()) drop_unusable_patterns(each);
+    }
+    if (kind == Takes::named_schemas && content.is_object()) {
+      for (auto& each : content.get_object()) drop_unusable_patterns(each.value());
+    }
+  }
 }
 
 std::string unusable_pattern(const json::value& schema) {

@@ -25,7 +25,8 @@ enum class Takes {
 };
 
 /// Absent for a keyword that is not checked here.
-[[nodiscard]] std::optional<Takes> takes(std::string_view keyword);
+[[nodiscard]] std::optional<Takes> takes(std::string_view keyword,
+                                         const boost::json::value& content);
 
 /// What a reference within a schema points at; nullptr: nothing.
 [[nodiscard]] const boost::json::value* schema_at(const boost::json::value& root,

@@ -90,7 +90,9 @@ class Reach {
       const json::value* known = keywords.if_contains("properties");
       const json::object* properties = known ? known->if_object() : nullptr;
       const json::value* member = properties ? properties->if_contains(path.front()) : nullptr;
-      if (!member) member = keywords.if_contains("additionalProperties");
+      if (!member && !keywords.contains("patternProperties")) {
+        member = keywords.if_contains("additionalProperties");
+      }
       types |= member ? at(*member, path.subspan(1)) : all_types();
     }
     const auto index = array_index(path.front());

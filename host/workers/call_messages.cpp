@@ -10,6 +10,7 @@
 #include "host/call/call_answer.hpp"
 #include "host/call/call_limits.hpp"
 #include "host/call/message_functions.hpp"
+#include "host/model/name_check.hpp"
 #include "host/model/names.hpp"
 #include "host/model/submit_child.hpp"
 #include "host/model/worker_pool.hpp"
@@ -52,15 +53,26 @@ engine::Publish read_publish(const Message& message, const engine::Limits& limit
   return wish;
 }
 
-/// Each child checks its own job, so that a refusal does not repeat the call (H8).
+/// Each child checks its own job, so that a refusal does not repeat the call (H8). `jobs` is a
+/// list, whose children are named by position, or an object that has their names.
 std::vector<engine::Spawn> read_submits(std::string_view jobs, const engine::CallRequest& request,
                                         const engine::Limits& limits) {
-  if (!jobs.starts_with('[')) reject_field("jobs", "a list");
+  constexpr std::size_t name_bytes_max = 150;
   std::vector<engine::Spawn> children;
   text::JsonCursor cursor(jobs);
   for (cursor.open(); cursor.more();) {
     if (request.phase == Phase::probe || request.is_function) {
       throw BadMessage("only a step or its compensation can submit jobs");
+    }
+    std::string key(engine::name_of(request.phase));
+    if (jobs.starts_with('[')) {
+      key.append("/submit/").append(std::to_string(children.size() + 1));
+    } else {
+      const std::string name = text::unquoted(cursor.key());
+      if (name.empty() || name.size() > name_bytes_max || !engine::is_printable(name)) {
+        reject_field("jobs", "named with 1 to 150 bytes, without control characters");
+      }
+      key.append("/submit:").append(name);
     }
     const std::string_view job = cursor.take();
     if (!job.starts_with('{') || children.size() == submitted_jobs_max ||
@@ -71,8 +83,6 @@ std::vector<engine::Spawn> read_submits(std::string_view jobs, const engine::Cal
     if (const auto fault = text::find_fault(job, limits.json_depth_max)) {
       throw BadMessage("a job cannot be submitted: " + fault->message);
     }
-    std::string key(engine::name_of(request.phase));
-    key.append("/submit/").append(std::to_string(children.size() + 1));
     children.push_back({.key = std::move(key), .definition = engine::submit_child(request, job)});
   }
   return children;
@@ -127,6 +137,7 @@ engine::Outcome read_success(const Message& result, const engine::CallRequest& r
   engine::Outcome outcome = std::move(answer).outcome(STEPD_SUCCEEDED, request.type);
   const std::string_view jobs = result.json_unless_null("jobs");
   if (!jobs.empty() && outcome.kind == OutcomeKind::succeeded) {
+    if (!jobs.starts_with('[')) reject_field("jobs", "a list");
     outcome.spawns = read_submits(jobs, request, limits);
   }
   return outcome;
@@ -219,6 +230,9 @@ std::string call_message(const engine::CallRequest& request, const Placement& pl
     call.string("outermost_job", engine::to_text(request.outermost));
     if (request.is_typed) call.flag("typed", true);
   }
+  if (request.first_job != engine::JobId{})
+    call.string("first_job", engine::to_text(request.first_job));
+  if (request.is_last_attempt) call.flag("last_attempt", true);
   if (request.has_compensation) call.flag("has_compensation", true);
   if (request.precedes_cleanup) call.flag("precedes_cleanup", true);
   if (!placement.labels.empty()) call.json("labels", json_list(placement.labels));
@@ -279,6 +293,20 @@ engine::Outcome outcome_of(const Message& result, const engine::CallRequest& req
   return {.kind = OutcomeKind::bad_answer,
           .error = {"bad_answer",
                     "the result of " + request.type + " cannot be recorded: " +
+                        text::readable(error.what(), plugin::call_limits::note_bytes_max) +
+                        "; correct the step"}};
+}
+
+engine::Outcome jobs_of_checkpoint(std::string_view jobs, const engine::CallRequest& request,
+                                   const engine::Limits& limits) try {
+  constexpr std::size_t depth_max = 1001;  // Each job is checked against the configured limit.
+  if (!jobs.starts_with('{')) reject_field("jobs", "an object");
+  if (const auto fault = text::find_fault(jobs, depth_max)) throw BadMessage(fault->message);
+  return {.spawns = read_submits(jobs, request, limits)};
+} catch (const BadMessage& error) {
+  return {.kind = OutcomeKind::bad_answer,
+          .error = {"bad_checkpoint",
+                    "the jobs that the step saves with its checkpoint cannot be recorded: " +
                         text::readable(error.what(), plugin::call_limits::note_bytes_max) +
                         "; correct the step"}};
 }

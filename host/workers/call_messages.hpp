@@ -37,6 +37,11 @@ struct Placement {
 [[nodiscard]] engine::Outcome outcome_of(const Message& result, const engine::CallRequest& request,
                                          const engine::Limits& limits, engine::TimePoint now);
 
+/// Reads the `jobs` of an `ask` into the outcome's spawns, or returns one that parks the step (W3).
+[[nodiscard]] engine::Outcome jobs_of_checkpoint(std::string_view jobs,
+                                                 const engine::CallRequest& request,
+                                                 const engine::Limits& limits);
+
 [[nodiscard]] std::size_t checkpoint_bytes_max(const engine::Limits& limits);
 
 /// Says why a checkpoint cannot be recorded, if so.

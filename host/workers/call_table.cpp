@@ -9,6 +9,7 @@
 #include "host/call/json_object.hpp"
 #include "host/model/assertion.hpp"
 #include "host/model/names.hpp"
+#include "host/model/notice.hpp"
 #include "host/runtime/logs/job_logs.hpp"
 #include "host/text/utf8.hpp"
 #include "host/workers/call_messages.hpp"
@@ -82,6 +83,14 @@ engine::Outcome call_too_large(std::size_t bytes) {
           .error = {"call_too_large", "the call has " + std::to_string(bytes) +
                                           " bytes, and a worker takes at most " +
                                           std::to_string(frame_bytes_max) + "; pass less data"}};
+}
+
+/// The call has not succeeded, and another one may go on where it has stopped.
+bool continues_from_checkpoint(const Call& call, const engine::Outcome& outcome) {
+  const bool is_given_up =
+      call.stop_cause && !call.has_overrun && call.stop_cause != StopCause::shutdown;
+  return !is_given_up && outcome.kind != OutcomeKind::succeeded &&
+         outcome.kind != OutcomeKind::refused && outcome.kind != OutcomeKind::failed;
 }
 
 /// Returns the level as CallLogLine numbers it.
@@ -184,9 +193,7 @@ void CallTable::detach_all(Session& session) {
   while (!session.calls.empty()) {
     Call& call = *session.calls.begin()->second;
     const engine::CallId id = call.request->id;
-    if (std::string& checkpoint = call.checkpoints.next; !checkpoint.empty()) {
-      at_.host.save_then({.call = id, .bytes = std::move(checkpoint)}, [](engine::BlobStatus) {});
-    }
+    save_last(call);
     pending_.reports.push_back({id, detached_outcome()});
     erase(call);
   }
@@ -359,7 +366,7 @@ void CallTable::take_ask(Session& session, Call* call, const Message& ask) {
     return read_history(*call, number, ask.json_unless_null("arguments"));
   }
   if (call == nullptr || call->checkpoints.next_for.size() >= open_asks_max ||
-      !take_checkpoint(*call, ask)) {
+      !take_jobs(*call, ask) || !take_checkpoint(*call, ask)) {
     return answer(session, ask.required("call"), {number}, false);
   }
   call->beat_at = now_.steady;
@@ -424,7 +431,30 @@ bool CallTable::take_checkpoint(Call& call, const Message& message) const {
   }
   if (call.fault) return false;
   call.checkpoints.next = checkpoint;
+  call.checkpoints.skips = call.checkpoints.skips || message.json("skips") == "true";
   return true;
+}
+
+/// Returns false if the `ask` has jobs that cannot be taken.
+bool CallTable::take_jobs(Call& call, const Message& ask) const {
+  const std::string_view jobs = ask.json_unless_null("jobs");
+  if (jobs.empty()) return true;
+  if (call.fault || !call.checkpoints.jobs.empty() || ask.json("checkpoint").empty()) return false;
+  engine::Outcome read = runtime::without_secrets(
+      jobs_of_checkpoint(jobs, *call.request, settings_.limits), call.secrets);
+  if (read.kind != OutcomeKind::succeeded) call.fault = std::move(read.error);
+  if (!call.fault && take_checkpoint(call, ask)) call.checkpoints.jobs = std::move(read.spawns);
+  return !call.fault;
+}
+
+/// Saves the checkpoint that waits when a call leaves the table. Nobody awaits the answer.
+void CallTable::save_last(Call& call) {
+  Checkpoints& checkpoints = call.checkpoints;
+  if (checkpoints.next.empty()) return;
+  at_.host.save_then({.call = call.request->id,
+                      .bytes = std::move(checkpoints.next),
+                      .spawns = std::move(checkpoints.jobs)},
+                     [](engine::BlobStatus) {});
 }
 
 void CallTable::save_next(Call& call) {
@@ -433,9 +463,10 @@ void CallTable::save_next(Call& call) {
   const engine::CallId id = call.request->id;
   checkpoints.saving_for = std::exchange(checkpoints.next_for, {});
   if (call.has_own_lease()) checkpoints.saving = checkpoints.next;
-  checkpoints.is_saving =
-      at_.host.save_then({.call = id, .bytes = std::exchange(checkpoints.next, {})},
-                         [this, id](engine::BlobStatus status) { on_saved_(id, status); });
+  checkpoints.is_saving_jobs = !checkpoints.jobs.empty();
+  checkpoints.is_saving = at_.host.save_then(
+      {.call = id, .bytes = std::exchange(checkpoints.next, {}), .spawns = checkpoints.jobs},
+      [this, id](engine::BlobStatus status) { on_saved_(id, status); });
   if (!checkpoints.is_saving) saved(id, engine::BlobStatus::fenced);
 }
 
@@ -452,6 +483,11 @@ void CallTable::saved(const engine::CallId& id, engine::BlobStatus status) {
     for (const auto ask : std::exchange(checkpoints.saving_for, {}))
       checkpoints.next_for.push_back(ask);
     return;
+  }
+  // If they were refused, the step is told so and may save them again.
+  if (checkpoints.is_saving_jobs &&
+      (status == engine::BlobStatus::stored || checkpoints.next.empty())) {
+    checkpoints.jobs.clear();
   }
   answer(call.session, call.number, std::exchange(call.checkpoints.saving_for, {}),
          status == engine::BlobStatus::stored);
@@ -513,16 +549,20 @@ void CallTable::finish(Call& call, engine::Outcome outcome, engine::Duration too
   const engine::CallId id = call.request->id;
   answer(session, call.number, call.checkpoints.saving_for, false);
   answer(session, call.number, call.checkpoints.next_for, false);
-  if (std::string& checkpoint = call.checkpoints.next; !checkpoint.empty()) {
+  if (!call.checkpoints.next.empty()) {
     // The engine keeps the checkpoint of an outcome only if the step goes on with that outcome.
     const bool goes_on =
         outcome.kind == OutcomeKind::suspended ||
         (outcome.kind == OutcomeKind::succeeded && call.request->phase == engine::Phase::execute);
-    if (goes_on && !call.stopped_at) {
-      outcome.checkpoint = std::move(checkpoint);
+    if (goes_on && !call.stopped_at && call.checkpoints.jobs.empty()) {
+      outcome.checkpoint = std::move(call.checkpoints.next);
     } else {
-      at_.host.save_then({.call = id, .bytes = std::move(checkpoint)}, [](engine::BlobStatus) {});
+      save_last(call);
     }
+  }
+  if (call.checkpoints.skips && continues_from_checkpoint(call, outcome)) {
+    outcome.flow.ensure().notices.push_back(
+        {.code = engine::NoticeCode::submits_dropped, .step = call.request->step_index});
   }
 
   if (outcome.kind != OutcomeKind::not_started) {

@@ -25,6 +25,10 @@ struct Checkpoints {
   std::vector<std::uint64_t> saving_for{};
   std::string next{};
   std::vector<std::uint64_t> next_for{};
+  /// These jobs go with every checkpoint until one of those is on disk (W3).
+  std::vector<engine::Spawn> jobs{};
+  bool is_saving_jobs = false;
+  bool skips = false;  // A checkpoint lies beyond jobs or messages that need the call's success.
 };
 
 /// A call that was sent to a worker.
@@ -116,7 +120,9 @@ class CallTable {
   void read_history(Call& call, std::uint64_t ask, std::string_view operations);
   void take_log(Call& call, const Message& line);
   bool take_checkpoint(Call& call, const Message& message) const;
+  bool take_jobs(Call& call, const Message& ask) const;
   void save_next(Call& call);
+  void save_last(Call& call);
   void answer(Session& session, std::uint64_t call, const std::vector<std::uint64_t>& asks,
               bool is_saved);
   void finish(Call& call, engine::Outcome outcome, engine::Duration took);

@@ -1,5 +1,6 @@
 #include "host/workers/step_description.hpp"
 
+#include <algorithm>
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 #include <chrono>
@@ -12,13 +13,18 @@
 #include <utility>
 
 #include "host/contained/description.hpp"
+#include "host/definition/semaphore_definition.hpp"
+#include "host/model/name_check.hpp"
 #include "host/text/json_cursor.hpp"
+#include "host/text/json_value.hpp"
+#include "host/text/schema.hpp"
 #include "host/text/utf8.hpp"
 
 namespace stepd::workers {
 namespace {
 
 constexpr std::size_t described_name_bytes_max = 200;
+constexpr std::size_t declared_tenants_max = 100;
 constexpr std::int64_t described_ms_max = std::int64_t{365} * 24 * 3600 * 1000;
 constexpr std::chrono::seconds described_timeout_default{30};
 
@@ -48,7 +54,11 @@ class DescribedFields {
   }
   [[nodiscard]] text::JsonText schema(std::string_view name, const char* otherwise) const {
     const auto* value = find(name);
-    return text::JsonText(value != nullptr ? boost::json::serialize(*value) : otherwise);
+    if (value == nullptr) return text::JsonText(otherwise);
+    // A worker or step server checks its arguments itself, with its own regular expressions.
+    boost::json::value schema = *value;
+    text::drop_unusable_patterns(schema);
+    return text::JsonText(boost::json::serialize(schema));
   }
   [[nodiscard]] std::optional<std::int64_t> integer(std::string_view name, std::int64_t min,
                                                     std::int64_t max) const {
@@ -139,6 +149,53 @@ void add_worker_fields(engine::StepType& type, const DescribedFields& fields) {
   }
 }
 
+/// Returns the document of the queue or limit that a type declares with these fields.
+text::JsonText declared_document(engine::DefinitionKind kind, const std::string& type,
+                                 boost::json::value fields) {
+  const std::string owner = "the " + std::string(kind_name(kind)) + " of " + type_in_words(type);
+  boost::json::object* document = fields.if_object();
+  if (document == nullptr) throw InvalidType("describes " + owner + ", which is not an object");
+  (*document)["kind"] = kind_name(kind);
+  (*document)["name"] = type;
+  if (kind == engine::DefinitionKind::limit) (*document)["step"] = type;
+  if (kind == engine::DefinitionKind::queue) document->erase("tenants");
+  text::JsonText json(text::text_of(fields));
+  const auto problems = engine::parse_semaphore(kind, json.view()).problems;
+  if (problems.empty()) return json;
+  throw InvalidType("describes " + owner + ", whose " + problems.front().pointer + " " +
+                    problems.front().message);
+}
+
+std::vector<std::string> declared_tenants(const std::string& type,
+                                          const boost::json::value& queue) {
+  const boost::json::value* tenants = queue.as_object().if_contains("tenants");
+  if (tenants == nullptr) return {"default"};
+  const auto is_tenant = [](const boost::json::value& name) {
+    return name.is_string() && engine::is_word(name.get_string()) &&
+           name.get_string().size() <= described_name_bytes_max;
+  };
+  if (!tenants->is_array() || tenants->get_array().size() > declared_tenants_max ||
+      !std::ranges::all_of(tenants->get_array(), is_tenant)) {
+    throw InvalidType("describes the queue of " + type_in_words(type) +
+                      ", whose tenants is not a list of at most 100 tenants");
+  }
+  std::vector<std::string> names;
+  for (const boost::json::value& name : tenants->get_array()) names.emplace_back(name.get_string());
+  return names;
+}
+
+void add_declarations(engine::StepType& type, const DescribedFields& fields) {
+  if (const auto* limit = fields.find("limit")) {
+    type.declared.ensure().limit =
+        declared_document(engine::DefinitionKind::limit, type.name, *limit);
+  }
+  if (const auto* queue = fields.find("queue")) {
+    type.declared.ensure().queue =
+        declared_document(engine::DefinitionKind::queue, type.name, *queue);
+    type.declared->queue_tenants = declared_tenants(type.name, *queue);
+  }
+}
+
 /// Throws InvalidType.
 engine::StepType described_type(std::string_view name, const DescribedFields& fields,
                                 bool is_of_worker) {
@@ -187,7 +244,9 @@ engine::StepType read_server_type(const std::string& server, std::string_view na
 
 engine::StepType read_worker_type(std::string_view name, const boost::json::value& value) {
   const DescribedFields fields(value, type_in_words(name));
-  return described_type(name, fields, true);
+  engine::StepType type = described_type(name, fields, true);
+  add_declarations(type, fields);
+  return type;
 }
 
 plugin::ServerDescription read_description(const std::string& server, std::string_view answer) {

@@ -107,6 +107,12 @@ void MemoryEdit::copy_compensation_blobs(JobId origin, JobId undo) {
   }
 }
 
+void MemoryEdit::move_events(JobId origin, JobId rerun) {
+  for (auto& [number, event] : record_.events) {
+    if (event.line.job == origin && !event.line.given_to) event.line.job = rerun;
+  }
+}
+
 void MemoryEdit::share_key(JobId origin, JobId rerun) {
   const LoadedJob& from = record_.jobs.at(origin)->kept;
   if (from.key.empty()) return;

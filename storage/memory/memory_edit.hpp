@@ -49,6 +49,7 @@ class MemoryEdit final : public DerivationRows, public RemovalRows {
   void insert(const NewJob& submit) override;
   void copy_compensation_blobs(JobId origin, JobId undo) override;
   void share_key(JobId origin, JobId rerun) override;
+  void move_events(JobId origin, JobId rerun) override;
   void clear_attention(JobId id) override { edit(id).kept.head.attention = false; }
   void remove_derived(JobId origin) override { record_.derived.erase(origin); }
 

@@ -15,6 +15,10 @@ constexpr std::string_view copy_compensation_blobs_sql = R"(
   INSERT INTO step_blob (job, step, phase, kind, key, bytes, checksum)
   SELECT $2, step, phase, kind, key, bytes, checksum FROM step_blob WHERE job = $1 AND phase = $3)";
 
+constexpr std::string_view move_events_sql = R"(
+  UPDATE event SET addressee = new.rerun FROM unnest($*) AS new (origin, rerun)
+  WHERE addressee = ANY(ARRAY[new.origin]) AND addressee IS NOT NULL AND given_to IS NULL)";
+
 constexpr Lookup derived_by_origin{"origin", "request, kind, job, content",
                                    "FROM derived WHERE origin = wanted.origin"};
 
@@ -32,6 +36,7 @@ Derivations::Derivations(RowBuffer& buffer, JobRows& jobs)
       insert_derived_(buffer, insert_derived_sql),
       insert_reliance_(buffer, insert_reliance_sql),
       delete_derived_(buffer, "DELETE FROM derived WHERE origin = ANY($1)"),
+      move_events_(buffer, move_events_sql),
       derived_(buffer, derived_by_origin,
                [this](JobId, std::vector<DerivedRow>& all, const Row& row) {
                  DerivedRow& made = all.emplace_back();

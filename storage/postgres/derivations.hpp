@@ -28,6 +28,7 @@ class Derivations final : public DerivationRows {
   void insert(const NewJob& job) override;
   void copy_compensation_blobs(JobId origin, JobId undo) override;
   void share_key(JobId origin, JobId rerun) override { jobs_.share_key(origin, rerun); }
+  void move_events(JobId origin, JobId rerun) override { move_events_.add(origin, rerun); }
   void clear_attention(JobId id) override { jobs_.clear_attention(id); }
   void remove_derived(JobId origin) override;
 
@@ -39,6 +40,7 @@ class Derivations final : public DerivationRows {
   BulkStatement insert_derived_;
   BulkStatement insert_reliance_;
   BulkStatement delete_derived_;
+  BulkStatement move_events_;
   Cache<JobId, std::vector<DerivedRow>> derived_;  // by origin, like the next
   Cache<JobId, std::set<JobId>> relying_;
   Cache<JobId, std::optional<JobId>> undone_;  // by undo

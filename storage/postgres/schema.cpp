@@ -7,6 +7,7 @@
 #include "storage/postgres/log_row.hpp"
 #include "storage/postgres/migrations/schema_10.hpp"
 #include "storage/postgres/migrations/schema_11.hpp"
+#include "storage/postgres/migrations/schema_12.hpp"
 #include "storage/postgres/migrations/schema_3.hpp"
 #include "storage/postgres/migrations/schema_4.hpp"
 #include "storage/postgres/migrations/schema_5.hpp"
@@ -85,6 +86,7 @@ std::vector<std::string_view> migrations_after(std::int64_t from) {
   add(9, schema_9);
   add(10, schema_10);
   add(11, schema_11);
+  add(12, schema_12);
   return all;
 }
 

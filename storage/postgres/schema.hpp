@@ -11,7 +11,7 @@
 /// The functions that return nothing only queue statements, for the caller's open transaction.
 namespace stepd::storage::postgres {
 
-inline constexpr std::uint32_t schema_version = 11;
+inline constexpr std::uint32_t schema_version = 12;
 
 /// The row of the table `store`.
 struct StoreRow {

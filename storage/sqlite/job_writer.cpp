@@ -199,6 +199,7 @@ JobWriter::JobWriter(Database& database)
       copy_compensation_blobs_(database, sqlite::copy_compensation_blobs),
       share_key_(database, sqlite::share_key),
       copy_key_(database, copy_key),
+      move_events_(database, "UPDATE event SET job = ?2 WHERE job = ?1 AND given_to IS NULL"),
       insert_kept_from_(database, insert_kept_from),
       relying_on_(database, select_relying_on),
       delete_kept_from_(database, delete_kept_from),

@@ -57,6 +57,9 @@ class JobWriter final : public DerivationRows, public RemovalRows, public Erasur
   std::optional<Duplicate> duplicate_of(const NewJob& job) override;
   void copy_compensation_blobs(JobId origin, JobId undo) override;
   void share_key(JobId origin, JobId rerun) override;
+  void move_events(JobId origin, JobId rerun) override {
+    move_events_.run(origin.value, rerun.value);
+  }
   void clear_attention(JobId id) override { clear_attention_.run(id.value); }
   void remove_derived(JobId origin) override { delete_derived_.run(origin.value); }
 
@@ -127,6 +130,7 @@ class JobWriter final : public DerivationRows, public RemovalRows, public Erasur
   Statement copy_compensation_blobs_;
   Statement share_key_;
   Statement copy_key_;
+  Statement move_events_;
   Statement insert_kept_from_;
   Statement relying_on_;
   Statement delete_kept_from_;

@@ -16,6 +16,7 @@
 #include "storage/sqlite/migrations/schema_23.hpp"
 #include "storage/sqlite/migrations/schema_24.hpp"
 #include "storage/sqlite/migrations/schema_25.hpp"
+#include "storage/sqlite/migrations/schema_26.hpp"
 #include "storage/sqlite/move_mark.hpp"
 #include "storage/store.hpp"
 
@@ -405,7 +406,7 @@ constexpr std::array all{
     Migration{16, version_16}, Migration{17, version_17}, Migration{18, version_18},
     Migration{19, version_19}, Migration{20, version_20}, Migration{21, version_21},
     Migration{22, version_22}, Migration{23, version_23}, Migration{24, version_24},
-    Migration{25, version_25}};
+    Migration{25, version_25}, Migration{26, version_26}};
 
 [[noreturn]] void refuse(const Database& database, const std::string& fact) {
   throw StoreError{StoreError::Kind::broken, database.file().string() + " " + fact};

@@ -382,6 +382,8 @@ TEST_CASE("every answer is as the OpenAPI document says") {
       {{"/v1/step-types/{type}", "get"}, served.get("/v1/step-types/demo.greet")},
       {{"/v1/step-types/{type}", "get"}, served.get("/v1/step-types/demo.nothing")},
       {{"/v1/step-types:usage", "get"}, served.get("/v1/step-types:usage")},
+      {{"/v1/step-types:check", "post"},
+       served.post("/v1/step-types:check", R"({"steps":{},"removed":["demo.greet"]})")},
       {{"/v1/status", "get"}, served.get("/v1/status")},
       {{"/v1/step-types:recent", "get"}, served.get("/v1/step-types:recent")},
       {{"/v1/health", "get"}, served.get("/v1/health")}};

@@ -28,6 +28,7 @@ set(quick_on_postgres
   "O1: cancel turns a waiting job back"
   "J5: a rerun from a step keeps"
   "J16: a loop is resumed"
+  "J17"
   "A11 C10: SQL without undo stands"
   "W3: a list of numbers is factored"
   "W3 J5: undoing a job undoes"

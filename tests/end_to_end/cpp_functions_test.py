@@ -127,6 +127,8 @@ def _(daemon):
     install(daemon, 1)
     daemon.start()
     jobs = {item: start(daemon, "reworded", item) for item in ("book", "typo")}
+    waiting = submit(daemon, ("checkout.reworded", {"ledger": "/dev/null", "item": "typo"}))
+    wait_until_event_is_awaited(daemon, waiting, "typo")
     for item, job in jobs.items():
         wait_until_event_is_awaited(daemon, job, item)
     daemon.stop()
@@ -135,13 +137,70 @@ def _(daemon):
     daemon.start()
 
     approve(daemon, jobs["book"], "book")
-    daemon.stepctl("event", "send", "approve/typo", "--data", '"ada"')
+    daemon.stepctl("job", "retry", waiting, "--accept-arguments")
+    wait_for("the waiting function has a notice",
+             lambda: "has accepted" in daemon.stepctl("job", "why", waiting).stdout)
+    for job in waiting, jobs["typo"]:
+        daemon.stepctl("event", "send", "approve/typo", "--data", '"ada"', "--job", job)
+    wait_for_state(daemon, waiting, "succeeded")
     wait_for_state(daemon, jobs["typo"], "parked")
+    require_in(f"job retry {jobs['typo']} --accept-arguments",
+               daemon.stepctl("job", "why", jobs["typo"]).stdout)
     require_in('(args.item was "typo", now "fixed");', error_of(daemon, jobs["typo"]))
     daemon.stepctl("job", "retry", jobs["typo"], "--accept-arguments")
 
     require("values" not in wait_for_state(daemon, jobs["typo"], "succeeded"), "a value is left")
     require_ledger(daemon, "typo", "reserve typo")
+
+
+@case("H3 H14: a C++ function survives a renamed argument and a mistyped event", ("wait",))
+def _(daemon):
+    install(daemon, 1)
+    daemon.start()
+    jobs = {item: start(daemon, "provision", item) for item in ("renamed", "mistyped")}
+    for item, job in jobs.items():
+        wait_until_event_is_awaited(daemon, job, item)
+
+    job = jobs["mistyped"]
+    daemon.stepctl("event", "send", "approve/mistyped", "--data", "7")
+    require_in("bad_result", error_of(daemon, job))
+    require_in(["sets it aside", f"job retry {job}"], daemon.stepctl("job", "why", job).stdout)
+    daemon.stepctl("job", "retry", job)
+    wait_until_event_is_awaited(daemon, job, "mistyped")
+    timeout = shown(daemon, daemon.get(f"/v1/jobs/{job}/children")["children"][-1]["id"])
+    require(86_000_000 < int(timeout["steps"][0]["args"]["timeout"][:-2]) < 86_400_000, timeout)
+    approve(daemon, job, "mistyped")
+    require(daemon.stepctl("-q", "job", "list", "--notice", "event_set_aside").stdout.split()
+            == [job], "the job has no notice")
+
+    reload(daemon, 2)
+    approve(daemon, jobs["renamed"], "renamed")
+
+
+@case("J7: a build that renames an argument rolls no waiting job back", ("wait",))
+def _(daemon):
+    def order(item):
+        return submit(daemon, {"steps": [
+            step("pay", "checkout.reserve", {"ledger": str(daemon.place / item), "item": item}),
+            step("check", "wait.event", {"key": item}),
+            step("create", "checkout.create", {"zone": "north"})]})
+
+    install(daemon, 1)
+    daemon.start()
+    jobs = {item: order(item) for item in ("early", "late")}
+    reload(daemon, 3)
+    daemon.stepctl("event", "send", "early")
+    require(wait_for_state(daemon, jobs["early"], "succeeded")["output"] == "north", "the output")
+
+    daemon.stop()
+    shutil.rmtree(daemon.place / "state/modules")
+    daemon.start()
+    daemon.stepctl("event", "send", "late")
+    wait_for_state(daemon, jobs["late"], "parked")
+    require_in(["bad_input", "/args/region"], daemon.stepctl("job", "why", jobs["late"]).stdout)
+    reload(daemon, 2)
+    require(wait_for_state(daemon, jobs["late"], "succeeded")["output"] == "north", "the output")
+    require_ledger(daemon, "late", "reserve late")
 
 
 @case("H3: a C++ function keeps its defaults and draws over a deploy and a rerun", ("wait",))

@@ -247,5 +247,25 @@ def _(daemon):
         require(not shown(daemon, failed)["attention"], "it still shows the flag")
 
 
+@case("P16: a committed job that ends with an expected error needs no attention", ("sqlite",), SHOP)
+def _(daemon):
+    def ended(expected, *steps):
+        job = submit(daemon, {"steps": steps, "expected_errors": expected,
+                              "transaction": {"database": "shop", "check_after": "1h"}})
+        daemon.ask("POST", f"/v1/jobs/{job}:submit", '{"verified": true}')
+        return wait_for_state(daemon, job, "failed", "compensated")["id"]
+
+    sqlite3.connect(daemon.place / "shop.db").execute("CREATE TABLE orders (number)")
+    start(daemon)
+    refuses, fails = step("b", "notes.act", {"what": "refuse"}), {"id": "b", "fail": {"code": "no"}}
+    acts = {"step": "notes.act", "args": {"what": "succeed"}}
+    other = ended(["declined"], refuses)
+    ended(["no"], {"id": "a", **acts, "compensate": acts}, refuses)
+    ended(["no"], {"id": "all", "for_each": [1], "steps": [refuses]})
+    ended(["no"], fails)
+
+    require(list(needing_attention(daemon)) == [other], needing_attention(daemon))
+
+
 if __name__ == "__main__":
     sys.exit(main())

@@ -47,6 +47,15 @@ const std::vector<Row>& keyword_rows() {
       {R"({"type":"integer"})",
        {"1", "-5", "1.0", "18446744073709551615"},
        {"1.5", "\"1\"", "null"}},
+      {R"({"propertyNames":{"enum":["red"]}})", {R"({"red":1})", "{}", "1"}, {R"({"tan":1})"}},
+      {R"({"patternProperties":{"^[a-z]+$":{"type":"integer"}},"additionalProperties":false})",
+       {R"({"a":1})"},
+       {R"({"a":"1"})", R"({"A":1})"}},
+      {R"({"items":[{"type":"integer"}],"additionalItems":false})", {"[1]"}, {"[null]", "[1,2]"}},
+      {R"({"$ref":"#/definitions/n","definitions":{"n":{"type":"null"}}})", {"null"}, {"1"}},
+      {R"({"discriminator":{"propertyName":"kind"},"contentSchema":false,"example":1,"gt":5})",
+       {"1", "{}"},
+       {}},
       {R"({"type":"number"})", {"1", "1.5"}, {"\"1\"", "true"}},
       {R"({"type":["string","null"]})", {"\"\"", "null"}, {"0", "[]"}},
       {R"({"format":"stepd-duration"})",
@@ -194,7 +203,7 @@ TEST_CASE("a schema that refers to itself for ever is a problem and no overflow"
 
 TEST_CASE("keywords that would not be checked are named with their place") {
   const std::pair<std::string, std::vector<std::string>> rows[] = {
-      {R"({"patternProperties":{}})", {"patternProperties"}},
+      {R"({"dependentSchemas":{}})", {"dependentSchemas"}},
       {R"({"pattern":1})", {"pattern with a value it does not take"}},
       {R"({"properties":{"a":{"items":{"if":true}}}})", {"if (at /properties/a/items)"}},
       {R"({"minLenght":1})", {"minLenght"}},

@@ -83,24 +83,33 @@ engine::Verb with_latest_workflow(const Scope& scope, const engine::LoadedJob& j
                                   engine::Verb rerun) {
   if (!rerun.step.empty()) {
     invalid("not_allowed", "/from",
-            "cannot be combined with latest: another version has other steps, so the whole job "
-            "runs again");
+            "cannot be combined with latest; to keep finished work, combine latest with failed");
   }
   const engine::JobDefinition old = engine::decode_definition(job.definition);
   const std::string name = "job " + engine::to_text(job.id);
   const bool is_undo = old.origin && old.origin->kind == engine::Origin::Kind::undo;
-  if (!old.workflow || is_undo || old.transaction) {
+  const bool is_bound = old.transaction && !rerun.from_failure;
+  if (!old.workflow || is_undo || is_bound) {
     refuse(409, "wrong_state",
            name +
-               (old.transaction ? " belongs to a transaction"
-                : is_undo       ? " is an undo"
-                                : " was not started from a workflow") +
+               (is_bound  ? " belongs to a transaction"
+                : is_undo ? " is an undo"
+                          : " was not started from a workflow") +
                ", so it can only run again as it is: leave out latest");
   }
+  // A resumed function runs the latest code in any case.
+  const engine::StepDefinition& first = old.steps.front();
+  const bool is_function =
+      first.type == old.workflow->name && (!first.snapshot || first.snapshot->is_function);
+  if (rerun.from_failure && is_function) return rerun;
   const ApiSettings& settings = scope.settings;
   std::string request = R"({"workflow":)" + text::in_quotes(old.workflow->name) + "}";
   if (!old.args.empty()) request = with_default(request, "args", old.args.view());
   if (!old.tags.empty()) request = with_default(request, "tags", old.tags.view());
+  if (old.transaction) {
+    const std::string link = R"({"database":)" + text::in_quotes(old.transaction->database) + '}';
+    request = with_default(request, "transaction", link);
+  }
   if (const std::string queue = own_queue(scope.host.reader(), old); !queue.empty()) {
     request = with_default(request, "queue", text::in_quotes(queue));
   }

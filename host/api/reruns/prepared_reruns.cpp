@@ -6,7 +6,9 @@
 #include <string>
 #include <utility>
 
+#include "host/api/render.hpp"
 #include "host/flow/functions/rerun_plan.hpp"
+#include "host/flow/resume/changed_steps.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/names.hpp"
 #include "host/model/resumption.hpp"
@@ -99,7 +101,7 @@ std::optional<Refused> objection_of_other_runs(const Scope& scope, const engine:
 Prepared prepare_resume(const Scope& scope, const engine::LoadedJob& loaded, JobState job,
                         const Verb& verb) {
   const std::string id = engine::to_text(job.id);
-  auto planned = resume_plan_of(scope, loaded, std::move(job));
+  auto planned = resume_plan_of(scope, loaded, std::move(job), verb.replacement.get());
   if (auto* refused = std::get_if<Refused>(&planned)) return std::move(*refused);
   auto& plan = std::get<flow::ResumePlan>(planned);
   const std::vector<std::string>& cleanups = plan.report.cleanups.paths();
@@ -208,7 +210,8 @@ std::optional<Refused> objection_to_rerun(const JobState& job, const Verb& verb)
 
 std::variant<flow::ResumePlan, Refused> resume_plan_of(const Scope& scope,
                                                        const engine::LoadedJob& loaded,
-                                                       JobState job) {
+                                                       JobState job,
+                                                       const engine::JobDefinition* latest) {
   const JobId id = job.id;
   if (auto refused = objection_to_rerun(job, {.kind = Verb::Kind::rerun, .from_failure = true}))
     return *std::move(refused);
@@ -217,16 +220,30 @@ std::variant<flow::ResumePlan, Refused> resume_plan_of(const Scope& scope,
     return not_resumable(id, "it is a part of job " + engine::to_text(*parent) +
                                  ", which has rolled back too; resume that job");
   }
+  const auto catalogue = scope.host.catalogue();
   const flow::ResumeContext context{
       .reader = scope.host.reader(),
       .limits = scope.settings.limits,
+      .catalogue = *catalogue,
       .now = scope.host.now().wall,
       .store_of = [&scope](JobId each) { return scope.host.store_of(each); }};
   try {
-    return flow::plan_resume(context, {.job = std::move(job)});
+    flow::ResumePlan plan = flow::plan_resume(context, {.job = std::move(job)}, latest);
+    if (plan.report.changed.empty()) return plan;
+    return not_resumable(id, "the work of step " + text::in_quotes(plan.report.changed) +
+                                 " stands or may stand, but the latest version changes, moves or "
+                                 "removes that step; restore it, or rerun the whole job");
   } catch (const flow::RerunRefused& refused) {
     return not_resumable(id, refused.what());
   }
+}
+
+void write_resume_warnings(JsonWriter& json, const engine::JobDefinition& job,
+                           const engine::Origin& origin) {
+  std::string warning = flow::warning_of_job_id(job, origin);
+  if (warning.empty()) return;
+  json.key("warnings");
+  write_problems(json, {{.code = "job_id_changes", .message = std::move(warning)}});
 }
 
 }  // namespace stepd::http

@@ -7,6 +7,7 @@
 
 #include "host/api/api.hpp"
 #include "host/flow/resume/resume_plan.hpp"
+#include "host/http/json_writer.hpp"
 #include "host/model/verb.hpp"
 
 namespace stepd::http {
@@ -30,10 +31,18 @@ enum class RerunOf : std::uint8_t { job, dead_letter };
 
 /// This does not look for earlier reruns, because the commit does that (J16).
 [[nodiscard]] std::variant<flow::ResumePlan, engine::Refused> resume_plan_of(
-    const Scope& scope, const engine::LoadedJob& loaded, engine::JobState job);
+    const Scope& scope, const engine::LoadedJob& loaded, engine::JobState job,
+    const engine::JobDefinition* latest = nullptr);
+
+/// Writes the field `warnings` of a resume that has this definition and origin, if there are any.
+void write_resume_warnings(JsonWriter& json, const engine::JobDefinition& job,
+                           const engine::Origin& origin);
 
 /// Says whether `why` advises a resume. The bodies of a large job are not examined.
 [[nodiscard]] bool is_resumable(const Scope& scope, const engine::LoadedJob& loaded,
                                 const engine::JobState& job);
+/// The job's workflow, or one that it runs, has a later version with which it can be resumed (J18).
+[[nodiscard]] bool is_resumable_with_latest(const Scope& scope, const engine::LoadedJob& loaded,
+                                            const engine::JobState& job);
 
 }  // namespace stepd::http

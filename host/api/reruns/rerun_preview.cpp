@@ -1,7 +1,10 @@
 #include <algorithm>
+#include <memory>
+#include <set>
 #include <string>
 #include <utility>
 
+#include "host/api/definitions/named_jobs.hpp"
 #include "host/api/reruns/prepared_reruns.hpp"
 #include "host/api/routes.hpp"
 #include "host/flow/functions/rerun_plan.hpp"
@@ -50,6 +53,29 @@ std::optional<std::string> objection_to_start(storage::Reader& reader, const Job
   return std::nullopt;
 }
 
+/// Returns null for a workflow function, which has no versions. Throws Refusal.
+std::shared_ptr<const engine::JobDefinition> latest_version_of(const Scope& scope,
+                                                               const engine::LoadedJob& job) {
+  return with_latest_workflow(scope, job, {.kind = Verb::Kind::rerun, .from_failure = true})
+      .replacement;
+}
+
+void add_workflow_versions(std::set<std::pair<std::string, std::uint32_t>>& versions,
+                           const engine::JobDefinition& job) {
+  if (job.workflow) versions.emplace(job.workflow->name, job.workflow->version);
+  for (const engine::PlacedBody& each : engine::placed_bodies(job)) {
+    add_workflow_versions(versions, *each.body->job);
+  }
+}
+
+/// `why` does not read the bodies of such a job.
+bool has_many_bodies(const JobState& job) {
+  constexpr std::uint32_t examined_max = 300;
+  return std::ranges::any_of(job.steps, [](const engine::StepState& step) {
+    return step.children.settled > examined_max;
+  });
+}
+
 void write_paths(JsonWriter& json, std::string_view name, const flow::PathList& list) {
   json.key(name);
   json.begin_array();
@@ -60,17 +86,28 @@ void write_paths(JsonWriter& json, std::string_view name, const flow::PathList& 
 }  // namespace
 
 bool is_resumable(const Scope& scope, const engine::LoadedJob& loaded, const JobState& job) try {
-  constexpr std::uint32_t examined_max = 300;
   if (!job.settled || !job.backward || objection_of_store(scope.host.reader(), loaded, true))
     return false;
-  const auto is_large = [](const engine::StepState& step) {
-    return step.children.settled > examined_max;
-  };
-  if (std::ranges::any_of(job.steps, is_large)) {
+  if (has_many_bodies(job)) {
     return !objection_to_rerun(job, {.kind = Verb::Kind::rerun, .from_failure = true});
   }
   return std::holds_alternative<flow::ResumePlan>(resume_plan_of(scope, loaded, job));
 } catch (const engine::UnreadableRecord&) {
+  return false;
+}
+
+bool is_resumable_with_latest(const Scope& scope, const engine::LoadedJob& loaded,
+                              const JobState& job) try {
+  const auto latest = job.definition->workflow ? latest_version_of(scope, loaded) : nullptr;
+  if (!latest) return false;
+  std::set<std::pair<std::string, std::uint32_t>> before;
+  std::set<std::pair<std::string, std::uint32_t>> now;
+  add_workflow_versions(before, *job.definition);
+  add_workflow_versions(now, *latest);
+  return before != now &&
+         (has_many_bodies(job) || std::holds_alternative<flow::ResumePlan>(
+                                      resume_plan_of(scope, loaded, job, latest.get())));
+} catch (const Refusal&) {
   return false;
 }
 
@@ -87,12 +124,16 @@ Answer show_rerun_plan(const Scope& scope, Request& request) {
   if (!refusal && from)
     refusal = objection_to_start(scope.host.reader(), engine::fold(loaded), *from);
   if (!refusal && !from) {
-    const auto planned = resume_plan_of(scope, loaded, engine::fold(loaded));
+    const JobState job = engine::fold(loaded);
+    const bool uses_latest = request.query.truth("latest").value_or(false);
+    const auto latest = uses_latest ? latest_version_of(scope, loaded) : nullptr;
+    const auto planned = resume_plan_of(scope, loaded, job, latest.get());
     if (const auto* plan = std::get_if<flow::ResumePlan>(&planned)) {
       write_paths(json, "kept", plan->report.kept);
       write_paths(json, "same_key", plan->report.same_key);
       write_paths(json, "new_key", plan->report.new_key);
       write_paths(json, "cleanups", plan->report.cleanups);
+      write_resume_warnings(json, latest ? *latest : *job.definition, plan->origin);
     } else {
       refusal = std::get<Refused>(planned).message;
     }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <future>
+#include <set>
 #include <utility>
 #include <variant>
 
@@ -17,13 +18,68 @@ constexpr std::chrono::seconds catalogue_poll_interval{1};
 constexpr std::chrono::seconds function_retry_interval{20};
 constexpr std::chrono::seconds function_idle_interval{3600};
 
-FunctionRegistry::Documents functions_of(const engine::Catalogue& catalogue) {
+using engine::DefinitionKind;
+
+engine::DefinitionKey limit_key_of(const engine::StepType& type) {
+  return {.kind = DefinitionKind::limit, .name = type.name, .version = 1};
+}
+
+void add_declared(FunctionRegistry::Documents& documents, const engine::StepType& type) {
+  if (!type.declared) return;
+  if (!type.declared->limit.empty()) documents[limit_key_of(type)] = type.declared->limit;
+  for (const std::string& tenant : type.declared->queue_tenants) {
+    documents[{tenant, DefinitionKind::queue, type.name, 1}] = type.declared->queue;
+  }
+}
+
+/// A limit goes when the newest workers no longer declare it. A queue stays, since jobs may name
+/// it.
+FunctionRegistry::Documents documents_of(const engine::Catalogue& catalogue) {
   FunctionRegistry::Documents documents;
   for (const auto& [name, type] : catalogue.types) {
-    if (!runtime::offers_function(catalogue, name)) continue;
-    documents.emplace(name, runtime::workflow_of_function(type));
+    if (runtime::offers_function(catalogue, name)) {
+      documents.emplace(runtime::function_key(name), runtime::workflow_of_function(type));
+    }
+    if (type.pool != engine::PoolState::serving || type.elsewhere) continue;
+    documents.emplace(limit_key_of(type), text::JsonText());
+    add_declared(documents, type);
   }
   return documents;
+}
+
+using StoredRows = std::map<engine::DefinitionKey, engine::StoredDefinition>;
+
+StoredRows rows_for(const FunctionRegistry::Documents& documents, storage::Reader& reader) {
+  std::set<DefinitionKind> kinds{DefinitionKind::function};
+  for (const auto& [key, document] : documents) kinds.insert(key.kind);
+  StoredRows rows;
+  for (const DefinitionKind kind : kinds) {
+    for (const engine::StoredDefinition& row : reader.definitions_of_kind(kind)) {
+      rows.emplace(row.key, row);
+    }
+  }
+  return rows;
+}
+
+/// A definition that an operator has applied wins, and a pause stays.
+std::vector<engine::StoredDefinition> changed_rows(const FunctionRegistry::Documents& documents,
+                                                   const StoredRows& rows, engine::TimePoint now) {
+  std::vector<engine::StoredDefinition> changed;
+  for (const auto& [key, document] : documents) {
+    const auto found = rows.find(key);
+    const engine::StoredDefinition* old = found == rows.end() ? nullptr : &found->second;
+    if (old == nullptr ? document.empty()
+                       : old->applied || (old->content == document && !old->damaged)) {
+      continue;
+    }
+    changed.push_back({.key = key,
+                       .content = document.empty() ? old->content : document,
+                       .applied = false,
+                       .at = now,
+                       .deleted_at = document.empty() ? std::optional(now) : std::nullopt,
+                       .paused = old != nullptr && old->paused});
+  }
+  return changed;
 }
 
 }  // namespace
@@ -48,15 +104,18 @@ FunctionRegistry::Documents FunctionRegistry::missing(std::span<const engine::St
     const auto is_its_build = [&type](const engine::EarlierBuild& build) {
       return build.type.module == type.module;
     };
-    if (!type.is_function) continue;
     if (std::ranges::any_of(catalogue->earlier_builds(type.name), is_its_build)) continue;
-    text::JsonText document = runtime::workflow_of_function(type);
-    const auto row = stored_.find(type.name);
-    // A name that nobody offers may have been deleted since it was read.
-    const bool is_stored = row != stored_.end() && row->second == document &&
-                           runtime::offers_function(*catalogue, type.name);
-    if (!is_stored) documents[type.name] = std::move(document);
+    add_declared(documents, type);
+    if (!type.is_function) continue;
+    documents[runtime::function_key(type.name)] = runtime::workflow_of_function(type);
   }
+  std::erase_if(documents, [&](const auto& document) {
+    const auto row = stored_.find(document.first);
+    // A name that nobody offers may have been deleted since it was read.
+    const engine::StepType* type = catalogue->find(document.first.name);
+    return row != stored_.end() && row->second == document.second && type != nullptr &&
+           type->pool != engine::PoolState::vacant;
+  });
   return documents;
 }
 
@@ -67,7 +126,7 @@ void FunctionRegistry::store_then(Documents documents, std::function<void()> the
 }
 
 void FunctionRegistry::store(const engine::Catalogue& catalogue) {
-  Documents documents = functions_of(catalogue);
+  Documents documents = documents_of(catalogue);
   if (documents.empty()) return;
   // The request shares it, because it may outlive this call.
   const auto done = std::make_shared<std::promise<void>>();
@@ -89,7 +148,7 @@ void FunctionRegistry::run(const std::stop_token& stop) {
 
     bool is_stored = true;
     if (auto catalogue = host_.catalogue(); catalogue != followed) {
-      is_stored = write(functions_of(*catalogue));
+      is_stored = write(documents_of(*catalogue));
       followed = std::move(catalogue);
     }
     for (const Request& request : requests) {
@@ -112,7 +171,7 @@ bool FunctionRegistry::write(const Documents& documents) {
     trouble = error.what();
   }
   if (!trouble.empty() && trouble != trouble_) {
-    log::warn("workflow functions not stored" + log::field("reason", trouble));
+    log::warn("workflow functions, queues or limits not stored" + log::field("reason", trouble));
   }
   trouble_ = std::move(trouble);
   return trouble_.empty();
@@ -124,17 +183,11 @@ std::string FunctionRegistry::write_changed(const Documents& documents) {
   storage::Reader& reader = host_.reader();
   for (int tries = 0; tries < tries_max; ++tries) {
     engine::DefinitionEdit edit{.revision = reader.definitions_revision()};
-    Documents stored;
-    for (engine::StoredDefinition& row :
-         reader.definitions_of_kind(engine::DefinitionKind::function)) {
-      if (!row.damaged) stored.emplace(row.key.name, std::move(row.content));
-    }
-    for (const auto& [name, document] : documents) {
-      if (std::exchange(stored[name], document) == document) continue;
-      edit.rows.push_back({.key = runtime::function_key(name),
-                           .content = document,
-                           .applied = false,
-                           .at = host_.now().wall});
+    const StoredRows rows = rows_for(documents, reader);
+    edit.rows = changed_rows(documents, rows, host_.now().wall);
+    Documents stored = documents;
+    for (const auto& [key, row] : rows) {
+      if (!row.damaged && !row.applied) stored.emplace(key, row.content);
     }
     if (!edit.rows.empty()) {
       const runtime::EventAnswer answer = host_.define(std::move(edit));

@@ -18,11 +18,13 @@ namespace stepd::daemon {
 /// function's `args_schema` changes. It never removes a row. A host writes only after a change of
 /// its own catalogue, so hosts with different builds do not keep overwriting each other.
 ///
+/// In the same way it stores the queues and limits that workers declare (U19).
+///
 /// It has a thread of its own, because a write may wait. `start` and `stop` are for the main
 /// thread, and the rest for any.
 class FunctionRegistry {
  public:
-  using Documents = std::map<std::string, text::JsonText>;  // The key is the function's name.
+  using Documents = std::map<engine::DefinitionKey, text::JsonText>;  // An empty one is removed.
 
   /// The host is borrowed. On a shared store, other hosts change its catalogue without notice.
   FunctionRegistry(runtime::Host& host, bool is_shared) : host_(host), is_shared_(is_shared) {}

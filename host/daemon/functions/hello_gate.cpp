@@ -63,7 +63,10 @@ class HelloGate final : public workers::Receiver {
 
   /// The hub reads the message again, and answers one that is invalid.
   [[nodiscard]] FunctionRegistry::Documents new_functions(std::string_view line) try {
-    if (line.find("\"workflow\"") == std::string_view::npos) return {};
+    const auto has = [line](const char* field) {
+      return line.find(field) != std::string_view::npos;
+    };
+    if (!has("\"workflow\"") && !has("\"limit\"") && !has("\"queue\"")) return {};
     const workers::Message message(line);
     return registry_.missing(workers::read_hello(message, grant_, *host_.catalogue()).types);
   } catch (const workers::BadMessage&) {

@@ -7,9 +7,9 @@
 
 namespace stepd::daemon {
 
-/// Returns a receiver that passes everything on to `hub`, but a `hello` with new workflow functions
-/// only after the registry has stored them. So every host can start them by name as soon as the
-/// worker is welcomed or listed. The registry and the host are borrowed.
+/// Returns a receiver that passes everything on to `hub`, but a `hello` with new workflow
+/// functions, queues or limits only after the registry has stored them. So every host has them as
+/// soon as the worker is welcomed or listed. The registry and the host are borrowed.
 [[nodiscard]] std::unique_ptr<workers::Receiver> with_hello_gate(
     std::unique_ptr<workers::Receiver> hub, workers::Grant grant, FunctionRegistry& registry,
     const runtime::Host& host);

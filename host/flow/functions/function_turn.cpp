@@ -208,7 +208,9 @@ Outcome FunctionTurn::go_on() {
     refuse_as_bug("the answer announces more operations, but starts none");
   }
   // A wait has no effect, so its key need not survive a restore.
-  const auto complete = [this](engine::JobDefinition& body, std::string_view operation) {
+  std::string_view replaced;
+  const auto complete = [&](engine::JobDefinition& body, std::string_view operation) {
+    if (!replaced.empty()) continue_wait(body.steps.front(), replaced);
     if (body.enclosure) body.enclosure->turn = mark();
     note_ignored_options(body, operation);
     if (std::ranges::all_of(body.steps, engine::only_waits)) return;
@@ -217,6 +219,7 @@ Outcome FunctionTurn::go_on() {
     }
   };
   for (const std::string_view operation : operations) {
+    replaced = call_.request.accepted.empty() ? "" : text::child(operation, "replaces");
     spawns_.push_back(start_operation(call_, check_, state_.operations, operation, complete));
     const engine::JobDefinition& body = *spawns_.back().definition;
     if (!body.workflow && !body.steps.front().snapshot) {

@@ -54,6 +54,8 @@ class FunctionTurn {
   // These are defined in turn_deploys.cpp.
   void check_patches();
   void merge_memo();
+  /// The new wait replaces the operation with this number, whose event was set aside (H14).
+  void continue_wait(engine::StepDefinition& wait, std::string_view replaced);
   [[nodiscard]] RecordedArguments read_arguments(std::span<const std::uint32_t> operations) const;
   [[nodiscard]] std::optional<text::JsonText> json_with(std::vector<std::uint32_t> operations);
 

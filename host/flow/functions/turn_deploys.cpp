@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <boost/json/value.hpp>
 #include <chrono>
 #include <string>
 #include <utility>
@@ -8,6 +9,8 @@
 #include "host/flow/functions/recorded_arguments.hpp"
 #include "host/rules/function_rules.hpp"
 #include "host/text/json_cursor.hpp"
+#include "host/text/json_value.hpp"
+#include "host/text/span.hpp"
 #include "host/text/utf8.hpp"
 
 /// The parts of a turn that let a function's code change while its job runs (H3).
@@ -58,6 +61,27 @@ void FunctionTurn::merge_memo() {
         "the default values that the function has recorded have more than 1 MiB; pass these "
         "fields explicitly, or remove their defaults");
   }
+}
+
+void FunctionTurn::continue_wait(engine::StepDefinition& wait, std::string_view replaced) {
+  const auto numbers = operation_numbers("[" + std::string(replaced) + "]", recorded_.operations);
+  if (numbers.empty() || wait.type != engine::event_step_type) {
+    refuse_as_bug("only a wait.event can replace an operation, and only a recorded one");
+  }
+  const auto child = call_.reader.child(
+      call_.parent(), {.step = call_.request.step_index, .key = std::to_string(numbers.front())});
+  const std::string_view id =
+      child && child->outcome ? text::child(child->outcome->output.view(), "id") : "";
+  call_.notice(engine::NoticeCode::event_set_aside,
+               id.empty() ? "an event" : "the event " + std::string(id));
+  const std::string recorded = read_arguments(numbers).json;
+  const auto timeout = text::parse_span(string_field(text::child(recorded, "args"), "timeout"));
+  if (!child || !timeout) return;
+  const auto left = std::chrono::ceil<std::chrono::milliseconds>(engine::created_at(child->job) +
+                                                                 *timeout - call_.now);
+  boost::json::value args = text::value_of(wait.args.view());
+  args.as_object()["timeout"] = std::to_string(std::max<std::int64_t>(left.count(), 1)) + "ms";
+  wait.args = text::JsonText(text::text_of(args));
 }
 
 RecordedArguments FunctionTurn::read_arguments(std::span<const std::uint32_t> operations) const {

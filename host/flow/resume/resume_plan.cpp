@@ -1,17 +1,20 @@
 #include "host/flow/resume/resume_plan.hpp"
 
 #include <map>
+#include <set>
 #include <utility>
 #include <variant>
 
 #include "host/definition/step_graph.hpp"
 #include "host/flow/functions/function_record.hpp"
 #include "host/flow/functions/rerun_plan.hpp"
+#include "host/flow/resume/changed_steps.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/resumption.hpp"
 #include "host/rules/deferred_steps.hpp"
 #include "host/rules/derived_job.hpp"
 #include "host/rules/rules.hpp"
+#include "host/rules/step_bodies.hpp"
 #include "host/text/json_cursor.hpp"
 
 namespace stepd::flow {
@@ -31,13 +34,22 @@ void require_nothing_left(const WorkEffects& effects) {
 /// Decides about the steps of one job or body, each after its predecessors.
 class JobResume {
  public:
-  JobResume(const ResumeContext& context, const SettledWork& work)
-      : context_(context), work_(work), job_(work.job), repeated_(job_.steps.size()) {}
+  JobResume(const ResumeContext& context, const SettledWork& work,
+            const engine::JobDefinition* latest)
+      : context_(context),
+        work_(work),
+        job_(work.job),
+        latest_(latest),
+        repeated_(job_.steps.size()) {}
 
   ResumePlan plan() && {
     take_over_types(entries_, job_, engine::Origin::Kind::rerun);
     for (const StepIndex step : engine::order_of(job_.definition->steps)) decide(step);
     if (!report_.takes_over_work()) report_.cleanups = {};
+    std::erase_if(entries_, [this](const engine::Entry& entry) {
+      const auto* type = std::get_if<engine::SnapshotCompleted>(&entry);
+      return latest_ != nullptr && type != nullptr && !with_work_.contains(type->step);
+    });
     origin_.job = job_.id;
     origin_.resumption.ensure().entries = engine::encode(entries_);
     return {.origin = std::move(origin_), .report = std::move(report_)};
@@ -64,7 +76,7 @@ class JobResume {
       return report_.new_key.add(path);
     }
     repeated_[step] = effects.revoked.empty() ? path : effects.revoked;
-    if (definition.flow) return go_on(step, plan_resumed_loop(context_, work_, step, effects));
+    if (definition.flow) return go_on_with_bodies(step, effects);
     if (is_function(job_, step)) return go_on(step, plan_function(step));
     if (!effects.fenced.empty()) throw RerunRefused(objection_to_fenced(effects.fenced));
     if (effects.standing.empty()) return report_.new_key.add(path);
@@ -81,8 +93,37 @@ class JobResume {
            std::holds_alternative<engine::Skipped>(state.condition);
   }
 
+  [[nodiscard]] const engine::StepDefinition* latest_step(StepIndex step) const {
+    return latest_ != nullptr && step < latest_->steps.size() ? &latest_->steps[step] : nullptr;
+  }
+
+  [[nodiscard]] bool has_changed(StepIndex step) const {
+    const engine::StepDefinition* latest = latest_step(step);
+    return latest_ != nullptr && (latest == nullptr || !is_same_step(job_.definition->steps[step],
+                                                                     *latest, context_.catalogue));
+  }
+
+  void note_work(StepIndex step, bool must_be_same) {
+    with_work_.insert(step);
+    if (must_be_same && report_.changed.empty() && has_changed(step)) {
+      report_.changed = work_.path_of(step);
+    }
+  }
+
+  /// If only its main body has changed, the steps inside that are compared instead.
+  void go_on_with_bodies(StepIndex step, const WorkEffects& effects) {
+    const engine::StepDefinition* latest = latest_step(step);
+    const engine::JobDefinition* body = nullptr;
+    if (latest != nullptr && has_changed(step) &&
+        is_same_around_bodies(job_.definition->steps[step], *latest, context_.catalogue)) {
+      body = branch_in(*latest, branch_of(job_, step)).body.job.get();
+    }
+    go_on(step, plan_resumed_loop(context_, work_, step, effects, body), body == nullptr);
+  }
+
   void keep(StepIndex step) {
     const engine::StepState& state = job_.steps[step];
+    note_work(step, true);
     take_over_inputs(entries_, job_, step);
     engine::StepMoved entry{.step = step, .to = engine::Succeeded{}, .output = state.output};
     if (std::holds_alternative<engine::Skipped>(state.condition)) entry.to = engine::Skipped{};
@@ -91,9 +132,11 @@ class JobResume {
     report_.kept.add(work_.path_of(step));
   }
 
-  void go_on(StepIndex step, StepResumePlan part) {
-    take_over_inputs(entries_, job_, step);
-    if (!part.report.takes_over_work()) return report_.new_key.add(work_.path_of(step));
+  void go_on(StepIndex step, StepResumePlan part, bool must_be_same = true) {
+    const bool has_work = part.report.takes_over_work();
+    if (has_work || latest_ == nullptr) take_over_inputs(entries_, job_, step);
+    if (!has_work) return report_.new_key.add(work_.path_of(step));
+    note_work(step, must_be_same);
     report_.add(part.report);
     part.continued.step = step;
     origin_.resumption.ensure().steps.push_back(std::move(part.continued));
@@ -157,6 +200,8 @@ class JobResume {
   const ResumeContext& context_;
   const SettledWork& work_;
   const JobState& job_;
+  const engine::JobDefinition* const latest_;
+  std::set<StepIndex> with_work_;
   std::vector<std::string> repeated_;  // For each step that runs, this names the first cause.
   engine::Entries entries_;
   engine::Origin origin_;
@@ -190,10 +235,12 @@ void ResumeReport::add(const ResumeReport& other) {
   same_key.add(other.same_key);
   new_key.add(other.new_key);
   cleanups.add(other.cleanups);
+  if (changed.empty()) changed = other.changed;
 }
 
-ResumePlan plan_resume(const ResumeContext& context, const SettledWork& work) {
-  return JobResume(context, work).plan();
+ResumePlan plan_resume(const ResumeContext& context, const SettledWork& work,
+                       const engine::JobDefinition* latest) {
+  return JobResume(context, work, latest).plan();
 }
 
 std::string objection_to_fenced(const std::string& path) {

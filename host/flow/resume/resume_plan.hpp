@@ -32,7 +32,8 @@ struct ResumeReport {
   PathList kept{};
   PathList same_key{};
   PathList new_key{};
-  PathList cleanups{};  // These have run, and may have released what the kept work has acquired.
+  PathList cleanups{};    // These have run, and may have released what the kept work has acquired.
+  std::string changed{};  // This step has work to take over, but differs in the latest version.
 
   void add(const ResumeReport& other);
   [[nodiscard]] bool takes_over_work() const {
@@ -48,21 +49,26 @@ struct ResumePlan {
 struct ResumeContext {
   storage::Reader& reader;
   const engine::Limits& limits;
+  const engine::Catalogue& catalogue;
   engine::TimePoint now{};
   std::function<engine::StoreName(engine::JobId)> store_of{};
 };
 
-[[nodiscard]] ResumePlan plan_resume(const ResumeContext& context, const SettledWork& work);
+/// With `latest`, the new job has that definition in place of the old one (J18).
+[[nodiscard]] ResumePlan plan_resume(const ResumeContext& context, const SettledWork& work,
+                                     const engine::JobDefinition* latest = nullptr);
 
 /// The part of a plan for one step that has to run.
 struct StepResumePlan {
   engine::ContinuedStep continued{};
   ResumeReport report{};
 };
-/// The step is one of stepd.flow, and has these effects.
+/// The step is one of stepd.flow, and has these effects. `latest` is its main body, if that has
+/// changed.
 [[nodiscard]] StepResumePlan plan_resumed_loop(const ResumeContext& context,
                                                const SettledWork& work, engine::StepIndex step,
-                                               const WorkEffects& effects);
+                                               const WorkEffects& effects,
+                                               const engine::JobDefinition* latest);
 
 /// Returns why a step that is fenced can run neither with its old key nor with a new one (C10).
 [[nodiscard]] std::string objection_to_fenced(const std::string& path);

@@ -19,11 +19,12 @@ namespace {
 class LoopResume {
  public:
   LoopResume(const ResumeContext& context, const SettledWork& work, engine::StepIndex step,
-             const WorkEffects& effects)
+             const WorkEffects& effects, const engine::JobDefinition* latest)
       : context_(context),
         work_(work),
         step_(step),
         effects_(effects),
+        latest_(latest),
         path_(work.path_of(step)),
         request_(request_of(work.job, step, {})),
         call_{.request = request_,
@@ -75,6 +76,7 @@ class LoopResume {
       return require_nothing_after(effects_.revoked, effects_);
     }
     for (std::uint32_t index = 0; index < state.index; ++index) list(plan_.report.kept, index);
+    if (state.index != 0) note_whole_body(0);
     shared_ = state.context;
     plan_.continued.first_index = state.index;
     plan_.continued.previous = state.previous;
@@ -117,6 +119,7 @@ class LoopResume {
            .caught = body->job.cause.value_or(engine::Cause{}).error,
            .is_in_doubt = residue_of(context_.reader, body->job.id).is_in_doubt});
     }
+    note_whole_body(index);
     plan_.report.kept.add("the caught failure of " + path_of_iteration(path_, branch_, index));
     go_on(index, catch_key, handler);
   }
@@ -126,6 +129,7 @@ class LoopResume {
     if (output_bytes_ >= context_.limits.output_bytes_max) kept.output = {};
     output_bytes_ += kept.output.view().size();
     list(plan_.report.kept, kept.index);
+    note_whole_body(kept.index);
     plan_.continued.iterations.push_back(std::move(kept));
   }
 
@@ -135,10 +139,12 @@ class LoopResume {
       const engine::ContinuedBody* earlier = continued_body(iterations_.continued(), key);
       if (earlier == nullptr) return list(plan_.report.new_key, index);
       plan_.continued.bodies.push_back(*earlier);
+      note_whole_body(index);
       PathList& paths = earlier->is_in_doubt ? plan_.report.same_key : plan_.report.kept;
       return paths.add("a part of " + path_of_iteration(path_, branch_, index));
     }
-    const ResumePlan inner = plan_resume(context_, *body);
+    const ResumePlan inner =
+        plan_resume(context_, *body, key == body_key(branch_, index) ? latest_ : nullptr);
     if (!inner.report.takes_over_work()) return list(plan_.report.new_key, index);
     plan_.report.add(inner.report);
     plan_.continued.bodies.push_back({.key = key,
@@ -150,6 +156,12 @@ class LoopResume {
                        " would keep more than " +
                        std::to_string(context_.limits.expanded_bytes_max) +
                        " bytes; submit a job for the remaining work");
+  }
+
+  /// The plan takes over this iteration's body as a whole, so none of its steps may change (J18).
+  void note_whole_body(std::uint32_t index) {
+    if (latest_ == nullptr || !plan_.report.changed.empty()) return;
+    plan_.report.changed = path_of_iteration(path_, branch_, index);
   }
 
   [[nodiscard]] Child child(const std::string& key) const {
@@ -176,6 +188,7 @@ class LoopResume {
   const SettledWork& work_;
   const engine::StepIndex step_;
   const WorkEffects& effects_;
+  const engine::JobDefinition* const latest_;
   const std::string path_;
   engine::CallRequest request_;
   const FlowCall call_;
@@ -190,8 +203,9 @@ class LoopResume {
 }  // namespace
 
 StepResumePlan plan_resumed_loop(const ResumeContext& context, const SettledWork& work,
-                                 engine::StepIndex step, const WorkEffects& effects) {
-  return LoopResume(context, work, step, effects).plan();
+                                 engine::StepIndex step, const WorkEffects& effects,
+                                 const engine::JobDefinition* latest) {
+  return LoopResume(context, work, step, effects, latest).plan();
 }
 
 }  // namespace stepd::flow

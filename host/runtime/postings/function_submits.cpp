@@ -89,8 +89,8 @@ struct FunctionSubmits::Checked {
   std::string problems{};
 };
 
-FunctionSubmits::Checked FunctionSubmits::check(const std::string& tenant,
-                                                std::string_view job) const {
+FunctionSubmits::Checked FunctionSubmits::check(const std::string& tenant, std::string_view job,
+                                                engine::Sender sender) const {
   engine::ParsedJob parsed = parse_with_workflows(job, limits_, host_.reader(), tenant);
   parsed.definition.tenant = tenant;
   engine::Validated valid{.definition = std::move(parsed.definition),
@@ -104,7 +104,7 @@ FunctionSubmits::Checked FunctionSubmits::check(const std::string& tenant,
   }
   if (valid.problems.empty()) {
     valid = engine::validate_submitted(std::move(valid.definition), *host_.catalogue(), defaults_,
-                                       limits_);
+                                       limits_, sender);
   }
   engine::QueueLookup queues = stored_queues(host_.reader(), tenant);
   if (valid.problems.empty()) valid.problems = engine::check_queues(valid.definition, queues);
@@ -124,13 +124,13 @@ plugin::CheckedJob FunctionSubmits::body_for(const engine::CallRequest& turn,
     return "the job has more than " + std::to_string(limits_.args_bytes_max) +
            " bytes, the limit; store large content elsewhere and pass a reference to it";
   }
-  Checked checked = check(turn.tenant, job);
+  Checked checked = check(turn.tenant, job, engine::Sender::any);
   if (!checked.problems.empty()) return std::move(checked.problems);
   return engine::submit_child(turn, job);
 }
 
 engine::Outcome FunctionSubmits::submit(const engine::CallRequest& call) const {
-  Checked checked = check(call.tenant, call.args.view());
+  Checked checked = check(call.tenant, call.args.view(), engine::Sender::knows_code);
   engine::JobDefinition& job = checked.job;
   job.key_root =
       engine::cause_digest({"submit", engine::idempotency_key(call, engine::Phase::execute)});

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "host/call/call_question.hpp"
+#include "host/definition/validate.hpp"
 #include "host/runtime/host.hpp"
 
 namespace stepd::runtime {
@@ -38,7 +39,8 @@ class FunctionSubmits {
 
  private:
   struct Checked;
-  [[nodiscard]] Checked check(const std::string& tenant, std::string_view job) const;
+  [[nodiscard]] Checked check(const std::string& tenant, std::string_view job,
+                              engine::Sender sender) const;
   [[nodiscard]] engine::Outcome submit(const engine::CallRequest& call) const;
 
   Host& host_;

@@ -39,8 +39,8 @@ struct OutboxCheck {
     engine::JobDefinition& job = parsed.definition;
     if (!parsed.problems.empty() || !job.key.empty() || job.transaction) return nullptr;
     job.tenant = tenant;
-    engine::Validated valid =
-        engine::validate_submitted(std::move(job), catalogue, rules.defaults, rules.limits);
+    engine::Validated valid = engine::validate_submitted(std::move(job), catalogue, rules.defaults,
+                                                         rules.limits, engine::Sender::knows_code);
     if (!valid.problems.empty() || !engine::check_queues(valid.definition, queues).empty()) {
       return nullptr;
     }

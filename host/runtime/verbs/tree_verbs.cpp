@@ -9,6 +9,7 @@
 #include "host/flow/functions/rerun_plan.hpp"
 #include "host/model/codec.hpp"
 #include "host/rules/body_rules.hpp"
+#include "host/rules/function_rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/runtime/verbs/permit_loan.hpp"
 #include "host/runtime/verbs/step_path.hpp"
@@ -31,9 +32,9 @@ bool may_involve_bodies(const Verb& verb) {
          verb.kind == Kind::skip || verb.kind == Kind::resolve || verb.kind == Kind::abandon;
 }
 
-bool has_stuck_step(const JobState& job) {
+bool has_step_to_retry(const JobState& job, const Verb& retry) {
   return !job.quarantine && std::ranges::any_of(job.progress.active, [&](engine::StepIndex step) {
-    return engine::is_stuck(job.steps[step]);
+    return engine::is_stuck(job.steps[step]) || engine::accepts_waiting_function(job, step, retry);
   });
 }
 
@@ -194,7 +195,7 @@ class TreeVerb {
     for (add_bodies_of(job, verb.step); !unvisited_.empty(); unvisited_.pop_front()) {
       const std::optional<JobState> body = state_of(unvisited_.front());
       if (!body) continue;
-      if (has_stuck_step(*body) && body->last_at <= asked_at) stuck_.push_back(body->id);
+      if (has_step_to_retry(*body, verb) && body->last_at <= asked_at) stuck_.push_back(body->id);
       add_bodies_of(*body);
     }
   }

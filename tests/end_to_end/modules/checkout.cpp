@@ -181,6 +181,26 @@ std::string review(stepd::Flow& flow, const Order& wanted) {
       .data;
 }
 
+struct Zone {
+  std::string zone;
+};
+BOOST_DESCRIBE_STRUCT(Zone, (), (zone))
+struct Region {
+  std::string region;
+};
+BOOST_DESCRIBE_STRUCT(Region, (), (region))
+std::string create_in_zone(stepd::Context&, const Zone& server) { return server.zone; }
+std::string create_in_region(stepd::Context&, const Region& server) { return server.region; }
+
+/// Its step's argument is renamed in build 2 with a migration, and in build 3 without one.
+std::string provision(stepd::Flow& flow, const Order& wanted) {
+  const boost::json::object server{{build() == 1 ? "zone" : "region", "north"}};
+  flow.run("checkout.create", server);
+  const auto event = flow.event<std::string>("approve/" + wanted.item, 24h);
+  flow.run("checkout.create", server);
+  return event ? event->data : "";
+}
+
 }  // namespace
 
 STEPD_PLUGIN("checkout", STEPD_TEST_CHECKOUT_VERSION, plugin) {
@@ -189,6 +209,13 @@ STEPD_PLUGIN("checkout", STEPD_TEST_CHECKOUT_VERSION, plugin) {
   plugin.step<refund>("checkout.refund");
   plugin.step<ship>("checkout.ship");
   plugin.step<identify>("checkout.identify");
+  const auto renamed = [](std::uint32_t, const boost::json::object& old) {
+    return boost::json::object{{"region", old.at("zone")}};
+  };
+  if (build() == 1) plugin.step<create_in_zone>("checkout.create");
+  if (build() == 2) plugin.step<create_in_region>("checkout.create").version(2, 1).migrate(renamed);
+  if (build() >= 3) plugin.step<create_in_region>("checkout.create");
+  plugin.workflow<provision>("checkout.provision");
   plugin.workflow<parcel>("checkout.parcel");
   plugin.workflow<deposit>("checkout.deposit");
   plugin.workflow<agent>("checkout.agent");

@@ -55,6 +55,7 @@ ExitCode act_on_one(const Session& session, const ActOnJob& command) {
     session.output.note(
         "the rerun has new idempotency keys, so the steps that run again repeat their effects\n");
   }
+  if (told && told->contains("warnings")) session.output.say(rerun_warnings(*told));
   if (!made.empty()) return tell_new_job(session, command, answer, made);
   const std::string state = told ? text_at(*told, "state") : "";
   if (session.json) {

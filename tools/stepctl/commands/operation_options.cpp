@@ -142,7 +142,7 @@ void add_options(CLI::App* app, ActOnJob& act) {
                   "With a filter: include jobs that were already rerun");
     app->add_flag("--dry-run", act.dry_run, "With --failed: only show what would be kept and run")
         ->needs("--failed")
-        ->excludes("--from", "--latest");
+        ->excludes("--from");
   }
   if (id != "rerun_job" && id != "undo_job") return;
   add_options(app, act.wait, "Wait until the new job has settled");

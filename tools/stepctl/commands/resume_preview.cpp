@@ -23,12 +23,14 @@ std::string resume_plan_text(const json::object& plan) {
   text += "  runs with old keys  " + joined_paths(list_at(plan, "same_key"));
   text += "  runs with new keys  " + joined_paths(list_at(plan, "new_key"));
   const json::array& cleanups = list_at(plan, "cleanups");
-  return cleanups.empty() ? text : text + "  asks first about    " + joined_paths(cleanups);
+  if (!cleanups.empty()) text += "  asks first about    " + joined_paths(cleanups);
+  return text + rerun_warnings(plan);
 }
 
-Answer fetch_resume_plan(const Session& session, const std::string& job) {
+Answer fetch_resume_plan(const Session& session, const ActOnJob& command, const std::string& job) {
   Asked asked(operations::operation("show_rerun_plan"));
   asked.set("id", job);
+  if (command.asked.text("latest") == "true") asked.set("latest", "true");
   return session.client.get_patiently(target_of(asked));
 }
 
@@ -48,9 +50,19 @@ ExitCode print_resume_plan(const Session& session, const Answer& answer) {
 
 }  // namespace
 
+std::string rerun_warnings(const json::object& answer) {
+  std::string text;
+  for (const json::value& warning : list_at(answer, "warnings")) {
+    if (!warning.is_object()) continue;
+    text += "warning: " + printable(text_at(warning.get_object(), "message")) + "\n";
+  }
+  return text;
+}
+
 ExitCode preview_resume(const Session& session, const ActOnJob& command) {
   if (!command.is_on_many())
-    return print_resume_plan(session, fetch_resume_plan(session, command.asked.text("id")));
+    return print_resume_plan(session,
+                             fetch_resume_plan(session, command, command.asked.text("id")));
   Asked list = command.selection;
   list.set("body", "false");
   std::int64_t resumable = 0;
@@ -61,7 +73,7 @@ ExitCode preview_resume(const Session& session, const ActOnJob& command) {
     if (!answer.is_good() || !page) return refuse(session, answer);
     for (const json::value& job : list_at(*page, "jobs")) {
       if (!job.is_object() || !object_at(job.get_object(), "rerun").empty()) continue;
-      const Answer plan = fetch_resume_plan(session, text_at(job.get_object(), "id"));
+      const Answer plan = fetch_resume_plan(session, command, text_at(job.get_object(), "id"));
       if (true_at(parse_object(plan.body).value_or(json::object()), "already_rerun")) continue;
       if (print_resume_plan(session, plan) == ExitCode::done) {
         ++resumable;

@@ -7,4 +7,7 @@ namespace stepd::stepctl {
 /// Prints what `job rerun --failed` would do with each job. It is refused if any job would be.
 [[nodiscard]] ExitCode preview_resume(const Session& session, const ActOnJob& command);
 
+/// Returns a line for each warning of a resume or its preview.
+[[nodiscard]] std::string rerun_warnings(const json::object& answer);
+
 }  // namespace stepd::stepctl

@@ -416,15 +416,22 @@ std::string reasons_text(const Session& session, const json::object& answer,
     std::vector<std::string> commands = commands_by_path(text_at(answer, "id"), reason);
     // The next reason says which body it is, so the list of child jobs would add nothing.
     const std::string code = text_at(reason, "code");
-    if (!command.empty() && code != "waiting_for_body" && code != "waiting_for_undo") {
+    if (!command.empty() && code != "waiting_for_body" && code != "waiting_for_undo" &&
+        !(code == "retrying" && !commands.empty())) {
       commands.push_back(std::move(command));
+    }
+    if (true_at(reason, "accept_arguments") && !commands.empty()) {
+      commands = {commands.front() + " --accept-arguments"};
     }
     for (const std::string& each : commands) table.add({{" "}, {"-> " + session.command(each)}});
   }
   if (true_at(answer, "resumable")) {
-    table.add({{"  job", Tone::strong}, {"once the cause is fixed, resume it where it failed"}});
-    table.add(
-        {{" "}, {"-> " + session.command("job rerun " + text_at(answer, "id") + " --failed")}});
+    const bool latest = true_at(answer, "resumable_with_latest");
+    table.add({{"  job", Tone::strong},
+               {latest ? "its workflow has changed since; resume it with the new version"
+                       : "once the cause is fixed, resume it where it failed"}});
+    const std::string resume = "job rerun " + text_at(answer, "id") + " --failed";
+    table.add({{" "}, {"-> " + session.command(latest ? resume + " --latest" : resume)}});
   }
   Screen without_edge = session.output.out();
   without_edge.columns = 0;

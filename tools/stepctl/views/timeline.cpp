@@ -41,7 +41,7 @@ std::string reason_text(const std::string& reason) {
       {"chain_limit", "it failed at the limit of 1000 chained messages"},
       {"state_unreadable", "the saga cannot read its saved state"},
       {"workflow_changed", "the function's code no longer fits its history"},
-      {"bad_input", "its arguments fail the workers' validation"},
+      {"bad_input", "its arguments fit no deployed build"},
       {"record_damaged", "a record that it needs is damaged"},
       {"time_out_failed", "the saga failed to handle a time-out"},
       {"losses", "stepd or its worker stopped too often while it ran"},
@@ -317,7 +317,11 @@ void Timeline::operator_acted(Row& row, const json::object& entry) {
   if (text_at(entry, "verb") == "quarantine") {
     return row.say("", "stepd quarantined the job: " + text_at(entry, "reason"), Tone::bad);
   }
-  std::string text = (actor.empty() ? "an operator" : actor) + " asked for ";
+  const std::string who = actor.empty() ? "an operator" : actor;
+  if (text_at(entry, "verb") == "accept") {
+    return row.say(text_at(entry, "step"), who + " accepted changed arguments", Tone::strong);
+  }
+  std::string text = who + " asked for ";
   text = joined(text + text_at(entry, "verb"), ": ", text_at(entry, "reason"));
   row.say(text_at(entry, "step"), std::move(text), Tone::strong);
 }

@@ -193,16 +193,14 @@ class Flow {
       const OperationOptions& options = {}) {
     const boost::json::object arguments{
         {"key", key}, {"timeout", detail::bounded_duration_text(timeout)}, {"on_timeout", "go_on"}};
-    return {*replay_, add(Target::step, "wait.event", arguments, options),
-            &detail::event_or_timeout_in<T>};
+    return {*replay_, add_wait<T>(arguments, options), &detail::event_or_timeout_in<T>};
   }
   /// Starts to wait for an event, without a time limit.
   template <class T = boost::json::value>
   [[nodiscard]] Operation<Event<T>> start_event(std::string_view key,
                                                 const OperationOptions& options = {}) {
     const boost::json::object arguments{{"key", key}, {"on_timeout", "go_on"}};
-    return {*replay_, add(Target::step, "wait.event", arguments, options),
-            &detail::event_in_result<T>};
+    return {*replay_, add_wait<T>(arguments, options), &detail::event_in_result<T>};
   }
 
   /// Publishes a message whose type is described with STEPD_MESSAGE, and returns its id.
@@ -400,6 +398,14 @@ class Flow {
     return requests_.start(target, type, detail::any_arguments(arguments), options);
   }
 
+  template <class T>
+  [[nodiscard]] std::size_t add_wait(const boost::json::object& arguments,
+                                     const OperationOptions& options) {
+    const std::size_t number = add(Target::step, "wait.event", arguments, options);
+    replay_->event_wait(number).misfit = &detail::misfit_of_event<T>;
+    return number;
+  }
+
   [[nodiscard]] std::string create(std::string_view type, const detail::AnyArguments& arguments,
                                    const OperationOptions& options) {
     using Output = detail::CreatedId;
@@ -412,12 +418,18 @@ class Flow {
   }
 
   /// Returns the winner's position in the list.
-  [[nodiscard]] std::size_t race(const std::vector<std::size_t>& numbers) {
+  [[nodiscard]] std::size_t race(std::vector<std::size_t> numbers) {
     if (numbers.empty()) {
       replay_->fail("bad_operation", "first() has an empty list; give it at least one operation");
     }
-    const std::size_t winner = replay_->wait(numbers, true);
-    detail::require_success(*replay_, winner);
+    std::size_t winner = 0;
+    while (true) {
+      winner = replay_->wait(numbers, true);
+      detail::require_success(*replay_, winner);
+      const std::size_t next = replay_->replacement_of(winner);
+      if (next == winner) break;
+      std::replace(numbers.begin(), numbers.end(), winner, next);
+    }
     replay_->discard_losers(numbers, winner);
     return static_cast<std::size_t>(std::find(numbers.begin(), numbers.end(), winner) -
                                     numbers.begin());

@@ -119,6 +119,16 @@ template <class Output, bool is_whole = false>
 }
 
 template <class T>
+[[nodiscard]] std::string misfit_of_event(const JsonText& data) {
+  try {
+    static_cast<void>(JsonReader(rules_of_earlier_output).from_text<T>(data.text()));
+    return {};
+  } catch (const BadValue& error) {
+    return error.what();
+  }
+}
+
+template <class T>
 [[nodiscard]] Event<T> event_in_result(Replay& replay, std::size_t number) {
   const TurnResult& result = replay.result_of(number);
   const auto output = read_leniently<EventOutput>(result.output.text());
@@ -155,9 +165,13 @@ class Operation {
       : replay_(&replay), number_(number), read_(read) {}
 
   [[nodiscard]] Valued<Output> output() const {
-    replay_->note_read(number_);
+    std::size_t number = number_;
+    for (std::size_t next = 0; (next = replay_->replacement_of(number)) != number; number = next) {
+      detail::require_success(*replay_, replay_->wait_for_one(next));
+    }
+    replay_->note_read(number);
     try {
-      return read_(*replay_, number_);
+      return read_(*replay_, number);
     } catch (const BadValue& error) {
       replay_->fail("bad_result", "the result of operation " + name() + " does not fit its type: " +
                                       error.what() + "; correct the type in the function");

@@ -115,6 +115,25 @@ class Replay final {
     return number;
   }
 
+  [[nodiscard]] EventWait& event_wait(std::size_t number) { return event_waits_[number]; }
+  /// Returns the wait that replaces this settled one, or else `number`. An event that does not fit
+  /// its type is a bug, until an operator's retry sets it aside.
+  [[nodiscard]] std::size_t replacement_of(std::size_t number) {
+    const auto wait = event_waits_.find(number);
+    if (wait == event_waits_.end() || wait->second.misfit == nullptr) return number;
+    const std::string name = "wait.event#after-" + std::to_string(number);
+    const auto known = number_of(name);
+    if (known && operations_[*known].is_started) return *known;
+    if (!known && (!is_live() || has_timed_out(number) || !is_set_aside(number))) return number;
+    note_read(number);
+    const std::size_t next = start(name, OperationKind::event, [&] {
+      return R"({"name":")" + name + R"(","digest":"0","replaces":)" + std::to_string(number) +
+             ',' + wait->second.fields + '}';
+    });
+    event_waits_[next] = wait->second;
+    return next;
+  }
+
   void note_read(std::size_t number) { operations_[number].is_read = true; }
   /// Returns whether the operation has taken an event that the function has not read or discarded.
   [[nodiscard]] bool is_unread(std::size_t number) const {
@@ -369,6 +388,20 @@ class Replay final {
            std::any_of(turn_.results.begin(), turn_.results.end(), is_event);
   }
 
+  /// Returns false for an event that fits. Stops the turn at one that no retry has set aside.
+  [[nodiscard]] bool is_set_aside(std::size_t number) {
+    const auto output = read_leniently<EventOutput>(result_of(number).output.text());
+    const std::string misfit = event_waits_.at(number).misfit(output.data);
+    if (misfit.empty()) return false;
+    const std::vector<std::string>& accepted = turn_.accepted;
+    if (std::count(accepted.begin(), accepted.end(), "event " + name_of(number)) != 0) return true;
+    fault_ =
+        Retry{"bad_result",
+              "the result of operation " + name_of(number) + " does not fit its type: " + misfit,
+              {{"event", name_of(number)}}};
+    throw Suspended{};
+  }
+
   void note_awaited(std::size_t number) {
     require_running();
     if (operations_[number].is_discarded) {
@@ -449,6 +482,7 @@ class Replay final {
   ChangedArguments changes_;
   std::vector<State> operations_;
   std::map<std::string, std::size_t> numbers_;
+  std::map<std::size_t, EventWait> event_waits_;
   std::map<std::string, bool> patches_;
   std::vector<std::string> missed_patches_;
   std::uint32_t checksum_ = 0;

@@ -103,7 +103,9 @@ class FlowRequests final {
                                {digest, JsonView(arguments.text())});
       }
     }
-    if (type == "wait.event") note_wait(number, arguments);
+    if (type != "wait.event") return number;
+    note_wait(number, arguments);
+    replay_->event_wait(number).fields = subject + arguments.fields() + settings;
     return number;
   }
 

@@ -54,6 +54,12 @@ struct EventOutput {
 };
 BOOST_DESCRIBE_STRUCT(EventOutput, (), (timed_out, id, data))
 
+/// What a wait needs to check its event, and to start again if an operator sets that event aside.
+struct EventWait {
+  std::string fields{};  // These are the fields of its operation, after the name and the digest.
+  std::string (*misfit)(const JsonText& data) = nullptr;  // It returns an empty text for good data.
+};
+
 struct TurnError {
   std::string code{};
   std::string message{};

@@ -1,0 +1,174 @@
+#include <boost/json/value.hpp>
+#include <map>
+#include <set>
+#include <string>
+#include <tuple>
+#include <utility>
+
+#include "host/api/json_body.hpp"
+#include "host/api/routes.hpp"
+#include "host/definition/argument_check.hpp"
+#include "host/http/json_writer.hpp"
+#include "host/model/damage.hpp"
+#include "host/rules/step_bodies.hpp"
+#include "host/runtime/stored_workflows.hpp"
+#include "host/schedule/scheduled_job.hpp"
+#include "host/text/json_value.hpp"
+#include "host/workers/step_description.hpp"
+
+/// Finds the pending steps and the schedules that a worker's next version could not run (H6).
+namespace stepd::http {
+namespace {
+
+/// One step that would be stranded. Exactly one of `job` and `schedule` is set.
+struct StrandedStep {
+  std::string job{};
+  std::string schedule{};
+  std::string step{};
+  std::string type{};
+  std::string message{};
+  friend auto operator<=>(const StrandedStep&, const StrandedStep&) = default;
+};
+
+class DeployCheck {
+ public:
+  explicit DeployCheck(const JsonBody& body) {
+    const boost::json::value steps = text::value_of(body.member("steps"));
+    for (const auto& entry : steps.as_object()) {
+      try {
+        engine::StepType type = workers::read_worker_type(entry.key(), entry.value());
+        types_.emplace(std::string(entry.key()), std::move(type));
+      } catch (const workers::InvalidType& error) {
+        invalid("wrong_value", "/steps", error.what());
+      }
+    }
+    if (!body.member("removed").starts_with('[')) return;
+    const boost::json::value removed = text::value_of(body.member("removed"));
+    for (const boost::json::value& name : removed.as_array()) removed_.emplace(name.as_string());
+  }
+
+  /// A function that has started an operation is left to the replay of its history.
+  void add_job(const engine::JobState& job) {
+    const engine::JobDefinition& definition = *job.definition;
+    if (definition.pin == engine::Pin::exact) return;
+    owner_ = {.job = to_text(definition.enclosure ? definition.enclosure->outermost : job.id)};
+    for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
+      const engine::StepState& state = job.steps[step];
+      const bool is_ahead =
+          std::holds_alternative<engine::Pending>(state.condition) ||
+          (job.progress.active.contains(step) && state.phase == engine::Phase::execute);
+      if (definition.steps[step].compensation) add_bodies(definition.steps[step]);
+      if (!is_ahead || (is_function(job, step) && state.children.spawned_in_row != 0)) continue;
+      add_step(definition, definition.steps[step], state.args);
+    }
+  }
+
+  void add_schedule(const std::string& name, const engine::JobDefinition& job) {
+    owner_ = {.schedule = name};
+    for (const engine::StepDefinition& step : job.steps) add_step(job, step, {});
+  }
+
+  [[nodiscard]] const std::set<StrandedStep>& found() const { return found_; }
+
+ private:
+  void add_bodies(const engine::StepDefinition& step) {
+    for (const engine::JobDefinition* body : body_jobs(step)) {
+      for (const engine::StepDefinition& inner : body->steps) add_step(*body, inner, {});
+    }
+  }
+
+  void add_step(const engine::JobDefinition& job, const engine::StepDefinition& step,
+                const text::JsonText& resolved) {
+    add_bodies(step);
+    StrandedStep stranded = owner_;
+    if (removed_.contains(step.type)) {
+      stranded.message = "would wait for a worker: this code lacks the step type; keep it";
+    } else if (const auto type = types_.find(step.type); type != types_.end()) {
+      const auto problem = first_misfit(job, step, type->second.args_schema, resolved);
+      if (!problem) return;
+      stranded.message = "would not run with its arguments: " + problem->pointer + " " +
+                         problem->message + "; keep accepting them";
+    } else {
+      return;
+    }
+    stranded.step = step.id;
+    stranded.type = step.type;
+    found_.insert(std::move(stranded));
+  }
+
+  std::map<std::string, engine::StepType> types_;
+  std::set<std::string> removed_;
+  StrandedStep owner_;
+  std::set<StrandedStep> found_;
+};
+
+/// Returns how many schedules it has checked.
+std::size_t check_schedules(DeployCheck& check, const Scope& scope, const std::string& tenant) {
+  storage::Reader& reader = scope.host.reader();
+  // The defaults of today's step types must not be filled in, because later firings lack them.
+  engine::Catalogue catalogue = *scope.host.catalogue();
+  catalogue.types.clear();
+  const schedule::JobContext context{
+      .catalogue = catalogue,
+      .defaults = scope.settings.defaults,
+      .limits = scope.settings.limits,
+      .workflows = [&](const auto& name) { return runtime::find_workflow(reader, tenant, name); }};
+  std::size_t count = 0;
+  for (const auto& row : reader.definitions_of_kind(engine::DefinitionKind::schedule)) {
+    if (row.key.tenant != tenant || row.damaged) continue;
+    const auto parsed = schedule::parse_schedule(row.content.view());
+    if (!parsed.problems.empty()) continue;
+    const schedule::Firing firing{.scheduled_at = row.progress.due.value_or(scope.host.now().wall)};
+    check.add_schedule(row.key.name, job_of(row.key, parsed.schedule, firing, context).definition);
+    ++count;
+  }
+  return count;
+}
+
+void write_stranded(JsonWriter& json, const std::set<StrandedStep>& found) {
+  json.begin_array();
+  for (const StrandedStep& each : found) {
+    json.begin_object();
+    json.member_or_null("job", each.job);
+    json.member_or_null("schedule", each.schedule);
+    json.member("step", each.step);
+    json.member("step_type", each.type);
+    json.member("message", each.message);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+}  // namespace
+
+Answer check_step_types(const Scope& scope, Request& request) {
+  constexpr std::size_t page_jobs = 1000;
+  constexpr std::size_t steps_bytes_max = std::size_t{4} << 20U;
+  const JsonBody body = json_body_of(scope, request, steps_bytes_max);
+  const std::string cursor = body.name("after");
+  const std::optional<engine::JobId> after = engine::parse_job_id(cursor);
+  if (!after && !cursor.empty()) invalid("wrong_value", "/after", "must be the `next` of a page");
+  DeployCheck check(body);
+  const std::size_t schedules = after ? 0 : check_schedules(check, scope, request.tenant);
+  storage::JobFilter filter{};
+  filter.tenant = request.tenant;
+  for (std::uint8_t word = 0; !engine::is_settled(engine::JobWord{word}); ++word) {
+    filter.words.push_back(engine::JobWord{word});
+  }
+  const auto lines = scope.host.reader().page(filter, after, page_jobs);
+  for (const storage::JobLine& line : lines) {
+    const auto job = engine::unless_damaged(scope.host.reader().find(line.id));
+    if (job) check.add_job(engine::fold(*job));
+  }
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("checked", schedules + lines.size());
+  json.key("problems");
+  write_stranded(json, check.found());
+  json.member_or_null("next", lines.size() == page_jobs ? engine::to_text(lines.back().id) : "");
+  json.end_object();
+  return reply;
+}
+
+}  // namespace stepd::http
