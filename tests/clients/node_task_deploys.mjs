@@ -1,6 +1,7 @@
 // Checks the settings, schemas and deploys of tasks against the daemon of node_task_test.py.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { z } from "zod";
 import { Client, Refused as RequestRefused } from "../../sdk/node/lib/index.js";
@@ -44,9 +45,9 @@ async function settingsAndCalls() {
 
   const job = await settled(client.start(erase, { project: "a" }));
   assert.deepEqual([job.state, job.attention, job.priority, job.tags],
-    ["failed", false, 5, { team: "docs" }]);
+    ["failed", false, 5, { team: "docs", queue: "docs.erase" }]);
   assert.match(JSON.stringify(await client.request("GET", "/v1/limits")), /docs\.erase/);
-  const resumed = await client.rerun(job.id, { failed: true, latest: true });
+  const resumed = await client.rerun(job.id, { failed: true });
   assert.equal((await client.wait(resumed.job)).first_id, job.id);
   assert.deepEqual(seen, [[false, job.id], [true, job.id], [false, job.id]]);
   assert.equal(currentCall(), undefined);
@@ -54,6 +55,26 @@ async function settingsAndCalls() {
   assert.deepEqual([flow.priority, flow.output], [7, flow.id]);
   await client.schedule("erase", "0 3 1 1 *", erase.job({ project: "a" }));
   await client.unschedule("erase");
+  await worker.stop();
+}
+
+async function correctedResume() {
+  const worker = newWorker().step("docs.print", ({ text }) => {
+    if (text === "tpyo") throw new Refused("typo");
+  });
+  const apply = (text) => client.request("POST", "/v1/definitions:apply", { documents: [{
+    kind: "workflow", name: "print", steps: ["title", text].map((each, index) => (
+      { id: `line${index}`, step: "docs.print", args: { text: each, id: { $ref: "/job/id" } } })),
+  }] });
+  await worker.start().connected();
+  await apply("tpyo");
+  const { id } = await client.run({ workflow: "print" });
+  await apply("typo");
+
+  const [[warning], resumed] = await Promise.all(
+    [once(process, "warning"), client.rerun(id, { failed: true, latest: true })]);
+  assert.match(warning.message, /job\.id/);
+  assert.ok((await client.wait(resumed.job)).succeeded);
   await worker.stop();
 }
 
@@ -74,10 +95,11 @@ async function schemasOfZod() {
   assert.deepEqual(jobs.map(({ output }) => output), ["object", "string"]);
 
   // stepd cannot compile the pattern of a duration, so only the worker finds this.
-  const { id } = await client.submit(
-    { steps: [{ id: "task", step: "docs.zod0", args: { ...args, wait: "P" } }] });
-  const parked = await until(id, ({ state }) => state === "parked");
-  assert.match(JSON.stringify(parked), /bad_input/);
+  for (const { stepType: step } of tasks) {
+    const job = { steps: [{ id: "task", step, args: { ...args, wait: "P" } }] };
+    const parked = await until((await client.submit(job)).id, ({ state }) => state === "parked");
+    assert.match(JSON.stringify(parked), /bad_input/);
+  }
   await worker.stop();
 }
 
@@ -107,4 +129,6 @@ async function newCodeBeforeNewWorkers() {
   await Promise.all([old.worker.stop(), next.worker.stop()]);
 }
 
-for (const check of [settingsAndCalls, schemasOfZod, newCodeBeforeNewWorkers]) await check();
+for (const check of [settingsAndCalls, correctedResume, schemasOfZod, newCodeBeforeNewWorkers]) {
+  await check();
+}

@@ -76,6 +76,13 @@ const checks = {
     assert.deepEqual(fieldsOf({ ...none, runs_on: null }), { name: 0, steps: 0, runs_on: null });
   },
 
+  "the methods of a step's class are no settings"() {
+    const definition = new class { execute() {} delay() {} limit() {} }();
+    for (const owner of [worker, new Worker()]) {
+      assert.equal(owner.define("docs.class", definition).job().delay, undefined);
+    }
+  },
+
   async "new settings leave the digests of a running function alone"() {
     const [before, after] = [{}, SETTINGS].map((settings) => {
       const build = new Worker();

@@ -5,7 +5,7 @@ import subprocess
 import sys
 
 sys.dont_write_bytecode = True
-from applications import TREE, require_node_modules  # noqa: E402
+from applications import NODE_MODULES, TREE, require_node_modules  # noqa: E402
 from case import case, main, require, require_in, wait_for_state  # noqa: E402
 from node_test import run_script  # noqa: E402
 from postgres import Postgres  # noqa: E402
@@ -70,7 +70,7 @@ def _(daemon):
 def _(daemon):
     require_node_modules()
     daemon.start()
-    run_script(daemon, "node_task_deploys.mjs")
+    run_script(daemon, "node_task_deploys.mjs", NODE_PATH=str(NODE_MODULES))
 
 
 @case("a supervised Node step commits jobs with its checkpoints through a crash and a restart", ())
@@ -92,7 +92,8 @@ def _(daemon):
         project.noted("cy", "sent")
         require(len(daemon.get("/v1/jobs?name=mail.one")["jobs"]) == 3, "a name was used twice")
         lossy = submit_task(daemon, "mail.lossy")
-        require_in("dropped", json.dumps(wait_for_state(daemon, lossy, "succeeded")["notices"]))
+        wait_for_state(daemon, lossy, "succeeded")
+        require_in("dropped", daemon.stepctl("job", "why", lossy, check=False).stdout)
 
 
 @case("H6: replay in Node lists the pending steps and schedules that a deploy would strand", ())

@@ -200,8 +200,8 @@ class Client {
   async rerun(id, options) {
     const answer = await this.#act(id, "rerun", options,
       { repeatCleanups: undefined, repeat_cleanups: options?.repeatCleanups });
-    for (const warning of answer.warnings ?? []) {
-      process.emitWarning(`job ${answer.job}: ${warning}`, { type: "StepdWarning" });
+    for (const { code, message } of answer.warnings ?? []) {
+      process.emitWarning(`job ${answer.job}: ${message}`, { type: "StepdWarning", code });
     }
     return answer;
   }

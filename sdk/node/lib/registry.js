@@ -18,7 +18,9 @@ const { JOB_SETTINGS, Step } = require("./workflow/handles.js");
 const STEP_TYPE = /^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$/;
 const FUNCTIONS = ["execute", "compensate", "probe"];
 const SETTINGS = ["title", "description", "argsSchema", "outputSchema", "timeoutMs", "retry",
-  "notRepeatable", "readOnly", "heartbeatMs", "limit", ...JOB_SETTINGS];
+  "notRepeatable", "readOnly", "heartbeatMs"];
+// These count only as own fields, because a step's class may have a method such as `delay`.
+const OWN_SETTINGS = ["limit", ...JOB_SETTINGS];
 const RETRY_SETTINGS = ["attemptsMax", "initialMs", "maxMs", "multiplier", "jitter"];
 
 /** @param {StepDefinition} step */
@@ -134,9 +136,9 @@ class Registry {
       throw new TypeError(`the step ${stepType} needs a function, or an object with execute`);
     }
     for (const [name, value] of Object.entries(step)) {
-      if (SETTINGS.includes(name) || value === undefined) continue;
+      if (SETTINGS.includes(name) || OWN_SETTINGS.includes(name) || value === undefined) continue;
       if (!FUNCTIONS.includes(name)) {
-        const known = [...FUNCTIONS, ...SETTINGS].join(", ");
+        const known = [...FUNCTIONS, ...SETTINGS, ...OWN_SETTINGS].join(", ");
         throw new TypeError(`the step ${stepType} has the unknown field ${name}; use ${known}`);
       }
       if (typeof value !== "function") {
@@ -144,7 +146,7 @@ class Registry {
       }
     }
     checkOptions(`the retry policy of ${stepType}`, step.retry, RETRY_SETTINGS);
-    if (step.limit != null && typeof step.limit !== "object") {
+    if (typeof ({ ...step }.limit ?? {}) !== "object") {
       throw new TypeError(`the limit of ${stepType} must be an object, as in { concurrency: 5 }`);
     }
     const schemas = convertedSchemas(stepType, step, { recordsDefaults: false });
@@ -245,7 +247,8 @@ function schemaOf({ type, handles }, find) {
  * Returns the documents that a worker's `hello` has for the step, if any.
  * @param {StepDefinition} step
  */
-function definitionsOf({ limit, queue }) {
+function definitionsOf(step) {
+  const { limit, queue } = { ...step };
   const ownQueue = (typeof queue === "object" && queue) || undefined;
   return (limit || ownQueue) && { limit: limit ?? undefined, queue: ownQueue };
 }

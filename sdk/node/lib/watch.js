@@ -19,7 +19,8 @@ const VALUE_PAUSE = 100;
  * @param {any} job
  */
 function jobOf(job) {
-  const added = { succeeded: job.state === "succeeded", values: {}, error: null };
+  const added = { succeeded: job.state === "succeeded", values: {}, error: null,
+    first_id: job.id };
   for (const [name, value] of Object.entries(added)) {
     if (name in job) continue;
     Object.defineProperty(job, name, { value, writable: true, configurable: true });

@@ -189,7 +189,7 @@ export class Client {
    */
   rerun(id: string, options?: ActionOptions &
     { from?: string; latest?: boolean; failed?: boolean; repeatCleanups?: boolean }):
-    Promise<ActionResult & { job: string; warnings?: string[] }>;
+    Promise<ActionResult & { job: string; warnings?: Remark[] }>;
   /** Compensates a job that succeeded, in the new job `job`. */
   undo(id: string, options?: ActionOptions): Promise<ActionResult & { job: string }>;
   /** Deletes a settled job and its journal. */

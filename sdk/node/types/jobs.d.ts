@@ -137,7 +137,7 @@ export interface JobSummary {
 }
 
 export interface Job<Output = unknown> extends JobSummary {
-  /** The first job of a series of resumes, or else `id`. stepd 1.2 omits it. */
+  /** The first job of a series of resumes. If stepd omits it, the client fills in `id`. */
   first_id?: string;
   /** Why the job rolled back or is parked. */
   reason: string | null;

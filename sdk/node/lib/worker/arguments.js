@@ -6,6 +6,7 @@
 const { isDeepStrictEqual } = require("node:util");
 
 const DEPTH_MAX = 200;
+const UNMET = "does not meet its";
 const BEYOND_RE2 = /\(\?<?[=!]|(?<!\\)\\([1-9ku]|[pP]\{\w+[_=])/;
 const NOT_CHECKED = ["multipleOf", "uniqueItems", "not", "minProperties", "maxProperties"];
 /** @type {(value: unknown) => boolean} */
@@ -127,7 +128,7 @@ function mismatch(value, schema, outer) {
     return `${context.path} has the type ${type}, not ${types.join(" or ")}`;
   }
   const rule = brokenRule(value, schema, context);
-  if (rule) return `${context.path} does not meet its ${rule}`;
+  if (rule) return `${context.path} ${UNMET} ${rule}`;
   const own = type === "object" ? fieldMismatch(value, schema, context)
     : type === "array" && itemMismatch(value, schema, context);
   if (own) return own;
@@ -162,4 +163,4 @@ function checkedFully(args, schema) {
   return { why: whyUnreadable(args, schema, undefined, sender), ...sender };
 }
 
-module.exports = { checkedFully, whyUnreadable };
+module.exports = { UNMET, checkedFully, whyUnreadable };

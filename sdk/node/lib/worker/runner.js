@@ -8,7 +8,7 @@ const { parse } = require("../json.js");
 const { returned } = require("../outcomes.js");
 const { FUNCTIONS, invoke } = require("../registry.js");
 const { validated } = require("../standard_schema.js");
-const { whyUnreadable } = require("./arguments.js");
+const { UNMET, whyUnreadable } = require("./arguments.js");
 const { now } = require("./cells.js");
 const { RunningCall } = require("./running_call.js");
 const { notStarted } = require("./session.js");
@@ -204,10 +204,11 @@ class Runner {
     const entry = this.#entries.get(request.step_type);
     const defaults = request.workflow && { ...request.workflow.memo?.defaults };
     const message = whyUnavailable(entry, request, defaults);
-    const invalid = !message && validated(request.args, entry?.step.argsSchema)?.why;
+    const invalid = validated(request.args, entry?.step.argsSchema)?.why;
     if (!entry || message || invalid) {
+      const isBadInput = Boolean(invalid) || message?.endsWith(`${UNMET} pattern`) || undefined;
       return this.#end(waiting, running.end({ outcome: "not_started", code: "step_unavailable",
-        message: message ?? invalid, bad_input: invalid ? true : undefined }, 0));
+        message: message ?? invalid, bad_input: isBadInput }, 0));
     }
     const began = now();
     if (began >= this.cells.startsUntil) return this.#end(waiting, notStarted(request.call));

@@ -64,10 +64,10 @@ class Step {
    * @param {import("../registry.js").StepDefinition} definition
    */
   constructor(stepType, registry, definition) {
-    const { argsSchema, queue, priority, runsOn, tags, expectedErrors, delay } = definition;
+    const { queue, priority, runsOn, tags, expectedErrors, delay } = { ...definition };
     this.stepType = stepType;
     this.#registry = registry;
-    this.#schema = argsSchema;
+    this.#schema = definition.argsSchema;
     this.#settings = Object.entries({ queue: queue && typeof queue === "object" ? stepType : queue,
       priority, runs_on: runsOn, tags, expected_errors: expectedErrors,
       delay: durationText(delay ?? undefined) }).filter(([, value]) => value != null);
