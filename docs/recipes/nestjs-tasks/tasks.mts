@@ -20,8 +20,12 @@ worker.around((_, next) => next().catch((error) => {
   throw error instanceof InvalidPhoto ? new Refused("invalid_photo", error.message) : error;
 }));
 
-export const thumbnail = worker.define("photos.thumbnail", ({ photo }: { photo: string }, call) =>
-  photos.process(photo, "thumbnail", call.idempotencyKey, call.signal));
+export const thumbnail = worker.define("photos.thumbnail", {
+  limit: { concurrency: 4 },
+  expectedErrors: ["invalid_photo"],
+  execute: ({ photo }: { photo: string }, call) =>
+    photos.process(photo, "thumbnail", call.idempotencyKey, call.signal),
+});
 
 export const scan = worker.define("photos.scan", async ({ photo }: { photo: string }, call) => {
   await photos.process(photo, "scan", call.idempotencyKey, call.signal);
