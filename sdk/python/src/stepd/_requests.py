@@ -43,7 +43,7 @@ def warn_of_rerun(path: str, answer: Json) -> Json:
     """Logs the warnings in the response to a rerun, and returns any response as it is."""
     if path.endswith(":rerun"):
         for warning in answer.get("warnings") or ():
-            logging.getLogger("stepd").warning("job %s: %s", answer["job"], warning)
+            logging.getLogger("stepd").warning("job %s: %s", answer["job"], warning["message"])
     return answer
 
 

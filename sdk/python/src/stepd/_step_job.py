@@ -71,6 +71,8 @@ def as_sent(job: Mapping[str, Any], *, has_start_time: bool = False) -> Json:
 def encode_job(job: Mapping[str, Any]) -> bytes:
     """Marks a job whose arguments fit this code, so that an older worker's schema lets it pass."""
     text, steps = encode(job), job.get("steps")
+    if b'NaN"' in text or b'Infinity"' in text:  # Only stepd refuses such a Decimal.
+        return text
     is_checked = isinstance(steps, list) and "finally" not in job and all(map(_fits, steps))
     return CheckedJob(text) if is_checked else text
 
