@@ -2,4 +2,5 @@ from django.db import models  # type: ignore[import]
 
 
 class Reader(models.Model):
-    email = models.EmailField(primary_key=True)
+    id = models.BigAutoField(primary_key=True)
+    email = models.EmailField(unique=True)

@@ -45,8 +45,11 @@ def welcome(call: stepd.Call, email: str) -> None:
 
 @worker.step("news.digest")
 def digest(call: stepd.Call) -> None:
-    for reader in Reader.objects.all():
-        call.submit(send.job(email=reader.email, subject="This week"))
+    last = call.checkpoint or 0
+    while page := list(Reader.objects.filter(id__gt=last).order_by("id")[:1000]):
+        last = page[-1].id
+        call.save(last, jobs={reader.id: send.job(email=reader.email, subject="This week")
+                              for reader in page})
 
 
 @transaction.atomic

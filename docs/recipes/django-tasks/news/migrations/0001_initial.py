@@ -6,5 +6,6 @@ from stepd.django import CreateTables
 class Migration(migrations.Migration):
     operations = [
         migrations.CreateModel("Reader", [
-            ("email", models.EmailField(primary_key=True, serialize=False))]),
+            ("id", models.BigAutoField(primary_key=True)),
+            ("email", models.EmailField(unique=True))]),
         CreateTables("news")]
