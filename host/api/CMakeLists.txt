@@ -1,6 +1,7 @@
 include(GNUInstallDirs)
 
-stepd_add_room(stepd_api LIBRARIES stepd_http stepd_dashboard stepd_access stepd_rehearsal)
+stepd_add_room(stepd_api
+  LIBRARIES stepd_http stepd_dashboard stepd_access stepd_rehearsal stepd_workers)
 file(GLOB grouped_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*/*.cpp)
 target_sources(stepd_api PRIVATE ${grouped_sources})
 

@@ -1,4 +1,3 @@
-#include "host/api/definitions/unsettled_jobs.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/render.hpp"
@@ -11,6 +10,7 @@
 #include "host/model/dtm_key.hpp"
 #include "host/model/names.hpp"
 #include "host/model/tags.hpp"
+#include "storage/job_search.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::http {
@@ -30,20 +30,25 @@ engine::SentEvent event_in(const JsonBody& body, const Scope& scope, const std::
   return event;
 }
 
-/// Returns the unsettled job that continues this one by a resume or a partial rerun (J17).
+/// Returns the newest job that continues this one by a resume or a partial rerun (J17).
 std::optional<engine::JobId> successor_of(storage::Reader& reader, const std::string& tenant,
                                           engine::JobId job) {
   const auto loaded = engine::unless_damaged(reader.find(job));
   engine::JobId first = job;
   if (loaded && loaded->tenant == tenant) {
     const engine::JobDefinition definition = engine::decode_definition(loaded->definition);
-    if (definition.first_id != engine::JobId{} && !definition.enclosure)
+    if (definition.first_id != engine::JobId{} && !definition.enclosure) {
       first = definition.first_id;
+    }
   }
-  const UnsettledJobs later = find_unsettled(
-      reader, tenant, {engine::tag_text(engine::first_id_tag, engine::to_text(first))});
-  if (later.ids.empty() || later.ids.front() <= job) return std::nullopt;
-  return later.ids.front();
+  storage::JobSearch search{.tags = {engine::tag_text(engine::first_id_tag, to_text(first))},
+                            .from = job,
+                            .limit = 1,
+                            .examined_max = 1000};
+  search.filter.tenant = tenant;
+  const storage::FoundJobs later = reader.search(search);
+  if (later.lines.empty() || later.lines.front().id == job) return std::nullopt;
+  return later.lines.front().id;
 }
 
 /// The event of a repeated request may have moved on with a resume, and then names another job.

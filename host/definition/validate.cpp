@@ -56,6 +56,12 @@ bool holds_literal(const json::value& value) {
                         *object, [](const auto& each) { return holds_literal(each.value()); }));
 }
 
+/// A worker checks the shape of its arguments itself (U4), but may leave their values to the host.
+bool is_refused_by_worker(const text::Problem& problem) {
+  return problem.code == "unknown_member" || problem.code == "missing_member" ||
+         problem.code == "wrong_type";
+}
+
 class Judge {
  public:
   Judge(JobDefinition definition, const Catalogue& catalogue, const PolicyDefaults& defaults,
@@ -465,7 +471,10 @@ void Judge::args(StepIndex index, ReferenceCheck& references, const text::Place&
                                {.pointer = here.pointer(),
                                 .references_fit = step.args_have_references,
                                 .secrets_fit = !job_.secrets.empty()});
-  if (!verdict.problems.empty() && sender_ == Sender::knows_code && type->is_of_workers()) return;
+  if (!verdict.problems.empty() && sender_ == Sender::knows_code && type->is_of_workers() &&
+      std::ranges::all_of(verdict.problems, is_refused_by_worker)) {
+    return;
+  }
   for (text::Problem& problem : verdict.problems) {
     // The warning that an expression is passed on as data explains this problem.
     const auto cause =

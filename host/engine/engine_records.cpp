@@ -222,10 +222,9 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
                                const WorkerSlots::Slot& slot) {
   auto records = active.tallies ? tallied_records(active, step) : nullptr;
   Entries entries = start(active.state(), step, rulebook(), pool);
-  if (auto* started = std::get_if<CallStarted>(&entries.back())) {
-    started->worker = pool != nullptr
-                          ? worker_call(active.state(), *started, slot, workers, settings)
-                          : host_call(active.state(), *started, *catalogue, settings);
+  if (auto* call = std::get_if<CallStarted>(&entries.back())) {
+    call->worker = pool != nullptr ? worker_call(active.state(), *call, slot, workers, settings)
+                                   : host_call(active.state(), *call, *catalogue, settings);
   }
   active.write(std::move(entries), now.wall);
   if (active.hand_over) active.hand_over->last_calls.erase(step);
@@ -249,7 +248,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   const JobDefinition& definition = *job.definition;
   name_call(*request, definition);
   request->checkpoint = std::exchange(active.state_on_record, {});
-  if (const auto trace = trace_of(active.state())) request->trace = trace->call(request->id.number);
+  if (const auto trace = trace_of(job)) request->trace = trace->call(request->id.number);
   // The wall clock may have been set back since.
   request->ready_since = now.steady - std::max(now.wall - job.steps[step].ready_since, Duration{});
   if (pool != nullptr) {

@@ -22,7 +22,7 @@ Rare<CallTimeouts> raised_timeouts(const JobState& job, StepIndex step, const St
   const CallTimeouts offered{
       .timeout = stated.value_or(compensates ? build.compensate_timeout : build.timeout),
       .heartbeat = definition.heartbeat ? recorded.heartbeat : build.heartbeat};
-  if (offered == recorded || is_run_by_host(job, step)) return {};
+  if (offered == recorded || recorded == CallTimeouts{} || is_run_by_host(job, step)) return {};
   CallTimeouts raised{.timeout = stated.value_or(longer_timeout(recorded.timeout, offered.timeout)),
                       .heartbeat = longer_timeout(recorded.heartbeat, offered.heartbeat)};
   // A step that has changed from a timeout to heartbeats, or back, must not lose both.

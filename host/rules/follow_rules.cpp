@@ -326,6 +326,10 @@ Entries without_arguments(const JobState& job, StepIndex step, FirstCall call) {
   return {moved(job, step, Parked{reason, std::move(error)})};
 }
 
+bool is_turn_next(const StepState& step, const StepTypeSnapshot& type) {
+  return type.is_function && step.phase != Phase::compensate && step.overtime != Overtime::check;
+}
+
 /// A build that takes a step over may write where the recorded one only read (B7).
 void withdraw_read_only(Entries& entries, const JobState& job, StepIndex step,
                         const StepType& build) {
@@ -458,7 +462,6 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
   const JobDefinition& definition = *job.definition;
   const StepState& state = job.steps[step];
   const StepTypeSnapshot& type = known_snapshot(job, step);
-  const bool compensates = state.phase == Phase::compensate;
   const std::optional<JobId> undone = undone_job(definition);
   const CallTimeouts timeouts = timeouts_of_call(job, step, state.raised);
   CallRequest request{.id = {job.id, state.last_call},
@@ -497,7 +500,7 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
   if (definition.enclosure) request.outermost = definition.enclosure->outermost;
   if (const auto& own = definition.enclosure) request.is_typed = own->turn && own->turn->is_typed;
   request.key_root = key_root_of_step(definition, step);
-  request.is_function = type.is_function && !compensates && state.overtime != Overtime::check;
+  request.is_function = is_turn_next(state, type);
   if (request.is_function) {
     request.flow_job = job.definition;
     request.timeout = timeout_of_turn(job, request.timeout);

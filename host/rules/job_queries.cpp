@@ -13,8 +13,8 @@ namespace {
 bool has_ended_cleanly(const JobState& job, StepIndex step, const Cause& cause) {
   const StepState& state = job.steps[step];
   if (std::holds_alternative<Left>(state.condition) || state.children.requests_due) return false;
-  if (job.definition->steps[step].flow || is_function(job, step)) return true;
   if (state.unanswered && state.effect != Effect::done) return false;
+  if (job.definition->steps[step].flow || is_function(job, step)) return true;
   if (step != cause.step) {
     return state.effect != Effect::possible || std::holds_alternative<Compensated>(state.condition);
   }

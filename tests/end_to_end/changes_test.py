@@ -75,8 +75,9 @@ def _(daemon):
         require("warning" not in answer.stdout + answer.stderr, answer)
         third, = (job["id"] for job in daemon.get("/v1/jobs")["jobs"]
                   if job["id"] not in (first, second))
-        daemon.stepctl("event", "send", f"approval/{first}", "--job", first)
-        require(wait_for_state(daemon, third, "succeeded")["first_id"] == first, "another first id")
+        for _ in range(2):  # The sender repeats its request after the job has ended.
+            daemon.stepctl("event", "send", f"approval/{first}", "--job", first, "--id", "yes")
+            require(wait_for_state(daemon, third, "succeeded")["first_id"] == first, "another id")
         service.require_effects(f"ask-{first} note end-{first}")
 
         again = daemon.stepctl("-q", "job", "rerun", third).stdout.strip()
@@ -136,11 +137,40 @@ def _(daemon):
         require_in('"each[0].book" stands or may stand', refusal(doubtful))
 
 
+@case("J18: a corrected condition runs its step, and doubtful work keeps its version", ())
+def _(daemon):
+    def define(condition):
+        apply(daemon, {"kind": "workflow", "name": "order", "steps": [
+            step("doubtful", TYPE, retry={"attempts_max": 1}),
+            step("optional", TYPE, after=[], **{"if": condition})]})
+
+    daemon.start()
+    worker = join(daemon)
+    define("false")
+    job = submit(daemon, {"workflow": "order"})
+    first = worker.take("call")
+    worker.answer(first, "effect_unknown")
+    wait_for_state(daemon, job, "failed")
+    worker = redeploy(daemon, worker, version=2, accepts_from=1)
+    define("true")
+
+    resumed = resume(daemon, job, "--latest")
+    calls = {call["step"]: call for call in (worker.take("call"), worker.take("call"))}
+    require_fields(calls["doubtful"], version=1, idempotency_key=first["idempotency_key"])
+    require_fields(calls["optional"], version=2, job=resumed)
+
+
 @case("U4 H6: a job of newer code waits for its worker, and a check names stranded steps", ())
 def _(daemon):
     def schema(*names):
-        return {"type": "object", "properties": dict.fromkeys(names, {}),
+        return {"type": "object", "properties": {name: {"minimum": 1} for name in names},
                 "additionalProperties": False}
+
+    def submit_checked(job):
+        with contextlib.closing(UnixConnection(daemon.socket, 30)) as connection:
+            connection.request("POST", "/v1/jobs", json.dumps(job),
+                               {"Content-Type": "application/json", "X-Stepd-Checked": "true"})
+            return json.load(connection.getresponse())
 
     def stranded(**request):
         status, text = daemon.ask("POST", "/v1/step-types:check", json.dumps(request))
@@ -151,10 +181,9 @@ def _(daemon):
     worker = join(daemon, {TYPE: SOON | {"args_schema": schema("user")}})
     job = {"delay": "1h", "steps": [step("it", TYPE, {"user": 1, "site": 2})]}
     require(daemon.ask("POST", "/v1/jobs", json.dumps(job))[0] == 422, "a typo is accepted")
-    with contextlib.closing(UnixConnection(daemon.socket, 30)) as connection:
-        connection.request("POST", "/v1/jobs", json.dumps(job),
-                           {"Content-Type": "application/json", "X-Stepd-Checked": "true"})
-        newer = json.load(connection.getresponse())["id"]
+    newer = submit_checked(job)["id"]
+    invalid = submit_checked({"steps": [step("it", TYPE, {"user": 0, "site": 2})]})
+    require_in("out_of_range", json.dumps(invalid))
     apply(daemon, {"kind": "schedule", "name": "nightly", "cron": "0 3 * * *", "job": {
         "steps": [step("it", TYPE, {"user": 1})]}})
 
@@ -223,6 +252,8 @@ def _(daemon):
     apply(daemon, {"kind": "queue", "name": TYPE, "concurrency": 7})
     worker = redeploy(daemon, worker, queue={"concurrency": 3}, limit={"concurrency": 4})
     require((concurrency("limits"), concurrency("queues")) == (4, 7), "another one is in force")
+    daemon.stepctl("queue", "delete", TYPE)
+    wait_for("the declared queue is back", lambda: concurrency("queues") == 3)
     worker = redeploy(daemon, worker)
     wait_for("the limit is removed", lambda: concurrency("limits") is None)
 

@@ -32,6 +32,7 @@ PAGE_RUN_BY = {
     "guides/testing-applications.md": "tests/clients/testing_test.py",
     "guides/django.md": "tests/clients/python_django_test.py",
     "guides/functions.md": "tests/manual/function_guide_test.py",
+    "guides/changes.md": "tests/manual/function_guide_test.py",
     "guides/node.md": "tests/clients/projects_test.py",
     "guides/python.md": "tests/clients/projects_test.py",
     "guides/transactions.md": "tests/clients/projects_test.py",

@@ -20,7 +20,8 @@ from examples import (  # noqa: E402
     blocks_of, install_node_package, matches, shell, start_shell, wait_for_plugin, worker,
 )
 
-GUIDE = list(blocks_of(TREE / "docs/guides/functions.md"))
+GUIDE = [*blocks_of(TREE / "docs/guides/functions.md"),
+         *blocks_of(TREE / "docs/guides/changes.md")]
 
 
 def texts(heading, language):
@@ -83,7 +84,7 @@ def deploy(daemon, command, job):
     """The guide's change parks the waiting job without its patch, and continues it with it."""
     file = daemon.place / "shop.py"
     original = file.read_text("utf-8")
-    patched = textwrap.indent(texts("Deploying a change", "python")[0], "    ")
+    patched = textwrap.indent(texts("Workflow functions", "python")[0], "    ")
     anchor, condition, addition = patched.splitlines(keepends=True)
     require_in(anchor, original)
 
@@ -110,7 +111,7 @@ def _(daemon):
         "Python": ["python", "sh"], "TypeScript": ["ts", "sh"], "C++": ["cpp"],
         "Run it": ["sh", "text", "sh", "text", "toml", "sh"],
         "Other ways to start it": ["python", "yaml", "sh"],
-        "Deploying a change": ["python", "sh", "sh"],
+        "Check before a deploy": ["sh", "sh"], "Workflow functions": ["python"],
         "Testing": ["python"], "Operating": ["sh", "text"]}, found)
 
 
@@ -128,7 +129,7 @@ def _(daemon):
             run_orders(daemon, log)
             job = start_in_other_ways(daemon)
         run_section(daemon, "Operating", job)
-        run_section(daemon, "Deploying a change", job)
+        run_section(daemon, "Check before a deploy", job)
         require_in("shop.ship#1 fails, which undoes ['shop.charge#1', 'shop.reserve#1']",
                    shell(daemon, "python3 check.py"))
         deploy(daemon, python, job)

@@ -95,12 +95,22 @@ class Deployment(Recipe):
     def _start_worker(self):
         self._worker.enter_context(worker(self.daemon, self._worker_command))
 
-    def deploy(self, let_requests_end):
+    def correct(self):
+        """Deploys the changes while no call runs, and leaves the plugins as they are."""
+        self._apply_changes()
+        if self.changes and self._worker_command:
+            self._worker.close()
+            self._start_worker()
+
+    def _apply_changes(self):
         for file, old, new in self.changes:
             self.edit(file, old, new)
             if file.endswith(".yaml"):
                 self.daemon.stepctl("apply", self.place / file)
         self.changes = [(file, new, old) for file, old, new in self.changes]
+
+    def deploy(self, let_requests_end):
+        self._apply_changes()
         for host in self.hosts:
             self._deploy_plugins(host)
         if self._worker_command:

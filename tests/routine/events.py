@@ -111,7 +111,7 @@ class Absence(Event):
 
 
 class Deploy(Event):
-    """The plugins and the worker are replaced, with reworded texts and other timeouts."""
+    """The plugins and the worker are replaced, with other texts, timeouts and arguments."""
 
     def happen(self, _runs):
         self.recipe.deploy(self.begun.set)
@@ -153,7 +153,7 @@ class Outage(Event):
 
 
 class Resume(Event):
-    """The partner refuses a request, and the failed job is resumed."""
+    """The partner refuses a request. The recipe is changed, and the failed job is resumed."""
 
     keeps_writes = False
 
@@ -166,9 +166,14 @@ class Resume(Event):
 
     def follow(self, run):
         wait_for_state(self.daemon, run.job, "failed", "compensated")
+        self.recipe.correct()
         run.history.append("RESUME")
-        resumed = self.daemon.stepctl("-q", "job", "rerun", run.job, "--failed", "--yes")
-        run.failed_job, run.job = run.job, run.send_events(resumed.stdout.strip())
+        workflow = shown(self.daemon, run.job).get("workflow")
+        resumed = self.daemon.stepctl("-q", "job", "rerun", run.job, "--failed", "--yes",
+                                      *["--latest"] * bool(workflow))
+        run.failed_job, run.job = run.job, resumed.stdout.strip()
+        if any(file.endswith(".yaml") for file, _, _ in self.recipe.changes):
+            require(shown(self.daemon, run.job)["workflow"] != workflow, "it has the old version")
 
 
 class Hang(Event):

@@ -40,8 +40,6 @@ class ApprovedAgent(FunctionRun):
         return self.start_function("support.agent", api=self.url, task="Write to Ann")
 
     def send_events(self, job):
-        if self.job:
-            return job  # A resumed job keeps the decision.
         self.post("/v1/events", {"key": f"{job}/approval-1", "data": {"approved": self.approved}})
         return job
 

@@ -323,6 +323,9 @@ def _(daemon):
         go_through_routine(recipe, partner, *stories)
 
 
+NEW_ARGUMENT = ("billing.py", "month: int)", "month: int, retries: int = 0)")
+
+
 def run_function_recipe(daemon, name, *stories, changes=()):
     recipe = Deployment(daemon, name, changes)
     recipe.start_stepd(1)
@@ -334,7 +337,7 @@ def run_function_recipe(daemon, name, *stories, changes=()):
 @case("C3: the subscription recipe goes through the routine", ("wait",))
 def _(daemon):
     run_function_recipe(daemon, "subscription", Subscription,
-                        changes=[("billing.py", "timeout=30", "timeout=40")])
+                        changes=[("billing.py", "timeout=30", "timeout=40"), NEW_ARGUMENT])
 
 
 @case("C3: the agent-loop recipe goes through the routine", ("http", "wait"))
@@ -346,7 +349,9 @@ def _(daemon):
 @case("C3: the django-tasks recipe goes through the routine", ("sqlite",))
 def _(daemon):
     recipe = Deployment(daemon, "django-tasks", [("news/tasks.py", "timeout=60", "timeout=90"),
-                                                 ("news/tasks.py", "This week", "The news")])
+                                                 ("news/tasks.py", "This week", "The news"),
+                                                 ("news/tasks.py", "str) -> None:\n    send(",
+                                                  "str, site: int = 0) -> None:\n    send(")])
     shell(daemon, recipe.block("Create the database", 0)[0])
     recipe.start_stepd(1)
     with OrdinaryPartner() as partner:
@@ -596,7 +601,8 @@ def _(daemon):
 
 
 def run_billing_recipe(daemon, set_up, options="", command=None):
-    recipe = set_up(daemon, "subscription", [("billing.py", "timeout=90", "timeout=100")])
+    recipe = set_up(daemon, "subscription", [
+        ("billing.py", "timeout=90", "timeout=100"), NEW_ARGUMENT])
     # On a busy machine, a call that outlasts an absence could reach the recipe's timeouts of 30 s.
     recipe.edit("billing.py", "timeout=30", "timeout=90")
     recipe.edit("billing.py", "Worker()", f"Worker(timeout=120, {options})")

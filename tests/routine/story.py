@@ -37,7 +37,7 @@ class Run(Customer):
         return self.recipe.submit(self, workflow, args)
 
     def send_events(self, job):
-        """Sends the events that a submitted or resumed job waits for, and returns the job."""
+        """Sends the events that the job or its resume will wait for, and returns the job."""
         return job
 
     def arrive(self, what, connection=None):

@@ -47,15 +47,6 @@ const std::vector<Row>& keyword_rows() {
       {R"({"type":"integer"})",
        {"1", "-5", "1.0", "18446744073709551615"},
        {"1.5", "\"1\"", "null"}},
-      {R"({"propertyNames":{"enum":["red"]}})", {R"({"red":1})", "{}", "1"}, {R"({"tan":1})"}},
-      {R"({"patternProperties":{"^[a-z]+$":{"type":"integer"}},"additionalProperties":false})",
-       {R"({"a":1})"},
-       {R"({"a":"1"})", R"({"A":1})"}},
-      {R"({"items":[{"type":"integer"}],"additionalItems":false})", {"[1]"}, {"[null]", "[1,2]"}},
-      {R"({"$ref":"#/definitions/n","definitions":{"n":{"type":"null"}}})", {"null"}, {"1"}},
-      {R"({"discriminator":{"propertyName":"kind"},"contentSchema":false,"example":1,"gt":5})",
-       {"1", "{}"},
-       {}},
       {R"({"type":"number"})", {"1", "1.5"}, {"\"1\"", "true"}},
       {R"({"type":["string","null"]})", {"\"\"", "null"}, {"0", "[]"}},
       {R"({"format":"stepd-duration"})",
@@ -110,10 +101,27 @@ const std::vector<Row>& keyword_rows() {
   return rows;
 }
 
+/// Pydantic and zod emit these keywords for ordinary types.
+std::vector<Row> generated_rows() {
+  return {
+      {R"({"propertyNames":{"enum":["red"]}})", {R"({"red":1})", "{}", "1"}, {R"({"tan":1})"}},
+      {R"({"patternProperties":{"^[a-z]+$":{"type":"integer"}},"additionalProperties":false})",
+       {R"({"a":1})"},
+       {R"({"a":"1"})", R"({"A":1})"}},
+      {R"({"items":[{"type":"integer"}],"additionalItems":false})", {"[1]"}, {"[null]", "[1,2]"}},
+      {R"({"$ref":"#/definitions/n","definitions":{"n":{"type":"null"}}})", {"null"}, {"1"}},
+      {R"({"discriminator":{"propertyName":"kind"},"contentSchema":false,"example":1,"gt":5})",
+       {"1", "{}"},
+       {}},
+  };
+}
+
 }  // namespace
 
 TEST_CASE("each keyword lets pass what fits and refuses the rest") {
-  for (const Row& row : keyword_rows()) {
+  std::vector<Row> rows = generated_rows();
+  rows.insert(rows.end(), keyword_rows().begin(), keyword_rows().end());
+  for (const Row& row : rows) {
     CHECK(unsupported_keywords(value_of(row.schema)).empty());
     for (const std::string& text : row.fit) {
       INFO(row.schema << " with " << text);

@@ -19,7 +19,7 @@ async def post(flow: Flow, id: str, url: str, body: Any) -> Any:
 
 async def is_approved(flow: Flow, name: str, action: Any) -> bool:
     flow.set(name, action)
-    decision = await flow.event(f"{flow.job}/{name}", timeout="3d")
+    decision = await flow.event(f"{flow.first_job}/{name}", timeout="3d")
     return decision is not None and decision.data == {"approved": True}
 
 

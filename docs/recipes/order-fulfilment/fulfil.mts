@@ -21,7 +21,7 @@ async function pay(flow: Flow, { account, card }: Order): Promise<Payment> {
 worker.workflow("shop.fulfil", async (flow, order: Order) => {
   const { account, total, lines } = order;
   if (total > 10000) {
-    const approval = await flow.event<{ ok: boolean }>(`approval/${flow.job}`, "3d");
+    const approval = await flow.event<{ ok: boolean }>(`approval/${flow.firstJob}`, "3d");
     if (!approval?.data.ok) throw new Refused(approval ? "rejected" : "timed_out");
   }
   await Promise.all(lines.map(({ sku }) => flow.run("stock.reserve", { sku })));

@@ -23,7 +23,7 @@ async def pay(flow: Flow, account: str, card: str | None) -> Any:
 async def fulfil(flow: Flow, account: str, total: int, lines: list[dict[str, str]],
                  card: str | None = None) -> dict[str, str]:
     if total > 10000:
-        approval = await flow.event(f"approval/{flow.job}", timeout="3d")
+        approval = await flow.event(f"approval/{flow.first_job}", timeout="3d")
         if approval is None or not approval.data["ok"]:
             raise Refused("rejected" if approval else "timed_out")
     await asyncio.gather(*(flow.run("stock.reserve", sku=line["sku"]) for line in lines))

@@ -7,7 +7,7 @@ steps:
   - id: approve
     if: args.total > 10000
     step: wait.event
-    args: {key: {$text: "approval/${job.id}"}, timeout: 3d}
+    args: {key: {$text: "approval/${job.first_id}"}, timeout: 3d}
   - id: reject
     if: has(steps.approve.output) && !steps.approve.output.data.ok
     fail: {code: rejected}

@@ -19,7 +19,7 @@ steps:
         accept_statuses: [404]
   - id: decide
     race:
-      - {id: confirmed, step: wait.event, args: {key: {$text: "confirm/${job.id}"}}}
+      - {id: confirmed, step: wait.event, args: {key: {$text: "confirm/${job.first_id}"}}}
       - id: late
         step: wait.until
         args: {time: {$cel: "timestamp(args.starts) - duration('48h')"}}

@@ -80,6 +80,9 @@ Answer show_history(const Scope& scope, Request& request) {
   if (const auto& enclosure = definition->enclosure) {
     json.member("outermost_job", engine::to_text(enclosure->outermost));
   }
+  if (definition->first_id != engine::JobId{}) {
+    json.member("first_job", engine::to_text(definition->first_id));
+  }
   json.member("step", place.step);
   json.member("tenant", loaded.tenant);
   json.member("idempotency_key", state->key);

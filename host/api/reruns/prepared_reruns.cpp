@@ -220,13 +220,20 @@ std::variant<flow::ResumePlan, Refused> resume_plan_of(const Scope& scope,
     return not_resumable(id, "it is a part of job " + engine::to_text(*parent) +
                                  ", which has rolled back too; resume that job");
   }
+  if (latest != nullptr && latest->transaction &&
+      latest->steps.size() != job.definition->steps.size()) {
+    return not_resumable(id,
+                         "it belongs to a transaction, so the latest version may change its "
+                         "steps, but not their number; put new steps into a block");
+  }
   const auto catalogue = scope.host.catalogue();
   const flow::ResumeContext context{
       .reader = scope.host.reader(),
       .limits = scope.settings.limits,
       .catalogue = *catalogue,
       .now = scope.host.now().wall,
-      .store_of = [&scope](JobId each) { return scope.host.store_of(each); }};
+      .store_of = [&scope](JobId each) { return scope.host.store_of(each); },
+      .uses_latest = latest != nullptr};
   try {
     flow::ResumePlan plan = flow::plan_resume(context, {.job = std::move(job)}, latest);
     if (plan.report.changed.empty()) return plan;

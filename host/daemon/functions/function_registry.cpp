@@ -32,17 +32,27 @@ void add_declared(FunctionRegistry::Documents& documents, const engine::StepType
   }
 }
 
+bool is_served_here(const engine::StepType& type) {
+  return type.pool == engine::PoolState::serving && !type.elsewhere;
+}
+
+FunctionRegistry::Documents declared_by(const engine::Catalogue& catalogue) {
+  FunctionRegistry::Documents documents;
+  for (const auto& [name, type] : catalogue.types) {
+    if (is_served_here(type)) add_declared(documents, type);
+  }
+  return documents;
+}
+
 /// A limit goes when the newest workers no longer declare it. A queue stays, since jobs may name
 /// it.
 FunctionRegistry::Documents documents_of(const engine::Catalogue& catalogue) {
-  FunctionRegistry::Documents documents;
+  FunctionRegistry::Documents documents = declared_by(catalogue);
   for (const auto& [name, type] : catalogue.types) {
     if (runtime::offers_function(catalogue, name)) {
       documents.emplace(runtime::function_key(name), runtime::workflow_of_function(type));
     }
-    if (type.pool != engine::PoolState::serving || type.elsewhere) continue;
-    documents.emplace(limit_key_of(type), text::JsonText());
-    add_declared(documents, type);
+    if (is_served_here(type)) documents.emplace(limit_key_of(type), text::JsonText());
   }
   return documents;
 }
@@ -137,6 +147,7 @@ void FunctionRegistry::store(const engine::Catalogue& catalogue) {
 
 void FunctionRegistry::run(const std::stop_token& stop) {
   std::shared_ptr<const engine::Catalogue> followed;  // The host may share it.
+  Documents declared;
   std::chrono::seconds pause{0};
   while (true) {
     std::unique_lock lock(mutex_);
@@ -149,17 +160,32 @@ void FunctionRegistry::run(const std::stop_token& stop) {
     bool is_stored = true;
     if (auto catalogue = host_.catalogue(); catalogue != followed) {
       is_stored = write(documents_of(*catalogue));
+      declared = declared_by(*catalogue);
       followed = std::move(catalogue);
     }
+    is_stored = write(deleted_of(declared)) && is_stored;
     for (const Request& request : requests) {
       is_stored = write(request.documents) && is_stored;
       request.then();
     }
-    pause = is_shared_ ? catalogue_poll_interval : function_idle_interval;
+    pause = is_shared_ || !declared.empty() ? catalogue_poll_interval : function_idle_interval;
     if (is_stored) continue;
     followed.reset();
     pause = function_retry_interval;
   }
+}
+
+FunctionRegistry::Documents FunctionRegistry::deleted_of(const Documents& declared) try {
+  if (declared.empty()) return {};
+  const auto revision = host_.reader().definitions_revision();
+  if (revision == checked_revision_) return {};
+  const StoredRows rows = rows_for(declared, host_.reader());
+  Documents deleted = declared;
+  std::erase_if(deleted, [&rows](const auto& document) { return rows.contains(document.first); });
+  checked_revision_ = revision;
+  return deleted;
+} catch (const std::runtime_error&) {
+  return {};  // The next round reads the store again.
 }
 
 bool FunctionRegistry::write(const Documents& documents) {

@@ -50,6 +50,8 @@ class FunctionRegistry {
   };
 
   void run(const std::stop_token& stop);
+  /// Returns those of the declared queues and limits whose rows an operator has deleted.
+  [[nodiscard]] Documents deleted_of(const Documents& declared);
   /// Returns false, and logs the reason, if the documents may not be stored.
   bool write(const Documents& documents);
   /// Returns why the documents may not be stored, or an empty string. Throws StoreError.
@@ -57,7 +59,8 @@ class FunctionRegistry {
 
   runtime::Host& host_;
   const bool is_shared_;
-  std::string trouble_;  // Only the thread uses it, to log each failure once.
+  std::string trouble_;                 // Only the thread uses it, to log each failure once.
+  std::uint64_t checked_revision_ = 0;  // The thread has looked for deleted rows up to here.
 
   std::mutex mutex_;  // It guards the next three.
   std::vector<Request> requests_;

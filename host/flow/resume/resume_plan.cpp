@@ -69,6 +69,10 @@ class JobResume {
       if (repeated_[step].empty()) repeated_[step] = repeated_[before];
     }
     const bool follows_repeat = !repeated_[step].empty();
+    if (!follows_repeat && was_skipped_unstarted(step) && has_changed(step)) {
+      repeated_[step] = path;
+      return report_.new_key.add(path);
+    }
     if (!follows_repeat && effects.revoked.empty() && has_result(step)) return keep(step);
     if (last_deferred(job_, step)) report_.cleanups.add("the deferred steps of " + path);
     if (follows_repeat) {
@@ -93,6 +97,11 @@ class JobResume {
            std::holds_alternative<engine::Skipped>(state.condition);
   }
 
+  [[nodiscard]] bool was_skipped_unstarted(StepIndex step) const {
+    const engine::StepState& state = job_.steps[step];
+    return std::holds_alternative<engine::Skipped>(state.condition) && state.last_call == 0;
+  }
+
   [[nodiscard]] const engine::StepDefinition* latest_step(StepIndex step) const {
     return latest_ != nullptr && step < latest_->steps.size() ? &latest_->steps[step] : nullptr;
   }
@@ -105,9 +114,19 @@ class JobResume {
 
   void note_work(StepIndex step, bool must_be_same) {
     with_work_.insert(step);
+    if (context_.uses_latest) keep_step_version(step);
     if (must_be_same && report_.changed.empty() && has_changed(step)) {
       report_.changed = work_.path_of(step);
     }
+  }
+
+  /// The step's recorded arguments and output are those of the version with which it has run.
+  void keep_step_version(StepIndex step) {
+    const engine::StepDefinition& definition = job_.definition->steps[step];
+    if (!definition.snapshot || definition.flow || job_.late_snapshots.contains(step)) return;
+    const engine::StepType* type = context_.catalogue.find(definition.type);
+    if (type != nullptr && type->version == definition.snapshot->version) return;
+    entries_.insert(entries_.begin(), engine::SnapshotCompleted{step, *definition.snapshot});
   }
 
   /// If only its main body has changed, the steps inside that are compared instead.
@@ -254,8 +273,8 @@ void require_nothing_after(const std::string& undone, const WorkEffects& later) 
   throw RerunRefused(
       "the effect of step " + text::in_quotes(later.lasting()) + " may stand, but depends on " +
       text::in_quotes(undone) +
-      ", which was undone; finish the work by hand, or repeat both with a rerun --from the "
-      "first undone step of the job; a wait.event then needs a new event");
+      ", which was undone or has changed; finish the work by hand, or repeat both with a rerun "
+      "--from the first undone step of the job; a wait.event then needs a new event");
 }
 
 }  // namespace stepd::flow

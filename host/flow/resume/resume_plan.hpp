@@ -52,6 +52,7 @@ struct ResumeContext {
   const engine::Catalogue& catalogue;
   engine::TimePoint now{};
   std::function<engine::StoreName(engine::JobId)> store_of{};
+  bool uses_latest = false;
 };
 
 /// With `latest`, the new job has that definition in place of the old one (J18).

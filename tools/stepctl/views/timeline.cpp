@@ -319,7 +319,9 @@ void Timeline::operator_acted(Row& row, const json::object& entry) {
   }
   const std::string who = actor.empty() ? "an operator" : actor;
   if (text_at(entry, "verb") == "accept") {
-    return row.say(text_at(entry, "step"), who + " accepted changed arguments", Tone::strong);
+    const std::string what = text_at(entry, "reason");
+    const char* did = what.starts_with("event ") ? " asked to set aside the " : " accepted ";
+    return row.say(text_at(entry, "step"), who + did + what, Tone::strong);
   }
   std::string text = who + " asked for ";
   text = joined(text + text_at(entry, "verb"), ": ", text_at(entry, "reason"));
