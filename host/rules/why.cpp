@@ -166,7 +166,8 @@ class StepReason {
         state_.last_error.code == patch_missed_code) {
       return reason("waiting_for_worker",
                     "no worker could take the last call (" + in_words(state_.last_error) +
-                        "); it will be repeated, and uses no attempt",
+                        "); it will be repeated, and uses no attempt" +
+                        (state_.unfit_since ? ". It needs a worker whose code fits this job" : ""),
                     retrying.due.at);
     }
     const StepTypeSnapshot& type = known_snapshot(job_, index_);
@@ -282,7 +283,7 @@ class StepReason {
     }
     if (loaded == nullptr || !loaded->is_of_workers()) return std::nullopt;
     if (found == Obstacle::type_missing && loaded->pool == PoolState::vacant) {
-      return lacks_worker(": none is connected; start one");
+      return lacks_worker(": none is connected; start one that offers it");
     }
     if (found == Obstacle::version_unfit) {
       return lacks_worker(version() + " that can " + std::string(name_of(state_.phase)) +

@@ -5,7 +5,8 @@ import contextlib
 import json
 import sys
 
-from case import case, main, require, require_in, step, submit, wait_for, wait_for_state
+from case import (case, main, require, require_in, step, submit, wait_for, wait_for_state,
+                  wait_for_step)
 from daemon import UnixConnection
 from held_calls import apply
 from keyed_service import FAILS_AFTER_EFFECT, REFUSES, KeyedService
@@ -156,8 +157,9 @@ def _(daemon):
 
     resumed = resume(daemon, job, "--latest")
     calls = {call["step"]: call for call in (worker.take("call"), worker.take("call"))}
-    require_fields(calls["doubtful"], version=1, idempotency_key=first["idempotency_key"])
-    require_fields(calls["optional"], version=2, job=resumed)
+    require_fields(calls["doubtful"], idempotency_key=first["idempotency_key"])
+    versions = [each["version"] for each in daemon.get(f"/v1/jobs/{resumed}")["steps"]]
+    require(versions == [1, 2], versions)
 
 
 @case("U4 H6: a job of newer code waits for its worker, and a check names stranded steps", ())
@@ -196,6 +198,15 @@ def _(daemon):
     call = worker.take("call")
     require_fields(call, args={"user": 1, "site": 2})
     complete(daemon, worker, call)
+
+    daemon.stepctl("schedule", "delete", "nightly")
+    worker = redeploy(daemon, worker, compensate=True)
+    waiting = submit(daemon, {"steps": [step("it", TYPE), step("next", "other.it")]})
+    worker.answer(worker.take("call"))
+    wait_for_step(daemon, waiting, "it", "succeeded")
+    require(stranded(steps={TYPE: {"compensate": True}}) == [], "it objects")
+    require(stranded(steps={TYPE: {}}) == [(waiting, None)], "the compensation may go")
+    require(stranded(steps={"other.new": {}}) == [(waiting, None)], "the step type may go")
 
 
 @case("W3: jobs that are saved with a checkpoint start once, and dropped ones give a notice", ())

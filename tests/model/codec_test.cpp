@@ -164,7 +164,7 @@ TEST_CASE("the refusal of a record tells what is known of it") {
   };
   CHECK(refusal("\x63\x01") ==
         "a recorded journal row of 2 bytes cannot be read at byte 1: it is of format 99, and this "
-        "stepd knows formats 1 to 18 (the record is damaged, or a newer stepd wrote it)");
+        "stepd knows formats 1 to 19 (the record is damaged, or a newer stepd wrote it)");
   CHECK(refusal("\x01\x01\x7f").find("an alternative this stepd does not know") !=
         std::string::npos);
   CHECK(refusal("\x01\x81\x00\x00"sv).find("longer than it needs") != std::string::npos);
@@ -360,6 +360,21 @@ TEST_CASE("A11 C8 E14: generations and inherited times are of format 16 and read
     CHECK(encode(row).front() == 16);
     CHECK(decode_entries(encode(row)) == row);
   }
+}
+
+TEST_CASE("A5 J17 P16: raised timeouts and a first id and expected errors are of format 19") {
+  const JobDefinition plain{.name = "t", .steps = {{.id = "a", .type = "demo.a"}}};
+  std::vector<JobDefinition> jobs{plain, plain};
+  jobs[0].first_id = JobId{7};
+  jobs[1].expected_errors = {"declined"};
+  for (const JobDefinition& job : jobs) {
+    CHECK(encode(job).front() == 19);
+    CHECK(decode_definition(encode(job)) == job);
+  }
+
+  const std::vector<Entry> row{CallStarted{.raised = CallTimeouts{.timeout = Duration(5)}}};
+  CHECK(encode(row).front() == 19);
+  CHECK(decode_entries(encode(row)) == row);
 }
 
 TEST_CASE("K1 Q1: only records with a gate are of format 9") {

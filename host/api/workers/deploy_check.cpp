@@ -30,9 +30,17 @@ struct StrandedStep {
   friend auto operator<=>(const StrandedStep&, const StrandedStep&) = default;
 };
 
+/// A rollback would call the compensation of the step's type.
+bool needs_own_undo(const engine::JobState& job, engine::StepIndex step) {
+  const engine::StepCondition& condition = job.steps[step].condition;
+  return needs_compensation(job, step) && !has_bodies(job, step) && !job.past_pivot &&
+         !std::holds_alternative<engine::Compensated>(condition) &&
+         !std::holds_alternative<engine::Left>(condition);
+}
+
 class DeployCheck {
  public:
-  explicit DeployCheck(const JsonBody& body) {
+  DeployCheck(const JsonBody& body, const engine::Catalogue& catalogue) : catalogue_(catalogue) {
     const boost::json::value steps = text::value_of(body.member("steps"));
     for (const auto& entry : steps.as_object()) {
       try {
@@ -57,7 +65,11 @@ class DeployCheck {
       const bool is_ahead =
           std::holds_alternative<engine::Pending>(state.condition) ||
           (job.progress.active.contains(step) && state.phase == engine::Phase::execute);
-      if (definition.steps[step].compensation) add_bodies(definition.steps[step]);
+      if (definition.steps[step].compensation) {
+        add_bodies(definition.steps[step]);
+      } else if (needs_own_undo(job, step)) {
+        add_step(definition, definition.steps[step], state.args, engine::Phase::compensate);
+      }
       if (!is_ahead || (is_function(job, step) && state.children.spawned_in_row != 0)) continue;
       add_step(definition, definition.steps[step], state.args);
     }
@@ -77,25 +89,48 @@ class DeployCheck {
     }
   }
 
-  void add_step(const engine::JobDefinition& job, const engine::StepDefinition& step,
-                const text::JsonText& resolved) {
-    add_bodies(step);
-    StrandedStep stranded = owner_;
-    if (removed_.contains(step.type)) {
-      stranded.message = "would wait for a worker: this code lacks the step type; keep it";
-    } else if (const auto type = types_.find(step.type); type != types_.end()) {
-      const auto problem = first_misfit(job, step, type->second.args_schema, resolved);
-      if (!problem) return;
-      stranded.message = "would not run with its arguments: " + problem->pointer + " " +
-                         problem->message + "; keep accepting them";
-    } else {
-      return;
+  /// Nobody offers a removed type once its workers have stopped, so its prefix must tell.
+  [[nodiscard]] bool is_removed(const std::string& type) const {
+    if (removed_.contains(type)) return true;
+    const engine::StepType* known = catalogue_.find(type);
+    if (types_.contains(type) || (known != nullptr && known->pool != engine::PoolState::vacant)) {
+      return false;
     }
+    const std::string prefix = type.substr(0, type.find('.') + 1);
+    const auto next = types_.lower_bound(prefix);
+    return next != types_.end() && next->first.starts_with(prefix);
+  }
+
+  /// Returns an empty text if the code can run this phase of the step.
+  [[nodiscard]] std::string objection(const engine::JobDefinition& job,
+                                      const engine::StepDefinition& step,
+                                      const text::JsonText& resolved, engine::Phase phase) const {
+    if (is_removed(step.type)) return "this code lacks the step type; keep it";
+    const auto type = types_.find(step.type);
+    if (type == types_.end()) return {};
+    if (phase == engine::Phase::compensate && type->second.kind != engine::StepKind::saga) {
+      return "this code lacks the compensation; keep it";
+    }
+    const auto problem = first_misfit(job, step, type->second.args_schema, resolved);
+    if (!problem) return {};
+    return "this code does not accept its arguments (" + problem->pointer + " " +
+           problem->message.substr(0, problem->message.find(';')) + "); keep accepting them";
+  }
+
+  void add_step(const engine::JobDefinition& job, const engine::StepDefinition& step,
+                const text::JsonText& resolved, engine::Phase phase = engine::Phase::execute) {
+    add_bodies(step);
+    const std::string reason = objection(job, step, resolved, phase);
+    if (reason.empty()) return;
+    StrandedStep stranded = owner_;
+    stranded.message =
+        (phase == engine::Phase::execute ? "would not run: " : "could not be undone: ") + reason;
     stranded.step = step.id;
     stranded.type = step.type;
     found_.insert(std::move(stranded));
   }
 
+  const engine::Catalogue& catalogue_;
   std::map<std::string, engine::StepType> types_;
   std::set<std::string> removed_;
   StrandedStep owner_;
@@ -148,7 +183,8 @@ Answer check_step_types(const Scope& scope, Request& request) {
   const std::string cursor = body.name("after");
   const std::optional<engine::JobId> after = engine::parse_job_id(cursor);
   if (!after && !cursor.empty()) invalid("wrong_value", "/after", "must be the `next` of a page");
-  DeployCheck check(body);
+  const auto catalogue = scope.host.catalogue();
+  DeployCheck check(body, *catalogue);
   const std::size_t schedules = after ? 0 : check_schedules(check, scope, request.tenant);
   storage::JobFilter filter{};
   filter.tenant = request.tenant;

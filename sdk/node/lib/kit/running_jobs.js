@@ -101,7 +101,7 @@ async function checkPending(client, worker, replaced, reported) {
     for (const { job, schedule, step_type: type, message } of page.problems) {
       if (reported.has(job)) continue;
       found += 1;
-      console.log(job ?? `schedule:${schedule}`, type, `would not run: ${message}`);
+      console.log(job ?? `schedule:${schedule}`, type, message);
     }
     after = page.next;
   }
