@@ -148,6 +148,7 @@ TEST_CASE("N10: a store is migrated only when no older host runs", "[postgres]")
   run_at(url, "CREATE INDEX job_needs ON job (id)");
   run_at(url, "ALTER TABLE permit DROP place, DROP caller");
   run_at(url, "ALTER TABLE semaphore DROP failed_by");
+  run_at(url, "DROP INDEX event_addressed");
   run_at(url, "UPDATE store SET schema_version = 1");
 
   const std::string refusal =

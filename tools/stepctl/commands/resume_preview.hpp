@@ -8,6 +8,6 @@ namespace stepd::stepctl {
 [[nodiscard]] ExitCode preview_resume(const Session& session, const ActOnJob& command);
 
 /// Returns a line for each warning of a resume or its preview.
-[[nodiscard]] std::string rerun_warnings(const json::object& answer);
+[[nodiscard]] std::string rerun_warnings(const boost::json::object& answer);
 
 }  // namespace stepd::stepctl
