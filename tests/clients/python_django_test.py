@@ -177,7 +177,8 @@ def _(daemon):
             server.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
                        "WHERE application_name = 'django'")
             job = submit(daemon, {"steps": [step("it", kind, retry=retry)]})
-            require(wait_for_state(daemon, job, "succeeded", "failed")["output"] == 10, kind)
+            orders = wait_for_state(daemon, job, "succeeded", "failed")["output"]
+            require(orders == len(PAID) + 2, f"{kind} has counted {orders} orders")
 
 
 @case("a Django project on MariaDB commits orders and jobs together", ("mariadb",))
