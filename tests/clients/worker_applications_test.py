@@ -60,7 +60,7 @@ class Saved(sentry_sdk.Transport):
     def capture_envelope(self, envelope):
         if "step" in (event := envelope.get_event() or {}).get("tags", {}):
             pathlib.Path("event").write_text(json.dumps([event.get("user"), event["tags"]]))
-sentry_sdk.init(transport=Saved)
+sentry_sdk.init(transport=Saved())
 sentry_sdk.set_tag("region", "eu")
 worker = stepd.Worker(retry={"attempts_max": 1})
 @worker.step("app.greet")
