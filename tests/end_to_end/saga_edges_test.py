@@ -267,5 +267,27 @@ def _(daemon):
     require(list(needing_attention(daemon)) == [other], needing_attention(daemon))
 
 
+@case("J18: a transaction's job is resumed with its corrected workflow", ("sqlite",), SHOP)
+def _(daemon):
+    def define(*deeds):
+        steps = [step(name, "notes.act", {"what": what}) for name, what in zip("ab", deeds)]
+        daemon.stepctl("apply", "-", given=json.dumps(
+            {"kind": "workflow", "name": "order", "steps": steps}))
+
+    sqlite3.connect(daemon.place / "shop.db").execute("CREATE TABLE orders (number)")
+    start(daemon)
+    define("refuse")
+    job = submit(daemon, {"workflow": "order",
+                          "transaction": {"database": "shop", "check_after": "1h"}})
+    daemon.ask("POST", f"/v1/jobs/{job}:submit", '{"verified": true}')
+    wait_for_state(daemon, job, "failed")
+    resume = ("-q", "job", "rerun", job, "--failed", "--latest")
+
+    define("succeed", "succeed")
+    require_in("not their number", daemon.stepctl(*resume, check=False).stderr)
+    define("succeed")
+    wait_for_state(daemon, daemon.stepctl(*resume).stdout.strip(), "succeeded")
+
+
 if __name__ == "__main__":
     sys.exit(main())
