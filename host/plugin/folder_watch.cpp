@@ -108,6 +108,7 @@ FolderWatch::FolderWatch(std::vector<std::filesystem::path> folders,
     folders_.push_back({.path = std::move(path)});
     (void)follow(folders_.back());
     folders_.back().is_told = true;  // by list()
+    folders_.back().poll = FolderPoll(folders_.back().path);
   }
 }
 
@@ -118,6 +119,7 @@ void FolderWatch::watch_lock(const std::filesystem::path& lock) {
   lock_folder_.path = lock.parent_path();
   (void)follow(lock_folder_);
   lock_folder_.is_told = true;
+  for (Folder& folder : folders_) folder.poll = FolderPoll(folder.path, lock);
 }
 
 std::vector<FolderWatch::Folder*> FolderWatch::all_folders() {
@@ -151,7 +153,8 @@ std::string FolderWatch::trouble_of(const Folder& folder, int error) const {
                         was_there ? "its folder was removed or renamed" : reason);
   }
   if (error != ENOENT) {
-    return trouble(folder.path, "cannot be watched: " + reason + "; make it readable");
+    return trouble(folder.path,
+                   "cannot be watched: " + reason + "; make it readable, or mount it again");
   }
   return trouble(folder.path,
                  was_there ? "was removed or renamed; its plugins stay as they are until it is back"
@@ -164,6 +167,16 @@ void FolderWatch::look_at_folders(News& news) {
   if (!changed) return;
   news.folders = true;
   add(list().files, news);
+}
+
+void FolderWatch::poll_folders(News& news) {
+  if (poll_) add(poll_(), news);
+  for (Folder& folder : folders_) {
+    if (!folder.trouble.empty() || watched_as(folder.watch) != &folder) continue;
+    const FolderPoll::Changes changes = folder.poll.read();
+    add(changes.files, news);
+    if (!changes.trouble.empty()) news.troubles.push_back(trouble(folder.path, changes.trouble));
+  }
 }
 
 FolderWatch::Listing FolderWatch::list() const {
@@ -202,9 +215,9 @@ void FolderWatch::run(const OnNews& on_news) {
     const std::chrono::milliseconds quiet = news.empty() ? folders_are_looked_at_every : settle_;
     const int ready = ::poll(watched.data(), watched.size(), static_cast<int>(quiet.count()));
     if (watched[0].revents != 0) return;
-    if (const auto now = std::chrono::steady_clock::now(); poll_ && now >= next_poll) {
+    if (const auto now = std::chrono::steady_clock::now(); now >= next_poll) {
       next_poll = now + folders_are_looked_at_every;
-      add(poll_(), news);
+      poll_folders(news);
     }
     if (ready > 0) {
       take_events(news);
@@ -215,6 +228,9 @@ void FolderWatch::run(const OnNews& on_news) {
       for (Folder* folder : all_folders()) {
         const bool is_told = std::exchange(folder->is_told, true);
         if (!is_told && !folder->trouble.empty()) news.troubles.push_back(folder->trouble);
+      }
+      for (Folder& folder : folders_) {
+        for (const auto& file : news.files) folder.poll.note(file);
       }
       news = left_after(on_news, news);
     }

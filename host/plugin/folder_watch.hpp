@@ -11,13 +11,15 @@
 #include <utility>
 #include <vector>
 
+#include "host/plugin/folder_poll.hpp"
 #include "host/system/file_descriptor.hpp"
 
 namespace stepd::plugin {
 
 /// Notices plugin files that appear, change or go in some folders; a plugin whose signature does
 /// has changed, too. A folder is what its name stands for: once a second it looks whether that is
-/// another one by now. One thread constructs, starts and stops it.
+/// another one by now, and for changes that have sent no event. One thread constructs, starts and
+/// stops it.
 class FolderWatch final {
  public:
   struct News {
@@ -70,6 +72,7 @@ class FolderWatch final {
     int watch = -1;       // -1: there is none
     std::string trouble;  // empty: it is watched
     bool is_told = true;  // of its trouble
+    FolderPoll poll{};
   };
 
   struct Event {
@@ -83,6 +86,7 @@ class FolderWatch final {
   void take_asked(News& news);
   void take_event(const Event& event, News& news);
   void look_at_folders(News& news);
+  void poll_folders(News& news);
   [[nodiscard]] bool follow(Folder& folder);
   [[nodiscard]] std::string trouble_of(const Folder& folder, int error) const;
   [[nodiscard]] std::vector<Folder*> all_folders();

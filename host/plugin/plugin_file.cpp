@@ -106,7 +106,8 @@ std::variant<PluginFile, Refusal> read_plugin_file(const std::filesystem::path& 
 
 bool is_gone(const std::filesystem::path& file) {
   std::error_code unknown;
-  return !std::filesystem::exists(std::filesystem::symlink_status(file, unknown)) &&
+  return std::filesystem::symlink_status(file, unknown).type() ==
+             std::filesystem::file_type::not_found &&
          std::filesystem::exists(file.parent_path(), unknown);
 }
 

@@ -117,6 +117,14 @@ void PluginRegistry::settle(std::vector<std::string> ids, Loading& loading) {
   }
 }
 
+/// A file that is missing because of a read error or an unmounted share has not been removed.
+bool PluginRegistry::is_out_of_sight(const std::filesystem::path& file) const {
+  std::error_code unknown;
+  if (std::filesystem::exists(std::filesystem::symlink_status(file, unknown))) return false;
+  const auto folder = folders_.find(file.parent_path());
+  return !is_gone(file) || (folder != folders_.end() && is_vacated(folder->first, folder->second));
+}
+
 /// What is known of the file is known anew. Adds the plugins that it concerns.
 void PluginRegistry::look_at(const std::filesystem::path& file, std::vector<std::string>& ids,
                              Loading& loading) {
@@ -125,8 +133,7 @@ void PluginRegistry::look_at(const std::filesystem::path& file, std::vector<std:
   // The refusal of a failed start stays listed during its retry, and is not reported again.
   const bool is_retried = retries_.failure_of(file) && std::filesystem::exists(file, unknown);
   retries_.begin(file);
-  const bool is_out_of_sight = !std::filesystem::exists(file.parent_path(), unknown);
-  if (is_out_of_sight && !settings_->followed.contains(file)) return;
+  if (is_out_of_sight(file) && !settings_->followed.contains(file)) return;
   if (!is_retried) {
     const std::unique_lock lock(readers_);
     refused_.erase(file.string());
@@ -137,6 +144,7 @@ void PluginRegistry::look_at(const std::filesystem::path& file, std::vector<std:
   const auto before = files_.extract(file);
   if (before) ids.push_back(before.mapped().candidate.note.id);
   if (!std::filesystem::exists(std::filesystem::symlink_status(file, unknown))) return;
+  folders_.insert_or_assign(file.parent_path(), identity_of(file.parent_path()));
   auto read = read_plugin_build(file, Writers::host_only,
                                 [&](const auto& library) { libraries_.add(file, library); });
   if (auto* refusal = std::get_if<Refusal>(&read)) {

@@ -19,6 +19,7 @@
 #include "host/plugin/build_loader.hpp"
 #include "host/plugin/deploy_plan.hpp"
 #include "host/plugin/described_steps.hpp"
+#include "host/plugin/folder_poll.hpp"
 #include "host/plugin/library_watch.hpp"
 #include "host/plugin/module_record.hpp"
 #include "host/plugin/plugin_build.hpp"
@@ -152,6 +153,7 @@ class PluginRegistry final {
   };
 
   void look_at(const std::filesystem::path& file, std::vector<std::string>& ids, Loading& loading);
+  [[nodiscard]] bool is_out_of_sight(const std::filesystem::path& file) const;
   [[nodiscard]] std::vector<const Candidate*> candidates_of(const std::string& id) const;
   [[nodiscard]] std::vector<std::string> ids_of_refused() const;
   void settle(std::vector<std::string> ids, Loading& loading);
@@ -223,7 +225,8 @@ class PluginRegistry final {
   BuildLoader loader_;
   std::map<std::filesystem::path, KnownFile> files_;
   std::map<std::filesystem::path, std::size_t> places_;
-  std::size_t loads_ = 0;  // that are over
+  std::map<std::filesystem::path, FolderIdentity> folders_;  // as of the last file seen in each
+  std::size_t loads_ = 0;                                    // that are over
   // Of builds of earlier processes: until restore all of them, then those that did not load again.
   std::vector<ModuleRecord> records_;
   const engine::TimePoint began_;
