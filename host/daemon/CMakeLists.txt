@@ -6,11 +6,13 @@ stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_grpc stepd_workshop stepd_contai
   stepd_plugin_worker spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11 Poco::NetSSL)
 file(GLOB tables CONFIGURE_DEPENDS tables/*.cpp)
 target_sources(stepd_daemon PRIVATE
-  worker/program_watcher.cpp worker/served_plugins.cpp worker/worker_command.cpp
+  worker/program_watcher.cpp worker/refused_files.cpp worker/served_plugins.cpp
+  worker/worker_command.cpp
   deploy/file_changes.cpp deploy/plugin_changes.cpp
   egress/cluster_listeners.cpp egress/egress_config.cpp egress/token_free_listeners.cpp
   functions/function_registry.cpp functions/hello_gate.cpp
   integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp
+  monitoring/host_reports.cpp monitoring/problems.cpp
   monitoring/client_certificates.cpp reload/secret_watch.cpp
   monitoring/startup_probes.cpp reload/config_changes.cpp reload/config_reloader.cpp ${tables})
 stepd_optimise_lightly(stepd_daemon)

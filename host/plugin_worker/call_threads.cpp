@@ -45,6 +45,11 @@ void CallThreads::dispatch() {
   wake_threads();
 }
 
+void CallThreads::set_slots(std::size_t slots) {
+  const std::scoped_lock lock(mutex_);
+  if (std::exchange(slots_, slots) < slots) wake_threads();
+}
+
 void CallThreads::wake_threads() {
   const std::size_t wanted = std::min(slots_, busy_ + single_.size() + (quick_.empty() ? 0 : 1));
   for (std::size_t woken = busy_; woken < wanted; ++woken) queued_.notify_one();
@@ -71,7 +76,7 @@ std::deque<SharedCall> CallThreads::take_overdue() {
   }
   wake_threads();
   std::deque<SharedCall> overdue;
-  if (busy_ < threads_.size()) return overdue;
+  if (busy_ < std::min(threads_.size(), slots_)) return overdue;
   for (std::deque<SharedCall>* queue : {&single_, &quick_}) {
     while (!queue->empty() && now - queue->front()->arrived_at > slot_wait_max)
       move_first(*queue, overdue);
@@ -81,7 +86,8 @@ std::deque<SharedCall> CallThreads::take_overdue() {
 
 void CallThreads::run(Slot& slot, const std::stop_token& stop) {
   Lock lock(mutex_);
-  while (queued_.wait(lock, stop, [this] { return !single_.empty() || !quick_.empty(); })) {
+  const auto can_start = [this] { return busy_ < slots_ && !(single_.empty() && quick_.empty()); };
+  while (queued_.wait(lock, stop, can_start)) {
     if (single_.empty()) {
       while (!quick_.empty() && slot.batch.size() < batch_calls_max) move_first(quick_, slot.batch);
     } else {

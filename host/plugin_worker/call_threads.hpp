@@ -22,6 +22,8 @@ class CallThreads {
   /// Queues a call until the next `dispatch`.
   void put(SharedCall call);
   void dispatch();
+  /// Starts no call while this many run.
+  void set_slots(std::size_t slots);
   /// Frees the calls behind one that has turned out to be slow, and returns those that have waited
   /// too long for a slot.
   [[nodiscard]] std::deque<SharedCall> take_overdue();
@@ -40,8 +42,8 @@ class CallThreads {
   void run_batch(Slot& slot, Lock& lock);
 
   Session& session_;
-  const std::size_t slots_;
   std::mutex mutex_;  // It guards the rest, and is not held while the session is called.
+  std::size_t slots_;
   std::condition_variable_any queued_;
   std::deque<SharedCall> single_;
   std::deque<SharedCall> quick_;

@@ -73,6 +73,7 @@ void HostSession::tick() {
   if (!id_.empty() &&
       (has_expired || (shared_.is_leaving && link_ == Link::down && has_nothing_to_say)))
     end_session();
+  send_refusals();
   if (link_ != Link::down && (outbox_.has_unsent() || is_ping_due())) wake();
 }
 
@@ -80,6 +81,12 @@ void HostSession::offer_slots(std::size_t slots) {
   if (link_ != Link::up || std::exchange(offered_slots_, slots) == slots) return;
   outbox_.post({.text = MessageWriter("capacity").integer("slots", slots).take()});
   wake();
+}
+
+void HostSession::send_refusals() {
+  if (link_ != Link::up || sent_refusals_ == shared_.refusals) return;
+  sent_refusals_ = shared_.refusals;
+  outbox_.post({.text = MessageWriter("refusals").json("files", sent_refusals_).take()});
 }
 
 bool HostSession::wants_connection() {
@@ -114,6 +121,7 @@ std::string HostSession::hello() {
       .flag("call_leases", true)
       .flag("draining", is_draining_)
       .flag("runs_plugin", true)
+      .json("plugin", shared_.offer.source)
       .json("steps", steps);
   if (id_.empty()) return message.take();
   return message.string("session", id_)
@@ -283,6 +291,7 @@ void HostSession::keep_only(const Numbers& calls) {
   shared_.answered.notify_all();
   received_ = 0;
   offered_slots_ = shared_.offer.slots;
+  sent_refusals_ = "[]";
   outbox_ = outbox_.about(calls);
   for (const auto& [number, open] : shared_.asks) {
     if (open.call->session == this && open.answer.empty()) outbox_.post({.text = open.question});

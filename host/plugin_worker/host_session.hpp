@@ -29,6 +29,7 @@ struct Settings {
 struct Offer {
   std::string plugin{};
   std::string build{};
+  std::string source{};  // This is the field `plugin` of `hello`.
   Steps steps{};
   Connectors connectors{};
   std::size_t slots = 0;
@@ -58,6 +59,7 @@ struct SharedState {
   HostSessions sessions{};  // Only the last one may get new calls.
   bool is_leaving = false;
   bool is_refused = false;
+  std::string refusals = "[]";  // This is the field `files` of the message `refusals`.
   std::map<const Call*, Clock::time_point> dropped{};  // Each of these must have ended by its time.
   std::map<std::uint64_t, Ask> asks{};
 
@@ -119,6 +121,7 @@ class HostSession {
   void take_welcome(const workers::Message& welcome);
   void take_error(const workers::Message& error);
   void take_call(const workers::Message& message);
+  void send_refusals();
   void split_off(const Numbers& calls);
   void keep_only(const Numbers& calls);
   void end_session();
@@ -143,6 +146,7 @@ class HostSession {
   std::uint64_t received_ = 0;
   std::uint64_t last_call_ = 0;
   std::size_t offered_slots_ = shared_.offer.slots;
+  std::string sent_refusals_;
   Outbox outbox_;
   std::map<std::uint64_t, SharedCall> calls_;
 };

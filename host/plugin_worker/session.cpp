@@ -12,6 +12,11 @@ using workers::MessageWriter;
 
 constexpr std::size_t logs_dropped_above_bytes = std::size_t{16} << 20U;
 
+std::size_t steps_held_by(const HostSession& session) {
+  const auto is_step = [](const auto& entry) { return !entry.second->request.is_function; };
+  return static_cast<std::size_t>(std::ranges::count_if(session.calls(), is_step));
+}
+
 }  // namespace
 
 Session::Session(const Settings& settings, Offer offer)
@@ -59,15 +64,27 @@ void Session::offer_free_slots() try {
   HostSessions& sessions = shared_.sessions;
   if (sessions.empty() || sessions.back()->is_draining())
     sessions.push_back(std::make_shared<HostSession>(shared_));
-  const auto is_step = [](const auto& entry) { return !entry.second->request.is_function; };
   std::size_t taken = 0;
   for (const auto& each : sessions) {
-    if (each->is_draining())
-      taken += static_cast<std::size_t>(std::ranges::count_if(each->calls(), is_step));
+    if (each->is_draining()) taken += steps_held_by(*each);
   }
-  sessions.back()->offer_slots(shared_.offer.slots - std::min(taken, shared_.offer.slots));
+  sessions.back()->offer_slots(slots_ - std::min(taken, slots_));
 } catch (const std::system_error&) {
   return;  // No file descriptor is free, and the next tick tries again.
+}
+
+std::size_t Session::share_slots(std::size_t taken) {
+  const std::scoped_lock lock(shared_.mutex);
+  slots_ = shared_.offer.slots - std::min(taken, shared_.offer.slots);
+  steps_.set_slots(slots_);
+  std::size_t held = shared_.dropped.size();
+  for (const auto& each : shared_.sessions) held += steps_held_by(*each);
+  return held;
+}
+
+void Session::set_refusals(const std::string& files) {
+  const std::scoped_lock lock(shared_.mutex);
+  shared_.refusals = files;
 }
 
 void Session::leave() {

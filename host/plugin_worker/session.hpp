@@ -27,6 +27,11 @@ class Session {
   /// Takes no more calls, and leaves when the running ones have ended (U7).
   void leave();
   void interrupt_calls();
+  /// Leaves this many slots to the plugin's earlier builds, and returns how many its own calls may
+  /// need. After `leave` that number only falls.
+  [[nodiscard]] std::size_t share_slots(std::size_t taken);
+  /// Sets the field `files` of the message `refusals`, which each session sends when it changes.
+  void set_refusals(const std::string& files);
 
   // The threads of the calls call these.
   void started(const Call& call);
@@ -43,7 +48,8 @@ class Session {
   void offer_free_slots();
 
   SharedState shared_;
-  std::uint64_t last_ask_ = 0;  // The lock guards it.
+  std::uint64_t last_ask_ = 0;               // The lock guards it, and `slots_`.
+  std::size_t slots_ = shared_.offer.slots;  // Earlier builds have the others.
   CallThreads steps_;
   CallThreads turns_;
 };

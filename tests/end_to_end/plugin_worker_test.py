@@ -62,6 +62,68 @@ def _(daemon: Daemon) -> None:
         wait_for("the old build has left", lambda: len(daemon.get("/v1/workers")["workers"]) == 1)
 
 
+@case("U14: the old and the new build of a plugin share the worker's slots", ())
+def _(daemon: Daemon) -> None:
+    def capacities() -> list[int]:
+        return [each["capacity"] for each in daemon.get("/v1/workers")["workers"]
+                if each["state"] != "draining"]
+
+    daemon.start()
+    with Scenario(daemon) as test:
+        worker = test.worker(slots=2)
+        old = [test.begin()[1] for _ in range(2)]
+        waiting = [test.submit() for _ in range(2)]
+
+        deploy(daemon, worker, "check_plugin_2", "check")
+
+        for free, call in enumerate(old):
+            wait_for(f"the new build offers {free} slots", lambda free=free: capacities() == [free])
+            require(not test.new_calls, f"{test.new_calls} began beside two running calls")
+            call.end()
+            test.next_call(build=2)
+        for call in test.calls[2:]:
+            call.end()
+        for job in waiting:
+            test.ends(job, "succeeded", "succeeded")
+
+
+@case("U14: a worker follows a shared folder, and keeps its build while that is incomplete", ())
+def _(daemon: Daemon) -> None:
+    def runs_build(number: int) -> None:
+        job, call = test.begin()
+        require(call["build"] == number, call.fields)
+        call.end()
+        test.ends(job, "succeeded", "succeeded")
+
+    daemon.start()
+    with Scenario(daemon) as test:
+        worker = test.worker()
+        share = daemon.place / worker.name / "plugins"
+        # A write through another name sends no inotify event, like one by another machine.
+        remote = daemon.place / "on-the-server"
+        remote.hardlink_to(share / "check.so")
+        new = (daemon.build / "tests/check_plugin_2.so").read_bytes()
+
+        remote.write_bytes(new[:len(new) // 2])
+        wait_for("the half is refused", lambda: "get the complete file" in worker.output())
+        runs_build(1)
+        remote.write_bytes(new)
+        wait_for("the new build is offered", lambda: offers(daemon, "coupon"))
+        runs_build(2)
+
+        unmounted = share.rename(daemon.place / "unmounted")
+        share.mkdir()
+        wait_for("the empty mount point is reported", lambda: "mount it again" in worker.output())
+        runs_build(2)
+        unmounted.rename(share)
+        shutil.copy(daemon.build / "tests/check_plugin_1.so", remote)
+        wait_for("the first build is back", lambda: not offers(daemon, "coupon"))
+        runs_build(1)
+
+        (share / "check.so").unlink()
+        wait_for("the plugin is withdrawn", lambda: not daemon.get("/v1/workers")["workers"])
+
+
 @case("U14: a killed worker leaves no program running", ())
 def _(daemon: Daemon) -> None:
     def programs(process: int) -> list[int]:

@@ -1,6 +1,7 @@
 #include "host/daemon/worker/served_plugins.hpp"
 
 #include <algorithm>
+#include <climits>
 #include <iomanip>
 #include <sstream>
 
@@ -8,6 +9,8 @@
 #include "host/daemon/log.hpp"
 #include "host/daemon/open_store.hpp"
 #include "host/daemon/settings.hpp"
+#include "host/text/json_value.hpp"
+#include "host/text/utf8.hpp"
 
 namespace stepd::daemon {
 namespace {
@@ -21,6 +24,14 @@ std::string build_label_of(const plugin::PluginLine& line) {
   std::ostringstream digits;
   digits << std::hex << std::setfill('0') << std::setw(16) << line.module.value;
   return digits.str();
+}
+
+std::string source_of(const plugin::PluginLine& line) {
+  const std::string file = std::filesystem::path(line.file).filename().string();
+  return text::text_of(boost::json::object{{"file", text::readable(file, NAME_MAX)},
+                                           {"name", line.id},
+                                           {"version", line.version},
+                                           {"sha256", line.sha256}});
 }
 
 }  // namespace
@@ -40,7 +51,7 @@ ServedPlugins::ServedPlugins(const Config& config, const WorkerOptions& options)
   if (!config.trust.lock.empty()) folders_.watch_lock(config.trust.lock);
   const plugin::FolderWatch::Listing listing = folders_.list();
   if (!listing.troubles.empty()) throw std::runtime_error(listing.troubles.front());
-  log_loading(registry_.load(listing.files), *secrets_);
+  load(listing.files);
   log_loading(registry_.restore(), *secrets_);
   log_what_lacks(config, registry_);
 }
@@ -55,10 +66,15 @@ void ServedPlugins::start() {
   folders_.start([this](const plugin::FolderWatch::News& news) {
     for (const auto& each : news.troubles)
       log::warn("plugins not watched" + log::field("reason", each));
-    log_loading(registry_.load(news.files), *secrets_);
+    load(news.files);
     follow_builds();
     registry_.retire_replaced();
   });
+}
+
+void ServedPlugins::load(const std::vector<std::filesystem::path>& files) {
+  refused_.hash(files);
+  log_loading(registry_.load(files), *secrets_);
 }
 
 plugin::RegistrySettings ServedPlugins::settings_of_registry() {
@@ -75,6 +91,7 @@ plugin_worker::Offer ServedPlugins::offer_of(const plugin::PluginLine& line) con
   const std::size_t room = std::size_t{limits.count} * limits.concurrency;
   plugin_worker::Offer offer{.plugin = line.id,
                              .build = build_label_of(line),
+                             .source = source_of(line),
                              .slots = room == 0 ? config_.workers : std::min(room, config_.workers),
                              .stop_limit = limits.kill_after.value_or(config_.kill_after)};
   const auto catalogue = registry_.catalogue();
@@ -95,7 +112,9 @@ plugin_worker::Offer ServedPlugins::offer_of(const plugin::PluginLine& line) con
 
 void ServedPlugins::follow_builds() {
   std::map<std::string, plugin::PluginLine> loaded;
-  for (const plugin::PluginLine& line : registry_.lines()) {
+  const std::vector<plugin::PluginLine> lines = registry_.lines();
+  const std::string refusals = refused_.list(lines, *secrets_);
+  for (const plugin::PluginLine& line : lines) {
     if (line.standing == plugin::Standing::loaded) loaded.emplace(build_label_of(line), line);
   }
   const std::scoped_lock lock(mutex_);
@@ -103,14 +122,26 @@ void ServedPlugins::follow_builds() {
   for (Served& each : served_) {
     each.is_current = each.is_current && loaded.erase(each.session.offer().build) != 0;
     if (!each.is_current) each.session.leave();
+    each.session.set_refusals(refusals);
   }
   for (const auto& [build, line] : loaded) {
     plugin_worker::Offer offer = offer_of(line);
     if (offer.steps.empty()) continue;
     Served& added = served_.emplace_back(settings_, std::move(offer));
+    added.session.set_refusals(refusals);
+    share_slots();
     added.connection = std::jthread([this, &added](const std::stop_token& stop) {
       keep_connected(added.session, options_.server, stop);
     });
+  }
+}
+
+/// The builds of a plugin share its slots, the oldest first. The caller holds the lock.
+void ServedPlugins::share_slots() {
+  std::map<std::string_view, std::size_t> taken;
+  for (Served& each : served_) {
+    std::size_t& of_plugin = taken[each.session.offer().plugin];
+    of_plugin += each.session.share_slots(of_plugin);
   }
 }
 
@@ -158,6 +189,7 @@ std::optional<int> ServedPlugins::tick() {
   std::unique_lock lock(mutex_);
   const auto now = plugin_worker::Clock::now();
   bool is_refused = false;
+  share_slots();
   for (Served& each : served_) {
     if (grace_ends_at_ && now >= *grace_ends_at_) each.session.interrupt_calls();
     const Session::State state = each.session.tick();

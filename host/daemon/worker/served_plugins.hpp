@@ -9,6 +9,7 @@
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/plugin_log.hpp"
 #include "host/daemon/reload/secret_watch.hpp"
+#include "host/daemon/worker/refused_files.hpp"
 #include "host/plugin/folder_watch.hpp"
 #include "host/plugin_worker/connection.hpp"
 
@@ -51,7 +52,9 @@ class ServedPlugins {
 
   [[nodiscard]] plugin::RegistrySettings settings_of_registry();
   [[nodiscard]] plugin_worker::Offer offer_of(const plugin::PluginLine& line) const;
+  void load(const std::vector<std::filesystem::path>& files);
   void follow_builds();
+  void share_slots();
   [[nodiscard]] std::string restart(const std::string& id);
   void forget_ended();
   [[nodiscard]] int finish();
@@ -65,6 +68,7 @@ class ServedPlugins {
   contained::ProcessContainment containment_;
   plugin::FolderWatch folders_;
   plugin::PluginRegistry registry_;
+  RefusedFiles refused_;
   std::mutex mutex_;  // It guards the rest against the thread of the folder watch.
   std::optional<plugin_worker::Clock::time_point> grace_ends_at_;
   std::list<Served> served_;
