@@ -28,7 +28,8 @@ class CalledCode;
 
 namespace stepd::runtime {
 class JobLogs;
-}
+class ProgressBoard;
+}  // namespace stepd::runtime
 
 namespace stepd::storage {
 class Eraser;
@@ -89,6 +90,7 @@ struct ApiSettings {
   workers::Workers* workers = nullptr;   // It is borrowed. Without it, workers are refused.
   Webhooks* webhooks = nullptr;          // It is borrowed. Without it, no webhook can be applied.
   runtime::JobLogs* job_logs = nullptr;  // It is borrowed. Without it, all logs are empty.
+  const runtime::ProgressBoard* progress = nullptr;  // It is borrowed, and may be absent.
   PublicUrl public_url{};
   TenantQuotas* quotas = nullptr;        // It is borrowed. Without it, no tenant has a quota.
   PluginControl* plugins = nullptr;      // It is borrowed. Without it, no build can be deployed.

@@ -12,11 +12,21 @@
 #include "host/model/record.hpp"
 #include "storage/store.hpp"
 
+namespace stepd::runtime {
+class ProgressBoard;
+}
+
 /// What is told of a job besides its own record.
 namespace stepd::http {
 
 /// As many jobs made from one are told.
 inline constexpr std::size_t derived_max = 100;
+
+/// The latest report of a running call.
+struct StepProgress {
+  std::uint32_t permille = 0;
+  std::string note{};
+};
 
 struct JobKin {
   /// The job that undoes it; the last of them, where failed undos were gone on with.
@@ -34,6 +44,7 @@ struct JobKin {
   std::optional<BodyTrouble> trouble{};
   text::JsonText values{};                    // Its functions have set these (H7).
   std::vector<storage::JobLine> submitted{};  // They have submitted these, the newest first (H8).
+  std::map<engine::StepIndex, StepProgress> progress{};  // `kin_of` leaves it empty.
 };
 
 /// The ids of the steps of parents that have been read, each for the tenant of its child. Keep it
@@ -42,5 +53,9 @@ using ParentSteps = std::map<std::pair<engine::JobId, std::string>, std::vector<
 
 [[nodiscard]] JobKin kin_of(storage::Reader& reader, const engine::LoadedJob& job,
                             const engine::JobState& state, ParentSteps* parents = nullptr);
+
+/// Returns the latest reports of the job's running calls. The board may be null.
+[[nodiscard]] std::map<engine::StepIndex, StepProgress> progress_of(
+    const runtime::ProgressBoard* board, const engine::JobState& job);
 
 }  // namespace stepd::http

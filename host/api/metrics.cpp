@@ -210,6 +210,13 @@ void write_backlogs(Page& page, const std::vector<BacklogFigures>& backlogs) {
   }
 }
 
+void write_problem_counts(Page& page, const std::vector<Finding>& problems) {
+  std::map<std::string_view, std::size_t> by_kind;
+  for (const Finding& problem : problems) ++by_kind[problem.code];
+  page.family("problems", "gauge", "Problems that the status lists; absent while there are none.");
+  for (const auto& [kind, count] : by_kind) page.sample(count, {{"kind", kind}});
+}
+
 /// The figures that are read from the store. Absent: the database is away.
 std::optional<Page> recorded_figures(const Scope& scope,
                                      const std::vector<runtime::StepLoad>& loads) try {
@@ -225,6 +232,7 @@ std::optional<Page> recorded_figures(const Scope& scope,
   write_limits(page, limits);
   write_schedules(page, schedule_figures(host.reader()));
   write_failed_schedule_jobs(page, schedules_with_failed_jobs(scope));
+  write_problem_counts(page, scope.settings.upkeep->problems());
   write_hosts(page, scope);
   write_workers(page, listed_workers(scope));
   const std::vector<BacklogFigures> backlogs = backlog_figures(scope, loads);

@@ -243,6 +243,13 @@ void write_step(JsonWriter& json, const JobState& job, StepIndex index, const Jo
   const auto* parked = std::get_if<engine::Parked>(&step.condition);
   json.member_or_null("park_reason", parked ? engine::name_of(parked->reason) : std::string_view{});
   write_error(json, "error", error_of(step));
+  if (const auto report = kin.progress.find(index); report != kin.progress.end()) {
+    json.key("progress");
+    json.begin_object();
+    json.member("permille", report->second.permille);
+    json.member("note", report->second.note);
+    json.end_object();
+  }
   const auto loop = kin.loops.find(index);
   write_control_flow(json, job, index, loop == kin.loops.end() ? nullptr : &loop->second);
   json.end_object();

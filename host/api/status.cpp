@@ -104,6 +104,24 @@ void write_refusing_webhooks(JsonWriter& json, Webhooks& webhooks) {
   json.end_array();
 }
 
+void write_problems(JsonWriter& json, const std::vector<Finding>& problems) {
+  json.key("problems");
+  json.begin_array();
+  for (const Finding& problem : problems) {
+    json.begin_object();
+    json.member("kind", problem.code);
+    json.member("severity", name_of(problem.state));
+    json.member("message", problem.fact);
+    json.member("remedy", problem.remedy);
+    json.key("values");
+    json.begin_object();
+    for (const auto& [name, value] : problem.values) json.member(name, value);
+    json.end_object();
+    json.end_object();
+  }
+  json.end_array();
+}
+
 void write_hosts_status(JsonWriter& json, const storage::HostList& list, engine::Epoch own) {
   json.key("host");
   if (const storage::HostLine* host = host_with(list, own)) {
@@ -189,6 +207,7 @@ Answer show_status(const Scope& scope, Request&) {
   Upkeep* const upkeep = scope.settings.upkeep;
   const RetentionReport retention = upkeep != nullptr ? upkeep->retention() : RetentionReport{};
   write_retention(json, retention);
+  write_problems(json, upkeep != nullptr ? upkeep->problems() : std::vector<Finding>{});
   write_warnings(json, scope.host, retention, lines);
   json.end_object();
   return reply;

@@ -81,6 +81,8 @@ class Upkeep {
   /// Reads the configuration again. Throws Refusal, and has then changed nothing.
   [[nodiscard]] virtual ConfigReload reload() = 0;
   [[nodiscard]] virtual RetentionReport retention() { return {}; }
+  /// Returns the installation's current problems, on which all hosts agree. Throws StoreError.
+  [[nodiscard]] virtual std::vector<Finding> problems() { return {}; }
 
   struct Figures {
     std::uint64_t free_bytes = 0;

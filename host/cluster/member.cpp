@@ -70,7 +70,8 @@ Member::Member(Surroundings surroundings, storage::HostIdentity identity)
               .clock = at_.clock,
               .act_here = [this](auto verbs) { return at_.host.act_here(std::move(verbs)); },
               .log = at_.log,
-              .on_wanted = [this](auto wanted) { on_jobs_wanted_(std::move(wanted)); }}) {
+              .on_wanted = [this](auto wanted) { on_jobs_wanted_(std::move(wanted)); },
+              .on_report = [this](std::string_view bytes) { on_report_(bytes); }}) {
   at_.host.share(at_.store, at_.committer_reader, *this);
 }
 
@@ -288,14 +289,23 @@ std::vector<engine::Verdict> Member::act(std::vector<engine::VerbRequested> verb
 void Member::tell(engine::VerbRequested verb) { relay_.tell(std::move(verb)); }
 
 /// Only the holders react, and one message to each host costs less than looking them up.
-void Member::ask_for_jobs(engine::JobsWanted wanted) {
+void Member::ask_for_jobs(engine::JobsWanted wanted) { send_to_others(std::move(wanted)); }
+
+std::vector<engine::Epoch> Member::other_hosts() const {
   const engine::Epoch own = membership().epoch;
-  const std::string body = encode_message(std::move(wanted));
   const storage::HostList list = heartbeat_.last_answer().value_or(storage::HostList{});
-  std::vector<storage::HostMessage> messages;
+  std::vector<engine::Epoch> others;
   for (const storage::HostLine& host : list.hosts) {
-    if (host.epoch != own) messages.push_back({own, host.epoch, body});
+    if (host.epoch != own) others.push_back(host.epoch);
   }
+  return others;
+}
+
+void Member::send_to_others(const VerbMessage& message) {
+  const engine::Epoch own = membership().epoch;
+  const std::string body = encode_message(message);
+  std::vector<storage::HostMessage> messages;
+  for (const engine::Epoch other : other_hosts()) messages.push_back({own, other, body});
   at_.hosts.send(messages);
 }
 

@@ -32,7 +32,8 @@ namespace stepd::cluster {
 ///   start(), then is_ready() until it is true
 ///   stop_waiting(), LiveHost::stop(...), stop()
 ///
-/// `offer`, `is_draining`, `ask_for_jobs` and the functions of Peers are for any thread.
+/// `offer`, `is_draining`, `ask_for_jobs`, `report`, `other_hosts` and the functions of Peers are
+/// for any thread.
 class Member final : public runtime::Peers {
  public:
   /// Borrowed; all outlive it. `clock` is the host's.
@@ -70,6 +71,12 @@ class Member final : public runtime::Peers {
   }
   /// Asks the other hosts to release these jobs (U17), without waiting. Throws StoreError.
   void ask_for_jobs(engine::JobsWanted wanted);
+  /// Before `start`: sets what is done with another host's `report`. It must not block.
+  void on_report(std::function<void(std::string_view)> handler) { on_report_ = std::move(handler); }
+  /// Sends the bytes to all other hosts, at most once. Throws StoreError.
+  void report(std::string bytes) { send_to_others(HostReport{std::move(bytes)}); }
+  /// Returns the other hosts as of the last heartbeat, including those that drain.
+  [[nodiscard]] std::vector<engine::Epoch> other_hosts() const;
   /// Those who wait for another host soon get an answer.
   void stop_waiting();
   /// False: a thread still waits for the database, and the destructor would wait with it.
@@ -92,6 +99,7 @@ class Member final : public runtime::Peers {
   void relieve_troubled_hosts(const storage::HostList& list);
   void follow(const storage::HostList& list);
   engine::Duration enforce();
+  void send_to_others(const VerbMessage& message);
 
   const Surroundings at_;
   const storage::HostIdentity identity_;
@@ -100,6 +108,7 @@ class Member final : public runtime::Peers {
   Heartbeat heartbeat_;
   CatalogueExchange catalogues_;
   std::function<void(engine::JobsWanted)> on_jobs_wanted_ = [](const auto&) {};
+  std::function<void(std::string_view)> on_report_ = [](std::string_view) {};
   VerbRelay relay_;
   std::atomic<bool> has_started_{false};
   std::atomic<bool> is_draining_{false};

@@ -25,6 +25,7 @@ const engine::PreparedRerun* prepared_for(const engine::VerbRequested& asked) {
 /// A host of release 1.1 reads only version 1, and one of 1.2 also version 2.
 std::uint64_t lowest_version_for(const VerbMessage& message) {
   if (std::holds_alternative<engine::JobsWanted>(message)) return 3;
+  if (std::holds_alternative<HostReport>(message)) return 3;
   const auto* forwarded = std::get_if<ForwardedVerbs>(&message);
   return forwarded != nullptr && std::ranges::any_of(forwarded->verbs, prepared_for) ? 2 : 1;
 }
@@ -134,8 +135,12 @@ std::string encode_message(const VerbMessage& message) {
   Writer writer;
   writer.version(lowest_version_for(message));
   const auto* wanted = std::get_if<engine::JobsWanted>(&message);
-  writer.flags(std::holds_alternative<ForwardedVerbs>(message), wanted != nullptr);
-  if (wanted != nullptr) {
+  const auto* report = std::get_if<HostReport>(&message);
+  writer.flags(std::holds_alternative<ForwardedVerbs>(message), wanted != nullptr,
+               report != nullptr);
+  if (report != nullptr) {
+    writer(report->bytes);
+  } else if (wanted != nullptr) {
     writer(wanted->jobs);
   } else if (const auto* forwarded = std::get_if<ForwardedVerbs>(&message)) {
     writer(forwarded->ticket, forwarded->expires_at);
@@ -153,10 +158,13 @@ VerbMessage decode_message(std::string_view bytes) {
   reader.version(message_version);
   bool has_verbs = false;
   bool has_jobs = false;
+  bool is_report = false;
   std::uint64_t ticket = 0;
-  reader.flags(has_verbs, has_jobs);
+  reader.flags(has_verbs, has_jobs, is_report);
   VerbMessage message;
-  if (has_jobs) {
+  if (is_report) {
+    reader(message.emplace<HostReport>().bytes);
+  } else if (has_jobs) {
     reader(message.emplace<engine::JobsWanted>().jobs);
   } else if (has_verbs) {
     engine::TimePoint expires_at;

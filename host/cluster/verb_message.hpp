@@ -21,7 +21,11 @@ struct ReturnedVerdicts {
   std::uint64_t ticket = 0;
   std::vector<engine::Verdict> verdicts{};  // one for each verb
 };
-using VerbMessage = std::variant<ForwardedVerbs, ReturnedVerdicts, engine::JobsWanted>;
+/// What a host keeps only in memory and tells all others. The daemon encodes it.
+struct HostReport {
+  std::string bytes{};
+};
+using VerbMessage = std::variant<ForwardedVerbs, ReturnedVerdicts, engine::JobsWanted, HostReport>;
 
 [[nodiscard]] std::string encode_message(const VerbMessage& message);
 /// Leaves out hints at operations that this stepd does not have. Throws UnreadableRecord.

@@ -176,6 +176,7 @@ void VerbRelay::take(const storage::HostMessage& message) try {
   VerbMessage decoded = decode_message(message.body);
   if (auto* wanted = std::get_if<engine::JobsWanted>(&decoded))
     return at_.on_wanted(std::move(*wanted));
+  if (const auto* report = std::get_if<HostReport>(&decoded)) return at_.on_report(report->bytes);
   if (auto* asked = std::get_if<ForwardedVerbs>(&decoded)) {
     return tasks_.put([&](std::vector<Task>& tasks) {
       if (tasks.size() < 2 * tasks_max) tasks.push_back({message.from, std::move(*asked)});

@@ -32,6 +32,7 @@ class VerbRelay {
     std::function<Verdicts(Verbs)> act_here;  // see LiveHost
     Log log;
     std::function<void(engine::JobsWanted)> on_wanted{};  // It must not block.
+    std::function<void(std::string_view)> on_report{};    // Neither must this.
   };
   explicit VerbRelay(Surroundings surroundings);
   ~VerbRelay() { request_stop(); }

@@ -33,7 +33,7 @@ add_dependencies(stepd stepd-plugin)  # what it runs plugins in
 install(TARGETS stepd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 # The unit names the program where it is installed, and that is known only then. systemd looks into
 # lib, whatever the libdir of this architecture is.
-foreach(unit stepd.service stepd-worker.service)
+foreach(unit stepd.service stepd-worker.service stepd-backup.service stepd-backup.timer)
   install(CODE "set(bin_folder \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR})
 configure_file(${CMAKE_CURRENT_SOURCE_DIR}/${unit}.in ${CMAKE_CURRENT_BINARY_DIR}/${unit} @ONLY)")
   install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${unit} DESTINATION lib/systemd/system)

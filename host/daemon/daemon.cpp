@@ -18,12 +18,15 @@
 #include "host/daemon/exit_codes.hpp"
 #include "host/daemon/live_upkeep.hpp"
 #include "host/daemon/log.hpp"
+#include "host/daemon/monitoring/host_reports.hpp"
+#include "host/daemon/monitoring/problems.hpp"
 #include "host/daemon/monitoring/startup_probes.hpp"
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/open_store.hpp"
 #include "host/daemon/plugin_service.hpp"
 #include "host/daemon/reload/config_reloader.hpp"
 #include "host/daemon/remembered_store.hpp"
+#include "host/daemon/service_manager.hpp"
 #include "host/daemon/settings.hpp"
 #include "host/daemon/standing_jobs.hpp"
 #include "host/daemon/step_server_watch.hpp"
@@ -106,7 +109,8 @@ class Daemon {
                .reader = reader_,
                .clock = clock_,
                .counters = counters_,
-               .job_logs = &job_logs_},
+               .job_logs = &job_logs_,
+               .progress = &progress_},
               host_settings(config, mark_.found().call), plugins_.load()),
         retention_(config, host_, access_.audit),
         member_(
@@ -144,8 +148,11 @@ class Daemon {
                   webhook_settings(config, listeners.webhooks(), certificate_.get())),
         reloader_({source, current_config_, storage, member_.get(), *secrets_, plugins_,
                    step_servers_, standing_jobs_, webhooks_.webhooks(), quotas_, access_}),
+        problems_({current_config_, host_, storage.survey(), webhooks_.webhooks(),
+                   [this] { return are_all_hosts_draining(); }}),
+        reports_({member_.get(), host_, progress_, webhooks_.webhooks()}),
         upkeep_({current_config_, reloader_, host_, retention_, storage.access(), spans_,
-                 connections_, certificate_.get()}),
+                 connections_, problems_, certificate_.get()}),
         server_(host_, access_, server_settings()) {
     access_.replace_sign_on(sign_on_of(config));
     if (!member_) return;
@@ -162,6 +169,9 @@ class Daemon {
   http::HttpSettings server_settings();
   runtime::AttemptSink& sink() {
     return member_ ? static_cast<runtime::AttemptSink&>(member_->guard()) : host_;
+  }
+  [[nodiscard]] bool are_all_hosts_draining() const {
+    return member_ ? member_->is_draining() && !member_->shares_work() : host_.is_draining();
   }
   void on_away(const std::string& reason);
   void keep_audit();
@@ -190,6 +200,7 @@ class Daemon {
   runtime::StepCounters connection_counters_;
   TroubleLog troubles_;  // the host's to write
   runtime::JobLogs job_logs_;
+  runtime::ProgressBoard progress_;
   runtime::LiveHost host_;
   StoreRetention retention_;
   const std::unique_ptr<cluster::Member> member_;  // null on SQLite
@@ -207,6 +218,8 @@ class Daemon {
   http::JobFigures figures_;
   http::WebhookServer webhooks_;
   ConfigReloader reloader_;
+  Problems problems_;
+  HostReports reports_;
   LiveUpkeep upkeep_;
   http::HttpServer server_;
   std::unique_ptr<dtm_grpc::DtmGrpcService> dtm_grpc_;  // null unless it listens
@@ -242,6 +255,7 @@ http::HttpSettings Daemon::server_settings() {
     return connection_usage(*current_config_.snapshot(), connection_counters_);
   };
   settings.api.job_logs = &job_logs_;
+  settings.api.progress = &progress_;
   settings.api.quotas = &quotas_;
   settings.api.plugins = &plugins_;
   settings.api.rescans_plugins = config_.dev;
@@ -308,6 +322,7 @@ void Daemon::listen() {
   startup_probes_->stop();
   server_.start();
   log_listening();
+  notify_service_manager("READY=1\nSTATUS=");
 }
 
 /// False: it cannot join the other hosts yet.
@@ -383,6 +398,8 @@ Ended Daemon::serve() {
   standing_jobs_.start();
   scheduler_.start();
   workers_.open();
+  problems_.start();
+  reports_.start();
   reloader_.start();
   listen();
   while (true) {
@@ -437,7 +454,7 @@ Ended Daemon::end(const End& end) {
     log::flush();
     runtime::exit_blaming_nobody(exit_ok);
   }
-  if (member_ && !member_->stop()) {
+  if (member_ && !(reports_.stop() && member_->stop())) {
     log::warn("ended while the database did not answer");
     log::flush();
     runtime::exit_blaming_nobody(exit_ok);

@@ -11,7 +11,7 @@
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/integrity/damaged_records.hpp"
 #include "host/daemon/monitoring/client_certificates.hpp"
-#include "host/daemon/standing_jobs.hpp"
+#include "host/daemon/monitoring/problems.hpp"
 #include "host/daemon/store_doctor.hpp"
 #include "host/daemon/tables/connection_config.hpp"
 #include "host/daemon/token_file.hpp"
@@ -107,6 +107,7 @@ class Doctor {
     run("sso", &Doctor::sso);
     run("traces", &Doctor::traces);
     run("backup", &Doctor::backup);
+    std::ranges::move(problems_, std::back_inserter(findings_));
     return std::move(findings_);
   }
 
@@ -116,6 +117,9 @@ class Doctor {
            const FindingText& failure = found::check_failed) {
     check_ = name;
     earlier_ = findings_.size();
+    const auto is_of_check = [this](const http::Finding& each) { return each.check == check_; };
+    std::ranges::copy_if(problems_, std::back_inserter(findings_), is_of_check);
+    std::erase_if(problems_, is_of_check);
     try {
       (this->*check)();
     } catch (const storage::StoreError& error) {
@@ -255,7 +259,8 @@ class Doctor {
     return patient_.catalogue == nullptr ? nullptr : patient_.catalogue->find(name);
   }
 
-  /// A job that only waits for a slot of a busy worker lacks nothing (U3).
+  /// A job that only waits for a slot of a busy worker lacks nothing (U3). What nobody offers is
+  /// among the problems of a running daemon.
   void remember_need(const storage::JobLine& line, bool has_crashed) {
     constexpr std::size_t types_named_max = 20;
     constexpr std::size_t tenants_named_max = 10;
@@ -263,10 +268,10 @@ class Doctor {
     const engine::StepType* served = find_type(line.head.needs);
     if (!has_crashed && served != nullptr && served->pool == engine::PoolState::serving) return;
     const std::string type(engine::needed_type(line.head.needs));
-    const std::string_view label = engine::needed_label(line.head.needs);
-    if (!label.empty() && patient_.catalogue &&
-        engine::has_worker(*patient_.catalogue, type, label))
-      return;
+    if (!has_crashed && patient_.catalogue != nullptr) {
+      const bool has_label = !engine::needed_label(line.head.needs).empty();
+      if (has_label || !is_offered(*patient_.catalogue, line.head.needs)) return;
+    }
     if (needed_.size() == types_named_max && !needed_.contains(type)) return;
     TypeNeeded& needed = needed_[type];
     auto& tenants = has_crashed ? needed.crashed : needed.missing;
@@ -365,7 +370,8 @@ class Doctor {
   void awaited_type(const std::string& type, const TypeNeeded& needed) {
     const auto note_each = [&](const FindingText& text, const auto& jobs) {
       for (const auto& [tenant, job] : jobs) {
-        note(text, {{"type", type}, {"tenant", tenant}, {"job", engine::to_text(job)}});
+        note(text,
+             {{"type", type}, {"needs", type}, {"tenant", tenant}, {"job", engine::to_text(job)}});
       }
     };
     note_each(found::step_type_crashed, needed.crashed);
@@ -412,13 +418,9 @@ class Doctor {
   /// Adds the findings that belong to the current check.
   void connections() {
     if (!patient_.plugins) return note(found::connections_unchecked);
-    const auto add = [this](const std::vector<http::Finding>& all) {
-      for (const http::Finding& each : all) {
-        if (each.check == check_) findings_.push_back(each);
-      }
-    };
-    add(patient_.connections);
-    if (is_readable_) add(stalled_standing_jobs(patient_.config, *open_reader(), patient_.now));
+    for (const http::Finding& each : patient_.connections) {
+      if (each.check == check_) findings_.push_back(each);
+    }
   }
 
   void secrets() {
@@ -514,6 +516,7 @@ class Doctor {
   }
 
   const Patient& patient_;
+  std::vector<http::Finding> problems_ = patient_.problems;  // No check has listed these yet.
   std::set<std::string> damaged_;  // It holds the fact of each damaged record.
   const fs::path& folder_;
   const std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();

@@ -24,6 +24,7 @@ struct Patient {
   std::vector<http::Finding> connections{};  // to the databases and brokers
   bool is_deep = false;  // Every record is verified, not only those of unsettled jobs (D10).
   engine::TimePoint restored_at{};
+  std::vector<http::Finding> problems{};  // A running daemon knows these (O5).
 };
 
 /// Changes nothing, and takes as long as reading the store does (X39). Any thread.

@@ -131,7 +131,8 @@ inline constexpr FindingText step_type_missing{
     "install a plugin that offers it, start its worker or step server, or cancel them; for "
     "example, see: stepctl --tenant {tenant} job why {job}"};
 inline constexpr FindingText worker_missing{
-    "worker_missing", warning, "jobs wait for a worker with the step type {type} (tenant {tenant})",
+    "worker_missing", warning,
+    "jobs wait for a worker with the step type {needs} (tenant {tenant})",
     "start a worker that can run them, or cancel them; see: stepctl worker list, and stepctl "
     "--tenant {tenant} job why {job}"};
 inline constexpr FindingText step_type_incompatible{
@@ -183,6 +184,10 @@ inline constexpr FindingText reading_job_fails{
     "reading_job_fails", fault,
     "{name} (tenant {tenant}): job {job}, which reads {source}, fails: {error}",
     "fix the cause, then see: stepctl --tenant {tenant} job why {job}"};
+inline constexpr FindingText webhook_refusing{
+    "webhook_refusing", warning,
+    "webhook {name} refused its last delivery: {outcome} (tenant {tenant})",
+    "correct the sender or the webhook; see: stepctl --tenant {tenant} webhook show {name}"};
 
 inline constexpr FindingText secrets_readable{"secrets_readable", ok, "all secrets are readable"};
 inline constexpr FindingText secrets_partly_checked{

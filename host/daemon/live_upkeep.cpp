@@ -11,6 +11,7 @@
 #include "host/daemon/log.hpp"
 #include "host/daemon/modest_pace.hpp"
 #include "host/daemon/monitoring/client_certificates.hpp"
+#include "host/daemon/monitoring/problems.hpp"
 #include "host/daemon/reload/config_reloader.hpp"
 #include "host/daemon/store_retention.hpp"
 #include "host/daemon/tables/store_config.hpp"
@@ -126,12 +127,19 @@ std::vector<http::Finding> LiveUpkeep::examine(bool is_deep) {
                   .is_deep = is_deep,
                   .restored_at = at_.host.restored_at()};
   if (at_.certificate != nullptr) patient.certificate = at_.certificate->in_force();
+  try {
+    if (!at_.host.health().store_away) patient.problems = at_.problems.list(Report::at_once);
+  } catch (const storage::StoreError&) {
+    patient.problems.clear();  // The check of the store reports why it cannot be read.
+  }
   std::vector<http::Finding> findings = daemon::examine(patient);
   for (http::Finding& finding : retention().findings) findings.push_back(std::move(finding));
   return findings;
 }
 
 http::RetentionReport LiveUpkeep::retention() { return at_.retention.report(); }
+
+std::vector<http::Finding> LiveUpkeep::problems() { return at_.problems.list(Report::if_lasting); }
 
 http::ConfigReload LiveUpkeep::reload() { return at_.reloader.reload(); }
 

@@ -13,6 +13,7 @@
 namespace stepd::daemon {
 
 class ConfigReloader;
+class Problems;
 class StoreRetention;
 
 /// Backups, reloads and the doctor of a daemon that runs. Any thread.
@@ -27,6 +28,7 @@ class LiveUpkeep final : public http::Upkeep {
     storage::AccessStore& audit;
     SpanExport& spans;
     ConnectionCheck& connections;
+    Problems& problems;
     http::Certificate* certificate = nullptr;
   };
   explicit LiveUpkeep(Parts parts);
@@ -35,6 +37,7 @@ class LiveUpkeep final : public http::Upkeep {
   [[nodiscard]] std::vector<http::Finding> examine(bool is_deep) override;
   [[nodiscard]] http::ConfigReload reload() override;
   [[nodiscard]] http::RetentionReport retention() override;
+  [[nodiscard]] std::vector<http::Finding> problems() override;
   [[nodiscard]] Figures figures() override;
 
   /// What is under way is given up.

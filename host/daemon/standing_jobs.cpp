@@ -150,25 +150,27 @@ std::vector<StandingJob> missing_or_cancelled(std::vector<StandingJob> jobs, run
 }
 
 /// Empty if the step works, or only waits for its turn on a connection.
-std::string failure_of(const engine::StepState& step) {
+std::string failure_of(const engine::StepState& step, std::uint32_t failures_min) {
   if (const auto* parked = std::get_if<engine::Parked>(&step.condition)) {
     return engine::in_words(parked->error);
   }
   if (const auto* abandoned = std::get_if<engine::Abandoned>(&step.condition)) {
     return engine::in_words(abandoned->error);
   }
-  const bool fails = std::holds_alternative<engine::Retrying>(step.condition) &&
+  // The error stays while the next attempt runs, and a call that works clears it.
+  const bool fails = step.attempts >= failures_min && !step.last_error.code.empty() &&
                      step.last_error.code != "database_busy";
   return fails ? engine::in_words(step.last_error) : "";
 }
 
-std::optional<http::Finding> stall_of(const StandingJob& standing, const engine::JobState& job) {
+std::optional<http::Finding> stall_of(const StandingJob& standing, const engine::JobState& job,
+                                      std::uint32_t failures_min) {
   FindingValues values{{"name", standing.server},
                        {"tenant", standing.tenant},
                        {"job", engine::to_text(job.id)},
                        {"source", standing.source}};
   if (job.paused) return finding_of(standing.check, found::reading_job_paused, std::move(values));
-  const std::string failure = failure_of(job.steps.front());
+  const std::string failure = failure_of(job.steps.front(), failures_min);
   if (failure.empty()) return std::nullopt;
   values.emplace("error", failure);
   return finding_of(standing.check, found::reading_job_fails, std::move(values));
@@ -213,14 +215,20 @@ void StandingJobs::run(const std::stop_token& stop) {
 }
 
 std::vector<http::Finding> stalled_standing_jobs(const Config& config, storage::Reader& reader,
-                                                 engine::TimePoint now) {
+                                                 engine::TimePoint now,
+                                                 std::uint32_t failures_min) {
   std::vector<http::Finding> findings;
   for (const StandingJob& standing : standing_jobs(config)) {
     const auto line = job_of_today(standing, reader, now);
     if (!line || line->head.word == engine::JobWord::cancelled) continue;
     const auto job = engine::unless_damaged(reader.find(line->id));
     if (!job) continue;
-    if (auto stall = stall_of(standing, engine::fold(*job))) findings.push_back(*std::move(stall));
+    try {
+      auto stall = stall_of(standing, engine::fold(*job), failures_min);
+      if (stall) findings.push_back(*std::move(stall));
+    } catch (const engine::UnreadableRecord&) {
+      continue;  // Such a job is parked, and asks for attention.
+    }
   }
   return findings;
 }

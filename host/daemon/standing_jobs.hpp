@@ -38,10 +38,11 @@ class StandingJobs {
   std::jthread thread_;
 };
 
-/// For the doctor: today's jobs that fail or are paused. Any thread. Throws StoreError and
-/// UnreadableRecord.
+/// Reports today's jobs that are paused or parked, or have failed `failures_min` times in a row.
+/// Any thread. Throws StoreError.
 [[nodiscard]] std::vector<http::Finding> stalled_standing_jobs(const Config& config,
                                                                storage::Reader& reader,
-                                                               engine::TimePoint now);
+                                                               engine::TimePoint now,
+                                                               std::uint32_t failures_min);
 
 }  // namespace stepd::daemon

@@ -16,8 +16,8 @@ import { folded } from "./texts.js";
 
 const SEVERITIES = ["fault", "warning", "ok"];
 
-/** The daemon's own text is English. @param {Finding} finding */
-function findingCell({ code, values, fact, remedy }) {
+/** The daemon's own text is English. @param {Omit<Finding, "check" | "state">} finding */
+export function findingCell({ code, values, fact, remedy }) {
   /** @type {(key: string, english: string) => string} */
   const translated = (key, english) => (knows(key) ? say(key, values) : english);
   return make("div", {}, folded(translated(`finding.${code}`, fact)),

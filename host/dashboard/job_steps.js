@@ -112,7 +112,7 @@ function nameOf({ path, inHandler, operation, compensates, hasWon, timed_out: ti
 function stepLine(step, graph, given, style = "") {
   const { calls, scale, chosen, choose, progress } = given;
   const isChosen = chosen === step.id;
-  const told = progress.get(step.path);
+  const told = progress.get(step.path) ?? step.progress;
   const isRepeated = (!step.hasBodies || (step.workflow_function && step.state === "retrying")) &&
     step.attempts > (step.error ? 0 : 1);
   const attempts = isRepeated ? ` ×${number(step.attempts)}` : "";

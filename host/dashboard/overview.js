@@ -5,6 +5,7 @@ import {
   tenant,
 } from "./access.js";
 import { mayManageLimits } from "./definitions.js";
+import { findingCell } from "./doctor.js";
 import { draw, make } from "./dom.js";
 import { attentionTable, failuresSection, readFailures, retryingSection } from "./failures.js";
 import { historySection, RANGES } from "./history.js";
@@ -33,7 +34,7 @@ async function readDaemon() {
     read("/v1/step-types:usage"), isHourOld() && read("/v1/step-types:recent")]);
   note(usage);
   if (recent) noteHour(recent);
-  return { status, webhooks: status.refusing_webhooks ?? [],
+  return { status, webhooks: [],
     plugins: status.plugins_refused > 0 ? (await read("/v1/plugins")).plugins : [] };
 }
 
@@ -119,6 +120,15 @@ function refusingWebhook({ tenant: owner, name, refusing }) {
       why: word("delivery", refusing) })));
 }
 
+/** One of the status's problems. A kind needs no code here, only its words in Chinese. */
+function problem({ kind: code, severity, message: fact, remedy, values }) {
+  if (code === "webhook_refusing") return refusingWebhook({ ...values, refusing: values.outcome });
+  const n = Number(values.jobs ?? 1);
+  return finding(severity === "fault" ? "bad" : "wait", findingCell({ code, values, fact, remedy }),
+    values.job && make("a", { href: ofTenant(values.tenant, `/jobs/${values.job}`) },
+      say(n > 1 ? "need.problem_jobs" : "need.problem_job", { n })));
+}
+
 /** Calls are counted for all tenants together. */
 function jobsWithStep(type, tenants) {
   return ofTenant(tenants.length > 1 ? ALL_TENANTS : tenant(), "/jobs",
@@ -127,23 +137,28 @@ function jobsWithStep(type, tenants) {
 
 /**
  * Step types of which half the calls, and at least three, fail: a plain step is retried for ever
- * and parks nothing.
+ * and parks nothing. A type is left out once none of its jobs is retrying or remains failed.
  */
-function failingTypes(tenants) {
+function failingTypes({ tenants, retrying, failures }) {
   const { types, past } = rates();
+  const isUnrepaired = ({ type }) => [retrying, failures].some((answer) =>
+    answer.more || answer.failures.some((group) => group.step_type === type));
   return types.filter(({ hour }) => hour.failed >= 3 && hour.failed * 2 >= hour.calls)
+    .filter(isUnrepaired)
     .map(({ type, hour }) => finding("wait", [
       make("a", { href: jobsWithStep(type, tenants) }, say("need.failing", { type })), " ",
       make("span", { class: "quiet" }, say("need.failing_calls",
         { n: hour.calls, failed: number(hour.failed), span: span(past) }))]));
 }
 
-function daemonFindings({ status, plugins, tenants }) {
+function daemonFindings(given) {
+  const { status, plugins } = given;
   return [
     status.storage.trouble && finding("bad", say("need.storage"), status.storage.trouble),
     status.clock_trouble && finding("wait", say("need.clock"), status.clock_trouble),
     status.hosts?.silent > 0 && hostsFinding("need.silent_hosts", status.hosts.silent),
     status.hosts?.active === 0 && hostsFinding("need.no_active_host", 0),
+    status.problems.map(problem),
     status.breakers_open > 0 && openBreakers(status),
     status.schedules_failing > 0 &&
       failingSchedules("need.schedules", status.schedules_failing, status.failing_schedules),
@@ -153,7 +168,7 @@ function daemonFindings({ status, plugins, tenants }) {
       finding("bad", make("a", { href: "/plugins" }, say("need.plugin", { file: plugin.file })),
         plugin.refused)),
     status.warnings.map((warning) => finding("wait", folded(warning))),
-    failingTypes(tenants),
+    failingTypes(given),
   ];
 }
 

@@ -118,6 +118,6 @@ export default {
   "check_name.credentials": "凭据",
   "check_name.retention": "保留期",
   "check_name.secrets": "密钥", "check_name.certificate": "证书", "check_name.traces": "链路追踪",
-  "check_name.sso": "单点登录",
+  "check_name.sso": "单点登录", "check_name.webhooks": "Webhook",
   "check_name.backup": "备份", "check_name.postgresql": "PostgreSQL",
 };

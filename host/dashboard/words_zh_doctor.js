@@ -71,7 +71,7 @@ export default {
   "finding.step_type_missing": "有任务在等待步骤类型 {type}（租户 {tenant}）",
   "remedy.step_type_missing":
     "安装提供它的插件、启动其 Worker 或步骤服务器，或取消这些任务；示例：stepctl --tenant {tenant} job why {job}",
-  "finding.worker_missing": "有任务在等待提供步骤类型 {type} 的 Worker（租户 {tenant}）",
+  "finding.worker_missing": "有任务在等待提供步骤类型 {needs} 的 Worker（租户 {tenant}）",
   "remedy.worker_missing":
     "启动能运行这些任务的 Worker，或取消它们；参见：stepctl worker list 和 stepctl --tenant {tenant} job why {job}",
   "finding.step_type_incompatible": "有任务在等待步骤类型 {type}（租户 {tenant}）",
@@ -101,6 +101,8 @@ export default {
   "finding.reading_job_paused": "{name}（租户 {tenant}）：读取 {source} 的任务 {job} 已暂停",
   "finding.reading_job_fails": "{name}（租户 {tenant}）：读取 {source} 的任务 {job} 失败：{error}",
   "remedy.reading_job_fails": "排除原因后查看：stepctl --tenant {tenant} job why {job}",
+  "finding.webhook_refusing": "Webhook {name} 拒绝了最近一次投递：{outcome}（租户 {tenant}）",
+  "remedy.webhook_refusing": "修正发送方或 Webhook；参见：stepctl --tenant {tenant} webhook show {name}",
 
   "finding.secrets_readable": "所有密钥均可读取",
   "finding.secrets_partly_checked": "文件中的密钥均可读取；以下密钥只有运行中的 stepd 才能检查：{names}",

@@ -20,6 +20,11 @@
 namespace stepd::engine {
 namespace {
 
+/// Says whether stepd runs the job to read a broker's source or an outbox.
+bool reads_source(const JobDefinition& job) {
+  return job.is_own && (job.name == "inbox" || job.name == "outbox");
+}
+
 /// A step that suspends again at once waits at least this long (W1).
 constexpr Duration suspension_min = std::chrono::seconds(1);
 
@@ -336,7 +341,7 @@ class CallEnd {
     }
     StepMoved entry = after(Suspended{std::move(wait)});
     entry.resuming = true;
-    if (is_turn()) entry.attempts = 0;
+    if (is_turn() || reads_source(*job_.definition)) entry.attempts = 0;
     entries_.push_back(std::move(entry));
   }
 
@@ -397,13 +402,16 @@ class CallEnd {
   }
 
   /// The step keeps failing and is retried without end, although its job cannot be cancelled (C4)
-  /// or keeps other jobs from starting (K8).
+  /// or keeps other jobs from starting (K8), or reads a broker or an outbox (O5).
   [[nodiscard]] bool is_stuck(const StepMoved& entry) const {
     if (!std::holds_alternative<Retrying>(entry.to) || cleans_up(*job_.definition)) return false;
     const RetryPolicy& policy = policy_of(type_, step_.phase);
     if (policy.ends()) return entry.attempts >= policy.attempts_max;
+    const bool stalls_source =
+        reads_source(*job_.definition) && outcome_.error.code != "database_busy";
     return entry.attempts >= rules_.attention_after &&
-           (job_.past_pivot || schedule_held_by(*job_.definition) || queue_held_by(job_));
+           (stalls_source || job_.past_pivot || schedule_held_by(*job_.definition) ||
+            queue_held_by(job_));
   }
 
   /// Whatever attempts it has left.

@@ -144,7 +144,8 @@ class Fold {
     if (is_any_of<Succeeded, Skipped, Abandoned, Compensated, Left>(entry.to)) {
       step.attention = false;
     }
-    if (step.attention && step.phase == Phase::execute && is_function(job_, entry.step)) {
+    if (step.attention && step.phase == Phase::execute &&
+        (is_function(job_, entry.step) || job_.definition->is_own)) {
       step.attention = !is_any_of<Suspended>(entry.to);
     }
     if (step.lacks_secret && !is_any_of<Ready>(entry.to)) {

@@ -435,6 +435,7 @@ std::unique_ptr<Host::Subscription> LiveHost::subscribe(
 }
 
 void LiveHost::ended(std::vector<engine::CallReported> reports) {
+  if (at_.progress != nullptr) at_.progress->remove_own(reports);
   inbox_.put([&](EngineMail& mail) {
     std::move(reports.begin(), reports.end(), std::back_inserter(mail.events));
   });
@@ -507,14 +508,20 @@ engine::CallsByTenant LiveHost::calls_by_tenant() {
 
 void LiveHost::progressed(const engine::CallRequest& call, std::uint32_t permille,
                           std::string note) {
+  CallProgress progress{call.id, call.outermost, call.step, permille, std::move(note)};
+  if (at_.progress != nullptr) at_.progress->add_own(progress);
+  tell_followers(std::move(progress));
+}
+
+void LiveHost::tell_followers(CallProgress progress) {
   if (!feed_.heard()) return;
   JobNews news;
-  news.job = call.id.job;
-  news.outermost = call.outermost;
+  news.job = progress.call.job;
+  news.outermost = progress.outermost;
   news.at = at_.clock.now().wall;
-  news.step = call.step;
-  news.permille = permille;
-  news.note = std::move(note);
+  news.step = std::move(progress.step);
+  news.permille = progress.permille;
+  news.note = std::move(progress.note);
   feed_.publish(std::move(news));
 }
 

@@ -17,6 +17,7 @@
 #include "host/runtime/host.hpp"
 #include "host/runtime/log_follower.hpp"
 #include "host/runtime/news_feed.hpp"
+#include "host/runtime/progress_board.hpp"
 #include "host/runtime/reply_desk.hpp"
 #include "host/runtime/verbs/tree_verbs.hpp"
 #include "storage/store.hpp"
@@ -73,7 +74,8 @@ class LiveHost final : public Host, public AttemptSink {
     storage::Reader& reader;
     const Clock& clock;
     const StepCounters& counters;
-    JobLogs* job_logs = nullptr;  // Without it, what calls log is not kept.
+    JobLogs* job_logs = nullptr;        // Without it, what calls log is not kept.
+    ProgressBoard* progress = nullptr;  // Without it, only followers get the progress of calls.
   };
   struct Plugins {
     std::shared_ptr<const engine::Catalogue> catalogue;  // shared with whoever asked; never changes
@@ -219,6 +221,8 @@ class LiveHost final : public Host, public AttemptSink {
   void add_outbox_jobs(const engine::CallRequest& call, engine::Outcome& outcome) override;
   void progressed(const engine::CallRequest& call, std::uint32_t permille,
                   std::string note) override;
+  /// Passes the progress of a call, which may run on another host, to this host's followers.
+  void tell_followers(CallProgress progress);
 
  private:
   /// Why these jobs cannot be recorded now.

@@ -128,9 +128,9 @@ def _(daemon: Daemon) -> None:
     require_in(["draining", "vacant"], daemon.stepctl("worker", "list").stdout)
     require_in("no worker takes calls", daemon.stepctl("step", "show", "shop.a").stdout)
     findings = plugin_findings(daemon)
-    require([each["code"] for each in findings] == ["worker_missing", "step_type_missing"],
-            findings)
-    require_in("start its worker", findings[1]["remedy"])
+    # The worker may only be restarting (O5).
+    require([each["code"] for each in findings] == ["step_type_missing"], findings)
+    require_in("start its worker", findings[0]["remedy"])
 
 
 @case("X27: only the largest backlogs have labels of their own")

@@ -58,6 +58,7 @@ class TreeWriter {
  public:
   TreeWriter(const Scope& scope, const Query& query, JsonWriter& json)
       : reader_(scope.host.reader()),
+        progress_(scope.settings.progress),
         output_bytes_max_(scope.settings.limits.output_bytes_max),
         json_(json),
         limit_(query.limit()),
@@ -259,7 +260,9 @@ class TreeWriter {
   }
 
   void write_run(std::string_view name, const TreeJob& job) {
-    const JobKin kin{.children = job.loaded.mail.children, .imported_at = job.loaded.imported_at};
+    const JobKin kin{.children = job.loaded.mail.children,
+                     .imported_at = job.loaded.imported_at,
+                     .progress = progress_of(progress_, job.state)};
     json_.key(name);
     json_.begin_object();
     json_.member(
@@ -286,6 +289,7 @@ class TreeWriter {
   }
 
   storage::Reader& reader_;
+  const runtime::ProgressBoard* progress_;
   const std::size_t output_bytes_max_;
   JsonWriter& json_;
   const std::size_t limit_;

@@ -15,8 +15,9 @@ void DeliveryHistory::add(WebhookDelivery delivery) {
   ++(is_stored ? (is_repeat ? repeated_ : accepted_) : (is_ignored ? ignored_ : refused_));
   // Another method than POST comes from a browser or a crawler, and not from the sender.
   if (delivery.status != 405) {
-    refusing_ = is_stored || is_ignored ? std::nullopt : std::optional(delivery.outcome);
-    last_post_at_ = delivery.at;
+    last_post_.refusal = is_stored || is_ignored ? std::nullopt : std::optional(delivery.outcome);
+    // The clock of the host that reported the previous POST may be slightly ahead.
+    last_post_.at = std::max(delivery.at, last_post_.at + engine::Duration(1));
   }
   auto& kept = is_stored ? successes_ : is_ignored ? ignored_deliveries_ : refusals_;
   kept.push_front(std::move(delivery));
@@ -35,7 +36,17 @@ DeliveryHistory::Summary DeliveryHistory::summary() const {
 
 std::optional<DeliveryOutcome> DeliveryHistory::refusing(engine::TimePoint now) const {
   const std::scoped_lock lock(mutex_);
-  return now - last_post_at_ < std::chrono::days(1) ? refusing_ : std::nullopt;
+  return now - last_post_.at < std::chrono::days(1) ? last_post_.refusal : std::nullopt;
+}
+
+LastPost DeliveryHistory::last_post() const {
+  const std::scoped_lock lock(mutex_);
+  return last_post_;
+}
+
+void DeliveryHistory::adopt(const LastPost& post) {
+  const std::scoped_lock lock(mutex_);
+  if (last_post_.at < post.at) last_post_ = post;
 }
 
 engine::Duration DeliveryRate::wait(engine::SteadyPoint full_at, engine::SteadyPoint now) const {

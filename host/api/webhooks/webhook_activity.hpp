@@ -52,6 +52,13 @@ struct WebhookDelivery {
   std::string detail{};
 };
 
+/// The latest POST to a webhook, on any host.
+struct LastPost {
+  engine::TimePoint at{};
+  std::optional<DeliveryOutcome> refusal{};
+  friend bool operator==(const LastPost&, const LastPost&) = default;
+};
+
 /// The recent deliveries of one webhook. Any thread.
 class DeliveryHistory {
  public:
@@ -67,6 +74,9 @@ class DeliveryHistory {
   [[nodiscard]] Summary summary() const;
   /// Returns why the latest POST was refused, if it was, and less than a day ago (G10).
   [[nodiscard]] std::optional<DeliveryOutcome> refusing(engine::TimePoint now) const;
+  [[nodiscard]] LastPost last_post() const;
+  /// Takes over what another host has reported, unless a later POST is known.
+  void adopt(const LastPost& post);
 
  private:
   mutable std::mutex mutex_;  // It guards what follows.
@@ -74,8 +84,7 @@ class DeliveryHistory {
   std::uint64_t repeated_ = 0;
   std::uint64_t ignored_ = 0;
   std::uint64_t refused_ = 0;
-  std::optional<DeliveryOutcome> refusing_;
-  engine::TimePoint last_post_at_{};
+  LastPost last_post_;
   // These are kept apart, so that a flood of one kind does not hide the others.
   std::deque<WebhookDelivery> successes_;
   std::deque<WebhookDelivery> ignored_deliveries_;

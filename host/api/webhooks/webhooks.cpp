@@ -102,6 +102,15 @@ std::map<engine::DefinitionKey, DeliveryOutcome> Webhooks::refusing() {
   return found;
 }
 
+Webhooks::LastPosts Webhooks::last_posts() const {
+  LastPosts posts;
+  const std::scoped_lock lock(mutex_);
+  for (const auto& [path, webhook] : by_path_) {
+    if (const LastPost post = webhook->history->last_post(); post != LastPost{}) posts[path] = post;
+  }
+  return posts;
+}
+
 Webhooks::Secrets Webhooks::secrets_of(const WebhookDefinition& definition) {
   Secrets secrets;
   for (const std::string& name : definition.secrets) {

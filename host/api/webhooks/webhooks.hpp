@@ -77,8 +77,11 @@ class Webhooks {
   };
   /// The counts that are not zero, under a bounded number of names (X27).
   [[nodiscard]] std::vector<Count> counts() const;
-  /// Returns the webhooks that refuse their senders on this host, and why. Throws StoreError.
+  /// Returns the webhooks that refuse their senders, and why. Throws StoreError.
   [[nodiscard]] std::map<engine::DefinitionKey, DeliveryOutcome> refusing();
+  using LastPosts = std::map<std::string, LastPost>;
+  /// Returns the latest POST to each path that has had one. It does not read the store.
+  [[nodiscard]] LastPosts last_posts() const;
 
  private:
   using ByPath = std::map<std::string, std::shared_ptr<LoadedWebhook>, std::less<>>;

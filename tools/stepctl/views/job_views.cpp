@@ -173,6 +173,14 @@ std::string attempts_of(const json::object& step) {
 
 std::string remark_of(const json::object& step, std::optional<Instant> now) {
   std::string text = error_text(step);
+  if (const json::object& progress = object_at(step, "progress"); !progress.empty()) {
+    const std::int64_t permille = number_at(progress, "permille");
+    std::string report = text_at(progress, "note");
+    if (permille > 0 || report.empty()) {
+      report = std::to_string(permille / 10) + " %" + (report.empty() ? "" : " ") + report;
+    }
+    text = report + (text.empty() ? "" : "; ") + text;
+  }
   const std::optional<Instant> due = parse_instant(text_at(step, "due"));
   if (due) text = "due " + relative_text(*due, now) + (text.empty() ? "" : "; ") + text;
   if (text.empty()) text = json_of(step, "output");

@@ -65,6 +65,20 @@ std::string webhook_lines(const json::object& status, const Screen& screen) {
   return text;
 }
 
+/// An older daemon lists only its refusing webhooks.
+std::string problem_lines(const json::object& status, const Screen& screen) {
+  if (!status.contains("problems")) return webhook_lines(status, screen);
+  std::string text;
+  for (const json::value& entry : list_at(status, "problems")) {
+    if (!entry.is_object()) continue;
+    const json::object& problem = entry.get_object();
+    const Tone tone = text_at(problem, "severity") == "fault" ? Tone::bad : Tone::warn;
+    text += line("problem", paint(printable(text_at(problem, "message")), tone, screen), screen);
+    text += line("", "-> " + printable(text_at(problem, "remedy")), screen);
+  }
+  return text;
+}
+
 /// The fact, and a command for each schedule of the list.
 std::string schedule_lines(const std::string& fact, const json::array& schedules,
                            const Screen& screen) {
@@ -147,11 +161,13 @@ ExitCode view_status(const Session& session, const Answered& answered) {
            printable(text_at(storage, "backend")) + ", " + bytes_text(number_at(storage, "bytes")) +
                " in " + printable(text_at(storage, "place")),
            screen);
-  text +=
-      line("trouble",
-           trouble.empty() ? paint("none", Tone::good, screen) : paint(trouble, Tone::bad, screen),
-           screen);
-  text += retention_line(status, screen) + host_lines(status, screen);
+  const std::string problems = problem_lines(status, screen);
+  if (!trouble.empty()) {
+    text += line("trouble", paint(trouble, Tone::bad, screen), screen);
+  } else if (problems.empty()) {
+    text += line("trouble", paint("none", Tone::good, screen), screen);
+  }
+  text += problems + retention_line(status, screen) + host_lines(status, screen);
   text += line("jobs", jobs_text(object_at(status, "jobs"), screen), screen);
   if (const std::int64_t wanted = number_at(status, "attention"); wanted > 0) {
     text +=
@@ -161,7 +177,6 @@ ExitCode view_status(const Session& session, const Answered& answered) {
              screen);
   }
   text += dead_letter_lines(status, screen) + breaker_and_schedule_lines(status, screen);
-  text += webhook_lines(status, screen);
   text += line("active",
                count_text(status, "calls_running") + " calls, " +
                    count_text(status, "jobs_in_memory") + " jobs in memory",

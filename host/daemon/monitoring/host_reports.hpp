@@ -1,0 +1,47 @@
+#pragma once
+
+#include <chrono>
+#include <mutex>
+#include <string_view>
+#include <vector>
+
+#include "host/api/webhooks/webhooks.hpp"
+#include "host/cluster/member.hpp"
+#include "host/cluster/periodic_thread.hpp"
+#include "host/runtime/live_host.hpp"
+
+namespace stepd::daemon {
+
+/// Exchanges with the other hosts what each keeps only in memory: the progress of calls, and the
+/// latest POST to each webhook (N7). On a store that is not shared, it does nothing. One thread
+/// calls it.
+class HostReports {
+ public:
+  /// All are borrowed and outlive it.
+  struct Parts {
+    cluster::Member* member;
+    runtime::LiveHost& host;
+    runtime::ProgressBoard& progress;
+    http::Webhooks& webhooks;
+  };
+  /// The member must not have started yet.
+  explicit HostReports(Parts parts);
+
+  void start();
+  /// False: its thread still waits for the database, and the destructor would wait with it.
+  [[nodiscard]] bool stop();
+
+ private:
+  void receive(std::string_view report);
+  void adopt_posts();
+  void send_changes();
+
+  const Parts at_;
+  std::mutex mutex_;  // It guards the next.
+  http::Webhooks::LastPosts received_;
+  std::vector<engine::Epoch> informed_;  // These hosts have been sent everything, and `sent_`.
+  http::Webhooks::LastPosts sent_;
+  cluster::PeriodicThread thread_;
+};
+
+}  // namespace stepd::daemon

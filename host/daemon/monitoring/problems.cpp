@@ -1,0 +1,139 @@
+#include "host/daemon/monitoring/problems.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "host/daemon/finding_texts.hpp"
+#include "host/daemon/standing_jobs.hpp"
+#include "host/model/quota.hpp"
+#include "host/model/worker_label.hpp"
+#include "host/model/worker_pool.hpp"
+
+namespace stepd::daemon {
+namespace {
+
+std::string backlog_of_need(std::string_view needs) {
+  return engine::backlog_key(std::string(engine::needed_type(needs)), engine::needed_label(needs));
+}
+
+std::vector<std::string> offered_backlogs(const engine::Catalogue& catalogue) {
+  std::vector<std::string> backlogs;
+  const auto add = [&backlogs](const engine::StepType& build) {
+    if (build.pool == engine::PoolState::vacant) return;
+    backlogs.push_back(build.name);
+    for (const std::string& label : build.workers.labels) {
+      backlogs.push_back(engine::backlog_key(build.name, label));
+    }
+  };
+  for (const auto& [name, type] : catalogue.types) {
+    add(type);
+    for (const engine::EarlierBuild& build : catalogue.earlier_builds(name)) add(build.type);
+  }
+  return backlogs;
+}
+
+http::Finding unserved_finding(const engine::Catalogue& catalogue,
+                               const storage::BacklogLine& line) {
+  const std::string type(engine::needed_type(line.type));
+  const std::string label(engine::needed_label(line.type));
+  const bool lacks_worker = !label.empty() || catalogue.find(type) != nullptr;
+  return finding_of("plugins", lacks_worker ? found::worker_missing : found::step_type_missing,
+                    {{"type", type},
+                     {"label", label},
+                     {"needs", label.empty() ? type : type + ", runs_on: " + label},
+                     {"tenant", line.tenant},
+                     {"jobs", std::to_string(line.jobs)},
+                     {"job", engine::to_text(line.oldest)}});
+}
+
+}  // namespace
+
+bool is_offered(const engine::Catalogue& catalogue, std::string_view needs) {
+  const engine::StepType* type = catalogue.find(engine::needed_type(needs));
+  if (type == nullptr) return false;
+  return !type->is_of_workers() ||
+         engine::has_worker(catalogue, type->name, engine::needed_label(needs));
+}
+
+void Problems::start() {
+  const std::scoped_lock lock(mutex_);
+  started_at_ = at_.host.now().steady;
+  thread_.start([this] {
+    follow_catalogue();
+    return engine::Duration(std::chrono::seconds(1));
+  });
+}
+
+std::vector<http::Finding> Problems::list(Report report) {
+  std::vector<http::Finding> all;
+  const auto add = [&all](std::vector<http::Finding> some) {
+    constexpr std::size_t alike_max = 50;
+    some.resize(std::min(some.size(), alike_max));
+    std::ranges::move(some, std::back_inserter(all));
+  };
+  add(unserved_backlogs(report));
+  add(stalled_standing_jobs(*at_.config.snapshot(), at_.host.reader(), at_.host.now().wall,
+                            report == Report::at_once ? 1 : 3));
+  add(refusing_webhooks());
+  return all;
+}
+
+/// A pool stays in the catalogue for the same time after its last worker (U2).
+engine::Duration Problems::restart_time() const { return 3 * at_.config.snapshot()->worker_lease; }
+
+/// While all hosts drain, their workers take no calls, so the last catalogue before that counts.
+void Problems::follow_catalogue() {
+  const bool is_planned = at_.are_all_hosts_draining();
+  const engine::SteadyPoint now = at_.host.now().steady;
+  const engine::SteadyPoint long_ago = now - restart_time();
+  const std::scoped_lock lock(mutex_);
+  std::erase_if(offered_until_, [long_ago](const auto& each) { return each.second < long_ago; });
+  auto current = at_.host.catalogue();
+  if (is_planned || current == catalogue_) return;
+  for (const std::string& backlog : offered_backlogs(*catalogue_)) offered_until_[backlog] = now;
+  catalogue_ = std::move(current);
+}
+
+bool Problems::was_offered_lately(const std::string& backlog) {
+  const std::scoped_lock lock(mutex_);
+  return is_offered(*catalogue_, backlog) || offered_until_.contains(backlog);
+}
+
+/// Jobs that need another build of a type that is offered are left out: they ask for attention.
+std::vector<http::Finding> Problems::unserved_backlogs(Report report) {
+  follow_catalogue();
+  const engine::Now now = at_.host.now();
+  const engine::Duration restart = restart_time();
+  if (report == Report::if_lasting) {
+    // The workers need a few seconds to connect to a host that has just started.
+    const std::scoped_lock lock(mutex_);
+    if (now.steady - started_at_.value_or(now.steady) < restart / 4) return {};
+  }
+  std::vector<storage::BacklogLine> lines = at_.survey.backlogs();
+  std::ranges::stable_sort(lines, std::greater{}, &storage::BacklogLine::jobs);
+  const auto catalogue = at_.host.catalogue();
+  std::vector<http::Finding> findings;
+  for (const storage::BacklogLine& line : lines) {
+    if (line.type.starts_with(engine::quota_need) || is_offered(*catalogue, line.type)) continue;
+    if (was_offered_lately(backlog_of_need(line.type))) continue;
+    // An autoscaler may start the first worker only when a job waits.
+    const bool is_young = now.wall - engine::created_at(line.oldest) < restart;
+    if (is_young && report == Report::if_lasting) continue;
+    findings.push_back(unserved_finding(*catalogue, line));
+  }
+  return findings;
+}
+
+std::vector<http::Finding> Problems::refusing_webhooks() const {
+  std::vector<http::Finding> findings;
+  for (const auto& [webhook, outcome] : at_.webhooks.refusing()) {
+    findings.push_back(finding_of("webhooks", found::webhook_refusing,
+                                  {{"name", webhook.name},
+                                   {"tenant", webhook.tenant},
+                                   {"outcome", std::string(http::outcome_word(outcome))}}));
+  }
+  return findings;
+}
+
+}  // namespace stepd::daemon
