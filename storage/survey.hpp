@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <functional>
 #include <map>
@@ -21,7 +22,7 @@ struct JobFacts {
   bool attention = false;
   bool is_child = false;
   std::optional<TimePoint> settled_at{};
-  std::vector<std::string> failure_tags{};  // in any order
+  std::vector<std::string> failure_tags{};  // in any order; see `cause_tags`
   bool is_body = false;                     // this and the next as in JobFilter
   bool is_successful_undo = false;
   friend bool operator==(const JobFacts&, const JobFacts&) = default;
@@ -31,6 +32,15 @@ struct JobFacts {
 [[nodiscard]] inline bool is_failure_tag(std::string_view tag) {
   return tag.starts_with("error=") || tag.starts_with("failed_step=") ||
          tag.starts_with("failed_connection=");
+}
+
+/// Returns the failure tags among a job's tags. If it has any, its tag `workflow` is included.
+[[nodiscard]] inline std::vector<std::string> cause_tags(std::vector<std::string> tags) {
+  if (std::ranges::none_of(tags, is_failure_tag)) return {};
+  std::erase_if(tags, [](const std::string& tag) {
+    return !is_failure_tag(tag) && !tag.starts_with("workflow=");
+  });
+  return tags;
 }
 
 struct JobRange {

@@ -35,7 +35,7 @@ std::vector<JobFacts> MemorySurvey::job_facts(const JobRange& range, std::size_t
                     .is_body = job.outermost.has_value(),
                     .is_successful_undo = is_successful_undo(record, job)});
     if (!range.with_failure_tags) continue;
-    std::ranges::copy_if(job.tags, std::back_inserter(jobs.back().failure_tags), is_failure_tag);
+    jobs.back().failure_tags = cause_tags({job.tags.begin(), job.tags.end()});
   }
   return jobs;
 }

@@ -17,7 +17,8 @@ std::vector<JobFacts> PostgresReader::job_facts(const JobRange& range, std::size
     parent IS NOT NULL, settled_at,
     CASE WHEN $5 THEN ARRAY(
       SELECT tag FROM job_tag WHERE job_tag.job = job.id
-        AND (tag LIKE 'error=%' OR tag LIKE 'failed_step=%' OR tag LIKE 'failed_connection=%')) END,
+        AND (tag LIKE 'error=%' OR tag LIKE 'failed_step=%' OR tag LIKE 'failed_connection=%'
+             OR tag LIKE 'workflow=%')) END,
     outermost IS NOT NULL,
     word = 8 AND EXISTS (SELECT FROM derived WHERE derived.job = job.id AND kind = 1 OFFSET 0))";
   constexpr std::string_view of_all =
@@ -34,6 +35,7 @@ std::vector<JobFacts> PostgresReader::job_facts(const JobRange& range, std::size
     JobFacts& job = jobs.emplace_back();
     row.read(0, job.id, job.tenant, job.word, job.attention, job.is_child, job.settled_at,
              job.failure_tags, job.is_body, job.is_successful_undo);
+    job.failure_tags = cause_tags(std::move(job.failure_tags));
   }
   return jobs;
 }

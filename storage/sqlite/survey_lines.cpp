@@ -28,7 +28,8 @@ constexpr std::string_view jobs_of_one_tenant =
 constexpr std::string_view select_failure_tags = R"sql(
 SELECT job, tag FROM job_tag INDEXED BY job_tag_job
 WHERE job BETWEEN ? AND ?
-  AND (tag GLOB 'error=*' OR tag GLOB 'failed_step=*' OR tag GLOB 'failed_connection=*')
+  AND (tag GLOB 'error=*' OR tag GLOB 'failed_step=*' OR tag GLOB 'failed_connection=*'
+       OR tag GLOB 'workflow=*')
 ORDER BY job DESC)sql";
 
 // Kind 0 is a rerun.
@@ -92,6 +93,7 @@ void add_failure_tags(Statement& select, std::span<JobFacts> jobs) {
     while (job->id.value > found.integer(0)) ++job;
     if (job->id.value == found.integer(0)) job->failure_tags.push_back(found.bytes(1));
   }
+  for (JobFacts& each : jobs) each.failure_tags = cause_tags(std::move(each.failure_tags));
 }
 
 }  // namespace

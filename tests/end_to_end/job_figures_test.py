@@ -27,7 +27,9 @@ def _(daemon):
     require(answer_of(daemon, "history", *both)["totals"]["failed"] == 1, "not one failure")
     codes = [group["error"] for group in answer_of(daemon, "failures", *both)["failures"]]
     require(codes == ["no_stock", "output_too_big"], codes)  # The parked body's error rises (B2).
-    require_in("declined", daemon.stepctl("job", "failures").stdout)
+    require(answer_of(daemon, "failures") == answer_of(daemon, "failures", *both), "bodies count")
+    require_in("declined", daemon.stepctl("job", "failures", "--only-bodies").stdout)
+    require_in("declined", json.dumps(daemon.get("/v1/jobs:failures")))
     exported = daemon.stepctl("job", "export", "--error", "declined", "--no-bodies").stdout
     require(json.loads(exported)["end"]["jobs"] == 0, exported)
     require(daemon.ask("GET", "/v1/jobs:count?body=maybe")[0] == 400, "a bad value is taken")

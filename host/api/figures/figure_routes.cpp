@@ -13,6 +13,7 @@
 #include "host/api/routes.hpp"
 #include "host/api/search/retrying_steps.hpp"
 #include "host/api/search/tenants.hpp"
+#include "host/model/codec.hpp"
 #include "host/model/http_connection.hpp"
 #include "host/model/names.hpp"
 #include "host/model/tags.hpp"
@@ -116,6 +117,17 @@ struct FailureGroup {
   std::string step_type;
   std::uint64_t jobs = 0;
   std::map<std::string, std::uint64_t> jobs_by_connection{};
+  std::map<std::string, std::uint64_t> jobs_by_workflow{};
+
+  void add(const std::vector<std::string>& tags, std::uint64_t count) {
+    jobs += count;
+    for (const std::string& name : tag_values(tags, engine::failed_connection_tag)) {
+      jobs_by_connection[name] += count;
+    }
+    for (const std::string& name : tag_values(tags, engine::workflow_tag)) {
+      jobs_by_workflow[name] += count;
+    }
+  }
 };
 
 /// A group has the jobs with both of its tags, so that a list by these tags has the same count. If
@@ -123,25 +135,21 @@ struct FailureGroup {
 std::vector<FailureGroup> failure_groups(
     const std::map<std::vector<std::string>, std::uint64_t>& jobs_by_tags) {
   std::map<std::pair<std::string, std::string>, FailureGroup> by_pair;
-  std::map<std::string, std::uint64_t> jobs_by_type;
+  std::map<std::string, FailureGroup> by_type;
   for (const auto& [tags, jobs] : jobs_by_tags) {
     std::vector<std::string> codes = tag_values(tags, engine::error_tag);
     if (codes.empty()) codes.emplace_back();
-    const std::vector<std::string> connections = tag_values(tags, engine::failed_connection_tag);
     for (const std::string& type : tag_values(tags, engine::failed_step_tag)) {
-      jobs_by_type[type] += jobs;
+      by_type.try_emplace(type, FailureGroup{"", type}).first->second.add(tags, jobs);
       for (const std::string& code : codes) {
-        FailureGroup& group =
-            by_pair.try_emplace({code, type}, FailureGroup{code, type}).first->second;
-        group.jobs += jobs;
-        for (const std::string& name : connections) group.jobs_by_connection[name] += jobs;
+        by_pair.try_emplace({code, type}, FailureGroup{code, type}).first->second.add(tags, jobs);
       }
     }
   }
   std::vector<FailureGroup> groups;
   groups.reserve(by_pair.size());
   for (auto& [pair, group] : by_pair) {
-    if (group.error.empty()) group.jobs = jobs_by_type[group.step_type];
+    if (group.error.empty()) group = by_type.at(pair.second);
     groups.push_back(std::move(group));
   }
   std::ranges::stable_sort(groups, std::ranges::greater{}, &FailureGroup::jobs);
@@ -149,7 +157,7 @@ std::vector<FailureGroup> failure_groups(
 }
 
 /// Returns the distinct pairs of `error` and `failed_step` among the job's retrying steps, each
-/// with its tags `failed_connection` (R10).
+/// with its tags `failed_connection` and the job's tag `workflow` (R10).
 auto retry_causes(storage::Reader& reader, engine::JobId id) {
   std::map<std::vector<std::string>, std::set<std::string>> causes;
   const auto add = [&causes](const ListedError& error) {
@@ -161,8 +169,24 @@ auto retry_causes(storage::Reader& reader, engine::JobId id) {
     }
     return false;
   };
-  if (const auto loaded = reader.find(id)) find_retrying_step(reader, *loaded, add);
+  const auto loaded = reader.find(id);
+  if (loaded) find_retrying_step(reader, *loaded, add);
+  if (!loaded || causes.empty()) return causes;
+  if (const auto workflow = engine::decode_definition(loaded->definition).workflow) {
+    for (auto& [pair, tags] : causes) {
+      tags.insert(engine::tag_text(engine::workflow_tag, workflow->name));
+    }
+  }
   return causes;
+}
+
+void write_shares(JsonWriter& json, std::string_view field,
+                  const std::map<std::string, std::uint64_t>& jobs_by_name) {
+  if (jobs_by_name.empty()) return;
+  json.key(field);
+  json.begin_object();
+  for (const auto& [name, jobs] : jobs_by_name) json.member(name, jobs);
+  json.end_object();
 }
 
 }  // namespace
@@ -231,9 +255,9 @@ Answer list_failures(const Scope& scope, Request& request) {
     if (!kind.failure_tags.empty()) jobs_by_tags[kind.failure_tags] += group.jobs;
   };
   const auto add_retrying = [&](const storage::JobLine& job) {
-    for (const auto& [pair, connections] : retry_causes(scope.host.reader(), job.id)) {
+    for (const auto& [pair, further] : retry_causes(scope.host.reader(), job.id)) {
       std::vector<std::string> tags = pair;
-      tags.insert(tags.end(), connections.begin(), connections.end());
+      tags.insert(tags.end(), further.begin(), further.end());
       ++jobs_by_tags[tags];
     }
   };
@@ -255,12 +279,8 @@ Answer list_failures(const Scope& scope, Request& request) {
     json.member_or_null("error", group.error);
     json.member("step_type", group.step_type);
     json.member("jobs", group.jobs);
-    if (!group.jobs_by_connection.empty()) {
-      json.key("connections");
-      json.begin_object();
-      for (const auto& [name, jobs] : group.jobs_by_connection) json.member(name, jobs);
-      json.end_object();
-    }
+    write_shares(json, "connections", group.jobs_by_connection);
+    write_shares(json, "workflows", group.jobs_by_workflow);
     json.end_object();
   }
   json.end_array();

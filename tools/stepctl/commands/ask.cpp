@@ -148,6 +148,16 @@ View view_of(std::string_view operation) {
   return nullptr;
 }
 
+/// A body shares its failure with its job, and a job with its rerun, so `job failures` leaves them
+/// out as the dashboard does (B3).
+void count_failures_once(Asked& asked) {
+  if (!asked.text("retrying").empty()) return;
+  if (asked.text("body").empty()) asked.set("body", "false");
+  if (asked.text("has_rerun").empty() && asked.text("attention").empty()) {
+    asked.set("has_rerun", "false");
+  }
+}
+
 }  // namespace
 
 /// An operation that has no view is answered with its JSON.
@@ -155,6 +165,7 @@ ExitCode run(const Session& session, const Ask& command) {
   Asked asked = command.asked;
   read_files(session, asked);
   sign(asked);
+  if (asked.operation->id == "list_failures") count_failures_once(asked);
   const Answer answer = asked.operation->id == "show_value" ? await_value(session.client, asked)
                                                             : send(session.client, asked);
   const std::optional<json::object> document = parse_object(answer.body);

@@ -9,6 +9,25 @@ Cell latency_cell(const json::object& bucket, std::string_view name) {
   return {span_text(std::chrono::milliseconds(number_at(latency, name)))};
 }
 
+/// Returns, for example, " at crm (3), pay (1)".
+std::string shares_text(std::string_view preposition, const json::object& jobs_by_name) {
+  std::string text;
+  for (const auto& each : jobs_by_name) {
+    text.append(text.empty() ? preposition : ", ").append(each.key());
+    text.append(" (").append(text_at(jobs_by_name, each.key())).append(")");
+  }
+  return text;
+}
+
+/// Returns the command that lists the jobs of a group of failures.
+std::string group_command(const Asked& asked) {
+  std::string list = "job list";
+  if (!asked.text("retrying").empty()) list += " --retrying";
+  if (asked.text("body") == "false") list += " --no-bodies";
+  if (asked.text("has_rerun") == "false") list += " --not-rerun";
+  return list + " --error CODE --tag failed_step=TYPE";
+}
+
 }  // namespace
 
 /// With --quiet the total.
@@ -76,19 +95,15 @@ ExitCode view_failures(const Session& session, const Answered& answered) {
     if (!entry.is_object()) continue;
     const json::object& group = entry.get_object();
     const std::string code = text_at(group, "error");
-    std::string cause = code.empty() ? "(any)" : code;
-    const json::object& connections = object_at(group, "connections");
-    for (const auto& each : connections) {
-      cause.append(&each == connections.begin() ? " at " : ", ").append(each.key());
-      cause.append(" (").append(text_at(connections, each.key())).append(")");
-    }
+    const std::string cause = (code.empty() ? "(any)" : code) +
+                              shares_text(" at ", object_at(group, "connections")) +
+                              shares_text(" in ", object_at(group, "workflows"));
     table.add({{text_at(group, "jobs")}, {text_at(group, "step_type")}, {cause}});
   }
   session.output.print(table.text(session.output.out()));
   if (true_at(answered.document, "more")) session.output.note("there are more: --limit N\n");
-  const std::string list = is_of_retries ? "job list --retrying" : "job list";
-  session.output.note("list a group: " +
-                      session.command(list + " --error CODE --tag failed_step=TYPE") + "\n" + hint);
+  session.output.note("list a group: " + session.command(group_command(answered.asked)) + "\n" +
+                      hint);
   return ExitCode::done;
 }
 
