@@ -4,13 +4,13 @@ import { address, readChosen, showsAllTenants } from "./access.js";
 import { make } from "./dom.js";
 import { countText } from "./job_filter.js";
 import { jobNameLink, jobReason } from "./jobs.js";
-import { say } from "./language.js";
+import { number, say } from "./language.js";
 import { dataTable, emptyNote } from "./tables.js";
 import { clamped } from "./texts.js";
 
 /**
  * @typedef {{error: ?string, step_type: string, jobs: number,
- *   connections?: Record<string, number>}} Group
+ *   connections?: Record<string, number>, workflows?: Record<string, number>}} Group
  * @typedef {{failures: Group[], more: boolean, complete: boolean}} Failures
  * @typedef {{since: string, until: string}} Period
  * @typedef {{id: string, tenant: string, waits_for: ?string,
@@ -19,6 +19,7 @@ import { clamped } from "./texts.js";
 
 const FAILED_STATES = ["failed", "compensated", "parked"];
 const UNGROUPED_MAX = 5;
+const SHARES_MAX = 3;
 
 /** @param {Period} period */
 function failedIn({ since, until }) {
@@ -31,17 +32,37 @@ export function readFailures(period) {
     { ...failedIn(period), body: false, quick: true, limit: 20 });
 }
 
-/** @param {Group} group @param {object} filter @param {any} content */
+/** @param {Group} group @param {Record<string, any>} filter @param {any} content */
 function groupLink({ error, step_type: type }, filter, content) {
-  const href = address("/jobs", { ...filter, error, tag: `failed_step=${type}` });
+  const tag = [`failed_step=${type}`, ...filter.tag ?? []];
+  const href = address("/jobs", { ...filter, error, tag });
   return make("a", { href }, content);
 }
 
-/** @param {Group} group @param {object} filter */
-function connectionLinks({ error, connections = {} }, filter) {
-  return Object.entries(connections).flatMap(([name, jobs]) => [" ", make("a",
-    { href: address("/jobs", { ...filter, error, tag: `failed_connection=${name}` }) },
-    `${name} (${jobs})`)]);
+/**
+ * Links to the group's jobs of each workflow or connection, most frequent first.
+ * @param {Group} group @param {"workflows" | "connections"} kind @param {object} filter
+ */
+function shareLinks(group, kind, filter) {
+  const shares = Object.entries(group[kind] ?? {}).sort((one, other) => other[1] - one[1]);
+  const links = shares.slice(0, SHARES_MAX).map(([name, jobs], place) => [place > 0 && ", ",
+    groupLink(group, { ...filter,
+      ...(kind === "workflows" ? { workflow: name } : { tag: [`failed_connection=${name}`] }) },
+    jobs === group.jobs ? name : `${name} (${number(jobs)})`)]);
+  return shares.length > 0 && [links, shares.length > SHARES_MAX && ", …"];
+}
+
+/**
+ * Returns the columns that say where a cause occurs: the workflow, and the step with its partner.
+ * @param {{group?: Group, job?: any}[]} rows @param {object} filter
+ * @returns {(import("./tables.js").Column | false)[]}
+ */
+function placeColumns(rows, filter) {
+  return [rows.some(({ group }) => group?.workflows) &&
+    ["workflow", "name", ({ group }) => group && shareLinks(group, "workflows", filter)],
+  ["step_type", "name", ({ group, job }) => [
+    make("code", {}, group?.step_type ?? job.error?.step_type ?? job.needs),
+    group?.connections && [" → ", shareLinks(group, "connections", filter)]]]];
 }
 
 /** @param {Group} group @param {Failures} answer */
@@ -51,15 +72,14 @@ function jobCount({ jobs }, answer) {
 
 /** @param {Failures} answer @param {object} filter */
 function groupsTable(answer, filter) {
-  const { failures: rows } = answer;
-  return [dataTable({ rows, idOf: (group) => `${group.error} ${group.step_type}`, columns: [
-    ["error", "name", (group) => clamped(groupLink(group, filter,
+  const rows = answer.failures.map((group) => ({ group }));
+  return [dataTable({ rows, idOf: ({ group }) => `${group.error} ${group.step_type}`, columns: [
+    ["error", "name", ({ group }) => clamped(groupLink(group, filter,
       make("code", {}, group.error ?? say("failures.no_code"))))],
-    ["step_type", "name", (group) =>
-      [make("code", {}, group.step_type), ...connectionLinks(group, filter)]],
-    ["jobs", "when count", (group) => groupLink(group, filter, jobCount(group, answer))],
-    ["", "share spare", (group) => make("meter",
-      { value: group.jobs, max: rows[0].jobs, "aria-hidden": "true" })]] }),
+    ...placeColumns(rows, filter),
+    ["jobs", "when count", ({ group }) => groupLink(group, filter, jobCount(group, answer))],
+    ["", "share spare", ({ group }) => make("meter",
+      { value: group.jobs, max: rows[0].group.jobs, "aria-hidden": "true" })]] }),
   answer.more && make("p", { class: "quiet" }, say("failures.more", { n: rows.length }))];
 }
 
@@ -94,11 +114,11 @@ export function attentionTable(answer, jobs) {
     return { cause, group, job };
   });
   const others = [...newest].slice(0, UNGROUPED_MAX).map(([cause, job]) => ({ cause, job }));
-  return dataTable({ rows: [...grouped, ...others], idOf: (row) => row.cause, columns: [
+  const rows = [...grouped, ...others];
+  return dataTable({ rows, idOf: (row) => row.cause, columns: [
     ["jobs", "nowrap count", ({ group }) =>
       group && groupLink(group, { attention: true }, jobCount(group, answer))],
-    ["step_type", "name", ({ group, job }) =>
-      make("code", {}, group?.step_type ?? job.error?.step_type ?? job.needs)],
+    ...placeColumns(rows, { attention: true }),
     ["why", "wide", ({ group, job }) =>
       (job ? jobReason(job) : make("code", { class: "code" }, group.error))],
     ["newest", "name", ({ job }) => job && clamped(jobNameLink(job),

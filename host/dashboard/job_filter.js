@@ -4,8 +4,7 @@ import { address } from "./access.js";
 import { make } from "./dom.js";
 import { number, say } from "./language.js";
 import { ACTIVE_STATES, stateMark } from "./marks.js";
-import { filterButtons, filterField, filterIn, submitted } from "./tables.js";
-import { clock, day, instantOf } from "./times.js";
+import { filterIn } from "./tables.js";
 
 /**
  * @typedef {import("./tables.js").Filter} Filter
@@ -13,17 +12,16 @@ import { clock, day, instantOf } from "./times.js";
  *   complete: boolean}} Count
  */
 
-const USUAL = [{ name: "prefix" }, { name: "workflow" }, { name: "error" }];
-const RARE = [{ name: "name" }, { name: "key" }, { name: "step", example: "http.request" },
-  { name: "notice", example: "in_doubt" }];
-const TIMES = [{ name: "since" }, { name: "until" }, { name: "unsettled_at" }];
+export const TEXT_FILTERS = ["prefix", "name", "key", "workflow", "error", "step", "notice"];
+export const TIME_FILTERS = ["since", "until", "unsettled_at"];
 const ALWAYS_SHOWN = ["active", "succeeded", "failed"];
 const COUNTED = ["prepared", "active", "paused", "parked", "compensating", "succeeded", "failed",
   "compensated", "cancelled", "discarded"];
 
 /** @param {URLSearchParams} query @returns {Filter} */
 export function jobFilterIn(query) {
-  return { ...filterIn(query, [...USUAL, ...RARE, ...TIMES]), state: query.getAll("state"),
+  const fields = [...TEXT_FILTERS, ...TIME_FILTERS].map((name) => ({ name }));
+  return { ...filterIn(query, fields), state: query.getAll("state"),
     tag: [...new Set(query.getAll("tag").filter(Boolean))], attention: query.get("attention"),
     child: query.get("child"), body: query.get("body"), retrying: query.get("retrying"),
     successful_undo: query.get("successful_undo"), has_rerun: query.get("has_rerun") };
@@ -47,6 +45,12 @@ export function countText(n, { complete }) {
 /** @param {string} counted */
 function statesOf(counted) {
   return counted === "active" ? ACTIVE_STATES : [counted];
+}
+
+/** Returns the states that the matches may have. @param {Filter} filter @param {Count} count */
+export function statesAmong({ state }, count) {
+  return COUNTED.filter((each) => count.states[each] > 0 || !count.complete).flatMap(statesOf)
+    .filter((each) => state.length === 0 || state.includes(each));
 }
 
 /** Null if the counts do not tell. @param {Filter} filter @param {Count} count */
@@ -83,84 +87,4 @@ export function stateChips(filter, count) {
       count.total),
     chip("attention", say("filter.attention"), { attention: true },
       filter?.attention === "true", count.attention), COUNTED.map(stateChip));
-}
-
-/** The start of a day in the browser's zone. @param {number} daysAgo */
-function midnight(daysAgo) {
-  const now = new Date();
-  return instantOf(new Date(now.getFullYear(), now.getMonth(), now.getDate() - daysAgo));
-}
-
-/** For a datetime-local field; empty for a duration such as 2d. @param {?string} bound */
-function localTime(bound) {
-  if (!bound || !/^\d{4}-/.test(bound) || !instantOf(bound)) return "";
-  const date = new Date(bound);
-  return `${day(date)}T${clock(date)}`;
-}
-
-/** @param {Filter} filter */
-function rangeLinks(filter) {
-  const ranges = [["any", null, null], ["1h", "1h", null], ["24h", "24h", null],
-    ["today", midnight(0), null], ["yesterday", midnight(1), midnight(0)], ["7d", "7d", null]];
-  const current = ranges.find(([, since, until]) =>
-    since === filter.since && until === filter.until);
-  const own = [filter.since, filter.until].map((bound) =>
-    localTime(bound).replace("T", " ") || bound || "…").join(" – ");
-  return make("span", { class: "segments", id: "range", role: "group",
-    "aria-label": say("column.submitted") }, ranges.map((range) => make("a",
-    { href: address("/jobs", { ...filter, since: range[1], until: range[2] }), "data-id": range[0],
-      "aria-current": range === current && "true" }, say(`range.${range[0]}`))),
-  !current && make("span", { "aria-current": "true" }, own));
-}
-
-/** @param {Filter} filter */
-function tagChips(filter) {
-  return filter.tag.map((/** @type {string} */ tag) => make("a", { class: "chip", "data-id": tag,
-    "aria-current": "true", title: say("filter.remove"), href: address("/jobs",
-      { ...filter, tag: filter.tag.filter((/** @type {string} */ each) => each !== tag) }) },
-  tag, make("span", { "aria-hidden": "true" }, "×")));
-}
-
-/** This chip combines with the states and the error code. @param {Filter} filter */
-function retryingChip(filter) {
-  return make("a", { class: "chip", "data-id": "retrying", "aria-current": filter.retrying,
-    href: address("/jobs", { ...filter, retrying: filter.retrying ? null : true }) },
-  say("retrying.title"), filter.retrying && make("span", { "aria-hidden": "true" }, "×"));
-}
-
-/** @returns {import("./tables.js").Field[]} */
-function kindFields() {
-  /** @type {[string, string][]} */
-  const choices = [["", say("filter.with_children")], ["false", say("filter.no_children")]];
-  return [{ name: "child", choices }, { name: "body", choices: [["", say("filter.usual_bodies")],
-    ["any", say("filter.with_children")], ["true", say("filter.only_bodies")]] },
-  { name: "successful_undo", choices }, { name: "has_rerun", choices }];
-}
-
-/** @param {Filter} filter @param {(path: string) => void} go */
-export function jobFilterForm(filter, go) {
-  /** @param {Event} event */
-  const onsubmit = (event) => {
-    const { tag, ...typed } = submitted(event);
-    for (const { name } of TIMES) {
-      const isUntouched = instantOf(typed[name]) === instantOf(localTime(filter[name]));
-      typed[name] = isUntouched ? filter[name] : instantOf(typed[name]);
-    }
-    go(address("/jobs", { ...filter, ...typed, tag: [...filter.tag, tag] }));
-  };
-  const hasRare = Boolean(filter.child || filter.body || filter.unsettled_at) ||
-    Boolean(filter.successful_undo || filter.has_rerun) || RARE.some(({ name }) => filter[name]);
-  /** @param {import("./tables.js").Field} field */
-  const input = (field) => filterField(field, filter[field.name]);
-  return make("form", { class: "job-filter", onsubmit },
-    make("div", { class: "filter" }, input(USUAL[0]),
-      filterField({ name: "tag", example: "customer=C-17" }, ""), USUAL.slice(1).map(input),
-      filterButtons("/jobs", filter)),
-    make("details", { open: hasRare },
-      make("summary", {}, say("filter.more")), make("div", { class: "filter" }, RARE.map(input),
-        kindFields().map(input),
-        TIMES.map(({ name }) => make("label", {}, say(`filter.time_${name}`),
-          make("input", { name, type: "datetime-local", step: 1,
-            value: localTime(filter[name]) }))))),
-    make("div", { class: "chips" }, rangeLinks(filter), retryingChip(filter), tagChips(filter)));
 }

@@ -1,19 +1,17 @@
 // The list of jobs, with the reason why each waits or has failed, and verbs for many of them.
 
-import { address, ofTenant, readChosen, showsAllTenants } from "./access.js";
+import { address, ofTenant, readChosen } from "./access.js";
 import { make } from "./dom.js";
-import {
-  apiFilter, countText, jobFilterForm, jobFilterIn, matchesOf, stateChips,
-} from "./job_filter.js";
+import { jobToolbar } from "./job_actions.js";
+import { apiFilter, jobFilterIn, stateChips } from "./job_filter.js";
+import { jobSearch } from "./job_search.js";
 import { knows, say, word } from "./language.js";
-import { OPEN_STATES, stateMark } from "./marks.js";
+import { stateMark } from "./marks.js";
 import {
   allTenantsLink, dataTable, emptyNote, PAGE_ROWS, pageLinks, tenantColumn, Ticks,
 } from "./tables.js";
 import { clamped, errorLine, shortPath } from "./texts.js";
 import { distance, moment, span } from "./times.js";
-import { askAboutMany, verbButton } from "./verb_dialog.js";
-import { verbsForMany } from "./verbs.js";
 
 function duration(job) {
   if (!job.settled_at) return "";
@@ -68,23 +66,13 @@ export function jobsTable(rows, filter, ticks) {
     ["took", "when", duration], ["submitted", "when", submitTime]] });
 }
 
-function toolbar({ jobs: rows, count }, filter, ticks) {
-  const listed = filter.retrying ? OPEN_STATES : filter.state;
-  const states = ticks.rows.length > 0 ? ticks.rows.map((job) => job.state) : listed;
-  const obstacle = ticks.rows.length === 0 && showsAllTenants() ? "many.one_tenant" : null;
-  const n = matchesOf(filter, count);
-  const scope = n === null ? say("many.title")
-    : say("many.jobs", { n, count: countText(n, count) });
-  return ticks.toolbar(rows, scope, verbsForMany(states).map((verb) =>
-    verbButton("verb", verb, obstacle,
-      () => askAboutMany("jobs", verb, apiFilter(filter), ticks))));
-}
-
 /** An error code alone does not find the jobs that are still retrying, so this links to them. */
 function noJobsNote({ next }, filter) {
   const href = address("/jobs", { ...filter, state: [], attention: null, retrying: true });
   return emptyNote([say(next ? "list.nothing_yet" : "list.nothing"),
-    filter.error && !filter.retrying && [" ", make("a", { href }, say("retrying.search"))]]);
+    filter.error && !filter.retrying && [" ", make("a", { href }, say("retrying.search"))],
+    filter.prefix && [" ", make("a", { href: address("/search", { q: filter.prefix }) },
+      say("list.search_all"))]]);
 }
 
 /** The counts of the chips. @param {import("./tables.js").Filter} filter */
@@ -102,20 +90,27 @@ export function jobs(page) {
       readChosen("/v1/jobs",
         { ...apiFilter(filter), before: query.get("before"), limit: PAGE_ROWS, with_tags: true }),
       readCount(filter)]);
-    return { ...found, count };
+    return { ...found, count, isWhole: found.next === null && !query.has("before") };
+  };
+  // The field stays on the page, so that a filter which the daemon refuses can be corrected.
+  const keepRefusal = (fault) => {
+    if (fault.status !== 400) throw fault;
+    return { refusal: fault.message };
   };
   // A short page with a `next`: the daemon has examined as many jobs as it does at once.
   const further = ({ jobs: rows, next }) =>
     ({ cursor: "before", next, text: say(rows.length < PAGE_ROWS ? "list.look_on" : "list.next") });
+  const results = (given) => [stateChips(filter, given.count),
+    given.jobs.length === 0 ? noJobsNote(given, filter)
+      : [jobToolbar(given, filter, ticks), jobsTable(given.jobs, filter, ticks)],
+    pageLinks("/jobs", filter, query, further(given)),
+    query.has("tag") && allTenantsLink("/jobs", filter)];
   return {
     title: () => say("nav.jobs"),
-    every: () => (query.get("before") || ticks.rows.length > 0 ? 0 : 3000),
-    load: () => ticks.hold(load),
+    every: (given) => (query.get("before") || ticks.rows.length > 0 || given?.refusal ? 0 : 3000),
+    load: () => ticks.hold(load).catch(keepRefusal),
     draw: (given) => make("section", { id: "jobs" }, make("h1", {}, say("nav.jobs")),
-      jobFilterForm(filter, page.go), stateChips(filter, given.count),
-      given.jobs.length === 0 ? noJobsNote(given, filter)
-        : [toolbar(given, filter, ticks), jobsTable(given.jobs, filter, ticks)],
-      pageLinks("/jobs", filter, query, further(given)),
-      query.has("tag") && allTenantsLink("/jobs", filter)),
+      jobSearch(filter, page.go),
+      given.refusal ? make("p", { class: "error", role: "alert" }, given.refusal) : results(given)),
   };
 }

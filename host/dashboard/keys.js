@@ -27,12 +27,27 @@ function step(by) {
   lines[next]?.querySelector("a, button")?.focus();
 }
 
+/** A menu closes when one of its items is chosen, or when a click or the focus goes elsewhere. */
+function closeMenus({ type, target }) {
+  const isChoice = type === "click" && target.closest("a, button");
+  for (const menu of document.querySelectorAll(".menu[open]")) {
+    if (isChoice || !menu.contains(target)) menu.open = false;
+  }
+}
+
 export function listen(go) {
+  document.addEventListener("click", closeMenus);
+  document.addEventListener("focusin", closeMenus);
   document.addEventListener("keydown", (event) => {
+    if (event.key === "Escape") {
+      const summary = document.querySelector(".menu[open] > summary");
+      summary?.focus();
+      summary?.click();
+    }
     const isTyping = event.target.closest("input:not([type=checkbox]), textarea, select, dialog");
     if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
     const act = {
-      "/": () => document.getElementById("find")?.focus(),
+      "/": () => (document.getElementById("job-search") ?? document.getElementById("find"))?.focus(),
       j: () => step(1),
       k: () => step(-1),
       x: () => document.activeElement.closest("tr.row")?.querySelector(".tick input")?.click(),

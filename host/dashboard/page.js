@@ -3,15 +3,15 @@
 
 import {
   address, ALL_TENANTS, currentPath, currentRole, follow, forgetSession, hasAllTenants, hasSignOn,
-  homeTenant, inTenant, logIn, logOut, prefixed, read, readTenants, session, showsAllTenants,
+  homeTenant, inTenant, logIn, logOut, prefixed, readTenants, session, showsAllTenants,
   signOn, takeCode, tenant, unprefixed,
 } from "./access.js";
 import { fit, inOrder, make } from "./dom.js";
 import { learnWhetherShared } from "./hosts.js";
+import { namesJob } from "./job_search.js";
 import { listen, showKeys } from "./keys.js";
 import { language, say, speak } from "./language.js";
 import { navigation, pageAt, sameListOf, tenantChooser } from "./navigation.js";
-import { isJobId } from "./texts.js";
 import { clock } from "./times.js";
 
 const NEWS_BREATH = 250; // milliseconds between two looks, however much happens
@@ -52,11 +52,7 @@ async function find(event) {
     go(address("/jobs", { tag: wanted }));
     return;
   }
-  // A correlation id may look like a job's id.
-  const job = `/jobs/${wanted.toLowerCase()}`;
-  const isJob = isJobId(wanted) &&
-    await read(`/v1${job}/why`).then(() => true, (fault) => Boolean(ownerIn(fault)));
-  go(isJob ? job : address("/search", { q: wanted }));
+  go(await namesJob(wanted) ? `/jobs/${wanted.toLowerCase()}` : address("/search", { q: wanted }));
 }
 
 function tenantChoice() {

@@ -150,6 +150,13 @@ export function pageLinks(path, filter, query, { cursor, next, text = say("list.
       make("a", { id: "older", href: address(path, { ...filter, [cursor]: next }) }, text));
 }
 
+/** A button that opens a menu, which `keys.js` closes. @param {string} label @param {any} items */
+export function dropDown(label, items) {
+  // Safari does not focus a clicked button. Without `tabindex` the focus would leave the menu.
+  return make("details", { class: "menu" }, make("summary", {}, label),
+    make("div", { tabindex: "-1" }, items));
+}
+
 /** @param {string | unknown[]} text */
 export function emptyNote(text) {
   return make("p", { class: "empty" }, text);

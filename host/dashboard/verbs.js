@@ -115,7 +115,6 @@ export const STEP_VERBS = {
   },
 };
 
-const FOR_OPEN = ["retry", "pause", "resume", "cancel"];
 const FOR_SETTLED = ["rerun", "undo", "delete"];
 const RESUMABLE = ["failed", "compensated"];
 
@@ -123,12 +122,4 @@ const RESUMABLE = ["failed", "compensated"];
 export function statesFor(verb) {
   if (verb === "rerun_failed") return RESUMABLE;
   return FOR_SETTLED.includes(verb) ? SETTLED_STATES : OPEN_STATES;
-}
-
-/** Those that apply to jobs in the chosen states; where none is chosen, to some job or other. */
-export function verbsForMany(states) {
-  const chosen = states.length > 0 ? states : [...OPEN_STATES, ...SETTLED_STATES];
-  const isFor = (group) => chosen.some((state) => group.includes(state));
-  return [...(isFor(OPEN_STATES) ? FOR_OPEN : []), ...(isFor(RESUMABLE) ? ["rerun_failed"] : []),
-    ...(isFor(SETTLED_STATES) ? FOR_SETTLED : [])];
 }

@@ -14,7 +14,9 @@ from orders_with_bodies import SMALL_OUTPUT, place_orders  # noqa: E402
 from trees import PARKING, order_with_parked_body  # noqa: E402
 from trips import trip_in_finally  # noqa: E402
 
-from browser import Browser, Page, at, confirm, look_at_all, require_calm  # noqa: E402
+from browser import (  # noqa: E402
+    Browser, Page, at, choose_action, confirm, look_at_all, require_calm,
+)
 
 
 @case("B3: the dashboard counts jobs and still shows a parked body", config=SMALL_OUTPUT)
@@ -41,10 +43,9 @@ def _(daemon):
         page.wait_for_text("#jobs .row", "invoices")
         page.click("#states [data-id=all]")
         page.wait_for_rows("#jobs", 5)
-        page.write("#jobs select[name=body]", "any")
-        page.click("#jobs .filter button")
+        page.click("#switches a", "With bodies of loops and blocks")
         page.wait_for_rows("#jobs", 14)
-        page.click(".toolbar button", "Delete")
+        choose_action(page, "delete")
         page.wait_for_text("dialog", "8 bodies are left out")
         require_calm(page)
         look_at_all(browser, daemon, {"overview-bodies": ("/", "#failures .row"),
@@ -130,7 +131,7 @@ def _(daemon):
         page = Page(browser)
         page.open(at(daemon, "/jobs?state=cancelled"))
         page.wait_for_text("#jobs .rerun", "rerun: ")
-        page.click(".toolbar button", "Run again")
+        choose_action(page, "rerun")
         page.wait_for_text("dialog", "1 job is left out because it was already rerun")
         require_in("0 jobs", page.text("dialog .confirm"))
         page.picture(daemon.build / "results" / "dashboard" / "bulk-rerun.png")

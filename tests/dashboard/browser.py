@@ -237,6 +237,22 @@ def look_at_all(browser, daemon, views):
         page.close()
 
 
+def search_jobs(page, terms):
+    """Enters terms in the search field of the job list, and waits until the address has changed."""
+    page.wait("document.querySelector('#job-search')")
+    address = page.value("location.href")
+    page.press("/")
+    page.write("#job-search:focus", terms)
+    page.press("Enter")
+    page.wait(f"location.href !== {json.dumps(address)}")
+
+
+def choose_action(page, verb):
+    """Chooses an action from the menu above the job list."""
+    page.click(".toolbar summary")
+    page.click(f".toolbar .menu[open] [data-id={verb}]")
+
+
 def confirm(page, **fields):
     """Fills in what a verb asks for and confirms it, more than once."""
     for name, text in fields.items():

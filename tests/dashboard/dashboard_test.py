@@ -12,7 +12,9 @@ from case import (  # noqa: E402
     wait_for_step,
 )
 
-from browser import Browser, Page, at, confirm, require_calm  # noqa: E402
+from browser import (  # noqa: E402
+    Browser, Page, at, choose_action, confirm, require_calm, search_jobs,
+)
 
 LONG = 600_000  # milliseconds: longer than any test
 HOSTILE = "<img src=x onerror=\"window.harmed=1\"><script>window.harmed=1</script>'\"&lt;"
@@ -119,9 +121,9 @@ def _(daemon):
 
         submit(daemon, ("demo.noop",))
         page.click("nav a", "Jobs")
-        for workflow, rows in (("", 2), ("greet", 1), ("greet@2", 0), ("greet@1", 1)):
-            page.write("#jobs input[name=workflow]", workflow)
-            page.click("#jobs .filter button")
+        page.wait_for_rows("#jobs", 2)
+        for workflow, rows in (("greet", 1), ("greet@2", 0), ("greet@1", 1)):
+            search_jobs(page, f"workflow:{workflow}")
             page.wait_for_text("#states [data-id=all]", str(rows))
             page.wait_for_rows("#jobs", rows)
 
@@ -324,7 +326,7 @@ def _(daemon):
         for job in many:
             wait_for_step(daemon, job, "it", "suspended")
         page.visit("/jobs?name=one&state=waiting")
-        page.click("#jobs button", "Cancel")
+        choose_action(page, "cancel")
         page.wait_for_text("dialog", "default job cancel --state waiting --name one")
         page.click("dialog .confirm", "Cancel: 3 jobs")
         page.wait_for_text("dialog", "3 accepted, 0 refused")
@@ -339,11 +341,9 @@ def _(daemon):
         page.visit(f"/jobs/{tagged[0]}")
         page.click(".facts a", "account=A 1")
         page.wait("document.querySelectorAll('#jobs .row').length === 2")
-        page.write("#jobs input[name=error]", "declined")
-        page.write("#jobs input[name=since]", "2020-01-01T00:00")
-        page.click("#jobs .filter button")
+        search_jobs(page, "error:declined since:2020-01-01")
         page.wait("document.querySelectorAll('#jobs .row').length === 1")
-        page.click("#jobs button", "Delete")
+        choose_action(page, "delete")
         since = page.value("new Date(2020, 0, 1).toISOString().replace('.000', '')")
         page.wait_for_text("dialog", f"delete --tag 'account=A 1' --error declined --since {since}")
         page.click("dialog .confirm")

@@ -14,7 +14,9 @@ from case import (  # noqa: E402
     case, listen_on_port, main, require, require_in, step, submit, wait_for, wait_for_state,
 )
 
-from browser import Browser, Page, at, confirm, look_at_all, require_calm  # noqa: E402
+from browser import (  # noqa: E402
+    Browser, Page, at, choose_action, confirm, look_at_all, require_calm, search_jobs,
+)
 
 MARKUP = "<img src=x onerror=alert(1)>"
 LONG_ERROR = "The card issuer answered: " + "do not honour; " * 300 + "END"
@@ -176,14 +178,13 @@ def _(daemon):
                                       "choose": ("/queues?tenant=*", "#choose")})
 
         page.click("nav a", "Jobs")
-        page.write("#jobs input[name=prefix]", "invoice-")
-        page.click("#jobs .filter button")
+        search_jobs(page, "invoice-")
         page.wait_for_rows("#jobs", 3)
-        require(page.value("document.querySelector('.toolbar button').disabled"), "no one tenant")
+        require(not page.text(".toolbar button"), "an action is offered for all tenants")
         for key in "jxjx":
             page.press(key)
         page.wait_for_text(".toolbar", "2 selected")
-        page.click(".toolbar button", "Pause")
+        choose_action(page, "pause")
         page.wait_for_text("dialog .typed", "stepctl --tenant default job pause")
         require_in("stepctl --tenant acme job pause", page.text("dialog .typed"))
         page.click("dialog .confirm", "Pause: 2 jobs")
@@ -194,7 +195,7 @@ def _(daemon):
 
         page.click("#jobs .tenant a", "acme")
         page.wait_for_rows("#jobs", 2)
-        page.click(".toolbar button", "Cancel")
+        choose_action(page, "cancel")
         run_printed(daemon, page, "--yes")
         page.wait_for_text("#states [data-id=cancelled]", "2")
         require(len(jobs_of(daemon, "state=paused")) == 1, "another tenant's job was cancelled")

@@ -46,6 +46,7 @@ def _(daemon: Daemon) -> None:
         look_at_all(browser, daemon, {"outage": ("/", "#retrying .row"),
                                       "jobs-retrying": ("/jobs?retrying=true", "#jobs .row"),
                                       "workflow-runs": ("/workflows?name=order", "#runs .row")})
+        require_in("order", page.text("#retrying .row"))
         page.click("#retrying a", "3 jobs")
         page.wait_for_rows("#jobs", 3)
         require_in([jobs[-1], "shop=berlin", "reserve[0] http_503"], page.text("#jobs .row"))
