@@ -9,6 +9,7 @@
 #include "host/daemon/integrity/damaged_records.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/remembered_store.hpp"
+#include "host/daemon/service_manager.hpp"
 #include "host/daemon/store_retention.hpp"
 #include "host/daemon/tables/store_config.hpp"
 #include "host/daemon/token_file.hpp"
@@ -173,6 +174,7 @@ std::optional<End> repeat_until_done(EndWatch& ends, const std::function<bool()>
         pause = milliseconds(500);
         if (std::exchange(logged_outage, error.what()) != error.what()) {
           log::warn("waiting for the database" + log::field("reason", error.what()));
+          notify_service_manager("STATUS=waiting" + log::field("reason", error.what()));
         }
       } else {
         if (error.kind != storage::StoreError::Kind::full) throw;

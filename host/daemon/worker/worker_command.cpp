@@ -16,6 +16,7 @@
 #include "host/daemon/end_watch.hpp"
 #include "host/daemon/exit_codes.hpp"
 #include "host/daemon/log.hpp"
+#include "host/daemon/service_manager.hpp"
 #include "host/daemon/settings.hpp"
 #include "host/daemon/token_file.hpp"
 #include "host/daemon/worker/program_watcher.hpp"
@@ -144,6 +145,7 @@ int serve_plugins(const Config& config, const WorkerOptions& options) try {
   EndWatch ends;
   ServedPlugins plugins = load_unless_ended(config, options, ends);
   plugins.start();
+  notify_service_manager("READY=1");
   while (true) {
     if (const auto end = ends.wait(tick_interval)) {
       log::info("ending" + log::field("reason", end->message));
