@@ -2,9 +2,13 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <chrono>
 #include <filesystem>
 #include <system_error>
+#include <vector>
 
+#include "host/text/instant.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 
@@ -138,13 +142,42 @@ json::value confirm(const Session& session, const std::string& hash) {
   }
 }
 
+/// Names of this form sort by time. They have no colon, which some file systems refuse.
+fs::path next_backup_in(const fs::path& folder) {
+  if (!fs::is_directory(folder)) {
+    throw std::runtime_error(folder.string() + " is not a folder, which --keep needs: create it");
+  }
+  std::string time = text::to_text(
+      std::chrono::time_point_cast<std::chrono::microseconds>(std::chrono::system_clock::now()));
+  std::erase(time, ':');
+  return folder / ("stepd-" + time + ".backup");
+}
+
+/// Deletes only files whose names differ from the new backup's in nothing but digits.
+void prune_beside(const fs::path& newest, std::size_t keep) {
+  const auto form_of = [](const fs::path& file) {
+    std::string name = file.filename().string();
+    std::ranges::replace_if(
+        name, [](char letter) { return letter >= '0' && letter <= '9'; }, '0');
+    return name;
+  };
+  std::vector<fs::path> earlier;
+  for (const fs::path& file : fs::directory_iterator(newest.parent_path())) {
+    if (file.filename() != newest.filename() && form_of(file) == form_of(newest))
+      earlier.push_back(file);
+  }
+  std::ranges::sort(earlier, std::greater{});
+  for (std::size_t at = keep - 1; at < earlier.size(); ++at) fs::remove(earlier[at]);
+}
+
 }  // namespace
 
 ExitCode run(const Session& session, const WriteBackup& command) {
-  if (command.file == "-" && session.output.out().terminal) {
+  const std::string name = command.keep == 0 ? command.file : next_backup_in(command.file).string();
+  if (name == "-" && session.output.out().terminal) {
     throw std::runtime_error("cannot write a backup to a terminal: name a file, or a pipe");
   }
-  const auto file = command.file == "-" ? nullptr : std::make_unique<WholeFile>(command.file);
+  const auto file = name == "-" ? nullptr : std::make_unique<WholeFile>(name);
   Asked asked(operations::operation("back_up"));
   sign(asked);
   if (const auto room = file ? file->room() : std::nullopt)
@@ -159,13 +192,12 @@ ExitCode run(const Session& session, const WriteBackup& command) {
   if (file) file->finish();
   const json::value damaged = confirm(session, hash);
   if (!file) return ExitCode::done;
+  if (command.keep != 0 && damaged == json::value(0)) prune_beside(name, command.keep);
   if (session.json) {
-    session.output.print(indented(json::serialize(json::object{{"file", command.file},
-                                                               {"bytes", check.bytes()},
-                                                               {"id", hash},
-                                                               {"damaged_records", damaged}})));
+    session.output.print(indented(json::serialize(json::object{
+        {"file", name}, {"bytes", check.bytes()}, {"id", hash}, {"damaged_records", damaged}})));
   } else {
-    session.output.note("wrote " + bytes_text(check.bytes()) + " to " + printable(command.file) +
+    session.output.note("wrote " + bytes_text(check.bytes()) + " to " + printable(name) +
                         "; restore it with stepd --restore\n");
   }
   return ExitCode::done;

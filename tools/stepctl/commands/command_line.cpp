@@ -260,6 +260,10 @@ void Parser::add_flags_of(CLI::App* app, WriteBackup& backup) {
   app->add_option("FILE", backup.file, "The file to create (must not exist); - is stdout")
       ->required()
       ->type_name("");
+  app->add_option("--keep", backup.keep,
+                  "FILE is a folder: add stepd-TIME.backup, and keep the newest N such files")
+      ->check(CLI::Range(1, 10'000).description(""))
+      ->type_name("N");
 }
 
 void Parser::add_flags_of(CLI::App* app, DrainHost& drain) {

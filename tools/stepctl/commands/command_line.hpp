@@ -184,7 +184,8 @@ struct WatchStepTypes {
   bool once = false;
 };
 struct WriteBackup {
-  std::string file;  // "-": stdout
+  std::string file;      // "-": stdout
+  std::size_t keep = 0;  // Unless it is zero, `file` is a folder that keeps so many backups.
 };
 struct EraseData {
   Asked asked{operations::operation("erase_data")};
