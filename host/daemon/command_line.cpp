@@ -102,8 +102,12 @@ void add_errands(CLI::App& app, Run& run) {
       "Record that the original of a copied state folder or restored database dump will never run "
       "again, and exit");
   app.add_flag("--keep-tokens", run.keep_tokens,
-               "With --moved on PostgreSQL: revoke no tokens, because the copy is up to date")
-      ->needs(moved);
+               "With --restore, or --moved on PostgreSQL: revoke no tokens, because the copy is up "
+               "to date")
+      ->check([&app](const std::string&) {
+        return app.count("--moved") + app.count("--restore") == 0 ? "needs --moved or --restore"
+                                                                  : "";
+      });
   CLI::Option* doctor = app.add_flag("--doctor", run.doctor,
                                      "Check the state folder as `stepctl doctor` does, and exit")
                             ->excludes(check, moved);

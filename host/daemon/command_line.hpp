@@ -14,7 +14,7 @@ struct Run {
   Overrides overrides;
   bool check_config = false;
   bool moved = false;          // take the state folder over and end
-  bool keep_tokens = false;    // It goes with `moved`.
+  bool keep_tokens = false;    // It goes with `moved` or `restore`.
   bool forget_store = false;   // let the state folder accept any store, and end
   bool compact = false;        // rewrite its SQLite file without free pages, and end
   bool doctor = false;         // examine it and end

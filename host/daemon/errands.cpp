@@ -41,8 +41,15 @@ void require_jobs(const fs::path& state_dir) {
 
 /// Copies all but the digits at its end, and answers with those. It may be a pipe.
 std::string copy_checked(const fs::path& backup, const fs::path& to) {
-  std::ifstream in(backup == "-" ? "/dev/stdin" : backup, std::ios::binary);
-  if (!in) fail_with_errno(backup.string() + " cannot be read");
+  // Opening /dev/stdin would fail if root has passed a file or a pipe to stepd's user.
+  std::ifstream file;
+  if (backup != "-") file.open(backup, std::ios::binary);
+  if (!file) {
+    throw std::runtime_error(backup.string() +
+                             " cannot be read: " + std::generic_category().message(errno) +
+                             "; let root pass it on stdin, with --restore - < FILE");
+  }
+  std::istream& in = backup == "-" ? std::cin : file;
   std::ofstream out(to, std::ios::binary);
   Poco::Crypto::DigestEngine hash("SHA256");
   std::string piece(std::size_t{1} << 20U, '\0');
@@ -62,29 +69,45 @@ std::string copy_checked(const fs::path& backup, const fs::path& to) {
       "unpack it if it is compressed, or take another file that `stepctl backup` has written");
 }
 
-/// Tokens that were revoked since would be good again. Answers with the time of the backup.
-engine::TimePoint revoke_all(const fs::path& folder, const std::string& digits) {
+/// Revokes the tokens, because those that were revoked since would be valid again. Returns the time
+/// of the backup.
+engine::TimePoint record_restore(const fs::path& folder, const std::string& digits,
+                                 bool keeps_tokens) {
   const runtime::SystemClock clock;
   storage::SqliteAccess kept(folder, storage::sqlite::Database::Access::write);
   const engine::TimePoint made_at = kept.last().value_or(storage::AuditRow{}).at;
   access::Access access(
       kept, clock, [] { return std::string(); }, log::warn);
-  for (const storage::TokenRow& token : access.tokens.all()) access.tokens.revoke(token.id);
+  if (!keeps_tokens) {
+    for (const storage::TokenRow& token : access.tokens.all()) access.tokens.revoke(token.id);
+  }
   access.audit.note({.actor = "uid:" + std::to_string(::getuid()),
                      .verb = "restore",
                      .object = digits,
+                     .details = keeps_tokens ? "tokens=kept" : "",
                      .outcome = access::outcome_done});
   return made_at;
 }
 
+/// On SQLite it is the restore that revokes tokens, so `--moved` comes too late to keep them.
+void warn_of_revoked_tokens(const fs::path& folder) {
+  if (!fs::exists(storage::access_file(folder))) return;
+  storage::SqliteAccess kept(folder, storage::sqlite::Database::Access::read);
+  const auto last = kept.last();
+  if (!last || last->deed.verb != "restore" || !last->deed.details.empty()) return;
+  log::warn(
+      "--restore has already revoked all tokens; to keep them, restore again with --restore FILE "
+      "--keep-tokens");
+}
+
 /// Returns the time of the backup.
-engine::TimePoint fill_from(const fs::path& backup, const fs::path& folder) {
+engine::TimePoint fill_from(const fs::path& backup, const fs::path& folder, bool keeps_tokens) {
   const fs::path work = restore_folder(folder);
   fs::create_directory(work);
   system::sync_with_parents(folder);
   const std::string digits = copy_checked(backup, storage::sqlite_file(work));
   storage::unpack_backup(work);
-  const engine::TimePoint made_at = revoke_all(work, digits);
+  const engine::TimePoint made_at = record_restore(work, digits, keeps_tokens);
   // SQLite leaves a log that it could not take in, and does not say so.
   if (fs::exists(work / "access.db-wal") && !fs::is_empty(work / "access.db-wal")) {
     throw std::runtime_error("the tokens cannot be revoked in " + folder.string() + ": make room");
@@ -165,11 +188,12 @@ void take_over_moved(const Config& config, bool keeps_tokens) {
   require_store_present(config);
   require_jobs(state_dir);
   const storage::SqliteStore store(state_dir, {.prewrite_wal = false, .is_moved = true});
+  if (keeps_tokens) warn_of_revoked_tokens(state_dir);
   log::warn(lost_work_warning);
   log::info("jobs go on here once stepd is started" + log::field("state_dir", state_dir.string()));
 }
 
-void restore(const Config& config, const fs::path& backup) {
+void restore(const Config& config, const fs::path& backup, bool keeps_tokens) {
   if (!config.store.url.empty()) {
     throw std::runtime_error(
         "--restore fills a SQLite store, and this one is PostgreSQL: restore what pg_dump has "
@@ -187,7 +211,7 @@ void restore(const Config& config, const fs::path& backup) {
   }
   engine::TimePoint made_at;
   try {
-    made_at = fill_from(backup, folder);
+    made_at = fill_from(backup, folder, keeps_tokens);
   } catch (const std::runtime_error&) {
     clear_restore(folder);
     throw;
@@ -195,7 +219,8 @@ void restore(const Config& config, const fs::path& backup) {
   clear_restore(folder);
   std::cout
       << "The backup of " << text::to_text(made_at) << " is in " << folder.string()
-      << ". Its tokens are revoked.\nJobs that had not settled then go on from there, and "
+      << ". Its tokens are " << (keeps_tokens ? "kept" : "revoked")
+      << ".\nJobs that had not settled then go on from there, and "
          "repeat what they have done since.\nIf the original will never run again, let them:\n"
          "  stepd --moved --state-dir "
       << folder.string() << "\n";

@@ -16,8 +16,9 @@ void take_over_moved(const Config& config, bool keeps_tokens);
 void move_to_postgres(const Config& config, const std::string& url);
 void take_back_from_postgres(const Config& config, const std::string& url);
 
-/// Fills a state folder that has no jobs from a backup (X38).
-void restore(const Config& config, const std::filesystem::path& backup);
+/// Fills a state folder that has no jobs from a backup, and revokes its tokens unless they are to
+/// be kept (X38).
+void restore(const Config& config, const std::filesystem::path& backup, bool keeps_tokens);
 
 /// Rewrites the SQLite file without its free pages, in the format that shrinks by itself (D12).
 void compact_store(const Config& config);

@@ -101,7 +101,7 @@ int run_errand(const Run& command, const Config& config) {
     if (command.forget_store) accept_any_store(config);
     if (!command.move_jobs.empty()) move_to_postgres(config, command.move_jobs);
     if (!command.take_back_jobs.empty()) take_back_from_postgres(config, command.take_back_jobs);
-    if (!command.restore.empty()) restore(config, command.restore);
+    if (!command.restore.empty()) restore(config, command.restore, command.keep_tokens);
     return exit_ok;
   } catch (const std::runtime_error& error) {
     std::cerr << "stepd: " << error.what() << "\n";
