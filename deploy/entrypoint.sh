@@ -9,7 +9,7 @@ refuse() {
   exit 2
 }
 
-# stepd reads its token from a file that only its user can read, which a mounted secret is not.
+# stepd reads its token from a private file.
 write_token() {
   [ ${#STEPD_ADMIN_TOKEN} -ge 16 ] ||
     refuse "STEPD_ADMIN_TOKEN has fewer than 16 characters; make one with: openssl rand -hex 32"

@@ -55,12 +55,9 @@ spec:
           image: stepd  # Name your own build in your registry.
           imagePullPolicy: IfNotPresent
           env:
-            - name: STEPD_ADMIN_TOKEN
-              valueFrom:
-                secretKeyRef: {name: stepd, key: admin-token}
-            - name: STEPD_CONFIG_STORE__URL
-              valueFrom:
-                secretKeyRef: {name: stepd, key: store-url}
+            # A mounted file follows its Secret, while a variable would keep the old value.
+            - {name: STEPD_CONFIG_TOKEN_FILE, value: /etc/stepd/secrets/admin-token}
+            - {name: STEPD_CONFIG_STORE__URL_FILE, value: /etc/stepd/secrets/store-url}
             - {name: STEPD_CONFIG_TLS__CERTIFICATE, value: /etc/stepd/tls/tls.crt}
             - {name: STEPD_CONFIG_TLS__KEY, value: /etc/stepd/tls/tls.key}
             - {name: STEPD_CONFIG_LOG_FORMAT, value: json}
@@ -88,9 +85,12 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: state, mountPath: /var/lib/stepd}
+            - {name: secrets, mountPath: /etc/stepd/secrets, readOnly: true}
             - {name: tls, mountPath: /etc/stepd/tls, readOnly: true}
             - {name: tmp, mountPath: /tmp}
       volumes:
+        - name: secrets
+          secret: {secretName: stepd, defaultMode: 0440}
         - name: tls
           secret: {secretName: stepd-tls, defaultMode: 0440}
         - name: tmp

@@ -1,5 +1,8 @@
 #include "host/daemon/token_file.hpp"
 
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <atomic>
 #include <system_error>
 
@@ -17,8 +20,16 @@ constexpr std::size_t shortest = 16;
   throw std::runtime_error("token file " + file.string() + " " + fact);
 }
 
+/// Kubernetes mounts a Secret as root's file, which stepd can read only through its own group.
+bool is_lent_by_root(const fs::path& file) {
+  struct stat status {};
+  return ::stat(file.c_str(), &status) == 0 && status.st_uid == 0 && ::geteuid() != 0 &&
+         status.st_gid == ::getegid();
+}
+
 std::string parse_token(const fs::path& file, const std::string& content) {
-  const auto others = fs::perms::group_all | fs::perms::others_all;
+  auto others = fs::perms::group_all | fs::perms::others_all;
+  if (is_lent_by_root(file)) others &= ~fs::perms::group_read;
   if ((fs::status(file).permissions() & others) != fs::perms::none) {
     throw std::runtime_error("can be used by others than its owner");
   }

@@ -40,7 +40,7 @@ def validate(value, kind, place):
 def require_accepted(daemon, variables, commands):
     """stepd knows each variable, and stepctl each command and option."""
     known = {name: value for name, value in variables.items()
-             if name.startswith("STEPD_CONFIG_") and "__URL" not in name and "_TLS_" not in name}
+             if name.startswith("STEPD_CONFIG_") and not re.search("__URL|_TLS_|_FILE", name)}
     run(*daemon.command, "--check-config", env=os.environ | known)
     for program, *words in commands:
         require(program == "stepctl", program)
@@ -61,6 +61,7 @@ def _(daemon):
         container, = objects["StatefulSet"]["spec"]["template"]["spec"]["containers"]
         for probe in ("livenessProbe", "readinessProbe"):
             daemon.get(container[probe]["httpGet"]["path"])
+        require(all("value" in one for one in container["env"]), "a variable keeps an old Secret")
         hooks = container.get("lifecycle", {}).values()
         require_accepted(daemon, {one["name"]: one.get("value") for one in container["env"]},
                          [hook["exec"]["command"] for hook in hooks])
