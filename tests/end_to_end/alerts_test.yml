@@ -85,6 +85,23 @@ tests:
       - expr: count(ALERTS{alertname="StepdNothingMoves",alertstate="firing"})
         eval_time: 50m
         exp_samples: [{labels: '{}', value: 1}]
+  # The figures of a store raise one alert for each store, and a host's own one for each host.
+  - interval: 1m
+    input_series:
+      - {series: 'stepd_jobs_attention{job="eu",instance="a",pod="stepd-0"}', values: 1x20}
+      - {series: 'stepd_jobs_attention{job="eu",instance="b",pod="stepd-1"}', values: 1x20}
+      - {series: 'stepd_jobs_attention{job="us",instance="c"}', values: 1x20}
+      - {series: 'stepd_backlog_jobs{type="a.b",waits_for="worker",instance="a"}', values: 1x20}
+      - {series: 'stepd_backlog_jobs{type="a.b",waits_for="worker",instance="b"}', values: 1x20}
+      - {series: 'stepd_plugins{state="refused",instance="a"}', values: 1x20}
+      - {series: 'stepd_plugins{state="refused",instance="b"}', values: 1x20}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="StepdJobsNeedAPerson"}', value: 2}
+          - {labels: '{alertname="StepdNoWorker"}', value: 1}
+          - {labels: '{alertname="StepdPluginRefused"}', value: 2}
   # A backlog that shrinks and a short gap between two workers are not reported. The alert for a
   # missing worker goes on when the vacant pool leaves the catalogue.
   - interval: 1m

@@ -1,4 +1,5 @@
-# For rule_files of Prometheus, whose scrape job is called stepd.
+# For rule_files of Prometheus, whose scrape job is called stepd. Every host of a store reports that
+# store's figures, so their alerts drop the labels that tell hosts apart, and fire once.
 groups:
   - name: stepd
     rules:
@@ -40,19 +41,19 @@ groups:
         annotations:
           summary: "the disk is full within a day: make room, or shorten [retention]"
       - alert: StepdJobsNeedAPerson
-        expr: stepd_jobs_attention > 0
+        expr: max without (instance, pod) (stepd_jobs_attention > 0)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "jobs need attention: stepctl job list --attention --all-tenants"
       - alert: StepdDeadLetters
-        expr: stepd_dead_letters > 0
+        expr: max without (instance, pod) (stepd_dead_letters > 0)
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "messages could not be delivered: stepctl tenant list, stepctl message dead"
       - alert: StepdEarlyLettersStay
-        expr: stepd_early_letters > 0
+        expr: max without (instance, pod) (stepd_early_letters > 0)
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -68,9 +69,10 @@ groups:
       # On a shared store, the calls of any host count.
       - alert: StepdNothingMoves
         expr: >-
+          max without (instance, pod) (
           sum without (state) (stepd_jobs{state="queued"}) > 0
           unless sum without (type, outcome) (rate(stepd_step_calls_total[5m])) > 0
-          unless (stepd_host_jobs_held and on (job) rate(stepd_step_calls_total[5m]) > 0)
+          unless (stepd_host_jobs_held and on (job) rate(stepd_step_calls_total[5m]) > 0))
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -94,31 +96,41 @@ groups:
           summary: "more than a fifth of the jobs of the workflow {{ $labels.workflow }} fail: stepctl job failures --all-tenants --since 1h"
       # Queues and limits make jobs wait on purpose, and StepdNoWorker reports a missing step type.
       - alert: StepdJobsWaitLong
-        expr: stepd_oldest_waiting_job_age_seconds{waits_for="slot"} > 900
+        expr: >-
+          max without (instance, pod) (
+          stepd_oldest_waiting_job_age_seconds{waits_for="slot"} > 900)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "a job that could run has waited for more than 15 minutes: stepctl top, stepctl worker list"
       - alert: StepdQueueBacklog
-        expr: stepd_queue_waiting > 100 and stepd_queue_waiting >= stepd_queue_waiting offset 30m
+        expr: >-
+          max without (instance, pod) (
+          stepd_queue_waiting > 100 and stepd_queue_waiting >= stepd_queue_waiting offset 30m)
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "the backlog of the queue {{ $labels.queue }} is not shrinking: stepctl queue list"
       - alert: StepdLimitBacklog
-        expr: stepd_limit_waiting > 100 and stepd_limit_waiting >= stepd_limit_waiting offset 30m
+        expr: >-
+          max without (instance, pod) (
+          stepd_limit_waiting > 100 and stepd_limit_waiting >= stepd_limit_waiting offset 30m)
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "the backlog of the limit {{ $labels.limit }} is not shrinking: stepctl limit list"
       - alert: StepdWorkerBacklog
-        expr: stepd_backlog_jobs{waits_for="slot"} > 100 and stepd_backlog_jobs >= stepd_backlog_jobs offset 30m
+        expr: >-
+          max without (instance, pod) (
+          stepd_backlog_jobs{waits_for="slot"} > 100 and stepd_backlog_jobs >= stepd_backlog_jobs offset 30m)
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "the backlog of {{ $labels.type }} is not shrinking, so add workers: stepctl worker list"
       - alert: StepdNoWorker
-        expr: sum without (waits_for) (stepd_backlog_jobs{waits_for!="slot"}) > 0
+        expr: >-
+          max without (instance, pod) (
+          sum without (waits_for) (stepd_backlog_jobs{waits_for!="slot"}) > 0)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -132,7 +144,7 @@ groups:
         annotations:
           summary: "a job may have left an effect: stepctl job list --all-tenants --notice {{ $labels.code }}"
       - alert: StepdBreakerOpen
-        expr: stepd_breakers_open > 0
+        expr: max without (instance, pod) (stepd_breakers_open > 0)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -140,19 +152,20 @@ groups:
       # Not increase(): the series begins with the first miss, and has a gap while stepd is down.
       - alert: StepdFiringsMissed
         expr: >-
+          max without (instance, pod) (
           stepd_schedule_missed_total
-          > (last_over_time(stepd_schedule_missed_total[7d] offset 1h) or 0 * stepd_schedule_missed_total)
+          > (last_over_time(stepd_schedule_missed_total[7d] offset 1h) or 0 * stepd_schedule_missed_total))
         labels: {severity: warning}
         annotations:
           summary: "the schedule {{ $labels.schedule }} has missed firings: stepctl schedule list, stepctl schedule backfill"
       - alert: StepdScheduleFailing
-        expr: stepd_schedules_failing > 0
+        expr: max without (instance, pod) (stepd_schedules_failing > 0)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "the last firing of a schedule was refused: stepctl status"
       - alert: StepdScheduledJobsFail
-        expr: stepd_schedule_consecutive_failures > 0
+        expr: max without (instance, pod) (stepd_schedule_consecutive_failures > 0)
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -185,7 +198,7 @@ groups:
         annotations:
           summary: "the certificate {{ $labels.file }} expires within two weeks: replace it"
       - alert: StepdTokenExpires
-        expr: stepd_tokens_expiring > 0
+        expr: max without (instance, pod) (stepd_tokens_expiring > 0)
         for: 10m
         labels: {severity: warning}
         annotations:
