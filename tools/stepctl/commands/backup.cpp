@@ -3,8 +3,8 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <chrono>
 #include <filesystem>
+#include <stepd/client/wall_clock.hpp>
 #include <system_error>
 #include <vector>
 
@@ -147,8 +147,7 @@ fs::path next_backup_in(const fs::path& folder) {
   if (!fs::is_directory(folder)) {
     throw std::runtime_error(folder.string() + " is not a folder, which --keep needs: create it");
   }
-  std::string time = text::to_text(
-      std::chrono::time_point_cast<std::chrono::microseconds>(std::chrono::system_clock::now()));
+  std::string time = text::to_text(text::Instant(client::detail::unix_time()));
   std::erase(time, ':');
   return folder / ("stepd-" + time + ".backup");
 }
