@@ -47,7 +47,8 @@ export function listen(go) {
     const isTyping = event.target.closest("input:not([type=checkbox]), textarea, select, dialog");
     if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
     const act = {
-      "/": () => (document.getElementById("job-search") ?? document.getElementById("find"))?.focus(),
+      "/": () =>
+        (document.querySelector("#job-search") ?? document.querySelector("#find"))?.focus(),
       j: () => step(1),
       k: () => step(-1),
       x: () => document.activeElement.closest("tr.row")?.querySelector(".tick input")?.click(),
