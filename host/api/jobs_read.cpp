@@ -170,7 +170,7 @@ Answer show_job(const Scope& scope, Request& request) {
   const engine::LoadedJob loaded = find_job(scope, request);
   const engine::JobState job = engine::fold(loaded);
   JobKin kin = kin_of(scope.host.reader(), loaded, job);
-  kin.progress = progress_of(scope.settings.progress, job);
+  kin.progress = scope.settings.progress;
   return Reply{.body = job_json(job, engine::word_of(job, loaded.head), kin,
                                 scope.settings.limits.output_bytes_max)};
 }

@@ -7,7 +7,6 @@
 #include "host/rules/job_state.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/rules/why.hpp"
-#include "host/runtime/progress_board.hpp"
 
 namespace stepd::http {
 namespace {
@@ -84,20 +83,6 @@ JobKin kin_of(storage::Reader& reader, const engine::LoadedJob& job, const engin
     kin.undo->state = engine::word_of(engine::fold(*undo), undo->head);
   }
   return kin;
-}
-
-std::map<engine::StepIndex, StepProgress> progress_of(const runtime::ProgressBoard* board,
-                                                      const engine::JobState& job) {
-  std::map<engine::StepIndex, StepProgress> reports;
-  if (board == nullptr) return reports;
-  for (const engine::StepIndex step : job.progress.active) {
-    const auto* running = std::get_if<engine::Running>(&job.steps[step].condition);
-    if (running == nullptr) continue;
-    if (const auto report = board->find({job.id, running->call})) {
-      reports[step] = {report->permille, report->note};
-    }
-  }
-  return reports;
 }
 
 }  // namespace stepd::http

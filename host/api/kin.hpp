@@ -10,23 +10,14 @@
 #include "host/api/explain/flow_json.hpp"
 #include "host/model/child.hpp"
 #include "host/model/record.hpp"
+#include "host/runtime/progress_board.hpp"
 #include "storage/store.hpp"
-
-namespace stepd::runtime {
-class ProgressBoard;
-}
 
 /// What is told of a job besides its own record.
 namespace stepd::http {
 
 /// As many jobs made from one are told.
 inline constexpr std::size_t derived_max = 100;
-
-/// The latest report of a running call.
-struct StepProgress {
-  std::uint32_t permille = 0;
-  std::string note{};
-};
 
 struct JobKin {
   /// The job that undoes it; the last of them, where failed undos were gone on with.
@@ -44,7 +35,7 @@ struct JobKin {
   std::optional<BodyTrouble> trouble{};
   text::JsonText values{};                    // Its functions have set these (H7).
   std::vector<storage::JobLine> submitted{};  // They have submitted these, the newest first (H8).
-  std::map<engine::StepIndex, StepProgress> progress{};  // `kin_of` leaves it empty.
+  const runtime::ProgressBoard* progress = nullptr;  // It is borrowed. `kin_of` leaves it null.
 };
 
 /// The ids of the steps of parents that have been read, each for the tenant of its child. Keep it
@@ -53,9 +44,5 @@ using ParentSteps = std::map<std::pair<engine::JobId, std::string>, std::vector<
 
 [[nodiscard]] JobKin kin_of(storage::Reader& reader, const engine::LoadedJob& job,
                             const engine::JobState& state, ParentSteps* parents = nullptr);
-
-/// Returns the latest reports of the job's running calls. The board may be null.
-[[nodiscard]] std::map<engine::StepIndex, StepProgress> progress_of(
-    const runtime::ProgressBoard* board, const engine::JobState& job);
 
 }  // namespace stepd::http

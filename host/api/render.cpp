@@ -243,11 +243,13 @@ void write_step(JsonWriter& json, const JobState& job, StepIndex index, const Jo
   const auto* parked = std::get_if<engine::Parked>(&step.condition);
   json.member_or_null("park_reason", parked ? engine::name_of(parked->reason) : std::string_view{});
   write_error(json, "error", error_of(step));
-  if (const auto report = kin.progress.find(index); report != kin.progress.end()) {
+  const auto* running = std::get_if<engine::Running>(&step.condition);
+  const bool may_report = running != nullptr && kin.progress != nullptr;
+  if (const auto report = may_report ? kin.progress->find({job.id, running->call}) : std::nullopt) {
     json.key("progress");
     json.begin_object();
-    json.member("permille", report->second.permille);
-    json.member("note", report->second.note);
+    json.member("permille", report->permille);
+    json.member("note", report->note);
     json.end_object();
   }
   const auto loop = kin.loops.find(index);

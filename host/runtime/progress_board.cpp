@@ -32,18 +32,14 @@ std::optional<CallProgress> ProgressBoard::find(engine::CallId call) const {
   return std::nullopt;
 }
 
-std::vector<CallProgress> ProgressBoard::take_changes() {
+std::vector<CallProgress> ProgressBoard::take_changes(bool all) {
   const std::scoped_lock lock(mutex_);
   std::vector<CallProgress> changes;
-  changes.reserve(changed_.size());
-  for (const engine::CallId& call : changed_) changes.push_back(own_.at(call));
+  for (const auto& [call, progress] : own_) {
+    if (all || changed_.contains(call)) changes.push_back(progress);
+  }
   changed_.clear();
   return changes;
-}
-
-void ProgressBoard::mark_all_changed() {
-  const std::scoped_lock lock(mutex_);
-  for (const auto& [call, progress] : own_) changed_.insert(call);
 }
 
 }  // namespace stepd::runtime

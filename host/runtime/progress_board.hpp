@@ -32,10 +32,8 @@ class ProgressBoard {
   void remove_own(std::span<const engine::CallReported> ended);
   [[nodiscard]] std::optional<CallProgress> find(engine::CallId call) const;
 
-  /// Returns the reports of this host's calls that have changed since the last time.
-  [[nodiscard]] std::vector<CallProgress> take_changes();
-  /// The next `take_changes` returns the reports of all calls of this host.
-  void mark_all_changed();
+  /// Returns the reports of this host's calls that have changed since the last time, or all.
+  [[nodiscard]] std::vector<CallProgress> take_changes(bool all);
 
  private:
   using ByCall = std::map<engine::CallId, CallProgress>;

@@ -6,7 +6,8 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
 from case import (  # noqa: E402
-    Daemon, case, listen_on_port, main, require, require_in, step, submit, wait_for, wait_for_state,
+    Daemon, case, listen_on_port, main, require, require_in, shown, step, submit, wait_for,
+    wait_for_state,
 )
 from recorder import Recorder  # noqa: E402
 from webhook_sender import CONFIG, apply, sender_to, webhook, write_secret  # noqa: E402
@@ -68,6 +69,29 @@ def _(daemon: Daemon) -> None:
     sender.github("pushes", "1")
     sender.post("pushes", b"", {}, method="GET")
     require(daemon.get("/v1/status")["refusing_webhooks"] == [], "the webhook is still reported")
+
+
+@case("O5: the overview shows jobs that nobody serves and forgets repaired failures",
+      config='worker_lease = "2s"')
+def _(daemon: Daemon) -> None:
+    listen_on_port(daemon)
+    unserved = [submit(daemon, ("shop.mail",)) for _ in range(2)]
+    flaky = submit(daemon, {"steps": [step("it", "demo.flaky", {"failures": 1000}, retry={
+        "initial": "1ms", "multiplier": 100, "max": "1h"})]})
+    wait_for("three calls have failed", lambda: shown(daemon, flaky)["steps"][0]["attempts"] >= 3)
+
+    with Browser() as browser:
+        page = Page(browser)
+        page.open(at(daemon, "/"))
+        page.wait_for_text("#needs", "jobs wait for the step type shop.mail")
+        require_in(["Calls of demo.flaky fail", "oldest of 2 jobs"], page.text("#needs"))
+        look_at_all(browser, daemon, {"problems": ("/", "#needs .remedy")})
+
+        for job in (*unserved, flaky):
+            daemon.stepctl("job", "cancel", job)
+        page.visit("/")
+        page.wait_for_text("#needs", "Nothing needs attention")
+        require_calm(page)
 
 
 if __name__ == "__main__":

@@ -84,6 +84,26 @@ def _(daemon: Daemon) -> None:
         wait_for_problems(hosts)
 
 
+@case("O5: workers that have left a draining host are no problem", config=SHORT_LEASE)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    worker = RawWorker(daemon.socket, {"shop.a": {}}).join()
+    wait_for("it serves", lambda: daemon.get("/v1/workers")["pools"])
+    require(kinds(daemon) == [], kinds(daemon))
+    worker.leave()
+    wait_for_state(daemon, submit(daemon, ("shop.a",)), "waiting")
+    require(kinds(daemon) + doctor_codes(daemon) == [], "a restart counts as a problem")
+
+    daemon.stepctl("host", "drain", daemon.get("/v1/hosts")["only_host"]["name"])
+    drained_at = time.monotonic()
+
+    def is_past_restart() -> bool:
+        require(kinds(daemon) + doctor_codes(daemon) == [], doctor_codes(daemon))
+        return time.monotonic() - drained_at > RESTART_SECONDS
+
+    wait_for("the time for a restart has passed", is_past_restart, interval=0.5)
+
+
 @case("O5 G10: a webhook is refusing on all hosts until one of them accepts a delivery",
       config=CONFIG)
 def _(daemon: Daemon) -> None:
@@ -103,23 +123,17 @@ def _(daemon: Daemon) -> None:
         wait_for_problems([one, two])
 
 
-@case("O5: a broken source is a problem and asks for attention until it works", ("redis",), BROKER)
+@case("O5: a broken source is a problem until it works", ("redis",), BROKER)
 def _(daemon: Daemon) -> None:
     daemon.start()
-    job = wait_for("it has a job", lambda: daemon.get("/v1/jobs")["jobs"])[0]["id"]
 
-    def hurried() -> dict[str, Any]:
-        daemon.ask("POST", f"/v1/jobs/{job}:retry", "{}")
-        return shown(daemon, job)
-
-    wait_for("it asks for attention", lambda: hurried()["attention"])
-    require(kinds(daemon) == ["reading_job_fails"], kinds(daemon))
+    wait_for("it is reported", lambda: kinds(daemon) == ["reading_job_fails"])
+    job = daemon.get("/v1/jobs")["jobs"][0]["id"]
+    require(shown(daemon, job)["steps"][0]["attempts"] >= 3, "a short outage is a problem")
     require_in(['which reads "orders", fails', f"job why {job}"], daemon.stepctl("status").stdout)
 
     with Redis(daemon.place):
-        wait_for("it works", lambda: not hurried()["attention"])
-        require(kinds(daemon) == [], kinds(daemon))
-        require(shown(daemon, job)["steps"][0]["attempts"] == 0, "earlier failures still count")
+        wait_for("it works", lambda: kinds(daemon) == [])
 
 
 @case("N7: the progress of a call reaches the followers and job show on every host")

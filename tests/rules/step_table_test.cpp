@@ -269,6 +269,28 @@ TEST_CASE("C5: a compensation is retried without end and flagged after ten attem
   CHECK(course.step("a") == "retrying (compensate), done, 10");
 }
 
+TEST_CASE("O5: the job of a source is flagged after ten failures in a row until a call works",
+          "[engine]") {
+  Course course({plain("a")});
+  auto definition = std::make_shared<JobDefinition>(*course.job.definition);
+  definition->name = "inbox";
+  definition->is_own = true;
+  course.job.definition = definition;
+  const auto fail = [&course](int times) {
+    for (; times > 0; --times) course.run("a", ends(OutcomeKind::retry)).wake("a");
+  };
+
+  fail(9);
+  course.run("a", sleeps(1s)).wake("a");
+  fail(9);
+  CHECK_FALSE(course.state("a").attention);
+  fail(1);
+  CHECK(course.state("a").attention);
+
+  course.run("a", sleeps(1s));
+  CHECK_FALSE(course.state("a").attention);
+}
+
 TEST_CASE("C5: a compensation that is given up parks and an operator decides", "[engine]") {
   const auto parked_compensation = [] {
     Course course({saga("a"), plain("b")});

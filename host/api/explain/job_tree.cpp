@@ -262,7 +262,7 @@ class TreeWriter {
   void write_run(std::string_view name, const TreeJob& job) {
     const JobKin kin{.children = job.loaded.mail.children,
                      .imported_at = job.loaded.imported_at,
-                     .progress = progress_of(progress_, job.state)};
+                     .progress = progress_};
     json_.key(name);
     json_.begin_object();
     json_.member(

@@ -4,7 +4,6 @@
 #include <span>
 #include <utility>
 
-#include "host/api/search/reruns.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/tags.hpp"
@@ -66,12 +65,6 @@ bool has_removed_success(const Scope& scope, const StoredDefinition& row,
   return false;  // The job has failed, even if its definition cannot be read.
 }
 
-/// A rerun that still runs has repaired nothing yet. One that has been removed may have.
-bool is_repaired_by_rerun(storage::Survey& survey, engine::JobId failed) {
-  const auto rerun = Reruns(survey, {failed}).replacing(failed);
-  return rerun && rerun->word.value_or(engine::JobWord::succeeded) == engine::JobWord::succeeded;
-}
-
 std::vector<FailedJobs> failed_jobs_among(const Scope& scope,
                                           std::span<const StoredDefinition> schedules) {
   std::vector<FailedJobs> found;
@@ -82,7 +75,6 @@ std::vector<FailedJobs> failed_jobs_among(const Scope& scope,
     const auto failed =
         std::ranges::find(ends, true, &storage::JobEnd::has_succeeded) - ends.begin();
     if (failed == 0 || has_removed_success(scope, schedules[at], ends.front().job)) continue;
-    if (is_repaired_by_rerun(*scope.settings.survey, ends.front().job)) continue;
     found.push_back({schedules[at].key, static_cast<std::size_t>(failed), ends.front().job});
   }
   return found;

@@ -27,8 +27,7 @@ std::string encode_report(const std::vector<runtime::CallProgress>& calls,
 }  // namespace
 
 HostReports::HostReports(Parts parts) : at_(parts) {
-  if (at_.member == nullptr) return;
-  at_.member->on_report([this](std::string_view report) { receive(report); });
+  if (at_.member != nullptr) at_.member->on_report([this](auto report) { receive(report); });
 }
 
 void HostReports::start() {
@@ -83,19 +82,16 @@ void HostReports::adopt_posts() {
 
 /// Adopted posts are sent on too, so a refusal outlasts a rolling restart.
 void HostReports::send_changes() {
-  std::vector<engine::Epoch> others = at_.member->other_hosts();
-  if (others != informed_) {
-    informed_ = std::move(others);
-    sent_.clear();
-    at_.progress.mark_all_changed();
-  }
+  const std::vector<engine::Epoch> others = at_.member->other_hosts();
+  const bool sends_all = std::exchange(informed_, others) != others;
+  if (sends_all) sent_.clear();
   if (informed_.empty()) return;
   http::Webhooks::LastPosts posts = at_.webhooks.last_posts();
   const http::Webhooks::LastPosts before = std::exchange(sent_, posts);
   std::erase_if(posts, [&before](const auto& each) {
     return before.contains(each.first) && before.at(each.first) == each.second;
   });
-  const std::vector<runtime::CallProgress> calls = at_.progress.take_changes();
+  const std::vector<runtime::CallProgress> calls = at_.progress.take_changes(sends_all);
   if (!calls.empty() || !posts.empty()) at_.member->report(encode_report(calls, posts));
 }
 

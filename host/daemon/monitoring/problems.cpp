@@ -13,10 +13,6 @@
 namespace stepd::daemon {
 namespace {
 
-std::string backlog_of_need(std::string_view needs) {
-  return engine::backlog_key(std::string(engine::needed_type(needs)), engine::needed_label(needs));
-}
-
 std::vector<std::string> offered_backlogs(const engine::Catalogue& catalogue) {
   std::vector<std::string> backlogs;
   const auto add = [&backlogs](const engine::StepType& build) {
@@ -82,20 +78,26 @@ std::vector<http::Finding> Problems::list(Report report) {
 /// A pool stays in the catalogue for the same time after its last worker (U2).
 engine::Duration Problems::restart_time() const { return 3 * at_.config.snapshot()->worker_lease; }
 
-/// While all hosts drain, their workers take no calls, so the last catalogue before that counts.
+/// While all hosts drain, their workers take no calls, so what was offered before still counts.
 void Problems::follow_catalogue() {
   const bool is_planned = at_.are_all_hosts_draining();
   const engine::SteadyPoint now = at_.host.now().steady;
   const engine::SteadyPoint long_ago = now - restart_time();
   const std::scoped_lock lock(mutex_);
+  if (is_planned) {
+    for (auto& [backlog, until] : offered_until_) until = now;
+    return;
+  }
   std::erase_if(offered_until_, [long_ago](const auto& each) { return each.second < long_ago; });
   auto current = at_.host.catalogue();
-  if (is_planned || current == catalogue_) return;
+  if (current == catalogue_) return;
   for (const std::string& backlog : offered_backlogs(*catalogue_)) offered_until_[backlog] = now;
   catalogue_ = std::move(current);
 }
 
-bool Problems::was_offered_lately(const std::string& backlog) {
+bool Problems::was_offered_lately(std::string_view needs) {
+  const std::string type(engine::needed_type(needs));
+  const std::string backlog = engine::backlog_key(type, engine::needed_label(needs));
   const std::scoped_lock lock(mutex_);
   return is_offered(*catalogue_, backlog) || offered_until_.contains(backlog);
 }
@@ -116,7 +118,7 @@ std::vector<http::Finding> Problems::unserved_backlogs(Report report) {
   std::vector<http::Finding> findings;
   for (const storage::BacklogLine& line : lines) {
     if (line.type.starts_with(engine::quota_need) || is_offered(*catalogue, line.type)) continue;
-    if (was_offered_lately(backlog_of_need(line.type))) continue;
+    if (was_offered_lately(line.type)) continue;
     // An autoscaler may start the first worker only when a job waits.
     const bool is_young = now.wall - engine::created_at(line.oldest) < restart;
     if (is_young && report == Report::if_lasting) continue;

@@ -51,7 +51,7 @@ class Problems {
   [[nodiscard]] std::vector<http::Finding> refusing_webhooks() const;
   /// Notes what the catalogue has offered until now, so that a restart of workers is no problem.
   void follow_catalogue();
-  [[nodiscard]] bool was_offered_lately(const std::string& backlog);
+  [[nodiscard]] bool was_offered_lately(std::string_view needs);
   [[nodiscard]] engine::Duration restart_time() const;
 
   const Parts at_;
