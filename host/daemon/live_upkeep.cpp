@@ -139,7 +139,11 @@ std::vector<http::Finding> LiveUpkeep::examine(bool is_deep) {
 
 http::RetentionReport LiveUpkeep::retention() { return at_.retention.report(); }
 
-std::vector<http::Finding> LiveUpkeep::problems() { return at_.problems.list(Report::if_lasting); }
+std::vector<http::Finding> LiveUpkeep::problems() {
+  // The status must still answer, since it reports the damage.
+  if (at_.host.health().store_damaged) return {};
+  return at_.problems.list(Report::if_lasting);
+}
 
 http::ConfigReload LiveUpkeep::reload() { return at_.reloader.reload(); }
 
