@@ -6,6 +6,7 @@
 #include "host/api/routes.hpp"
 #include "host/api/search/reruns.hpp"
 #include "host/api/search/tenants.hpp"
+#include "host/api/workers/worker_reasons.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/names.hpp"
@@ -171,6 +172,10 @@ Answer show_job(const Scope& scope, Request& request) {
   const engine::JobState job = engine::fold(loaded);
   JobKin kin = kin_of(scope.host.reader(), loaded, job);
   kin.progress = scope.settings.progress;
+  for (const engine::StepIndex step : job.progress.active) {
+    std::string worker = running_worker(scope.settings.workers, job, step);
+    if (!worker.empty()) kin.running_on.emplace(step, std::move(worker));
+  }
   return Reply{.body = job_json(job, engine::word_of(job, loaded.head), kin,
                                 scope.settings.limits.output_bytes_max)};
 }

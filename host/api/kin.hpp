@@ -36,6 +36,7 @@ struct JobKin {
   text::JsonText values{};                    // Its functions have set these (H7).
   std::vector<storage::JobLine> submitted{};  // They have submitted these, the newest first (H8).
   const runtime::ProgressBoard* progress = nullptr;  // It is borrowed. `kin_of` leaves it null.
+  std::map<engine::StepIndex, std::string> running_on{};  // These workers have the steps' calls.
 };
 
 /// The ids of the steps of parents that have been read, each for the tenant of its child. Keep it

@@ -240,6 +240,11 @@ void write_step(JsonWriter& json, const JobState& job, StepIndex index, const Jo
   json.member_or_null("waits_for", waits_for(step));
   if (const auto label = engine::label_of(job, index); !label.empty())
     json.member("runs_on", label);
+  if (const auto running = kin.running_on.find(index); running != kin.running_on.end()) {
+    json.member("worker", running->second);
+  } else if (step.ran_on && !engine::is_in_call(step)) {
+    json.member("worker", step.ran_on->last);
+  }
   const auto* parked = std::get_if<engine::Parked>(&step.condition);
   json.member_or_null("park_reason", parked ? engine::name_of(parked->reason) : std::string_view{});
   write_error(json, "error", error_of(step));

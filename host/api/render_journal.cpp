@@ -34,6 +34,11 @@ class EntryText {
     json_.member("runs_on", entry.runs_on);
   }
 
+  void operator()(const engine::AvoidanceEnded& entry) {
+    type("avoidance_ended");
+    step(entry.step);
+  }
+
   void operator()(const engine::CallStarted& entry) {
     type("call_started");
     step(entry.step);
@@ -52,6 +57,7 @@ class EntryText {
     json_.member("output", without_dtm_secrets(entry.output, steps_.dtm));
     write_error(json_, "error", entry.error);
     usage(entry.used);
+    if (!entry.worker.empty()) json_.member("worker", entry.worker);
   }
 
   void operator()(const engine::StepMoved& entry) {

@@ -54,7 +54,8 @@ template <class T, class... Ts>
 concept OneOf = (std::same_as<std::remove_const_t<T>, Ts> || ...);
 
 template <class A, OneOf<Limits, CallId, StoreName, EarlierOutput, CallRequest, Outcome, StepBlob,
-                         ChildOutcome, StepType, Connector, Hears, Publish, TimeoutWish>
+                         ChildOutcome, StepType, Connector, Hears, Publish, TimeoutWish,
+                         BarredWorkers, WorkerKey>
                        T>
 void fields(A& archive, T& value) {
   contained::each_field(archive, value);

@@ -442,7 +442,7 @@ Ended Daemon::end(const End& end) {
   server_.close_workers();
   standing_jobs_.stop();
   scheduler_.stop();
-  workers_.functions().stop();
+  workers_.stop();
   const bool all_over =
       calls_over && tested_.end(grace_left()) && connections_.wait_until_idle(grace_left());
   if (end.why == End::Why::assertion_failed) return Ended::assertion_failed;

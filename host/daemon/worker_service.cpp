@@ -1,7 +1,9 @@
 #include "host/daemon/worker_service.hpp"
 
 #include <algorithm>
+#include <chrono>
 #include <iterator>
+#include <set>
 #include <utility>
 
 #include "host/daemon/functions/hello_gate.hpp"
@@ -9,6 +11,11 @@
 #include "host/workers/worker_lines.hpp"
 
 namespace stepd::daemon {
+namespace {
+
+constexpr engine::Duration drains_read_every = std::chrono::seconds(1);
+
+}  // namespace
 
 WorkerService::WorkerService(const Config& config, cluster::Member* member,
                              runtime::AttemptRunner& local,
@@ -46,9 +53,47 @@ workers::HostState WorkerService::host_state() const {
   return is_draining && state == HostState::serving ? HostState::draining : state;
 }
 
+void WorkerService::open() {
+  follow_drains();
+  state_ = workers::HostState::serving;
+  if (member_ == nullptr) return;
+  drains_reader_.start([this] {
+    try {
+      follow_drains();
+      return drains_read_every;
+    } catch (const storage::StoreError&) {
+      return 2 * drains_read_every;
+    }
+  });
+}
+
+void WorkerService::follow_drains() {
+  const std::scoped_lock lock(drains_mutex_);
+  const std::uint64_t revision = host_.reader().definitions_revision();
+  if (revision == drains_revision_) return;
+  std::set<std::string> names;
+  for (auto& row : host_.reader().definitions_of_kind(engine::DefinitionKind::worker))
+    names.insert(std::move(row.key.name));
+  hub_.set_drained(std::move(names));
+  drains_revision_ = revision;
+}
+
+std::string WorkerService::worker_of(const engine::CallId& call) const {
+  if (std::string name = hub_.worker_of(call); !name.empty() || member_ == nullptr) return name;
+  for (const workers::WorkerLine& line : list()) {
+    if (std::ranges::count(line.running, call, &workers::RunningCall::id) != 0) return line.name;
+  }
+  return {};
+}
+
 void WorkerService::drain() {
   state_ = workers::HostState::stopping;
   hub_.begin_stop();
+}
+
+void WorkerService::stop() {
+  drains_reader_.request_stop();
+  functions_.stop();
 }
 
 void WorkerService::offer(runtime::LiveHost::Plugins plugins) {

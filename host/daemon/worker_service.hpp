@@ -3,6 +3,8 @@
 #include <atomic>
 #include <memory>
 #include <mutex>
+#include <optional>
+#include <string>
 #include <vector>
 
 #include "host/cluster/member.hpp"
@@ -23,16 +25,20 @@ class WorkerService final : public workers::Workers {
   [[nodiscard]] workers::WorkerHub& hub() { return hub_; }
   [[nodiscard]] FunctionRegistry& functions() { return functions_; }
   [[nodiscard]] workers::HostState host_state() const;
-  /// Admits workers, once the host has started.
-  void open() { state_ = workers::HostState::serving; }
+  /// Admits workers, once the host has started. Throws StoreError.
+  void open();
   /// Asks the workers to leave, because the host is about to stop (U7).
   void drain();
+  /// Ends the threads that use the store. Call it after the host has stopped.
+  void stop();
   /// The plugins have changed.
   void offer(runtime::LiveHost::Plugins plugins);
 
   [[nodiscard]] std::unique_ptr<workers::Receiver> connect(
       workers::Grant grant, std::shared_ptr<workers::Link> link) override;
   [[nodiscard]] std::vector<workers::WorkerLine> list() const override;
+  [[nodiscard]] std::string worker_of(const engine::CallId& call) const override;
+  void follow_drains() override;
   [[nodiscard]] workers::SilentCalls silent_calls() override { return hub_.silent_calls(); }
 
  private:
@@ -53,6 +59,10 @@ class WorkerService final : public workers::Workers {
 
   FunctionRegistry functions_;
   workers::WorkerHub hub_;
+
+  std::mutex drains_mutex_;  // It guards the next, and keeps the readings in their order.
+  std::optional<std::uint64_t> drains_revision_;
+  cluster::PeriodicThread drains_reader_;  // It runs only on a shared store.
 };
 
 }  // namespace stepd::daemon

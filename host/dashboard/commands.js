@@ -193,7 +193,7 @@ export function definitionCommand(kind, verb, name, key = "") {
   const path = `/v1/${kind}s/${encodeURIComponent(name)}`;
   const fieldsOf = ({ from, to, force, even_if_busy: evenIfBusy, reason }) =>
     ({ from: instantOf(from), to: instantOf(to), force: force ?? evenIfBusy, key, reason });
-  const typed = kind === "limit" || kind === "host" ? hostLine : line;
+  const typed = ["limit", "host", "worker"].includes(kind) ? hostLine : line;
   return {
     line: (values) => typed([kind, verb, name], Object.fromEntries(
       Object.entries(fieldsOf(values)).map(([field, value]) => [`--${field}`, value]))),

@@ -55,6 +55,7 @@ function factsOf(step) {
     step.workflow_function &&
       say("function.operations", { n: step.entry?.iterations?.started ?? 0 }),
     !step.hasBodies && say("step.calls", { n: step.calls, attempts: number(step.attempts) }),
+    step.worker && say("step.worker", { name: step.worker }),
     step.waits_for && say("step.waits_for", { key: step.waits_for })].filter(Boolean).join(" · ");
 }
 
@@ -69,6 +70,7 @@ function callsTable({ ownCalls: calls, workflow_function: isFunction }, scale) {
       ["phase", "", (call) => word("phase", call.phase)],
       ["started", "nowrap", (call) => moment(new Date(call.from).toISOString())],
       ["took", "n", (call) => span((call.to ?? scale.end) - call.from)],
+      rows.some(({ worker }) => worker) && ["worker", "", ({ worker }) => worker],
       ["outcome", "wide", (call) => clamped(
         make("span", { class: toneOfCall(call) }, outcomeOfCall(call)), " ",
         errorLine(call.error))]] }));

@@ -12,7 +12,7 @@ const TICK_LENGTHS = [[1, 1, 2, 5, 10, 20, 50, 100, 200, 500], [1000, 1, 2, 5, 1
   [60_000, 1, 2, 5, 10, 15, 30], [3_600_000, 1, 2, 3, 6, 12], [86_400_000, 1, 2, 5, 10, 30, 100]]
   .flatMap(([unit, ...counts]) => counts.map((count) => count * unit));
 
-/** By step, from the rows of the journal: [{call, phase, from, to, outcome, error}]. */
+/** By step, from the rows of the journal: [{call, phase, from, to, outcome, error, worker}]. */
 export function callsIn(rows) {
   const calls = new Map();
   for (const row of rows) {
@@ -27,7 +27,8 @@ export function callsIn(rows) {
       }
       const call = own.findLast((each) => each.call === entry.call && each.to === null);
       if (!call) continue;
-      Object.assign(call, { to: at, outcome: entry.outcome, error: entry.error });
+      Object.assign(call, { to: at, outcome: entry.outcome, error: entry.error,
+        worker: entry.worker });
       const ran = spanOf(entry.used?.ran);
       if (ran !== null) call.from = Math.min(call.from, at - ran);
     }

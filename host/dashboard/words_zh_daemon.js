@@ -31,7 +31,7 @@ export default {
   "park.bad_input": "其参数未通过 Worker 的校验",
   "park.workflow_changed": "工作流函数的代码与其历史记录不再相符", "park.unknown": "原因未知",
   "entry.submitted": "已提交", "entry.snapshot_completed": "步骤类型已确定",
-  "entry.label_resolved": "Worker 标签已确定",
+  "entry.label_resolved": "Worker 标签已确定", "entry.avoidance_ended": "不再等待其他 Worker",
   "entry.arguments_resolved": "参数已确定", "entry.call_started": "调用开始",
   "entry.call_ended": "调用结束", "entry.step_moved": "步骤状态改变",
   "entry.attention_raised": "需要人工处理", "entry.turned_back": "任务回滚",

@@ -1,25 +1,34 @@
 // Workers, their pools, and the jobs that wait for a step type.
 
-import { ALL_TENANTS, ofTenant, read } from "./access.js";
+import { ALL_TENANTS, hasRole, ofTenant, read } from "./access.js";
 import { make } from "./dom.js";
 import { number, say } from "./language.js";
 import { stateMark } from "./marks.js";
 import { readFunctions, typeName } from "./plugins.js";
 import { dataTable, emptyNote } from "./tables.js";
 import { distance } from "./times.js";
+import { askAboutDefinition, verbButton } from "./verb_dialog.js";
 
 /**
  * @typedef {{pool: string, build: ?string, state: string, slots: number, calls: number,
  *   step_types: string[], labels?: string[]}} Capacity Workers and pools share these fields.
  * @typedef {Capacity & {name: string, host: ?string, actor: string, address: string,
- *   connected_at: string, warnings: string[], capacity: number, suspect_calls: number}} Worker
+ *   connected_at: string, warnings: string[], capacity: number, suspect_calls: number,
+ *   drained: boolean, resting: string[], running: Call[], failures: Call[],
+ *   plugin: ?{name: string, version: string, sha256: string},
+ *   refusals: {file: string, reason: string}[]}} Worker
+ * @typedef {{job: string, tenant: string, step: string, type: string, started_at?: string,
+ *   at?: string, code?: string}} Call
+ * @typedef {import("./definitions.js").PageContext} PageContext
  * @typedef {{type: string, label?: string, waits_for: string, jobs: number,
  *   oldest_created_at: ?string}} Backlog
  */
 
 /** @type {Object<string, string>} Workers, pools and backlogs borrow the marks of these states. */
 const WORKER_MARKS = { connected: "running", draining: "waiting", disconnected: "failed",
-  serving: "running", vacant: "cancelled", slot: "queued" };
+  serving: "running", vacant: "cancelled", slot: "queued", drained: "paused" };
+
+const CALLS_PER_WORKER = 10;
 
 /** @param {string} state */
 function workerMark(state) {
@@ -46,16 +55,67 @@ function workerLoad(worker) {
     worker.suspect_calls > 0 && note(say("workers.suspects", { n: worker.suspect_calls }))];
 }
 
-/** @param {Worker[]} rows */
-function workerTable(rows) {
+/** @param {Worker} worker */
+function workerState({ state, resting, drained, calls }) {
+  if (resting.length > 0) return workerMark("resting");
+  return workerMark(drained && state === "draining" && calls === 0 ? "drained" : state);
+}
+
+/** @param {Worker} worker */
+function workerName({ name, warnings, refusals, resting }) {
+  const texts = [...warnings, ...refusals.map(({ file, reason }) => `${file}: ${reason}`)];
+  return [name, texts.map((text) => make("div", { class: "warning", lang: "en" }, text)),
+    resting.length > 0 &&
+      make("div", { class: "warning" }, say("workers.resting", { types: resting.join(", ") }))];
+}
+
+/** @param {Worker} worker */
+function workerBuild(worker) {
+  const { plugin } = worker;
+  if (!plugin) return poolName(worker);
+  return [poolName({ ...worker, build: null }), make("div", {},
+    `${plugin.name} ${plugin.version} `, make("code", {}, plugin.sha256.slice(0, 8)))];
+}
+
+/** @param {string} name @param {boolean} isDrained @param {PageContext} page */
+function drainButton(name, isDrained, page) {
+  const verb = isDrained ? "resume" : "drain";
+  return verbButton("definition_verb", verb, hasRole("operate") ? null : "no.role",
+    () => askAboutDefinition("worker", verb, name, page));
+}
+
+/** @param {Worker[]} rows @param {PageContext} page */
+function workerTable(rows, page) {
   return dataTable({ rows, words: "workers", idOf: (each) => `${each.name} ${each.connected_at}`,
-    columns: [["state", "", ({ state }) => workerMark(state)],
-      ["name", "name", (/** @type {Worker} */ { name, warnings }) =>
-        [name, warnings.map((text) => make("div", { class: "warning", lang: "en" }, text))]],
-      ["calls", "n", workerLoad], ["pool", "name", poolName],
+    columns: [["state", "", workerState], ["name", "name", workerName],
+      ["calls", "n", workerLoad], ["pool", "name", workerBuild],
       rows.some(({ host }) => host) && ["host", "", ({ host }) => host],
       ["access", "", ({ actor, address }) => `${actor} · ${address}`],
-      ["connected", "n", (each) => distance(each.connected_at)]] });
+      ["connected", "n", (each) => distance(each.connected_at)],
+      ["", "act", ({ name, drained }) => drainButton(name, drained, page)]] });
+}
+
+/** @param {Worker[]} all @param {"running" | "failures"} list */
+function callSection(all, list) {
+  const calls = all.flatMap((worker) => worker[list].slice(0, CALLS_PER_WORKER)
+    .map((call) => ({ ...call, name: worker.name })));
+  /** @param {Call} call */
+  const idOf = (call) => `${call.job} ${call.step} ${call.at ?? ""}`;
+  const rows = [...new Map(calls.map((call) => [idOf(call), call])).values()];
+  return rows.length > 0 && make("section", { id: list }, make("h2", {}, say(`workers.${list}`)),
+    dataTable({ rows, words: "workers", idOf, columns: [["name", "name", ({ name }) => name],
+      ["step", "name", ({ job, tenant, step }) =>
+        make("a", { href: ofTenant(tenant, `/jobs/${job}`) }, step)],
+      ["type", "wide", ({ type }) => type],
+      list === "failures" && ["code", "", ({ code }) => make("code", {}, code)],
+      [list === "failures" ? "failed" : "since", "n", (call) =>
+        distance(call.at ?? call.started_at)]] }));
+}
+
+/** @param {string[]} drained @param {Worker[]} all @param {PageContext} page */
+function absentDrains(drained, all, page) {
+  return drained.filter((name) => !all.some((worker) => worker.name === name)).map((name) =>
+    make("p", {}, say("workers.absent", { name }), " ", drainButton(name, true, page)));
 }
 
 /** @param {Capacity[]} rows @param {Set<string>} functions */
@@ -81,18 +141,23 @@ function backlogTable(rows) {
       ["oldest", "n", ({ oldest_created_at: time }) => time && distance(time)]] });
 }
 
-export function workers() {
+/** @param {PageContext} page */
+export function workers(page) {
   return {
     title: () => say("nav.workers"),
     every: () => 2000,
     load: () => Promise.all([read("/v1/workers"), readFunctions()]),
-    /** @param {[{workers: Worker[], pools: Capacity[], backlogs: Backlog[]}, Set<string>]} given */
-    draw: ([{ workers: all, pools, backlogs }, functions]) => [make("h1", {}, say("nav.workers")),
+    /** @param {[{workers: Worker[], drained: string[], pools: Capacity[], backlogs: Backlog[]},
+     *   Set<string>]} given */
+    draw: ([{ workers: all, drained, pools, backlogs }, functions]) => [
+      make("h1", {}, say("nav.workers")),
       make("section", { id: "workers" },
-        all.length === 0 ? emptyNote(say("workers.none")) : workerTable(all)),
+        all.length === 0 ? emptyNote(say("workers.none")) : workerTable(all, page),
+        absentDrains(drained, all, page)),
       pools.length > 0 && make("section", { id: "pools" },
         make("h2", {}, say("workers.pools")), poolTable(pools, functions)),
       make("section", { id: "backlogs" }, make("h2", {}, say("workers.backlogs")),
-        backlogs.length === 0 ? emptyNote(say("workers.no_backlog")) : backlogTable(backlogs))],
+        backlogs.length === 0 ? emptyNote(say("workers.no_backlog")) : backlogTable(backlogs)),
+      callSection(all, "running"), callSection(all, "failures")],
   };
 }

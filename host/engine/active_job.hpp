@@ -75,6 +75,7 @@ struct WorkerUse {
   bool must_stay = false;          // Something else keeps it in memory.
   bool is_in_backlog = false;      // It is set aside with this turn's record.
   bool is_outside_window = false;  // Only workers keep it in memory.
+  bool was_handed_over = false;    // It came with a ready retry, as from another host (U20).
   // The job starts no call before this time, so that it can still pass to its worker's host (U17).
   SteadyPoint reserved_until{};
   bool is_wanted = false;  // Another host has asked for it since it was reserved.

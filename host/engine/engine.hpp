@@ -178,6 +178,15 @@ struct HostsChanged {
   bool some_ended = false;   // what they were to do at a later time falls to the others
 };
 
+/// The slots of one worker, which calls may be barred from (U20).
+struct WatchedSlots {
+  WorkerKey worker{};
+  std::size_t slots = 0;
+  std::size_t calls = 0;  // The quick ones are not among them.
+  std::size_t quick_calls = 0;
+  friend auto operator<=>(const WatchedSlots&, const WatchedSlots&) = default;
+};
+
 /// What the workers of one pool on this host can take (U3).
 struct PoolSlots {
   ModuleHash pool{};
@@ -189,6 +198,7 @@ struct PoolSlots {
   std::size_t suspects_max = 1;  // So many calls of suspects may be under way (U10).
   bool is_for_turns = false;     // A pool has a second entry if turns have their own slots (U11).
   bool has_call_leases = false;  // A worker of the pool gives each call a lease of its own (U15).
+  std::vector<WatchedSlots> watched{};  // These are part of `slots`, and are sorted.
   friend bool operator==(const PoolSlots&, const PoolSlots&) = default;
 };
 

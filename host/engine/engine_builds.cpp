@@ -2,23 +2,44 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/engine/engine_state.hpp"
+#include "host/model/worker_pool.hpp"
+#include "host/rules/label_choice.hpp"
 #include "host/rules/label_rules.hpp"
+#include "host/rules/pool_rules.hpp"
 #include "host/rules/withdrawn_builds.hpp"
 
 /// Builds that come and go (J8), and handing a job to the host that has its build (N8).
 namespace stepd::engine {
 
+namespace {
+
+/// Workers come, go and rest without changing which builds there are.
+Catalogue without_members(Catalogue catalogue) {
+  for (auto& [name, type] : catalogue.types) type.workers.members.clear();
+  for (auto& [name, builds] : catalogue.earlier) {
+    for (EarlierBuild& build : builds) build.type.workers.members.clear();
+  }
+  return catalogue;
+}
+
+}  // namespace
+
 void Engine::State::on(CatalogueChanged& event) {
-  const auto before = std::exchange(catalogue, std::move(event.catalogue));
-  for (const auto& [name, type] : catalogue->types) {
-    const StepType* known = before->find(name);
+  if (offered_labels(*catalogue) != offered_labels(*event.catalogue))
+    types_to_offer.emplace(label_choice_need);
+  const Catalogue before = without_members(*catalogue);
+  const Catalogue after = without_members(*event.catalogue);
+  catalogue = std::move(event.catalogue);
+  for (const auto& [name, type] : after.types) {
+    const StepType* known = before.find(name);
     if (!known || *known != type) offer_type(name);
   }
-  for (const auto& [name, builds] : catalogue->earlier) {
-    if (!std::ranges::equal(before->earlier_builds(name), builds)) offer_type(name);
+  for (const auto& [name, builds] : after.earlier) {
+    if (!std::ranges::equal(before.earlier_builds(name), builds)) offer_type(name);
   }
   workers.set_catalogue(*catalogue);
-  pools_expected_until = now.steady + settings.worker_lease;
+  if (before != after) pools_expected_until = now.steady + settings.worker_lease;
+  if (!std::exchange(worker_targets, {}).empty()) window.note_store_grew();
   update_foreign_targets();
   subscribe_plugins();
   for (auto& [id, active] : jobs) {
@@ -36,6 +57,8 @@ void Engine::State::offer_type(const std::string& name) {
 std::string Engine::State::need_of(const JobState& job, StepIndex step) const {
   if (lacks_labelled_worker(job, step, *catalogue)) return backlog_key(job, step);
   const std::string& type = job.definition->steps[step].type;
+  if (lacks_label_choice(job, step, *catalogue))
+    return backlog_key(type, label_pattern_of(job, step));
   const StepType* loaded = catalogue->find(type);
   return loaded != nullptr && loaded->pool == PoolState::serving ? other_build_of(type) : type;
 }
@@ -43,7 +66,7 @@ std::string Engine::State::need_of(const JobState& job, StepIndex step) const {
 /// The step that has waited longest chooses the next host. Each host first calls the steps that are
 /// ready for it, so every hand-over is followed by progress. A step that waits for a permit chooses
 /// none: no host could call it.
-void Engine::State::plan_hand_over(ActiveJob& active) const {
+void Engine::State::plan_hand_over(ActiveJob& active) {
   const JobState& job = active.state();
   IndexSet ready_here;
   std::optional<StepIndex> oldest;
@@ -59,8 +82,13 @@ void Engine::State::plan_hand_over(ActiveJob& active) const {
     return;
   }
   if (!active.hand_over) active.hand_over = HandOver{.last_calls = std::move(ready_here)};
-  active.hand_over->target =
-      target_of(*build_for(job, *oldest, *catalogue), !may_use_withdrawn_build(job, *oldest));
+  const StepType& build = *build_for(job, *oldest, *catalogue);
+  std::uint64_t& target = active.hand_over->target;
+  target = target_of(build, !may_use_withdrawn_build(job, *oldest));
+  if (build.elsewhere) return;
+  // This host has the pool, but only workers that are barred from the call (U20).
+  target ^= choose_pools(job, *oldest, *catalogue).worker_elsewhere.value >> 1U;
+  worker_targets.insert(target);
 }
 
 /// Jobs that were left to a host that has gone may be claimed now.

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "host/engine/engine_state.hpp"
@@ -78,7 +79,7 @@ void Engine::State::ask_store() {
   std::optional<ClaimJobs> ask = window.next_claim(now.steady);
   if (!ask) return;
   ask->held = tenants.held();
-  ask->foreign_targets = foreign_targets;
+  std::ranges::set_union(foreign_targets, worker_targets, std::back_inserter(ask->foreign_targets));
   if (const auto& quotas = tenants.quotas()) {
     ask->quotas =
         std::make_shared<const ClaimQuotas>(ClaimQuotas{.quotas = quotas, .steps_per_call = 0});

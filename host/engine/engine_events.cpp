@@ -6,6 +6,7 @@
 #include "host/rules/derived_job.hpp"
 #include "host/rules/label_rules.hpp"
 #include "host/rules/rules.hpp"
+#include "host/rules/sick_workers.hpp"
 #include "host/rules/why.hpp"
 
 namespace stepd::engine {
@@ -474,6 +475,7 @@ std::optional<LoadedJob> Engine::State::take_in(LoadedJob loaded) {
     }
     active.was_set_aside(due, loaded.head.wait);
   }
+  active.worker_use.was_handed_over = catalogue->has_other_hosts && has_ready_retry(active.state());
   active.head_on_record = std::move(loaded.head);
   active.permits.load(loaded.mail.permits);
   touch(active);

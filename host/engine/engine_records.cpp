@@ -9,6 +9,7 @@
 #include "host/model/tags.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/function_rules.hpp"
+#include "host/rules/label_choice.hpp"
 #include "host/rules/label_rules.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/rules.hpp"
@@ -166,8 +167,9 @@ void Engine::State::follow_up(ActiveJob& active) {
     const StepState& state = active.state().steps[step];
     if (!std::holds_alternative<Ready>(state.condition) || active.is_queued(step)) continue;
     if (awaits_condition(active.state(), step)) continue;
-    if (obstacle(active.state(), step, *catalogue) != Obstacle::none) continue;
-    if (!is_called_here(active, step)) continue;
+    const Obstacle found = obstacle(active.state(), step, *catalogue);
+    if (found == Obstacle::elsewhere && !active.hand_over) plan_hand_over(active);
+    if (found != Obstacle::none || !is_called_here(active, step)) continue;
     if (is_for_workers(active.state(), step)) {
       if (!active.permits.waits(step)) for_workers.push_back(step);
       continue;
@@ -219,7 +221,7 @@ void Engine::State::start_plugin_calls() {
 }
 
 void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType* pool,
-                               const WorkerSlots::Slot& slot) {
+                               const WorkerSlots::Slot& slot, const Rare<BarredWorkers>& barred) {
   auto records = active.tallies ? tallied_records(active, step) : nullptr;
   Entries entries = start(active.state(), step, rulebook(), pool);
   if (auto* call = std::get_if<CallStarted>(&entries.back())) {
@@ -254,6 +256,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   if (pool != nullptr) {
     complete_for_worker(*request, active.state(), settings);
     workers.take(slot, *request);
+    if (barred) request->barred = barred;
   } else {
     request->lease_extension = job.steps[step].worker.lease;
     // Quick calls are sent ahead as they are, before anybody could put a secret in.
@@ -475,6 +478,7 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
       if (waits_for_slot && (job.gate || !is_for_workers(job, step))) need = quota_need;
       if (head.needs.empty()) head.needs = need;
       if (head.needs != need) also_needs.insert(std::move(need));
+      if (has_open_label_choice(job, step)) also_needs.emplace(label_choice_need);
     }
     lacks_permit = lacks_permit || waits_for_permit;
     can_go_on = can_go_on || (is_callable && !waits_for_slot) || is_in_call(state);

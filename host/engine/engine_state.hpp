@@ -259,7 +259,7 @@ struct Engine::State {
       return false;
     return !active.hand_over || active.hand_over->last_calls.contains(step);
   }
-  void plan_hand_over(ActiveJob& active) const;
+  void plan_hand_over(ActiveJob& active);
   void update_foreign_targets();
   /// Makes the jobs due that wait for this type. Its backlog stays, if it is a type of workers.
   void offer_type(const std::string& name);
@@ -313,7 +313,7 @@ struct Engine::State {
   void start_plugin_calls();
   /// A call on a worker comes with its pool and a free slot.
   void start_call(ActiveJob& active, StepIndex step, const StepType* pool = nullptr,
-                  const WorkerSlots::Slot& slot = {});
+                  const WorkerSlots::Slot& slot = {}, const Rare<BarredWorkers>& barred = {});
   void record(ActiveJob& active);
   void record_new(ActiveJob& active, JobHead head, bool claimed);
   void record_change(ActiveJob& active, std::optional<JobHead> head, bool release);
@@ -366,7 +366,8 @@ struct Engine::State {
             settings.attention_after,
             settings.crashes_max,
             settings.limits.args_bytes_max,
-            settings.simulates_waits};
+            settings.simulates_waits,
+            &label_turns};
   }
   [[nodiscard]] bool has_call_alive(JobId id) const;
   /// By the wall clock as it goes now; of a job that has one.
@@ -400,6 +401,8 @@ struct Engine::State {
   bool draining = false;
   Epoch fencing_token = settings.epoch;
   std::vector<std::uint64_t> foreign_targets;  // see ClaimJobs
+  std::set<std::uint64_t> worker_targets;  // These count as foreign too, and name workers (U20).
+  mutable LabelTurns label_turns;
 
   // Jobs in memory
   JobIdSource ids;

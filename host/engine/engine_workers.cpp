@@ -5,6 +5,7 @@
 #include "host/engine/engine_state.hpp"
 #include "host/rules/label_rules.hpp"
 #include "host/rules/pool_rules.hpp"
+#include "host/rules/sick_workers.hpp"
 
 /// Steps on workers: which of them wait in memory and which in a backlog (U3).
 namespace stepd::engine {
@@ -15,6 +16,10 @@ constexpr Duration lines_checked_every = std::chrono::seconds(1);
 /// Such a tenant has enough steps in memory to use its quota again at once (Q12).
 bool has_steps_to_spare(const TenantLoad& tenant) {
   return tenant.is_at_quota() && tenant.worker_calls.waiting >= tenant.quota.calls_max;
+}
+
+bool avoids_worker(const PoolChoice& choice, const StepState& step) {
+  return choice.barred && !choice.barred->keys.empty() && has_failed_on_worker(step);
 }
 
 }  // namespace
@@ -36,7 +41,7 @@ void Engine::State::leave_worker_lines(ActiveJob& active) {
 }
 
 /// A step with a permit stays, because a grant makes its job due (Q3). So does one that a host
-/// with another pool would only hand back.
+/// with another pool or worker would only hand back.
 bool Engine::State::may_join_backlog(const ActiveJob& active,
                                      std::span<const StepIndex> steps) const {
   const JobState& job = active.state();
@@ -44,8 +49,11 @@ bool Engine::State::may_join_backlog(const ActiveJob& active,
                        !active.near_bodies.empty() || active.permits.awaits_answer() ||
                        is_handed_over(active) || has_conditions_left(job);
   return !is_busy && std::ranges::none_of(steps, [&](StepIndex step) {
-    return active.permits.find(step) != nullptr || is_suspect(job.steps[step]) ||
-           (catalogue->has_other_hosts && choose_pools(job, step, *catalogue).passes_over_a_pool);
+    if (active.permits.find(step) != nullptr || is_suspect(job.steps[step])) return true;
+    if (!catalogue->has_other_hosts) return false;
+    const PoolChoice choice = choose_pools(job, step, *catalogue);
+    return choice.passes_over_a_pool ||
+           (active.worker_use.was_handed_over && avoids_worker(choice, job.steps[step]));
   });
 }
 
@@ -84,7 +92,10 @@ WorkerSlots::Demand Engine::State::demand_of(ActiveJob& active, StepIndex step) 
   if (!active.defers_permit(step) && !may_call(active, step)) return demand;
   const PoolChoice choice = choose_pools(job, step, *catalogue);
   for (const StepType* pool : choice.here) demand.pools.push_back(pool->module);
-  const bool is_apart = demand.must_stay || choice.passes_over_a_pool;
+  if (choice.barred) demand.barred = choice.barred->keys;
+  demand.avoids_worker = avoids_worker(choice, job.steps[step]);
+  const bool is_apart = demand.must_stay || choice.passes_over_a_pool ||
+                        (demand.avoids_worker && workers.has_few_avoiding());
   demand.takes_room = !is_apart || active.permits.find(step) != nullptr || workers.is_crowded();
   return demand;
 }
@@ -106,7 +117,8 @@ bool Engine::State::start_worker_calls() {
     const auto pool = std::ranges::find(choice.here, offer->slot.pool, &StepType::module);
     assert_that(pool != choice.here.end(), offer->job,
                 "a step waits only for pools that can run it");
-    start_call(*active, offer->step, *pool, offer->slot);
+    active->worker_use.was_handed_over = false;
+    start_call(*active, offer->step, *pool, offer->slot, choice.barred);
   }
   if (workers.has_waiting() && !lines_check_at) lines_check_at = now.steady + lines_checked_every;
   return has_progressed;
@@ -143,7 +155,8 @@ const WorkerSlots::Type* Engine::State::first_worker_type(const Acceptance& acce
   if (!is_first(first) || std::ranges::count_if(job.steps, is_first) != 1) return nullptr;
   const StepType* loaded = catalogue->find(first.type);
   if (loaded == nullptr || !loaded->is_of_workers() || !first.condition.empty()) return nullptr;
-  return is_label_template(first.runs_on) ? nullptr : workers.find(first_backlog_key(job));
+  if (is_label_template(first.runs_on) || is_label_template(job.runs_on)) return nullptr;
+  return workers.find(first_backlog_key(job));
 }
 
 /// A job on disk gets no timer, so its due time brings it back to be looked at (U13).
@@ -189,6 +202,12 @@ void Engine::State::take_backlogs(JobsClaimed& event) {
 void Engine::State::fire_worker_timers() {
   if (!lines_check_at || now.steady < *lines_check_at) return;
   lines_check_at.reset();
+  for (const auto& [id, step] : workers.avoiding_steps()) {
+    ActiveJob& active = *find(id);
+    if (!may_end_avoidance(active.state(), step, now.wall)) continue;
+    active.write({AvoidanceEnded{step}}, now.wall);
+    touch(active);
+  }
   for (const JobId id : workers.stalled_jobs(settings.shares_work, now.steady)) {
     ActiveJob& active = *find(id);
     leave_worker_lines(active);

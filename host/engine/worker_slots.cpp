@@ -8,6 +8,7 @@
 #include "host/engine/job_size.hpp"
 #include "host/model/assertion.hpp"
 #include "host/model/worker_label.hpp"
+#include "host/model/worker_pool.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -23,16 +24,47 @@ bool is_quick_type(const WorkerSlots::Type& type) {
   return type.mean && *type.mean < sent_ahead_below;
 }
 
+/// A quick call needs a slot that no long call occupies, but shares it with other quick calls.
+/// Those are sent ahead to so many `workers`.
+std::size_t free_places(const WatchedSlots& load, std::size_t workers, bool is_quick) {
+  const std::size_t unoccupied = minus(load.slots, load.calls);
+  const std::size_t places =
+      minus(unoccupied + std::min(unoccupied, workers) * calls_ahead_max, load.quick_calls);
+  return is_quick ? places : std::min(unoccupied, places);
+}
+
+/// A resting worker takes nothing from the backlog, which other hosts may be able to serve (U21).
+void leave_out_resting(WorkerSlots::Type& type, std::span<const StepType* const> pools) {
+  if (!spares_failing(pools)) return;
+  for (const StepType* pool : pools) {
+    bool has_other = pool->workers.members.empty();
+    for (const PoolMember& member : pool->workers.members) {
+      if (member.elsewhere) continue;
+      if (member.health == Health::resting) type.resting.push_back(member.key);
+      has_other = has_other || member.health != Health::resting;
+    }
+    const auto listed = std::ranges::find(type.pools, pool->module);
+    if (!has_other && listed != type.pools.end()) type.pools.erase(listed);
+  }
+}
+
 }  // namespace
 
-/// A quick call needs a slot that no long call occupies, but shares it with other quick calls.
-std::size_t WorkerSlots::Pool::free_slots(bool is_quick) const {
-  const std::size_t unoccupied = minus(offered.slots, minus(calls, offered.detached_calls));
-  const std::size_t quick = minus(quick_calls, offered.detached_quick_calls);
-  if (is_stalled) return minus(unoccupied, quick);
-  const std::size_t places =
-      minus(unoccupied + std::min(unoccupied, offered.workers) * calls_ahead_max, quick);
-  return is_quick ? places : std::min(unoccupied, places);
+std::size_t WorkerSlots::Pool::free_slots(bool is_quick, std::span<const WorkerKey> barred) const {
+  const auto free_of = [&](const WatchedSlots& load, std::size_t workers) {
+    return free_places(load, is_stalled ? 0 : workers, is_quick);
+  };
+  std::size_t free = free_of({.slots = offered.slots,
+                              .calls = minus(calls, offered.detached_calls),
+                              .quick_calls = minus(quick_calls, offered.detached_quick_calls)},
+                             offered.workers);
+  for (const WorkerKey worker : barred) {
+    for (const WatchedSlots& each :
+         std::ranges::equal_range(offered.watched, worker, {}, &WatchedSlots::worker)) {
+      free = minus(free, free_of(each, 1));
+    }
+  }
+  return free;
 }
 
 void WorkerSlots::set_catalogue(const Catalogue& catalogue) {
@@ -43,7 +75,10 @@ void WorkerSlots::set_catalogue(const Catalogue& catalogue) {
     const StepType* loaded = catalogue.find(entry.first);
     return loaded == nullptr || !loaded->is_of_workers();
   });
-  for (auto& [name, type] : types_) type.pools.clear();
+  for (auto& [name, type] : types_) {
+    type.pools.clear();
+    type.resting.clear();
+  }
   const auto add_under = [this](const StepType& build, std::string_view label) {
     Type& type = types_[backlog_key(build.name, label)];
     if (build.pool != PoolState::serving || build.elsewhere) return;
@@ -59,6 +94,8 @@ void WorkerSlots::set_catalogue(const Catalogue& catalogue) {
     add(loaded);
     for (const EarlierBuild& build : catalogue.earlier_builds(name)) add(build.type);
   }
+  for (auto& [name, type] : types_)
+    leave_out_resting(type, serving_pools(catalogue, needed_type(name), needed_label(name)));
   doubt_backlogs();
 }
 
@@ -92,6 +129,7 @@ WorkerSlots::Ticket WorkerSlots::wait(const Demand& demand, JobId job, StepIndex
   ++demand.type->users;
   ++demand.tenant->waiting;
   ++waiting_;
+  if (demand.avoids_worker) ++avoiding_;
   if (demand.takes_room) ++demand.type->waiting;
   return {line, step};
 }
@@ -101,6 +139,7 @@ void WorkerSlots::withdraw(JobId job, const Ticket& ticket) {
   --demand.type->users;
   --demand.tenant->waiting;
   --waiting_;
+  if (demand.avoids_worker) --avoiding_;
   if (demand.takes_room) --demand.type->waiting;
   ticket.line->steps.erase({job, ticket.step});
   if (ticket.line->steps.empty()) lines_.erase(ticket.line);
@@ -113,7 +152,7 @@ std::optional<WorkerSlots::Slot> WorkerSlots::free_slot(const Demand& demand) co
   std::size_t most = 0;
   for (const ModuleHash build : demand.pools) {
     const Pool& each = pool(build, demand.is_turn);
-    const std::size_t free = each.free_slots(is_quick);
+    const std::size_t free = each.free_slots(is_quick, demand.barred);
     if (free <= most) continue;
     if (demand.is_suspect && pool(build, false).suspects >= each.offered.suspects_max) continue;
     if (demand.is_often_lost && each.often_lost >= each.offered.workers) continue;
@@ -226,7 +265,7 @@ std::size_t WorkerSlots::free_slots(const Type& type) const {
   std::size_t free = 0;
   const bool is_quick = is_quick_type(type) && !lacks_bytes();
   for (const ModuleHash build : type.pools)
-    free += pool(build, type.is_function).free_slots(is_quick);
+    free += pool(build, type.is_function).free_slots(is_quick, type.resting);
   return free;
 }
 
@@ -259,6 +298,14 @@ std::set<JobId> WorkerSlots::stalled_jobs(bool shares_work, SteadyPoint now) con
     for (const auto& [job, step] : line.steps) jobs.insert(job);
   }
   return jobs;
+}
+
+std::vector<std::pair<JobId, StepIndex>> WorkerSlots::avoiding_steps() const {
+  std::vector<std::pair<JobId, StepIndex>> steps;
+  for (const Line& line : lines_) {
+    if (line.demand.avoids_worker) steps.insert(steps.end(), line.steps.begin(), line.steps.end());
+  }
+  return steps;
 }
 
 void WorkerSlots::note_backlog(std::string_view name) {

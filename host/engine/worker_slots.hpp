@@ -38,9 +38,10 @@ class WorkerSlots {
   /// What is known of a step type, or of its steps with one label (U13). It keeps its address while
   /// one of its steps waits or runs.
   struct Type {
-    Pools pools{};            // These have workers on this host.
-    std::size_t waiting = 0;  // These are its waiting steps whose demand `takes_room`.
-    std::size_t users = 0;    // These are all its waiting steps and running calls.
+    Pools pools{};                     // These have workers on this host that do not rest.
+    std::vector<WorkerKey> resting{};  // The slots of these workers do not count (U21).
+    std::size_t waiting = 0;           // These are its waiting steps whose demand `takes_room`.
+    std::size_t users = 0;             // These are all its waiting steps and running calls.
     std::uint64_t last_start = 0;
     std::optional<Duration> mean{};  // This is a moving average of the durations of its calls.
     CallTurnover turnover{};
@@ -54,6 +55,8 @@ class WorkerSlots {
     Type* type = nullptr;
     Tenant* tenant = nullptr;
     Pools pools{};
+    std::vector<WorkerKey> barred{};
+    bool avoids_worker = false;  // One of those is barred for a failure of this step (U20).
     std::int32_t priority = 0;
     bool compensates = false;
     bool may_go_ahead = false;
@@ -129,6 +132,11 @@ class WorkerSlots {
   /// other host could run them, one step for each slot may stay.
   [[nodiscard]] std::set<JobId> stalled_jobs(bool shares_work, SteadyPoint now) const;
 
+  /// Returns the waiting steps whose demand `avoids_worker`.
+  [[nodiscard]] std::vector<std::pair<JobId, StepIndex>> avoiding_steps() const;
+  /// So few of those wait that one more need not take room.
+  [[nodiscard]] bool has_few_avoiding() const { return avoiding_ < 64; }
+
   /// A job has joined the backlog of this type.
   void note_backlog(std::string_view name);
   /// Another host may have added to any backlog.
@@ -149,7 +157,7 @@ class WorkerSlots {
     bool is_stalled = false;  // Its quick calls have turned out to occupy slots.
     CallTurnover turnover{};
 
-    [[nodiscard]] std::size_t free_slots(bool is_quick) const;
+    [[nodiscard]] std::size_t free_slots(bool is_quick, std::span<const WorkerKey> barred) const;
   };
 
   /// Jobs then come into memory only for free slots, and one more of each type (D13).
@@ -168,6 +176,7 @@ class WorkerSlots {
   std::list<Line> lines_;                              // None is empty.
   std::vector<BacklogRoom> pending_claim_;
   std::size_t waiting_ = 0;
+  std::size_t avoiding_ = 0;
   std::size_t bytes_ = 0;
   std::size_t running_ = 0;
   std::uint64_t starts_ = 0;

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "host/model/catalogue.hpp"
 #include "host/model/id.hpp"
 #include "host/model/message.hpp"
 #include "host/model/phase.hpp"
@@ -19,6 +20,13 @@ namespace stepd::engine {
 
 struct JobDefinition;
 struct StepRecords;
+
+/// The workers that must not get a call, although their pool can run it (U20, U21).
+struct BarredWorkers {
+  std::vector<WorkerKey> keys{};  // They are sorted.
+  bool spares_resting = false;    // A worker whose pause has begun since is barred too.
+  friend bool operator==(const BarredWorkers&, const BarredWorkers&) = default;
+};
 
 /// All a call needs, as values.
 struct EarlierOutput {
@@ -91,6 +99,7 @@ struct CallRequest {
   bool is_last_attempt = false;
   // Only `stepd worker` sets this JSON list of its labels. Such a call has no store (U14).
   text::JsonText worker_labels{};
+  Rare<BarredWorkers> barred{};
 };
 
 /// `<root>/<step>/<phase>`, one word without blanks: the same for every call of one phase of one

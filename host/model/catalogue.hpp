@@ -42,11 +42,40 @@ struct Connector {
 /// Says whether a build is a pool of workers, and whether one of them takes calls (U2).
 enum class PoolState : std::uint8_t { none, serving, vacant };
 
+/// The hash of a worker's name. Sessions with one name count as one worker (U20).
+struct WorkerKey {
+  std::uint64_t value = 0;
+  friend auto operator<=>(const WorkerKey&, const WorkerKey&) = default;
+};
+
+/// Says whether a worker keeps failing the calls of a step type (U21).
+enum class Health : std::uint8_t {
+  healthy,
+  resting,
+  on_trial  // Its pause is over, and it may get one first attempt.
+};
+
+/// A worker that takes calls of a step type.
+struct PoolMember {
+  WorkerKey key{};
+  Health health = Health::healthy;
+  bool elsewhere = false;  // It is connected to another host.
+  friend auto operator<=>(const PoolMember&, const PoolMember&) = default;
+};
+
 /// This describes the workers of a pool. A host's own build has none.
 struct PoolWorkers {
   TimePoint since{};                  // The oldest of them started then.
   std::vector<std::string> labels{};  // They all have these, which are sorted (U13).
   ModuleHash unlabelled{};            // They would form this pool without their labels.
+  std::vector<PoolMember> members{};  // These are on all hosts, and the healthy ones come last.
+
+  [[nodiscard]] bool has_failing_member() const {
+    return !members.empty() && members.front().health != Health::healthy;
+  }
+  [[nodiscard]] bool has_healthy_member() const {
+    return members.empty() || members.back().health == Health::healthy;
+  }
   friend bool operator==(const PoolWorkers&, const PoolWorkers&) = default;
 };
 

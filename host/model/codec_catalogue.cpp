@@ -52,6 +52,7 @@ std::string encode_build(const StepType& type, bool is_loaded, bool withdrawn) {
   writer(type.read_only, type.workers.since);
   writer.flags(type.is_of_workers(), type.pool == PoolState::serving, type.is_function);
   writer(type.workers.labels, type.workers.unlabelled);
+  writer(type.workers.members);
   return writer.take();
 }
 
@@ -75,6 +76,7 @@ void decode_build(std::string_view bytes, Catalogue& catalogue) {
   bool is_serving = false;
   reader.flags(is_of_workers, is_serving, build.type.is_function);
   if (reader.has_more()) reader(build.type.workers.labels, build.type.workers.unlabelled);
+  if (reader.has_more()) reader(build.type.workers.members);
   if (is_of_workers) build.type.pool = is_serving ? PoolState::serving : PoolState::vacant;
   build.type.args_schema = checked_schema(reader, std::move(parts.args_schema));
   build.type.output_schema = checked_schema(reader, std::move(parts.output_schema));

@@ -94,10 +94,11 @@ void fields(A& archive, typename A::template Field<CallStarted> entry) {
 
 template <class A>
 void fields(A& archive, typename A::template Field<CallEnded> entry) {
-  auto& [step, call, outcome, output, error, used, is_suspect] = entry;
+  auto& [step, call, outcome, output, error, used, is_suspect, worker] = entry;
   archive(step, call, outcome, output, error);
   archive.since(3, used);
   archive.since(16, is_suspect);
+  archive.since(20, worker);
 }
 
 template <class A>
@@ -231,8 +232,15 @@ void fields(A& archive, typename A::template Field<Rescheduled> entry) {
 
 template <class A>
 void fields(A& archive, typename A::template Field<LabelResolved> entry) {
-  auto& [step, runs_on] = entry;
+  auto& [step, runs_on, turn] = entry;
   archive(step, runs_on);
+  archive.since(20, turn);
+}
+
+template <class A>
+void fields(A& archive, typename A::template Field<AvoidanceEnded> entry) {
+  auto& [step] = entry;
+  archive(step);
 }
 
 namespace {
@@ -291,8 +299,15 @@ bool is_of_deferral(const Entry& entry) {
          std::holds_alternative<DeferredStarted>(entry);
 }
 
+bool is_of_fleet(const Entry& entry) {
+  if (const auto* ended = std::get_if<CallEnded>(&entry)) return !ended->worker.empty();
+  if (const auto* label = std::get_if<LabelResolved>(&entry)) return label->turn != 0;
+  return std::holds_alternative<AvoidanceEnded>(entry);
+}
+
 /// The oldest version that can hold it.
 std::uint64_t version_of(const Entry& entry) {
+  if (is_of_fleet(entry)) return 20;
   if (const auto* call = std::get_if<CallStarted>(&entry); call && call->raised) return 19;
   if (std::holds_alternative<LabelResolved>(entry)) return 18;
   if (is_of_deferral(entry)) return 17;

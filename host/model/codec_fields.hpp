@@ -172,9 +172,15 @@ void fields(A& archive, typename A::template Field<Due> due) {
 }
 
 template <class A>
+void fields(A& archive, typename A::template Field<PoolMember> member) {
+  auto& [key, health, elsewhere] = member;
+  archive(key.value, health);
+}
+
+template <class A>
 void fields(A& archive, typename A::template Field<PoolWorkers> workers) {
-  auto& [since, labels, unlabelled] = workers;
-  archive(since, labels, unlabelled);
+  auto& [since, labels, unlabelled, members] = workers;
+  archive(since, labels, unlabelled, members);
 }
 
 template <class A>

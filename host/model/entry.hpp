@@ -61,7 +61,8 @@ struct CallEnded {
   text::JsonText output{};
   Error error{};
   Usage used{};
-  bool is_suspect = false;  // See Outcome.
+  bool is_suspect = false;  // Outcome explains this and the next.
+  std::string worker{};
   friend bool operator==(const CallEnded&, const CallEnded&) = default;
 };
 
@@ -230,7 +231,14 @@ struct DeferredStarted {
 struct LabelResolved {
   StepIndex step = 0;
   text::JsonText runs_on{};
+  std::uint32_t turn = 0;  // With `one_of`, this number from 1 selects among the labels (U23).
   friend bool operator==(const LabelResolved&, const LabelResolved&) = default;
+};
+
+/// The retry has waited long enough for another worker, and may return to the last one (U20).
+struct AvoidanceEnded {
+  StepIndex step = 0;
+  friend bool operator==(const AvoidanceEnded&, const AvoidanceEnded&) = default;
 };
 
 /// The order is part of the journal's format: append only.
@@ -239,7 +247,7 @@ using Entry = std::variant<Submitted, SnapshotCompleted, ArgumentsResolved, Call
                            Paused, Resumed, OperatorActed, Settled, WaitEnded, ChildrenSpawned,
                            ChildrenSettled, PriorityChanged, BuildBound, LetterTaken, LetterDropped,
                            TimeoutsSet, ConditionEvaluated, Admitted, Rescheduled, StepDeferred,
-                           DeferredStarted, LabelResolved>;
+                           DeferredStarted, LabelResolved, AvoidanceEnded>;
 
 /// What one commit adds to a job's journal. `number` counts rows of the job from 1; numbers of
 /// dropped rows are not used again (D6). Recorded time never decreases within a job.

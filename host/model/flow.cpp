@@ -136,6 +136,16 @@ std::vector<const JobDefinition*> body_jobs(const StepDefinition& step) {
   return jobs;
 }
 
+std::vector<const JobDefinition*> inheriting_body_jobs(const StepDefinition& step) {
+  std::vector<const JobDefinition*> jobs;
+  if (const SharedFlow& flow = step.flow ? step.flow : step.compensation) {
+    visit_bodies(*flow, [&jobs](const Body& body, const std::string&) {
+      if (body.runs_on.empty() && body.job->runs_on.empty()) jobs.push_back(body.job.get());
+    });
+  }
+  return jobs;
+}
+
 void change_body_jobs(StepDefinition& step, const std::function<void(JobDefinition&)>& change) {
   SharedFlow& flow = step.flow ? step.flow : step.compensation;
   if (!flow) return;

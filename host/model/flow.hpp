@@ -151,6 +151,9 @@ struct PlacedBody {
 /// Returns the jobs of one step's bodies.
 [[nodiscard]] std::vector<const JobDefinition*> body_jobs(const StepDefinition& step);
 
+/// Returns those of them that have no `runs_on` of their own (U13).
+[[nodiscard]] std::vector<const JobDefinition*> inheriting_body_jobs(const StepDefinition& step);
+
 /// Replaces each of those jobs with a copy to which `change` has been applied.
 void change_body_jobs(StepDefinition& step, const std::function<void(JobDefinition&)>& change);
 

@@ -42,6 +42,13 @@ enum class OutcomeKind : std::uint8_t {
   interrupted   // its process ended through another call's fault, or nobody knows whose
 };
 
+/// Says whether the worker may be the cause of this outcome, which uses an attempt (U20).
+[[nodiscard]] constexpr bool is_charged_failure(OutcomeKind kind) {
+  return kind == OutcomeKind::retry || kind == OutcomeKind::failed ||
+         kind == OutcomeKind::effect_unknown || kind == OutcomeKind::timed_out ||
+         kind == OutcomeKind::crashed;
+}
+
 /// Why something did not work: `code` for programs, `message` for people.
 struct Error {
   std::string code{};
@@ -108,6 +115,7 @@ struct Outcome {
   bool is_suspect = false;  // The call may have ended or blocked a worker's process (U10).
   Rare<FlowOutcome> flow{};
   text::JsonText turn{};  // A workflow function asks for this, which the host turns into spawns.
+  std::string worker{};   // A worker of this name has run the call.
   friend bool operator==(const Outcome&, const Outcome&) = default;
 };
 

@@ -6,6 +6,7 @@
 #include <variant>
 #include <vector>
 
+#include "host/model/catalogue.hpp"
 #include "host/model/id.hpp"
 #include "host/model/message.hpp"
 #include "host/model/outcome.hpp"
@@ -182,6 +183,14 @@ struct WorkerCall {
   friend bool operator==(const WorkerCall&, const WorkerCall&) = default;
 };
 
+/// The workers that have run a step's calls (U20).
+struct WorkerHistory {
+  std::string last{};                  // This one has ended the last call that began.
+  std::vector<WorkerKey> failed_on{};  // These have the latest failures of execute, in order.
+  bool avoids_last_failure = false;
+  friend bool operator==(const WorkerHistory&, const WorkerHistory&) = default;
+};
+
 /// These bound one call, and its silence. Zero means that there is no bound.
 struct CallTimeouts {
   Duration timeout{};
@@ -233,8 +242,10 @@ struct StepState {
   TimePoint wait_ended_at{};  // A bundled wait was due or woken then (E13).
   WorkerCall worker{};
   Rare<std::vector<ModuleHash>> yielded_by{};  // These builds have missed a patch (H3).
-  text::JsonText runs_on{};                    // See LabelResolved.
-  Rare<CallTimeouts> raised{};                 // See CallStarted.
+  Rare<WorkerHistory> ran_on{};
+  text::JsonText runs_on{};  // LabelResolved explains this and the next.
+  std::uint32_t label_turn = 0;
+  Rare<CallTimeouts> raised{};  // See CallStarted.
   Rare<std::string>
       accepted_once{};  // A retry has accepted this for the function's next turn (H3).
   friend bool operator==(const StepState&, const StepState&) = default;

@@ -20,7 +20,8 @@ enum class DefinitionKind : std::uint8_t {
   limit,
   schedule,
   function,  // A host has seen a workflow function of this name. Users cannot store such a row.
-  webhook
+  webhook,
+  worker  // The worker of this name is drained (U22). Users cannot apply such a row.
 };
 
 [[nodiscard]] constexpr std::string_view kind_name(DefinitionKind kind) {

@@ -29,6 +29,17 @@ inline constexpr std::string_view label_form = "1 to 100 letters, digits, '_', '
   return runs_on.view().starts_with('{');
 }
 
+/// Returns the pattern in a checked `{"one_of": …}`. It is empty for any other `runs_on` (U23).
+[[nodiscard]] inline std::string_view label_pattern_in(const text::JsonText& runs_on) {
+  constexpr std::string_view start = R"({"one_of":")";
+  const std::string_view json = runs_on.view();
+  if (!json.starts_with(start)) return {};
+  return json.substr(start.size(), json.size() - start.size() - 2);
+}
+
+/// A job whose label is still open has this among its needs. It is offered when labels come or go.
+inline constexpr std::string_view label_choice_need = " labels";
+
 /// Every build fits the empty label, and a host's own build fits every label.
 [[nodiscard]] inline bool fits_label(const StepType& build, std::string_view label) {
   return label.empty() || !build.is_of_workers() ||

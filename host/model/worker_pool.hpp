@@ -3,6 +3,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -41,9 +42,20 @@ inline constexpr std::string_view call_detached_code = "call_detached";
   return build == pool_build(build.value);
 }
 
+/// All hosts compute the same key.
+[[nodiscard]] WorkerKey worker_key(std::string_view name);
+
+/// Returns the pools of a step type that take calls and have the label, the youngest first.
+[[nodiscard]] std::vector<const StepType*> serving_pools(const Catalogue& catalogue,
+                                                         std::string_view type,
+                                                         std::string_view label);
+
+/// Says whether the failing workers among these pools are spared, which at most half are (U21).
+[[nodiscard]] bool spares_failing(std::span<const StepType* const> pools);
+
 /// Adds the step types of pools to a catalogue that has none. A type that the catalogue has loaded
 /// already is omitted. `types` gets the youngest pool that has workers, and `earlier` the others.
-/// A pool that several hosts name is added once.
+/// A pool that several hosts name is added once, with the members of all.
 [[nodiscard]] Catalogue with_pools(Catalogue catalogue, std::vector<StepType> pool_types);
 
 /// Removes the step types of pools from the catalogue, and returns them.

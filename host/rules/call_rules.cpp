@@ -89,7 +89,8 @@ class CallEnd {
   Entries entries() && {
     entries_.reserve(3);  // hardly ever more
     entries_.push_back(CallEnded{index_, step_.last_call, recorded_kind(), outcome_.output,
-                                 outcome_.error, outcome_.used, outcome_.is_suspect});
+                                 outcome_.error, outcome_.used, outcome_.is_suspect,
+                                 outcome_.worker});
     if (outcome_.flow && !outcome_.flow->hidden_effect.empty()) {
       entries_.push_back(hidden_effect_entry(index_, outcome_.flow->hidden_effect));
     }

@@ -10,6 +10,7 @@
 #include "host/rules/deferred_steps.hpp"
 #include "host/rules/dtm_verbs.hpp"
 #include "host/rules/function_rules.hpp"
+#include "host/rules/label_choice.hpp"
 #include "host/rules/label_rules.hpp"
 #include "host/rules/late_compensation.hpp"
 #include "host/rules/pool_rules.hpp"
@@ -403,8 +404,12 @@ Obstacle obstacle(const JobState& job, StepIndex step, const Catalogue& catalogu
   if (job.paused) return Obstacle::paused;
   if (job.gate && transaction_of(*job.definition) != step) return Obstacle::gate;
   if (awaits_skipped_bodies(job, step)) return Obstacle::bodies;
+  if (lacks_label_choice(job, step, catalogue)) return Obstacle::type_missing;
   if (const StepType* build = build_for(job, step, catalogue)) {
-    return build->elsewhere ? Obstacle::elsewhere : Obstacle::none;
+    const bool is_barred_here = catalogue.has_other_hosts && build->is_of_workers() &&
+                                (job.steps[step].ran_on || build->workers.has_failing_member()) &&
+                                choose_pools(job, step, catalogue).here.empty();
+    return build->elsewhere || is_barred_here ? Obstacle::elsewhere : Obstacle::none;
   }
   if (lacks_labelled_worker(job, step, catalogue)) return Obstacle::type_missing;
   const StepTypeSnapshot* recorded = snapshot(job, step);

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -24,6 +25,9 @@
 ///      └─▶ backward ──▶ compensated | cancelled | failed
 namespace stepd::engine {
 
+/// Counts the blocks that this host has placed with `one_of`, by pattern and step type (U23).
+using LabelTurns = std::map<std::string, std::uint32_t>;
+
 /// What the rules are told beside the state.
 struct Rulebook {
   TimePoint now{};
@@ -33,7 +37,9 @@ struct Rulebook {
   std::uint32_t crashes_max = 3;
   std::size_t args_bytes_max = Limits{}.args_bytes_max;  // resolved
   bool simulates_waits = false;                          // See EngineSettings.
-  std::uint32_t losses_max = 10;                         // in a row, of one step (A4)
+  LabelTurns* label_turns =
+      nullptr;                    // The rules advance these. Without them, each turn is the first.
+  std::uint32_t losses_max = 10;  // in a row, of one step (A4)
 };
 
 struct CallTooLong {

@@ -17,6 +17,7 @@
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/rules.hpp"
+#include "host/rules/sick_workers.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/rules/wait_rules.hpp"
 
@@ -64,6 +65,11 @@ class Fold {
 
   void operator()(const LabelResolved& entry) const {
     job_.steps[entry.step].runs_on = entry.runs_on;
+    job_.steps[entry.step].label_turn = entry.turn;
+  }
+
+  void operator()(const AvoidanceEnded& entry) const {
+    job_.steps[entry.step].ran_on.ensure().avoids_last_failure = false;
   }
 
   void operator()(const CallStarted& entry) const {
@@ -90,6 +96,7 @@ class Fold {
     StepState& step = job_.steps[entry.step];
     if (step.lacks_secret || step.unfit_since) step.attention = false;
     note_unfit_build(job_, entry);
+    if (!entry.worker.empty()) note_worker(job_, entry);
     step.was_hung_up = step.request_timeout != Duration{} && is_hung_up_by_stop(step, entry);
     step.lacks_secret =
         entry.outcome == OutcomeKind::not_started && entry.error.code == secret_missing_code;

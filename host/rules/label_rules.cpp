@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "host/definition/runs_on.hpp"
+#include "host/rules/label_choice.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
@@ -21,10 +22,17 @@ bool is_ready_with_label(const JobState& job, StepIndex step) {
 /// A rehearsal has no workers, and the outputs that it makes up are no labels.
 void resolve_labels(Entries& entries, const JobState& job, const Rulebook& rules) {
   for (const StepIndex step : job.progress.active) {
-    const text::JsonText& runs_on = runs_on_of(job, step);
-    if (!is_label_template(runs_on) || rules.simulates_waits) continue;
     const StepState& state = job.steps[step];
+    const text::JsonText& runs_on = runs_on_of(job, step);
+    if (!is_label_template(runs_on) && state.label_turn == 0) continue;
     if (!std::holds_alternative<Ready>(state.condition) || awaits_condition(job, step)) continue;
+    if (!label_pattern_of(job, step).empty()) {
+      choose_label(entries, job, step, rules);
+      // The next step of the block has to see this choice.
+      if (!entries.empty()) return;
+      continue;
+    }
+    if (!is_label_template(runs_on) || rules.simulates_waits) continue;
     Resolution label = resolve_runs_on(runs_on, document_of(job, rules.now));
     const auto* error = std::get_if<Error>(&label);
     if (error == nullptr) {

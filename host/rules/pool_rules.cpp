@@ -6,6 +6,7 @@
 #include "host/model/no_process.hpp"
 #include "host/rules/function_rules.hpp"
 #include "host/rules/label_rules.hpp"
+#include "host/rules/sick_workers.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -28,10 +29,28 @@ bool can_run(const StepType& pool, Phase phase, const StepTypeSnapshot& recorded
          (pool.accepts_from <= recorded.version && recorded.version <= pool.version);
 }
 
+bool has_crashed(const StepState& step) {
+  return step.crashes_in_row != 0 || step.last_error.code == "crashed";
+}
+
+/// Returns the build, without labels, that has crashed the step on only one worker. That machine
+/// may be the cause, so the same build gets a call on another one (U20).
+ModuleHash build_crashed_on_one_worker(const StepState& step, const std::string& type,
+                                       const Catalogue& catalogue) {
+  if (!has_crashed(step) || !has_failed_on_worker(step)) return {};
+  const std::vector<WorkerKey>& failed_on = step.ran_on->failed_on;
+  if (std::ranges::adjacent_find(failed_on, std::not_equal_to{}) != failed_on.end()) return {};
+  for (const StepType* pool : serving_pools(catalogue, type, {})) {
+    if (pool->module == step.module) return pool->pinned_as();
+  }
+  return {};
+}
+
 /// After a refusal, the pools that are younger than the refusing one go first. So the step reaches
 /// the newest code, however many old pools there are. The same goes for a crash, because crashes
 /// are counted on one build (A7).
-Preference preference_for(const StepType& pool, const StepState& step, bool is_younger) {
+Preference preference_for(const StepType& pool, const StepState& step, bool is_younger,
+                          ModuleHash doubted_build) {
   if (std::ranges::count(step.changed_in, pool.module) != 0) return Preference::has_refused;
   if (step.yielded_by && has_yielded(step, pool.module)) return Preference::has_missed_patch;
   if (step.unfit_since && step.last_error.code == pool_unfit_code) {
@@ -39,9 +58,24 @@ Preference preference_for(const StepType& pool, const StepState& step, bool is_y
     return is_younger ? Preference::preferred : Preference::able;
   }
   if (step.phase != Phase::execute && pool.module == step.bound_to) return Preference::has_executed;
-  const bool has_crashed = step.crashes_in_row != 0 || step.last_error.code == "crashed";
-  if (!has_crashed || pool.module == step.module) return Preference::able;
+  if (!has_crashed(step) || pool.module == step.module || pool.pinned_as() == doubted_build)
+    return Preference::able;
   return is_younger ? Preference::preferred : Preference::has_refused;
+}
+
+void add_pool(PoolChoice& choice, const StepType& pool) {
+  const auto add = [&](const PoolMember& member) {
+    if (!member.elsewhere) {
+      if (choice.here.empty() || choice.here.back() != &pool) choice.here.push_back(&pool);
+    } else if (choice.elsewhere == nullptr) {
+      choice.elsewhere = &pool;
+      choice.worker_elsewhere = member.key;
+    }
+  };
+  if (!choice.barred || pool.workers.members.empty()) return add({.elsewhere = pool.elsewhere});
+  for (const PoolMember& member : pool.workers.members) {
+    if (!std::ranges::binary_search(choice.barred->keys, member.key)) add(member);
+  }
 }
 
 }  // namespace
@@ -62,6 +96,9 @@ PoolChoice choose_pools(const JobState& job, StepIndex step, const Catalogue& ca
   if (recorded == nullptr) return choice;
 
   const StepState& state = job.steps[step];
+  const std::string& type = job.definition->steps[step].type;
+  const ModuleHash doubted_build = build_crashed_on_one_worker(state, type, catalogue);
+  boost::container::small_vector<const StepType*, 4> pools;
   Preference best = Preference::has_refused;
   bool is_younger = true;
   const std::string_view label = label_of(job, step);
@@ -69,24 +106,27 @@ PoolChoice choose_pools(const JobState& job, StepIndex step, const Catalogue& ca
     if (pool.pool != PoolState::serving || !fits_label(pool, label)) return;
     is_younger = is_younger && pool.module != state.module;
     const Preference found = can_run(pool, state.phase, *recorded, job.definition->pin)
-                                 ? preference_for(pool, state, is_younger)
+                                 ? preference_for(pool, state, is_younger, doubted_build)
                                  : Preference::unable;
-    if (found > best && (!choice.here.empty() || choice.elsewhere != nullptr)) {
-      choice = {.passes_over_a_pool = true};
-    }
+    if (found < best || (found > best && !pools.empty())) choice.passes_over_a_pool = true;
+    if (found > best) pools.clear();
     best = std::max(best, found);
-    if (found < best) {
-      choice.passes_over_a_pool = true;
-    } else if (!pool.elsewhere) {
-      choice.here.push_back(&pool);
-    } else if (choice.elsewhere == nullptr) {
-      choice.elsewhere = &pool;
-    }
+    if (found == best) pools.push_back(&pool);
   };
-  const std::string& type = job.definition->steps[step].type;
   consider(*catalogue.find(type));
   for (const EarlierBuild& build : catalogue.earlier_builds(type)) consider(build.type);
+  choice.barred = barred_workers(job, step, {pools.data(), pools.size()});
+  for (const StepType* pool : pools) add_pool(choice, *pool);
   return choice;
+}
+
+std::string avoidance_in_words(const JobState& job, StepIndex step, const Catalogue& catalogue) {
+  const PoolChoice choice = choose_pools(job, step, catalogue);
+  if (!choice.barred || choice.barred->keys.empty()) return {};
+  const StepState& state = job.steps[step];
+  if (!has_failed_on_worker(state)) return ". Workers that keep failing this type are resting";
+  return ". Its last call ran on " + state.ran_on->last +
+         ", and the retry avoids workers that have failed";
 }
 
 std::optional<Duration> wait_after_return(const StepState& step, const Outcome& outcome,

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "host/model/call_request.hpp"
 #include "host/model/worker_pool.hpp"
 #include "host/rules/job_state.hpp"
 
@@ -44,11 +45,17 @@ struct PoolChoice {
   boost::container::small_vector<const StepType*, 2> here{};
   const StepType* elsewhere = nullptr;  // This one is as good, but only other hosts have it.
   bool passes_over_a_pool = false;      // Some other pool with workers is not to get the call.
+  Rare<BarredWorkers> barred{};         // Each of those pools has a worker that is not among these.
+  WorkerKey worker_elsewhere{};         // This is that worker of `elsewhere`, if any are barred.
 };
 
 /// Chooses among the pools that have workers. The step's type must be one of workers.
 [[nodiscard]] PoolChoice choose_pools(const JobState& job, StepIndex step,
                                       const Catalogue& catalogue);
+
+/// Returns what `why` appends for a ready step that some workers must not get, or else nothing.
+[[nodiscard]] std::string avoidance_in_words(const JobState& job, StepIndex step,
+                                             const Catalogue& catalogue);
 
 /// Returns the wait before the next call, if a pool or a busy step server has returned this one
 /// without running it, or if a function's operation lacks its step type (H4).

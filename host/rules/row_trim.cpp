@@ -16,7 +16,8 @@ bool is_of_a_call(const Entry& entry) {
   const auto* moved = std::get_if<StepMoved>(&entry);
   if (moved == nullptr) {
     return std::holds_alternative<CallStarted>(entry) || std::holds_alternative<CallEnded>(entry) ||
-           std::holds_alternative<LetterDropped>(entry) || stays_at_last(entry);
+           std::holds_alternative<LetterDropped>(entry) ||
+           std::holds_alternative<AvoidanceEnded>(entry) || stays_at_last(entry);
   }
   const bool goes_on =
       std::holds_alternative<Ready>(moved->to) || std::holds_alternative<Stopping>(moved->to) ||
@@ -32,6 +33,7 @@ StepIndex step_of(const Entry& entry) {
   if (const auto* taken = std::get_if<LetterTaken>(&entry)) return taken->step;
   if (const auto* dropped = std::get_if<LetterDropped>(&entry)) return dropped->step;
   if (const auto* timeouts = std::get_if<TimeoutsSet>(&entry)) return timeouts->step;
+  if (const auto* avoided = std::get_if<AvoidanceEnded>(&entry)) return avoided->step;
   return std::get<StepMoved>(entry).step;
 }
 

@@ -14,6 +14,7 @@
 #include "host/rules/dtm_verbs.hpp"
 #include "host/rules/function_rules.hpp"
 #include "host/rules/job_machine.hpp"
+#include "host/rules/label_choice.hpp"
 #include "host/rules/label_rules.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/request_rules.hpp"
@@ -177,7 +178,8 @@ class StepReason {
     const std::string what = state_.lost_in_row != 0
                                  ? "the last call was interrupted"
                                  : "attempt " + std::to_string(state_.attempts) + of + " failed";
-    std::string message = what + " (" + in_words(state_.last_error) + "); a retry is scheduled";
+    std::string message = what + (state_.ran_on ? " on worker " + state_.ran_on->last : "") + " (" +
+                          in_words(state_.last_error) + "); a retry is scheduled";
     message += advice_on_fixed_build(job_, index_, catalogue_, state_.last_error);
     message += advice_on_timeout(job_, index_, catalogue_);
     if (type.is_function && !mistyped_event(state_).empty()) {
@@ -278,6 +280,13 @@ class StepReason {
     const auto lacks_worker = [&](const std::string& fact) {
       return reason("waiting_for_worker", "waiting for a worker of step type " + type + fact);
     };
+    if (found == Obstacle::type_missing && lacks_label_choice(job_, index_, catalogue_)) {
+      return reason("waiting_for_worker",
+                    "waiting for a worker with a label that matches " +
+                        std::string(label_pattern_of(job_, index_)) +
+                        " and with all step types of the block: none takes calls; start one with "
+                        "such a --label (see: stepctl worker list)");
+    }
     if (found == Obstacle::type_missing && lacks_labelled_worker(job_, index_, catalogue_)) {
       return lacks_worker(": none is connected; start one with --label " + label);
     }
@@ -300,7 +309,7 @@ class StepReason {
     return reason("waiting_for_slot",
                   "waiting for a free slot on a worker of step type " + type +
                       "; more workers or a higher concurrency shorten the wait" +
-                      suspicion_in_words(state_));
+                      suspicion_in_words(state_) + avoidance_in_words(job_, index_, catalogue_));
   }
   [[nodiscard]] static Reason nothing() { return {}; }
   [[nodiscard]] bool asks_database() const { return transaction_of(*job_.definition) == index_; }

@@ -47,6 +47,13 @@ bool has_room(Session& session, const engine::CallRequest& request) {
   return slots.long_calls < slots.capacity;
 }
 
+bool is_barred(const Session& session, const engine::CallRequest& request) {
+  if (!request.barred) return false;
+  return std::ranges::binary_search(request.barred->keys, session.key) ||
+         (request.barred->spares_resting &&
+          session.health->of(request.type) == engine::Health::resting);
+}
+
 /// A worker whose slots all hold long calls would only return a quick one, so it comes last.
 bool is_less_loaded(Session& left, Session& right, const engine::CallRequest& request) {
   const auto load = [&request](Session& one, Session& other) {
@@ -67,7 +74,7 @@ Session* session_for(const PreparedCall& call, const Pools& pools) {
   if (pool == pools.end()) return nullptr;
   Session* best = nullptr;
   for (Session* session : pool->second.sessions) {
-    if (!has_room(*session, request)) continue;
+    if (!has_room(*session, request) || is_barred(*session, request)) continue;
     const Slots& slots = slots_for(request, *session);
     if (call.turn && call.turn->last_worker() == worker_of(*session) &&
         slots.long_calls < slots.capacity) {
@@ -119,7 +126,7 @@ std::uint64_t CallTable::post(Session& session, std::string message) {
 void CallTable::send(PreparedCall prepared, const Pools& pools) {
   engine::CallRequest& request = *prepared.request;
   Session* session = session_for(prepared, pools);
-  if (session == nullptr) return pending_.reports.push_back({request.id, busy_outcome()});
+  if (session == nullptr) return turn_away(request, pools);
   if (!session->hello.has_call_leases) request.worker_lease = {};
   const Slots& slots = slots_for(request, *session);
   Placement placement{.number = session->last_call + 1,
@@ -139,6 +146,23 @@ void CallTable::send(PreparedCall prepared, const Pools& pools) {
   call.message = post(*session, std::move(message));
   call.awaits_process = placement.is_isolated;
   session->last_turn = ++turns_;
+  if (session->health->call_sent(request, now_.steady)) pending_.members_may_differ = true;
+}
+
+/// The engine may have counted on the slots of barred workers, so it now learns of them (U20).
+void CallTable::turn_away(const engine::CallRequest& request, const Pools& pools) {
+  pending_.reports.push_back({request.id, busy_outcome()});
+  const auto pool = pools.find(request.module);
+  if (!request.barred || pool == pools.end()) return;
+  for (Session* session : pool->second.sessions) {
+    if (is_barred(*session, request)) session->health->watch(now_.steady);
+  }
+  pending_.slots_may_differ = true;
+}
+
+const Session* CallTable::session_of(const engine::CallId& id) const {
+  const auto found = calls_.find(id);
+  return found == calls_.end() ? nullptr : &found->second.session;
 }
 
 void CallTable::adopt(PreparedCall prepared, Session& session, const NamedCall& named) {
@@ -172,7 +196,7 @@ Call& CallTable::add(PreparedCall prepared, Session& session, std::uint64_t numb
   Slots& slots = slots_for(request, session);
   ++(request.quick ? slots.quick_calls : slots.long_calls);
   if (request.is_suspect) ++session.suspect_calls;
-  if (slots.is_closed()) pending_.slots_may_differ = true;
+  if (slots.is_closed() || session.health->is_watched()) pending_.slots_may_differ = true;
   return call;
 }
 
@@ -180,8 +204,11 @@ void CallTable::erase(Call& call) {
   Session& session = call.session;
   const engine::CallRequest& request = *call.request;
   Slots& slots = slots_for(request, session);
-  if (!session.takes_calls() || slots.is_closed() || request.is_suspect)
+  if (!session.takes_calls() || slots.is_closed() || request.is_suspect ||
+      session.health->is_watched()) {
     pending_.slots_may_differ = true;
+  }
+  if (session.is_drained) pending_.lines_differ = true;
   --(request.quick ? slots.quick_calls : slots.long_calls);
   if (request.is_suspect) --session.suspect_calls;
   session.calls.erase(call.number);
@@ -514,7 +541,9 @@ void CallTable::report(const Call& call, engine::CallReported reported) {
   if (!call.turn || call.reads_history) return pending_.reports.push_back(std::move(reported));
   tasks_.put([this, request = call.request, turn = call.turn, worker = worker_of(call.session),
               reported = std::move(reported)]() mutable -> TaskThreads::Completion {
+    std::string name = std::move(reported.outcome.worker);
     reported.outcome = turn->end(reported.outcome, worker);
+    reported.outcome.worker = std::move(name);
     return [this, reported = std::move(reported)]() mutable {
       pending_.reports.push_back(std::move(reported));
     };
@@ -576,8 +605,29 @@ void CallTable::finish(Call& call, engine::Outcome outcome, engine::Duration too
   const bool timed_out = call.has_overrun && runtime::says_only_that_it_stopped(outcome.kind);
   if (timed_out && call.over_budget) outcome.error = *call.over_budget;
   call.counter.end(timed_out ? OutcomeKind::timed_out : outcome.kind, outcome.used);
+  outcome.worker = session.hello.name;
+  note_health(call, outcome);
   report(call, {.call = id, .outcome = std::move(outcome), .took = took});
   erase(call);
+}
+
+/// What a call answers to a stop says nothing about its worker, unless its time was up.
+void CallTable::note_health(const Call& call, const engine::Outcome& outcome) {
+  if (call.stop_cause && !call.has_overrun) return;
+  const engine::CallRequest& request = *call.request;
+  WorkerHealth& health = *call.session.health;
+  const bool timed_out = call.has_overrun && runtime::says_only_that_it_stopped(outcome.kind);
+  const bool has_changed =
+      timed_out
+          ? health.call_ended(request, {.kind = OutcomeKind::timed_out, .error = {"timed_out"}},
+                              call.sent_at, now_)
+          : health.call_ended(request, outcome, call.sent_at, now_);
+  if (!has_changed) return;
+  pending_.members_may_differ = pending_.lines_differ = true;
+  const bool is_healthy = health.of(request.type) == engine::Health::healthy;
+  pending_.lines.push_back({cluster::LogLine::Level::info,
+                            is_healthy ? "worker succeeds again" : "worker keeps failing",
+                            {{"worker", call.session.hello.name}, {"type", request.type}}});
 }
 
 }  // namespace stepd::workers

@@ -71,6 +71,8 @@ struct Pending {
   std::vector<engine::CallReported> reports{};
   std::set<Session*> unflushed{};
   bool slots_may_differ = false;
+  bool members_may_differ = false;  // It stays until the catalogue has been compared.
+  bool lines_differ = false;        // The list of workers has changed in more than its calls.
   std::vector<StepLogLine> step_lines{};
   std::vector<cluster::LogLine> lines{};
 };
@@ -90,6 +92,8 @@ class CallTable {
   void adopt(PreparedCall prepared, Session& session, const NamedCall& named);
   /// Forgets the session's calls without ending them, for the next host to adopt.
   void detach_all(Session& session);
+  /// Returns null if no worker has the call.
+  [[nodiscard]] const Session* session_of(const engine::CallId& id) const;
   /// Returns false if no worker has the call.
   bool stop(const engine::CallId& id, engine::StopCause cause);
   /// Tells the workers that may have cached a function that this call rolls it back (H2).
@@ -110,6 +114,8 @@ class CallTable {
   std::uint64_t post(Session& session, std::string message);
   Call& add(PreparedCall prepared, Session& session, std::uint64_t number);
   void erase(Call& call);
+  void turn_away(const engine::CallRequest& request, const Pools& pools);
+  void note_health(const Call& call, const engine::Outcome& outcome);
   void stop(Call& call, engine::StopCause cause);
   void check_overrun(Call& call);
   void take_result(Call& call, const Message& result);

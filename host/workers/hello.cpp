@@ -165,7 +165,38 @@ std::size_t read_optional_slots(const Message& message, std::string_view name) {
   return static_cast<std::size_t>(message.integer(name, 0, slots_max).value_or(0));
 }
 
+/// These texts are only shown, so one that is too long is cut.
+std::string read_shown(const Message& message, std::string_view name) {
+  constexpr std::size_t bytes_max = 600;
+  return text::readable(message.string(name), bytes_max);
+}
+
+PluginBuild read_plugin(std::string_view json) {
+  if (json.empty()) return {};
+  const Message plugin(json);
+  return {.file = read_shown(plugin, "file"),
+          .name = read_shown(plugin, "name"),
+          .version = read_shown(plugin, "version"),
+          .sha256 = read_shown(plugin, "sha256")};
+}
+
 }  // namespace
+
+std::vector<RefusedFile> read_refusals(const Message& message) {
+  constexpr std::size_t files_max = 20;
+  const std::string_view list = message.json("files");
+  if (!list.starts_with('[') || text::find_syntax_fault(list, description_depth_max)) {
+    reject_field("files", "a list");
+  }
+  std::vector<RefusedFile> files;
+  text::JsonCursor cursor(list);
+  for (cursor.open(); files.size() < files_max && cursor.more();) {
+    const Message file(cursor.take());
+    files.push_back(
+        {read_shown(file, "file"), read_shown(file, "sha256"), read_shown(file, "reason")});
+  }
+  return files;
+}
 
 bool covers(const Grant& grant, std::string_view step_type) {
   if (!grant.prefixes) return true;
@@ -187,6 +218,7 @@ Hello read_hello(const Message& message, const Grant& grant,
   hello.build_label = read_label(message, "build");
   hello.labels = read_worker_labels(message.json_unless_null("labels"));
   hello.runs_plugin = message.flag("runs_plugin");
+  hello.plugin = read_plugin(message.json_unless_null("plugin"));
   hello.slots = message.required("slots", 1, slots_max);
   hello.turn_slots = read_optional_slots(message, "turn_slots");
   hello.isolated_slots = read_optional_slots(message, "isolated_slots");

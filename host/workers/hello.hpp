@@ -46,6 +46,7 @@ struct Hello {
   std::size_t description_bytes = 0;
   std::vector<std::string> labels{};  // They are sorted and distinct (U13).
   bool runs_plugin = false;  // Its calls get the further fields that the plugin ABI needs (U14).
+  PluginBuild plugin{};
 };
 
 [[nodiscard]] bool covers(const Grant& grant, std::string_view step_type);
@@ -54,5 +55,8 @@ struct Hello {
 /// the catalogue (U1). Throws Refusal.
 [[nodiscard]] Hello read_hello(const Message& message, const Grant& grant,
                                const engine::Catalogue& catalogue);
+
+/// Reads the message `refusals`. Throws BadMessage.
+[[nodiscard]] std::vector<RefusedFile> read_refusals(const Message& message);
 
 }  // namespace stepd::workers

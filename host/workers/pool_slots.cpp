@@ -21,6 +21,8 @@ engine::PoolSlots sum_of_slots(engine::ModuleHash build, const Pool& pool, bool 
       ++sum.workers;
       if (session->hello.has_call_leases) sum.has_call_leases = true;
       sum.slots += slots.capacity;
+      if (session->health->is_watched() && !is_for_turns && pool.sessions.size() > 1)
+        sum.watched.push_back({session->key, slots.capacity, slots.long_calls, slots.quick_calls});
       sum.suspects_max +=
           session->suspects_max() + (is_for_turns ? session->suspects_reserve() : 0);
     } else {
@@ -29,6 +31,7 @@ engine::PoolSlots sum_of_slots(engine::ModuleHash build, const Pool& pool, bool 
       sum.suspects_max += session->suspect_calls;
     }
   }
+  std::ranges::sort(sum.watched);
   return sum;
 }
 

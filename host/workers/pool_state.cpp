@@ -1,6 +1,7 @@
 #include "host/workers/pool_state.hpp"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 #include <vector>
 
@@ -19,6 +20,27 @@ bool refresh(Pool& pool) {
   }
   pool.state = is_serving ? engine::PoolState::serving : engine::PoolState::vacant;
   return before != std::pair(pool.state, pool.since);
+}
+
+bool refresh_members(Pool& pool) {
+  std::map<engine::WorkerKey, const WorkerHealth*> workers;
+  for (const Session* session : pool.sessions) {
+    if (session->takes_calls()) workers.emplace(session->key, session->health.get());
+  }
+  bool has_changed = false;
+  for (engine::StepType& type : pool.types) {
+    std::vector<engine::PoolMember> members;
+    members.reserve(workers.size());
+    for (const auto& [key, health] : workers) members.push_back({key, health->of(type.name)});
+    has_changed = has_changed || members != type.workers.members;
+    type.workers.members = std::move(members);
+  }
+  return has_changed;
+}
+
+std::shared_ptr<WorkerHealth> health_in(const Pool& pool, engine::WorkerKey worker) {
+  const auto namesake = std::ranges::find(pool.sessions, worker, &Session::key);
+  return namesake == pool.sessions.end() ? std::make_shared<WorkerHealth>() : (*namesake)->health;
 }
 
 bool drop_replaced_types(Pool& pool, const engine::Catalogue& catalogue) {

@@ -13,6 +13,7 @@
 #include "host/workers/channel.hpp"
 #include "host/workers/hello.hpp"
 #include "host/workers/receipts.hpp"
+#include "host/workers/worker_health.hpp"
 
 /// The records that SessionTable and CallTable share. The hub's lock guards them.
 namespace stepd::workers {
@@ -66,6 +67,10 @@ struct Session {
   bool is_silent = false;            // Half of the lease has passed since.
   bool is_leaving = false;           // The worker itself has sent `drain`.
   bool awaits_token = false;  // Its token has ended, and it has not resumed with another (U1).
+  bool is_drained = false;    // An operator has drained the worker's name (U22).
+  engine::WorkerKey key{};
+  std::shared_ptr<WorkerHealth> health{};  // The sessions of one name in one pool share it.
+  std::vector<RefusedFile> refusals{};
 
   Channel channel{};
   Receipts receipts{};
@@ -91,7 +96,9 @@ struct Session {
   /// Only a turn may take this further place, so that it never waits for suspect steps (U11).
   [[nodiscard]] std::size_t suspects_reserve() const { return hello.isolated_slots == 0 ? 0 : 1; }
   [[nodiscard]] bool is_reachable() const { return connection != nullptr && !is_silent; }
-  [[nodiscard]] bool takes_calls() const { return is_reachable() && stage == Stage::working; }
+  [[nodiscard]] bool takes_calls() const {
+    return is_reachable() && stage == Stage::working && !is_drained;
+  }
   void flush() {
     if (connection != nullptr) channel.flush(*connection->link);
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "host/model/worker_pool.hpp"
 #include "host/runtime/store_name.hpp"
 #include "host/system/hexadecimal.hpp"
 #include "host/system/sha256.hpp"
@@ -10,6 +11,7 @@
 #include "host/workers/call_messages.hpp"
 #include "host/workers/pool_slots.hpp"
 #include "host/workers/pool_state.hpp"
+#include "host/workers/session_line.hpp"
 
 namespace stepd::workers {
 namespace {
@@ -17,6 +19,7 @@ namespace {
 using Level = cluster::LogLine::Level;
 
 constexpr engine::Duration hello_within = std::chrono::seconds(10);
+constexpr engine::Duration members_delay_per_session = std::chrono::milliseconds(2);
 constexpr int empty_pool_leases = 3;
 constexpr std::size_t sessions_max = 2 * slots_max;
 constexpr std::size_t pools_max = 1000;
@@ -82,11 +85,6 @@ void send_drain(Session& session) {
 
 bool shares_work(const Settings& settings) {
   return settings.shares_work && settings.shares_work();
-}
-
-WorkerState state_of(const Session& session) {
-  if (!session.is_reachable()) return WorkerState::disconnected;
-  return session.stage == Stage::working ? WorkerState::connected : WorkerState::draining;
 }
 
 }  // namespace
@@ -185,6 +183,9 @@ Session& SessionTable::begin(const Connection& connection, Hello hello) {
   session.turns = {.announced = session.hello.turn_slots, .capacity = session.hello.turn_slots};
   session.last_call = session.hello.last_call;
   if (session.hello.is_draining) session.stage = Stage::draining;
+  session.is_drained = drained_.contains(session.hello.name);
+  session.key = engine::worker_key(session.hello.name);
+  session.health = health_in(pool, session.key);
   pool.sessions.push_back(&session);
   const std::vector<std::string>& warnings = session.hello.warnings;
   for (std::size_t at = 0; at < std::min(warnings.size(), logged_warnings_max); ++at) {
@@ -262,6 +263,10 @@ void SessionTable::receive(Session& session, const Message& message) {
   if (session.stage == Stage::detached || !session.receipts.take()) return;
   if (type == "capacity") {
     set_capacity(session, message);
+    return note_change();
+  }
+  if (type == "refusals") {
+    session.refusals = read_refusals(message);
     return note_change();
   }
   if (type == "drain") {
@@ -458,6 +463,10 @@ void SessionTable::check_times() {
 }
 
 void SessionTable::check_times(Session& session) {
+  if (session.health->is_watched()) {
+    if (session.health->check_times(now_.steady)) note_change();
+    if (!session.health->is_watched()) pending_.slots_may_differ = true;
+  }
   const engine::Duration silence = now_.steady - session.renewed_at;
   // After an outage of the database, a worker gets a whole lease to bring its results (U16).
   const bool is_awaited =
@@ -539,20 +548,36 @@ void SessionTable::end_all() {
   }
 }
 
-void SessionTable::note_change() {
-  pending_.slots_may_differ = true;
-  ++revision_;
+void SessionTable::set_drained(std::set<std::string> names) {
+  drained_ = std::move(names);
+  for (auto& [id, session] : sessions_) {
+    const bool is_drained = drained_.contains(session.hello.name);
+    if (std::exchange(session.is_drained, is_drained) == is_drained) continue;
+    if (!is_drained) session.health->forget_streaks();
+    note_change();
+  }
 }
 
+void SessionTable::note_change() {
+  pending_.slots_may_differ = pending_.members_may_differ = pending_.lines_differ = true;
+}
+
+/// A new catalogue is work for every host, so changes of members alone are collected for a while.
 void SessionTable::publish() {
-  if (!std::exchange(pending_.slots_may_differ, false)) return;
+  const bool are_members_due = pending_.members_may_differ && now_.steady >= members_due_at_;
+  if (!std::exchange(pending_.slots_may_differ, false) && !are_members_due) return;
   bool types_differ = std::exchange(has_dropped_pool_, false);
   std::vector<engine::PoolSlots> slots;
   for (auto& [build, pool] : pools_) {
     if (refresh(pool)) types_differ = true;
     for (const engine::PoolSlots& each : slots_of(build, pool)) slots.push_back(each);
   }
+  if (types_differ || are_members_due) {
+    pending_.members_may_differ = false;
+    for (auto& [build, pool] : pools_) types_differ = refresh_members(pool) || types_differ;
+  }
   if (types_differ) {
+    members_due_at_ = now_.steady + members_delay_per_session * sessions_.size();
     std::vector<engine::StepType> types;
     for (const auto& [build, pool] : pools_) {
       for (engine::StepType type : pool.types) {
@@ -570,25 +595,10 @@ void SessionTable::publish() {
 
 std::vector<WorkerLine> SessionTable::lines() const {
   std::vector<WorkerLine> all;
+  all.reserve(sessions_.size());
   for (const auto& [id, session] : sessions_) {
-    all.push_back({.name = session.hello.name,
-                   .build_label = session.hello.build_label,
-                   .pool = session.hello.pool,
-                   .actor = session.grant.actor,
-                   .address = session.grant.address,
-                   .state = state_of(session),
-                   .connected_at = session.connected_at,
-                   .slots = session.hello.slots,
-                   .calls = session.calls.size(),
-                   .warnings = session.hello.warnings,
-                   .host = settings_.host_name,
-                   .capacity = session.steps.capacity,
-                   .turn_slots = session.hello.turn_slots,
-                   .suspect_calls = session.suspect_calls,
-                   .labels = session.hello.labels});
-    for (const engine::StepType& type : pools_.at(session.hello.pool).types) {
-      all.back().step_types.push_back(type.name);
-    }
+    all.push_back(line_of(session, pools_.at(session.hello.pool), now_));
+    all.back().host = settings_.host_name;
   }
   std::ranges::sort(all, {},
                     [](const WorkerLine& line) { return std::tie(line.name, line.connected_at); });

@@ -40,6 +40,8 @@ class SessionTable {
   void begin_stop() { is_stopping_ = true; }
   /// Detaches the calls of the sessions that are out of reach and have a call of these jobs (U17).
   void follow_workers(const std::set<engine::JobId>& jobs);
+  /// Only the workers of these names are drained from now on (U22).
+  void set_drained(std::set<std::string> names);
   /// Applies all time limits.
   void check_times();
   /// Returns `Grant::is_revoked` with the id of each session that has one.
@@ -57,8 +59,6 @@ class SessionTable {
   [[nodiscard]] bool is_empty() const { return pools_.empty() && ungreeted_.empty(); }
   [[nodiscard]] std::vector<WorkerLine> lines() const;
   [[nodiscard]] SilentCalls silent_calls() const;
-  /// It grows when `lines` changes in more than its counts of calls.
-  [[nodiscard]] std::uint64_t revision() const { return revision_; }
 
  private:
   /// Returns the session that has adopted these calls without the worker's knowledge, or null.
@@ -96,7 +96,8 @@ class SessionTable {
   bool is_stopping_ = false;             // The host may also be draining or without its lease.
   bool has_dropped_pool_ = false;
   std::vector<engine::PoolSlots> published_slots_;
-  std::uint64_t revision_ = 0;
+  engine::SteadyPoint members_due_at_{};
+  std::set<std::string> drained_;
 };
 
 }  // namespace stepd::workers

@@ -163,6 +163,16 @@ std::vector<WorkerLine> WorkerHub::list() const {
   return sessions_.lines();
 }
 
+std::string WorkerHub::worker_of(const engine::CallId& call) const {
+  const std::scoped_lock lock(mutex_);
+  const Session* session = calls_.session_of(call);
+  return session == nullptr ? std::string() : session->hello.name;
+}
+
+void WorkerHub::set_drained(std::set<std::string> names) {
+  change([&] { sessions_.set_drained(std::move(names)); });
+}
+
 void WorkerHub::begin_stop() {
   change([this] {
     sessions_.begin_stop();
@@ -286,11 +296,10 @@ engine::Duration WorkerHub::keep_time() {
 
 /// Each change makes all hosts read this one's catalogue again, so changes are collected first.
 void WorkerHub::share_lines() {
-  const bool has_changed = shared_revision_ != sessions_.revision();
-  const engine::Duration interval = has_changed ? token_interval : sharing_interval;
+  const engine::Duration interval = pending_.lines_differ ? token_interval : sharing_interval;
   if (!settings_.on_lines || now_.steady - shared_at_ < interval) return;
   shared_at_ = now_.steady;
-  shared_revision_ = sessions_.revision();
+  pending_.lines_differ = false;
   settings_.on_lines(sessions_.lines());
 }
 

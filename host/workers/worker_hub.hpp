@@ -22,6 +22,9 @@ class WorkerHub final : public runtime::AttemptRunner {
   [[nodiscard]] std::unique_ptr<Receiver> connect(Grant grant, std::shared_ptr<Link> link);
   [[nodiscard]] std::vector<WorkerLine> list() const;
   [[nodiscard]] SilentCalls silent_calls();
+  [[nodiscard]] std::string worker_of(const engine::CallId& call) const;
+  /// Only the workers of these names are drained from now on (U22).
+  void set_drained(std::set<std::string> names);
   /// The host is about to stop, so the workers leave or keep their calls (U7, U12).
   void begin_stop();
   /// Another host asks for these jobs, because a worker has named their calls there (U17).
@@ -67,7 +70,6 @@ class WorkerHub final : public runtime::AttemptRunner {
   engine::SteadyPoint ticked_at_{};
   engine::SteadyPoint lenient_until_{};
   engine::SteadyPoint shared_at_{};
-  std::uint64_t shared_revision_ = 0;
 
   TaskThreads tasks_;
   cluster::PeriodicThread timekeeper_;

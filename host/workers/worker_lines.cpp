@@ -3,7 +3,35 @@
 #include "host/model/codec_bytes.hpp"
 
 namespace stepd::workers {
+
+template <class Archive>
+void fields(Archive& archive, typename Archive::template Field<RefusedFile> refused) {
+  archive(refused.file, refused.sha256, refused.reason);
+}
+
+template <class Archive>
+void fields(Archive& archive, typename Archive::template Field<RunningCall> call) {
+  archive(call.id.job, call.id.number, call.tenant, call.step, call.type, call.started_at);
+}
+
+template <class Archive>
+void fields(Archive& archive, typename Archive::template Field<CallFailure> failure) {
+  archive(failure.job, failure.tenant, failure.step, failure.type, failure.code, failure.at);
+}
+
+template <class Archive>
+void fields(Archive& archive, typename Archive::template Field<FailingType> failing) {
+  archive(failing.type, failing.failed_trials);
+}
+
 namespace {
+
+template <class Archive>
+void fleet_fields(Archive& archive, typename Archive::template Field<WorkerLine> line) {
+  archive.flags(line.is_drained);
+  archive(line.plugin.file, line.plugin.name, line.plugin.version, line.plugin.sha256);
+  archive(line.refusals, line.running, line.failures, line.failing);
+}
 
 template <class Archive>
 void line_fields(Archive& archive, typename Archive::template Field<WorkerLine> line) {
@@ -22,6 +50,7 @@ std::string encode_lines(const std::vector<WorkerLine>& lines) {
     engine::codec::Writer record;
     line_fields(record, line);
     record(line.labels);
+    fleet_fields(record, line);
     records.push_back(record.take());
   }
   writer(records);
@@ -37,6 +66,7 @@ std::vector<WorkerLine> decode_lines(std::string_view bytes) try {
     engine::codec::Reader record("worker", each);
     line_fields(record, lines.emplace_back());
     if (record.has_more()) record(lines.back().labels);
+    if (record.has_more()) fleet_fields(record, lines.back());
   }
   return lines;
 } catch (const engine::UnreadableRecord&) {

@@ -54,6 +54,45 @@ struct Grant {
 
 enum class WorkerState : std::uint8_t { connected, draining, disconnected };
 
+/// The plugin that a session of `stepd worker` serves (U14).
+struct PluginBuild {
+  std::string file{};  // This is the file's name without its folder.
+  std::string name{};
+  std::string version{};
+  std::string sha256{};
+};
+
+/// A file in a worker's plugins folder that it has not loaded.
+struct RefusedFile {
+  std::string file{};
+  std::string sha256{};
+  std::string reason{};
+};
+
+struct RunningCall {
+  engine::CallId id{};
+  std::string tenant{};
+  std::string step{};
+  std::string type{};
+  engine::TimePoint started_at{};
+};
+
+/// It has no message, which may hold a job's data that an erasure would miss.
+struct CallFailure {
+  engine::JobId job{};
+  std::string tenant{};
+  std::string step{};
+  std::string type{};
+  std::string code{};
+  engine::TimePoint at{};
+};
+
+/// The worker has failed several steps of this type in a row (U21).
+struct FailingType {
+  std::string type{};
+  std::size_t failed_trials = 0;
+};
+
 /// One session, as operators see it.
 struct WorkerLine {
   std::string name{};
@@ -72,6 +111,12 @@ struct WorkerLine {
   std::size_t turn_slots = 0;
   std::size_t suspect_calls = 0;  // These are among `calls` (U10).
   std::vector<std::string> labels{};
+  bool is_drained = false;
+  PluginBuild plugin{};  // It is empty for other workers.
+  std::vector<RefusedFile> refusals{};
+  std::vector<RunningCall> running{};  // These are the oldest 100 of `calls`.
+  std::vector<CallFailure> failures{};
+  std::vector<FailingType> failing{};
 };
 
 /// The calls whose workers are out of reach, with the times at which they count as lost.
@@ -86,6 +131,11 @@ class Workers {
                                                           std::shared_ptr<Link> link) = 0;
   /// Includes the workers of other hosts, whose `calls` may be ten seconds old.
   [[nodiscard]] virtual std::vector<WorkerLine> list() const = 0;
+  /// Returns the name of the worker that has this call, or an empty string. A call on another host
+  /// is known only from the list.
+  [[nodiscard]] virtual std::string worker_of(const engine::CallId& call) const = 0;
+  /// Reads from the store which workers are drained, and applies that (U22). Throws StoreError.
+  virtual void follow_drains() = 0;
   /// It may wait a second for the engine.
   [[nodiscard]] virtual SilentCalls silent_calls() = 0;
 };

@@ -30,7 +30,8 @@ static_assert(kind_name(engine::DefinitionKind{0}) == "workflow" &&
               kind_name(engine::DefinitionKind{3}) == "limit" &&
               kind_name(engine::DefinitionKind{4}) == "schedule" &&
               kind_name(engine::DefinitionKind{5}) == "function" &&
-              kind_name(engine::DefinitionKind{6}) == "webhook");
+              kind_name(engine::DefinitionKind{6}) == "webhook" &&
+              kind_name(engine::DefinitionKind{7}) == "worker");
 static_assert(static_cast<int>(engine::PermitState::used) == 3);
 
 /// All but `job` and `journal`.

@@ -12,7 +12,7 @@ from raw_worker import RawWorker  # noqa: E402
 from browser import Browser, Page, at, look_at_all, require_calm  # noqa: E402
 
 
-@case("U1 U3: the dashboard creates a worker's token and shows the worker and its backlog")
+@case("U1 U3 U22: the dashboard creates a worker's token, shows its backlog, and drains it")
 def _(daemon: Daemon) -> None:
     port = listen_on_port(daemon)
     with Browser() as browser:
@@ -29,8 +29,8 @@ def _(daemon: Daemon) -> None:
         page.open(at(daemon, "/workers"))
         page.wait_for_text("#workers", "No worker is connected")
 
-        RawWorker(port, {"shop.charge": {}, "shop.ship": {}, "other.step": {}}, token,
-                  name="web-1:4711", build="3f9a2c1", slots=1).join()
+        worker = RawWorker(port, {"shop.charge": {}, "shop.ship": {}, "other.step": {}}, token,
+                           name="web-1:4711", build="3f9a2c1", slots=1).join()
         for kind in ("shop.charge", "shop.charge", "shop.typo"):
             submit(daemon, (kind,))
 
@@ -38,6 +38,17 @@ def _(daemon: Daemon) -> None:
         page.wait_for_text("#backlogs", "a free slot")
         page.wait_for_text("#backlogs", "a worker, plugin or step server")
         require_in(["web-1:4711", "3f9a2c1", "other.step", "token:shop"], page.text("#workers"))
+        page.wait_for_text("#running", "shop.charge")
+        page.click("#workers button", "Drain")
+        page.wait_for_text("dialog .typed", "worker drain web-1:4711")
+        page.click("dialog .confirm")
+        page.wait_for_text("#workers", "draining")
+        worker.answer(worker.take("call"), "retry", error={"code": "bad_disk", "message": "full"})
+        page.wait_for_text("#workers", "drained")
+        page.wait_for_text("#failures", "bad_disk")
+        page.click("#workers button", "Resume")
+        page.click("dialog .confirm")
+        page.wait_for_text("#running", "shop.charge")
         page.click("#backlogs a", "shop.typo")
         page.wait_for_rows("main", 1)
         require_calm(page)

@@ -150,6 +150,7 @@ set(with_thread_sanitizer
   "N7 Y3: the calls of one DTM transaction"
   "U2 U7 N9: jobs follow a worker"
   "U7 D10: a stopping host"
+  "U20 U21 U22: jobs leave the host"
   "U15 U16 N4: calls and results outlast"
   "U17 U18: a worker whose jobs are bound"
   "N9 U18: a drain idles no slot"

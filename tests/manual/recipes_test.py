@@ -43,20 +43,23 @@ def sign_up(daemon, *edits):
         yield recipe
 
 
-@case("U13 U14: the model-pipeline recipe scores a review on either worker", ("http",))
+@case("U14 U23: the model-pipeline recipe scores a review on either worker", ("http",))
 def _(daemon):
     def rate():
         recipe.run("Rate a review", 1)
-        return shown(daemon, daemon.get("/v1/jobs?name=rate")["jobs"][0]["id"])["output"]["machine"]
+        job = daemon.get("/v1/jobs?name=rate")["jobs"][0]["id"]
+        block, = daemon.get(f"/v1/jobs/{job}/children")["children"]
+        machine, = {each["worker"] for each in shown(daemon, block["id"])["steps"]
+                    if "worker" in each}
+        return machine
 
     recipe = Recipe(daemon, "model-pipeline")
     with recipe.server("README.md"), two_workers(recipe) as workers:
-        first = rate()
-        used = workers[("box1", "box2").index(first)]
-        used.terminate()
-        require(used.wait(60) == 0, "the worker has not left in order")
-        require(rate() != first, "the other worker has not taken over")
-    require(recipe.served().count("/reviews/7/score is 2") == 2, recipe.served())
+        require([rate(), rate()] == ["box1", "box2"], "the workers do not take turns")
+        workers[0].terminate()
+        require(workers[0].wait(60) == 0, "the worker has not left in order")
+        require(rate() == "box2", "the other worker has not taken over")
+    require(recipe.served().count("/reviews/7/score is 2") == 3, recipe.served())
 
 
 @case("the sign-up recipe sends a mail and verifies its link after a restart", ("mail",))

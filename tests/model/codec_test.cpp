@@ -164,7 +164,7 @@ TEST_CASE("the refusal of a record tells what is known of it") {
   };
   CHECK(refusal("\x63\x01") ==
         "a recorded journal row of 2 bytes cannot be read at byte 1: it is of format 99, and this "
-        "stepd knows formats 1 to 19 (the record is damaged, or a newer stepd wrote it)");
+        "stepd knows formats 1 to 20 (the record is damaged, or a newer stepd wrote it)");
   CHECK(refusal("\x01\x01\x7f").find("an alternative this stepd does not know") !=
         std::string::npos);
   CHECK(refusal("\x01\x81\x00\x00"sv).find("longer than it needs") != std::string::npos);
@@ -375,6 +375,17 @@ TEST_CASE("A5 J17 P16: raised timeouts and a first id and expected errors are of
   const std::vector<Entry> row{CallStarted{.raised = CallTimeouts{.timeout = Duration(5)}}};
   CHECK(encode(row).front() == 19);
   CHECK(decode_entries(encode(row)) == row);
+}
+
+TEST_CASE("U20 U23: only rows that name a worker or a turn are of format 20") {
+  const text::JsonText label(R"("box1")");
+  for (const Entry& entry : std::vector<Entry>{CallEnded{.worker = "box1"}, AvoidanceEnded{},
+                                               LabelResolved{.runs_on = label, .turn = 3}}) {
+    const std::vector<Entry> row{entry};
+    CHECK(encode(row).front() == 20);
+    CHECK(decode_entries(encode(row)) == row);
+  }
+  CHECK(encode(std::vector<Entry>{LabelResolved{.runs_on = label}}).front() == 18);
 }
 
 TEST_CASE("K1 Q1: only records with a gate are of format 9") {

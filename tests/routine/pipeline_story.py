@@ -13,14 +13,14 @@ class PipelineDeployment(Deployment):
     """A deploy also replaces the plugin in the folder that both workers watch."""
 
     def deploy(self, let_requests_end: Callable[[], None]) -> None:
-        def builds() -> list[str]:
-            return [each["build"] for each in self.daemon.get("/v1/workers")["workers"]]
-
         super().deploy(let_requests_end)
-        old, file = wait_for("a worker is connected", builds), self.place / "models/reviews.so"
+        wait_for("both workers are connected",
+                 lambda: len(self.daemon.get("/v1/workers")["workers"]) == 2)
+        file = self.place / "models/reviews.so"
         (self.place / "next.so").write_bytes(file.read_bytes().replace(b"1.0.0\0", b"2.0.0\0"))
         (self.place / "next.so").rename(file)
-        wait_for("both have the new build", lambda: sum(each not in old for each in builds()) == 2)
+        said = self.daemon.stepctl("worker", "wait", str(file)).stderr
+        require("is served by box1, box2" in said, said)
 
 
 class Rating(Run):

@@ -86,6 +86,7 @@ struct Told {
   std::string operator()(const Rescheduled&) const { return "rescheduled"; }
   std::string operator()(const StepDeferred&) const { return "deferred"; }
   std::string operator()(const LabelResolved&) const { return "label resolved"; }
+  std::string operator()(const AvoidanceEnded&) const { return "avoidance ended"; }
   std::string operator()(const DeferredStarted&) const { return "deferred step started"; }
   std::string operator()(const Settled& entry) const {
     return "settled: " + std::string(name_of(entry.state));

@@ -141,6 +141,7 @@ class RandomRecords {
           .error = error(),
           .used = usage()};
     to.is_suspect = to.call % 3 == 0;
+    if (to.call % 5 == 0) to.worker = "box" + std::to_string(to.step);
   }
   void fill(engine::StepMoved& to) {
     to = {.step = small(),
@@ -213,7 +214,10 @@ class RandomRecords {
                        .definition = json().text()},
           .next_number = small()};
   }
-  void fill(engine::LabelResolved& to) { to = {.step = small(), .runs_on = json()}; }
+  void fill(engine::LabelResolved& to) {
+    to = {.step = small(), .runs_on = json(), .turn = small()};
+  }
+  void fill(engine::AvoidanceEnded& to) { to = {.step = small()}; }
   void fill(engine::DeferredStarted& to) { to = {.step = small(), .number = small()}; }
   void fill(engine::Rescheduled& to) {
     to.start.delay = maybe_span();

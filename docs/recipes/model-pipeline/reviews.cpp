@@ -31,17 +31,10 @@ void load_model(const Settings& settings) {
   model = {{"great", 2}, {"good", 1}, {"slow", -1}, {"broken", -2}};
 }
 
-std::string machine(stepd::Context& call, const stepd::Nothing& /*args*/) {
-  for (const std::string& label : call.labels()) {
-    if (label.starts_with("box")) return label;
-  }
-  throw stepd::Retry{"no_machine", "the worker has no label of its own; add --label boxN"};
-}
-
-// The name has the machine in it, so that two workers on one computer share no file.
+// The name has the machine's label in it, so that two workers on one computer share no file.
 std::string local_file(stepd::Context& call) {
   return std::filesystem::temp_directory_path() /
-         (machine(call, {}) + "-" + std::string(call.facts().outermost_job_id()));
+         (call.labels().at(0) + "-" + std::string(call.facts().outermost_job_id()));
 }
 
 void discard(stepd::Context& call, const stepd::Nothing& /*args*/) {
@@ -80,7 +73,6 @@ int score(stepd::Context& call, const stepd::Nothing& /*args*/) {
 STEPD_PLUGIN("reviews", "1.0.0", plugin) {
   using namespace reviews;
   plugin.on_init<Settings>(load_model);
-  plugin.step<machine>("reviews.machine").read_only();
   plugin.saga<Fetch>("reviews.fetch");
   plugin.step<score>("reviews.score").read_only();
   plugin.step<discard>("reviews.discard");

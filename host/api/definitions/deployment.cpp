@@ -318,6 +318,7 @@ void Deployment::check(Wanted& wanted) {
     case DefinitionKind::webhook:
       return check_webhook(wanted);
     case DefinitionKind::function:
+    case DefinitionKind::worker:
       return;
     case DefinitionKind::schedule:
       return check_schedule_job(wanted);

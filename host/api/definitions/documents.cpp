@@ -88,11 +88,14 @@ class Comparison {
   }
 };
 
-/// Users apply every kind but `function`, whose rows only a host stores.
+/// Users apply every kind but `function` and `worker`, whose rows only a host stores.
 constexpr auto kind_names = [] {
+  using enum engine::DefinitionKind;
   const auto& all = engine::enumerators<engine::DefinitionKind>;
-  std::array<std::string_view, engine::enumerators<engine::DefinitionKind>.size() - 1> names{};
-  std::ranges::remove_copy(all, names.begin(), kind_name(engine::DefinitionKind::function));
+  std::array<std::string_view, engine::enumerators<engine::DefinitionKind>.size() - 2> names{};
+  std::ranges::remove_copy_if(all, names.begin(), [](std::string_view name) {
+    return name == kind_name(function) || name == kind_name(worker);
+  });
   return names;
 }();
 

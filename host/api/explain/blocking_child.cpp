@@ -12,7 +12,7 @@
 #include "host/api/hosts/host_reasons.hpp"
 #include "host/api/plugins/start_reason.hpp"
 #include "host/api/quotas/quota_usage.hpp"
-#include "host/api/workers/silent_call.hpp"
+#include "host/api/workers/worker_reasons.hpp"
 #include "host/flow/child_undo.hpp"
 #include "host/flow/functions/function_record.hpp"
 #include "host/flow/states.hpp"
@@ -85,10 +85,10 @@ void keep_more_urgent(std::optional<Blocker>& best, std::optional<Blocker> other
 class BlockerSearch {
  public:
   BlockerSearch(storage::Reader& reader, const engine::Catalogue& catalogue,
-                const engine::JobState& job, SilentCallReasons& silent)
+                const engine::JobState& job, WorkerReasons& worker_reasons)
       : reader_(reader),
         catalogue_(catalogue),
-        silent_(silent),
+        worker_reasons_(worker_reasons),
         trouble_(places_of_trouble(reader, job)) {}
 
   /// Absent if the reason is of no step that a job below it holds up.
@@ -280,7 +280,7 @@ class BlockerSearch {
         found->place.insert(0, place.append(", "));
         if (!found->path.empty()) found->path.insert(0, body_path + ".");
       } else {
-        reason = silent_.completed(std::move(reason), job);
+        reason = worker_reasons_.completed(std::move(reason), job);
         reason.child = id;
         const auto step = engine::find_step(*job.definition, reason.step);
         if (step) reason.phase = job.steps[*step].phase;
@@ -299,7 +299,7 @@ class BlockerSearch {
 
   storage::Reader& reader_;
   const engine::Catalogue& catalogue_;
-  SilentCallReasons& silent_;
+  WorkerReasons& worker_reasons_;
   const std::vector<BodyPlace> trouble_;
   std::size_t reads_ = 0;
   bool is_incomplete_ = false;
@@ -322,8 +322,8 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
                                     const engine::Mail& mail) {
   const auto catalogue = scope.host.catalogue();
   const std::string& tenant = job.definition->tenant;
-  SilentCallReasons silent(scope.settings.workers);
-  BlockerSearch search(scope.host.reader(), *catalogue, job, silent);
+  WorkerReasons worker_reasons(scope.settings.workers);
+  BlockerSearch search(scope.host.reader(), *catalogue, job, worker_reasons);
   std::vector<Reason> reasons;
   std::size_t semaphores_read = 0;
   for (const Reason& reason : why_on_any_host(job, *catalogue, mail)) {
@@ -332,7 +332,7 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
     if (permit) ++semaphores_read;
     reasons.push_back(permit ? with_semaphore(reason, *permit, scope, tenant)
                              : without_flow_call(job, reason));
-    reasons.back() = silent.completed(std::move(reasons.back()), job);
+    reasons.back() = worker_reasons.completed(std::move(reasons.back()), job);
     std::optional<Blocker> found = search.below(job, reason);
     if (search.take_incomplete()) reasons.back().message += "; not all child jobs were searched";
     if (!found || (job.paused && found->reason.code == "paused")) continue;

@@ -58,6 +58,16 @@ std::vector<workers::WorkerLine> listed_workers(const Scope& scope) {
   return lines;
 }
 
+std::vector<workers::FailingType> resting_types(const engine::Catalogue& catalogue,
+                                                const workers::WorkerLine& line) {
+  if (line.state != workers::WorkerState::connected) return {};
+  std::vector<workers::FailingType> types = line.failing;
+  std::erase_if(types, [&catalogue](const workers::FailingType& failing) {
+    return !engine::spares_failing(engine::serving_pools(catalogue, failing.type, {}));
+  });
+  return types;
+}
+
 std::vector<PoolFigures> pool_figures(const engine::Catalogue& catalogue,
                                       const std::vector<workers::WorkerLine>& lines) {
   std::map<std::uint64_t, PoolFigures> pools;
@@ -102,6 +112,7 @@ std::vector<BacklogFigures> backlog_figures(const Scope& scope,
   };
   const std::set<std::string> at_quota = tenants_at_quota_of_calls(scope);
   for (const storage::BacklogLine& line : scope.settings.survey->backlogs()) {
+    if (line.type == engine::label_choice_need) continue;
     const bool is_held =
         at_quota.contains(line.tenant) && backlog_reason(*catalogue, line.type) == "slot";
     BacklogFigures& backlog = backlog_of(is_held ? engine::quota_need : line.type);

@@ -16,6 +16,10 @@ namespace stepd::http {
 /// Returns the workers of all hosts, by name.
 [[nodiscard]] std::vector<workers::WorkerLine> listed_workers(const Scope& scope);
 
+/// Returns the step types for which the worker keeps failing and is spared (U21).
+[[nodiscard]] std::vector<workers::FailingType> resting_types(const engine::Catalogue& catalogue,
+                                                              const workers::WorkerLine& line);
+
 /// One pool, summed over all hosts.
 struct PoolFigures {
   engine::ModuleHash pool{};

@@ -6,7 +6,50 @@
 namespace stepd::http {
 namespace {
 
-void write_listed_fields(JsonWriter& json, const workers::WorkerLine& worker) {
+struct ListedWorker {
+  const workers::WorkerLine& line;
+  std::vector<std::string> resting{};
+};
+
+template <typename Line>
+void write_listed(JsonWriter& json, std::string_view name, const std::vector<Line>& lines);
+
+void write_listed_fields(JsonWriter& json, const workers::RefusedFile& refused) {
+  json.member("file", refused.file);
+  json.member("sha256", refused.sha256);
+  json.member("reason", refused.reason);
+}
+
+void write_listed_fields(JsonWriter& json, const workers::RunningCall& call) {
+  json.member("job", to_text(call.id.job));
+  json.member("tenant", call.tenant);
+  json.member("step", call.step);
+  json.member("type", call.type);
+  write_time(json, "started_at", call.started_at);
+}
+
+void write_listed_fields(JsonWriter& json, const workers::CallFailure& failure) {
+  json.member("job", to_text(failure.job));
+  json.member("tenant", failure.tenant);
+  json.member("step", failure.step);
+  json.member("type", failure.type);
+  json.member("code", failure.code);
+  write_time(json, "at", failure.at);
+}
+
+void write_plugin(JsonWriter& json, const workers::PluginBuild& plugin) {
+  json.key("plugin");
+  if (plugin.file.empty()) return json.null();
+  json.begin_object();
+  json.member("file", plugin.file);
+  json.member("name", plugin.name);
+  json.member("version", plugin.version);
+  json.member("sha256", plugin.sha256);
+  json.end_object();
+}
+
+void write_listed_fields(JsonWriter& json, const ListedWorker& listed) {
+  const workers::WorkerLine& worker = listed.line;
   json.member("name", worker.name);
   json.member("state", worker_state_name(worker.state));
   json.member("slots", worker.slots);
@@ -23,6 +66,12 @@ void write_listed_fields(JsonWriter& json, const workers::WorkerLine& worker) {
   write_strings(json, "step_types", worker.step_types);
   write_strings(json, "warnings", worker.warnings);
   write_strings(json, "labels", worker.labels);
+  json.member("drained", worker.is_drained);
+  write_strings(json, "resting", listed.resting);
+  write_plugin(json, worker.plugin);
+  write_listed(json, "refusals", worker.refusals);
+  write_listed(json, "running", worker.running);
+  write_listed(json, "failures", worker.failures);
 }
 
 void write_listed_fields(JsonWriter& json, const PoolFigures& pool) {
@@ -65,11 +114,22 @@ Answer list_workers(const Scope& scope, Request&) {
   std::vector<BacklogFigures> backlogs =
       of_step_types(backlog_figures(scope, scope.host.step_loads()));
   if (backlogs.size() > backlogs_max) backlogs.resize(backlogs_max);
+  const auto catalogue = scope.host.catalogue();
+  std::vector<ListedWorker> listed;
+  for (const workers::WorkerLine& line : lines) {
+    listed.push_back({line});
+    for (workers::FailingType& each : resting_types(*catalogue, line))
+      listed.back().resting.push_back(std::move(each.type));
+  }
+  std::vector<std::string> drained;
+  for (auto& row : scope.host.reader().definitions_of_kind(engine::DefinitionKind::worker))
+    drained.push_back(std::move(row.key.name));
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
-  write_listed(json, "workers", lines);
-  write_listed(json, "pools", pool_figures(*scope.host.catalogue(), lines));
+  write_listed(json, "workers", listed);
+  write_strings(json, "drained", drained);
+  write_listed(json, "pools", pool_figures(*catalogue, lines));
   write_listed(json, "backlogs", backlogs);
   json.end_object();
   return reply;

@@ -69,6 +69,7 @@ struct Parser {
     app->add_flag("-y,--yes", erase.yes, "Do not ask for confirmation");
   }
   void add_flags_of(CLI::App* app, DrainHost& drain);
+  void add_flags_of(CLI::App* app, DrainWorker& drain);
   void add_flags_of(CLI::App* app, WatchStepTypes& watch) { add_options(app, watch); }
   template <class Kind>
   void add_flags_of(CLI::App* app, Kind& kind) {
@@ -79,6 +80,7 @@ struct Parser {
     add_flags_of(app, stands_for(app, Kind{}));
   }
   void add_what_asks_nothing();
+  void add_worker_wait();
   void add_workshop(CLI::App* plugin, CLI::App* step);
   template <class Work>
   void add_work_here(CLI::App* parent) {
@@ -107,6 +109,7 @@ Parser::Parser(std::span<char* const> arguments) {
     if (!operation.command.name.empty()) add(operation, arguments);
   }
   add_what_asks_nothing();
+  add_worker_wait();
 }
 
 void Parser::add_globals() {
@@ -146,7 +149,7 @@ CLI::App* Parser::group(const std::string& name) {
       {"connection", "List named HTTP connections"},
       {"health", "Check liveness or readiness; the exit code is 0 if the check passes"},
       {"host", "List, drain and bury the hosts that share a PostgreSQL store"},
-      {"worker", "List workers, their pools, and the backlogs of step types"},
+      {"worker", "List and drain workers, and wait until they serve a build"},
       {"tenant", "List tenants"},
       {"quota", "Show the tenants' quotas and their usage"},
       {"token", "Manage access tokens"},
@@ -180,6 +183,7 @@ void Parser::add(const operations::Operation& operation, std::span<char* const> 
       {"back_up", &Parser::add_own<WriteBackup>},
       {"erase_data", &Parser::add_own<EraseData>},
       {"drain_host", &Parser::add_own<DrainHost>},
+      {"drain_worker", &Parser::add_own<DrainWorker>},
       {"show_step_usage", &Parser::add_own<WatchStepTypes>}};
   const std::string& name = operation.command.name;
   const auto blank = name.find(' ');
@@ -273,6 +277,33 @@ void Parser::add_flags_of(CLI::App* app, DrainHost& drain) {
   add_options(app, drain.wait, "Wait until the host holds no job and runs no call");
   app->get_option("--timeout")
       ->description("With --wait: the longest time to wait; the host keeps draining afterwards");
+}
+
+void Parser::add_flags_of(CLI::App* app, DrainWorker& drain) {
+  add_options(app, drain.asked);
+  add_options(app, drain.wait, "Wait until the worker has no call");
+  app->get_option("--timeout")
+      ->description("With --wait: the longest time to wait; the worker stays drained afterwards");
+}
+
+void Parser::add_worker_wait() {
+  CLI::App* app = command(group("worker"), "wait",
+                          "Wait until all workers that share a plugin's folder serve this build",
+                          "  stepctl worker wait /mnt/plugins/render.so --timeout 5m\n");
+  WaitForBuild& wait = stands_for(app, WaitForBuild{});
+  app->add_option("FILE", wait.file, "The plugin, or a copy with the same name")
+      ->required()
+      ->type_name("");
+  app->add_option_function<std::string>(
+         "--timeout",
+         [&wait](const std::string& text) {
+           wait.at_most = parse_span(text).value_or(wait.at_most);
+         },
+         "The longest time to wait (default: 2m)")
+      ->type_name("SPAN")
+      ->check([](const std::string& text) {
+        return parse_span(text) ? std::string() : text + " is not a duration such as 30s";
+      });
 }
 
 /// What is done with files, or with what another command asks for.

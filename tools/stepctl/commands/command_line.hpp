@@ -196,14 +196,22 @@ struct DrainHost {
   Waiting wait{};
   bool self = false;  // the host that answers, instead of a named one
 };
+struct DrainWorker {
+  Asked asked{operations::operation("drain_worker")};
+  Waiting wait{};
+};
+struct WaitForBuild {
+  std::string file{};
+  Span at_most = std::chrono::minutes(2);
+};
 struct WriteCompletion {
   std::string shell;
 };
-using Command =
-    std::variant<Ask, ApplyFiles, SubmitJobs, PlanJob, TestJob, ListJobs, ExportJobs, ImportJobs,
-                 ShowJob, WatchJob, ShowLogs, DebugJob, ListChildren, ActOnJob, WatchStepTypes,
-                 ShowPlugin, MakeKeys, SignPlugin, LockPlugins, DeployPlugin, NewPlugin, WorkHere,
-                 RunDev, WriteBackup, EraseData, DrainHost, WriteCompletion>;
+using Command = std::variant<Ask, ApplyFiles, SubmitJobs, PlanJob, TestJob, ListJobs, ExportJobs,
+                             ImportJobs, ShowJob, WatchJob, ShowLogs, DebugJob, ListChildren,
+                             ActOnJob, WatchStepTypes, ShowPlugin, MakeKeys, SignPlugin,
+                             LockPlugins, DeployPlugin, NewPlugin, WorkHere, RunDev, WriteBackup,
+                             EraseData, DrainHost, DrainWorker, WaitForBuild, WriteCompletion>;
 
 struct Invocation {
   Global global;

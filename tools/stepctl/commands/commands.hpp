@@ -50,6 +50,8 @@ struct Session {
 [[nodiscard]] ExitCode run(const Session& session, const RunDev& command);
 [[nodiscard]] ExitCode run(const Session& session, const WriteBackup& command);
 [[nodiscard]] ExitCode run(const Session& session, const DrainHost& command);
+[[nodiscard]] ExitCode run(const Session& session, const DrainWorker& command);
+[[nodiscard]] ExitCode run(const Session& session, const WaitForBuild& command);
 
 /// Prints the problem document of an answer that is not good, behind the file it is about.
 ExitCode refuse(const Session& session, const Answer& answer, const std::string& place = {});

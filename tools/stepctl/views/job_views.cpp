@@ -195,6 +195,8 @@ std::vector<Cell> step_cells(const TreeLine& line, const json::object& step,
   const bool has_bug = is_function(step) && state == "retrying";
   std::string attempts = has_bug ? text_at(step, "attempts") : "";
   if (!runs_bodies) attempts = attempts_of(step);
+  if (const std::string worker = text_at(step, "worker"); !worker.empty() && !runs_bodies)
+    attempts += " on " + worker;
   if (runs_bodies && state == "suspended") state = "waiting";
   const std::string phase = text_at(step, "phase");
   const bool told =

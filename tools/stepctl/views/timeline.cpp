@@ -195,6 +195,7 @@ void Timeline::add_entry(Row& row, const json::object& entry) {
   if (type == "step_deferred") return row.say(step, text_at(entry, "operation"), Tone::plain);
   if (type == "snapshot_completed" && called_.contains(step)) return;
   if (type == "label_resolved") return row.say(step, text_at(entry, "runs_on"), Tone::plain);
+  if (type == "avoidance_ended") return row.say(step, "no other worker is free", Tone::plain);
   if (type == "deferred_started" || type == "arguments_resolved") return;
   if (type == "submitted") return row.say("", "submitted", Tone::plain);
   if (type == "rescheduled") return row.say("", new_start_text(entry), Tone::plain);
@@ -272,6 +273,7 @@ void Timeline::call_ended(Row& row, const json::object& entry) {
     if (outcome != "lost") text += " after " + span_text(row.since_start - found->second.started);
     calls_.erase(found);
   }
+  text = joined(std::move(text), " on ", text_at(entry, "worker"));
   if (detail_ == Detail::usage) text += usage_text(entry);
   text = joined(std::move(text), ": ", error_text(entry));
   if (const json::value* output = member(entry, "output")) {

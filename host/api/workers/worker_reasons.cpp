@@ -1,0 +1,59 @@
+#include "host/api/workers/worker_reasons.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "host/model/worker_pool.hpp"
+#include "host/rules/label_rules.hpp"
+
+namespace stepd::http {
+
+std::string running_worker(const workers::Workers* workers, const engine::JobState& job,
+                           engine::StepIndex step) {
+  const engine::StepState& state = job.steps[step];
+  if (workers == nullptr || !engine::is_in_call(state) || !engine::is_pool_build(state.module))
+    return {};
+  return workers->worker_of({job.id, state.last_call});
+}
+
+engine::Reason WorkerReasons::completed(engine::Reason reason, const engine::JobState& job) {
+  const bool is_in_call = reason.code == "running" || reason.code == "stopping";
+  if (workers_ == nullptr || (!is_in_call && reason.code != "waiting_for_worker")) return reason;
+  const auto step = engine::find_step(*job.definition, reason.step);
+  if (!step) return reason;
+  return is_in_call ? of_call(std::move(reason), job, *step)
+                    : of_wait(std::move(reason), job, *step);
+}
+
+engine::Reason WorkerReasons::of_call(engine::Reason reason, const engine::JobState& job,
+                                      engine::StepIndex step) {
+  const bool is_on_worker = engine::is_pool_build(job.steps[step].module);
+  if (!is_on_worker && job.steps[step].worker.lease == engine::Duration{}) return reason;
+  if (const std::string name = running_worker(workers_, job, step); !name.empty())
+    reason.message += " on worker " + name;
+  if (!calls_) calls_ = workers_->silent_calls();
+  const auto found = calls_->find({job.id, job.steps[step].last_call});
+  if (found == calls_->end()) return reason;
+  reason.message += is_on_worker ? "; its worker is out of reach, and may still be running it"
+                                 : "; its host has ended, and its request may still be open";
+  reason.message += ", so the call counts as lost only when its lease ends";
+  reason.until = found->second;
+  return reason;
+}
+
+engine::Reason WorkerReasons::of_wait(engine::Reason reason, const engine::JobState& job,
+                                      engine::StepIndex step) {
+  if (!lines_) lines_ = workers_->list();
+  const std::string& type = job.definition->steps[step].type;
+  const std::string_view label = engine::label_of(job, step);
+  const auto drained = std::ranges::find_if(*lines_, [&](const workers::WorkerLine& line) {
+    return line.is_drained && std::ranges::count(line.step_types, type) != 0 &&
+           (label.empty() || std::ranges::count(line.labels, label) != 0);
+  });
+  if (drained == lines_->end()) return reason;
+  reason.message += ". Worker " + drained->name +
+                    " offers it, but is drained (see: stepctl worker resume " + drained->name + ")";
+  return reason;
+}
+
+}  // namespace stepd::http

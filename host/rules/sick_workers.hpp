@@ -1,0 +1,34 @@
+#pragma once
+
+#include <span>
+
+#include "host/model/call_request.hpp"
+#include "host/model/entry.hpp"
+#include "host/rules/job_state.hpp"
+
+/// Keeps calls away from workers that have failed their step, or that fail many steps (U20, U21).
+namespace stepd::engine {
+
+/// Records in the step's state which worker has ended a call.
+void note_worker(JobState& job, const CallEnded& entry);
+
+/// A worker has failed the step's execute, and no call has succeeded or suspended since.
+[[nodiscard]] inline bool has_failed_on_worker(const StepState& step) {
+  return step.ran_on && !step.ran_on->failed_on.empty();
+}
+
+/// A step of the job is ready, and has failed on a worker.
+[[nodiscard]] bool has_ready_retry(const JobState& job);
+
+/// Further failures on one worker could end or park the step, so it waits for another one.
+[[nodiscard]] bool has_few_attempts(const JobState& job, StepIndex step);
+
+/// Returns the members of these pools that must not get the step's next call. At least one member
+/// remains. The result is absent if nothing restricts the call.
+[[nodiscard]] Rare<BarredWorkers> barred_workers(const JobState& job, StepIndex step,
+                                                 std::span<const StepType* const> pools);
+
+/// The ready step has waited for another worker for long enough to return to its last one.
+[[nodiscard]] bool may_end_avoidance(const JobState& job, StepIndex step, TimePoint now);
+
+}  // namespace stepd::engine

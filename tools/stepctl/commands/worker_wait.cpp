@@ -1,0 +1,148 @@
+#include <Poco/Crypto/DigestEngine.h>
+
+#include <algorithm>
+#include <chrono>
+#include <filesystem>
+#include <map>
+#include <set>
+#include <thread>
+
+#include "tools/stepctl/deploy/staged_build.hpp"
+#include "tools/stepctl/terminal/problem.hpp"
+#include "tools/stepctl/views/views.hpp"
+
+/// `worker wait` compares the checksum of a plugin's file with those that the workers report (U14).
+namespace stepd::stepctl {
+namespace {
+
+struct AwaitedBuild {
+  std::string file{};
+  std::string sha256{};
+};
+
+/// What all sessions of one worker say about the build.
+struct WorkerBuilds {
+  bool serves = false;
+  bool knows_file = false;  // It serves or refuses some build with that file name.
+  std::string refusal{};
+  std::string other_version{};
+  std::set<std::string> other_files{};
+};
+
+/// The workers that are to serve the build, with what keeps each from it.
+struct Rollout {
+  json::array serving{};
+  json::object refusing{};
+  json::object lagging{};
+
+  [[nodiscard]] bool is_over() const {
+    return lagging.empty() && serving.size() + refusing.size() != 0;
+  }
+};
+
+AwaitedBuild awaited_build(const std::filesystem::path& file) {
+  const BuildFiles build = read_build(file);
+  Poco::Crypto::DigestEngine hash("SHA256");
+  hash.update(build.contents.at(build.plugin));
+  return {file.filename().string(), Poco::DigestEngine::digestToHex(hash.digest())};
+}
+
+void add_session(WorkerBuilds& builds, const json::object& session, const AwaitedBuild& awaited) {
+  for (const json::value& entry : list_at(session, "refusals")) {
+    const json::object* refused = entry.if_object();
+    if (refused == nullptr || text_at(*refused, "file") != awaited.file) continue;
+    builds.knows_file = true;
+    if (text_at(*refused, "sha256") == awaited.sha256) builds.refusal = text_at(*refused, "reason");
+  }
+  const json::object& plugin = object_at(session, "plugin");
+  const bool is_current = text_at(session, "state") == "connected" || true_at(session, "drained");
+  if (text_at(plugin, "sha256") == awaited.sha256 && is_current) {
+    builds.serves = builds.knows_file = true;
+  } else if (text_at(plugin, "file") == awaited.file) {
+    builds.knows_file = true;
+    builds.other_version =
+        text_at(plugin, "version") + " " + text_at(plugin, "sha256").substr(0, 8);
+  } else if (!plugin.empty()) {
+    builds.other_files.insert(text_at(plugin, "file"));
+  }
+}
+
+/// A worker that has not seen a new file is taken to share the folder if its other files do.
+Rollout rollout_in(const json::object& list, const AwaitedBuild& awaited) {
+  std::map<std::string, WorkerBuilds> workers;
+  for (const json::value& entry : list_at(list, "workers")) {
+    const json::object* session = entry.if_object();
+    if (session == nullptr || text_at(*session, "state") == "disconnected") continue;
+    add_session(workers[text_at(*session, "name")], *session, awaited);
+  }
+  std::set<std::set<std::string>> folders;
+  for (const auto& [name, builds] : workers) {
+    if (builds.knows_file && !builds.other_files.empty()) folders.insert(builds.other_files);
+  }
+  Rollout rollout;
+  for (const auto& [name, builds] : workers) {
+    if (builds.serves) {
+      rollout.serving.emplace_back(name);
+    } else if (!builds.refusal.empty()) {
+      rollout.refusing[name] = builds.refusal;
+    } else if (builds.knows_file || folders.contains(builds.other_files)) {
+      rollout.lagging[name] = builds.other_version.empty()
+                                  ? "it has not loaded the file"
+                                  : "it still serves " + builds.other_version;
+    }
+  }
+  return rollout;
+}
+
+void say_trouble(const Session& session, const Rollout& rollout, const AwaitedBuild& awaited,
+                 Span waited) {
+  const auto say = [&session](const std::string& text) {
+    session.output.say(error_line(printable(text), session.output.err()));
+  };
+  for (const auto& [name, reason] : rollout.refusing) {
+    say("worker " + std::string(name) + " refuses " + awaited.file + ": " +
+        std::string(reason.as_string()));
+  }
+  for (const auto& [name, fact] : rollout.lagging) {
+    say("worker " + std::string(name) + " lags after " + span_text(waited) + ": " +
+        std::string(fact.as_string()) + "; check its plugins folder and its log");
+  }
+  if (rollout.refusing.empty() && rollout.lagging.empty()) {
+    say("no worker has " + awaited.file + " after " + span_text(waited) +
+        "; copy it into the folder of `stepd worker --plugins` (see: stepctl worker list)");
+  }
+}
+
+}  // namespace
+
+ExitCode run(const Session& session, const WaitForBuild& command) {
+  constexpr std::chrono::milliseconds between_looks(200);
+  constexpr int unavailable = 503;
+  const AwaitedBuild awaited = awaited_build(command.file);
+  const auto until = std::chrono::steady_clock::now() + command.at_most;
+  Rollout rollout;
+  while (true) {
+    const Answer answer = session.client.get("/v1/workers");
+    if (!answer.is_good() && answer.status != unavailable) return refuse(session, answer);
+    if (const auto list = parse_object(answer.body); list && answer.is_good())
+      rollout = rollout_in(*list, awaited);
+    if (rollout.is_over() || std::chrono::steady_clock::now() >= until) break;
+    std::this_thread::sleep_for(between_looks);
+  }
+  const bool is_served = rollout.is_over() && rollout.refusing.empty();
+  if (session.json) {
+    session.output.print(indented(json::serialize(json::object{{"file", awaited.file},
+                                                               {"sha256", awaited.sha256},
+                                                               {"serving", rollout.serving},
+                                                               {"refusing", rollout.refusing},
+                                                               {"lagging", rollout.lagging}})));
+  } else if (!rollout.serving.empty()) {
+    session.output.note(printable(awaited.file + " " + awaited.sha256.substr(0, 8) +
+                                  " is served by " + comma_list(rollout.serving)) +
+                        "\n");
+  }
+  if (!is_served) say_trouble(session, rollout, awaited, command.at_most);
+  return is_served ? ExitCode::done : ExitCode::refused;
+}
+
+}  // namespace stepd::stepctl
