@@ -166,8 +166,7 @@ void write_hosts(Page& page, const Scope& scope) {
   if (const storage::HostLine* own = host_with(list, host.epoch())) page.sample(own->jobs_held);
 }
 
-void write_workers(Page& page, const std::vector<workers::WorkerLine>& lines,
-                   const engine::Catalogue& catalogue) {
+void write_workers(Page& page, const std::vector<workers::WorkerLine>& lines) {
   using enum workers::WorkerState;
   page.family("workers", "gauge", "Workers of all hosts, by state.");
   for (const workers::WorkerState state : {connected, draining, disconnected}) {
@@ -178,9 +177,7 @@ void write_workers(Page& page, const std::vector<workers::WorkerLine>& lines,
   std::size_t calls = 0;
   std::size_t capacity = 0;
   std::size_t suspects = 0;
-  std::size_t resting = 0;
   for (const workers::WorkerLine& line : lines) {
-    if (!resting_types(catalogue, line).empty()) ++resting;
     if (line.state == connected) slots += line.slots;
     calls += line.calls;
     if (line.state == connected) capacity += line.capacity;
@@ -190,7 +187,6 @@ void write_workers(Page& page, const std::vector<workers::WorkerLine>& lines,
   page.gauge("worker_calls", "Calls that workers have been sent and have not answered.", calls);
   page.gauge("worker_capacity", "Slots of workers, without those of blocked processes.", capacity);
   page.gauge("worker_suspect_calls", "Calls of steps that may crash or block a worker.", suspects);
-  page.gauge("workers_resting", "Workers that keep failing a step type and are spared.", resting);
 }
 
 /// A job may name any step type, so only the largest backlogs get a label of their own (X27).
@@ -238,7 +234,7 @@ std::optional<Page> recorded_figures(const Scope& scope,
   write_failed_schedule_jobs(page, schedules_with_failed_jobs(scope));
   write_problem_counts(page, scope.settings.upkeep->problems());
   write_hosts(page, scope);
-  write_workers(page, listed_workers(scope), *scope.host.catalogue());
+  write_workers(page, listed_workers(scope));
   const std::vector<BacklogFigures> backlogs = backlog_figures(scope, loads);
   write_backlogs(page, of_step_types(backlogs));
   write_waiting_times(page, waiting_times(scope, backlogs), queues, limits, now);

@@ -148,7 +148,7 @@ class Daemon {
                   webhook_settings(config, listeners.webhooks(), certificate_.get())),
         reloader_({source, current_config_, storage, member_.get(), *secrets_, plugins_,
                    step_servers_, standing_jobs_, webhooks_.webhooks(), quotas_, access_}),
-        problems_({current_config_, host_, storage.survey(), webhooks_.webhooks(),
+        problems_({current_config_, host_, storage.survey(), webhooks_.webhooks(), workers_,
                    [this] { return are_all_hosts_draining(); }}),
         reports_({member_.get(), host_, progress_, webhooks_.webhooks()}),
         upkeep_({current_config_, reloader_, host_, retention_, storage.access(), spans_,

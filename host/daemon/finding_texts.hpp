@@ -135,6 +135,9 @@ inline constexpr FindingText worker_missing{
     "jobs wait for a worker with the step type {needs} (tenant {tenant})",
     "start a worker that can run them, or cancel them; see: stepctl worker list, and stepctl "
     "--tenant {tenant} job why {job}"};
+inline constexpr FindingText worker_resting{
+    "worker_resting", warning, "worker {worker} keeps failing {type}, and gets only trial calls",
+    "repair its machine, or drain it; its failures are in: stepctl worker list"};
 inline constexpr FindingText step_type_incompatible{
     "step_type_incompatible", warning, "jobs wait for the step type {type} (tenant {tenant})",
     "the loaded build cannot run them: install one that can, or cancel them; for example, see: "

@@ -33,7 +33,7 @@ WorkerLine line_of(const Session& session, const Pool& pool, engine::Now now) {
                   .plugin = session.hello.plugin,
                   .refusals = session.refusals,
                   .failures = session.health->failures(),
-                  .failing = session.health->failing_types()};
+                  .failing_types = session.health->failing_types()};
   for (const engine::StepType& type : pool.types) line.step_types.push_back(type.name);
   for (const auto& [number, call] : session.calls) {
     if (line.running.size() == listed_calls_max) break;

@@ -27,10 +27,10 @@ Health WorkerHealth::of(std::string_view type) const {
   return found == streaks_.end() ? Health::healthy : found->second.health;
 }
 
-std::vector<FailingType> WorkerHealth::failing_types() const {
-  std::vector<FailingType> types;
+std::vector<std::string> WorkerHealth::failing_types() const {
+  std::vector<std::string> types;
   for (const auto& [type, streak] : streaks_) {
-    if (streak.health != Health::healthy) types.push_back({type, streak.failed_trials});
+    if (streak.health != Health::healthy) types.push_back(type);
   }
   return types;
 }
@@ -68,7 +68,7 @@ bool WorkerHealth::succeeded(std::string_view type, engine::SteadyPoint sent_at)
   Streak& streak = found->second;
   const bool was_failing = streak.health != Health::healthy;
   if (was_failing && sent_at < streak.began_at) return false;
-  const bool is_false_alarm = was_failing && streak.failed_trials == 0;
+  const bool is_false_alarm = was_failing && !streak.has_failed_trial;
   streak = {
       .false_alarms = std::min(streak.false_alarms + (is_false_alarm ? 1 : 0), false_alarms_max),
       .failed_at = streak.failed_at};
@@ -81,7 +81,7 @@ bool WorkerHealth::failed(const engine::CallRequest& request, engine::SteadyPoin
   Streak& streak = streaks_[request.type];
   streak.failed_at = now;
   if (streak.health != Health::healthy) {
-    if (streak.pause > pause_initial && sent_at >= streak.paused_at) ++streak.failed_trials;
+    if (streak.pause > pause_initial && sent_at >= streak.paused_at) streak.has_failed_trial = true;
     return false;
   }
   if (streak.steps.empty()) streak.began_at = now;

@@ -25,7 +25,7 @@ namespace stepd::workers {
 class WorkerHealth {
  public:
   [[nodiscard]] engine::Health of(std::string_view type) const;
-  [[nodiscard]] std::vector<FailingType> failing_types() const;
+  [[nodiscard]] std::vector<std::string> failing_types() const;
   [[nodiscard]] const std::vector<CallFailure>& failures() const { return failures_; }
 
   [[nodiscard]] bool call_sent(const engine::CallRequest& request, engine::SteadyPoint now);
@@ -43,7 +43,7 @@ class WorkerHealth {
     engine::Health health = engine::Health::healthy;
     std::set<std::pair<engine::JobId, engine::StepIndex>> steps{};
     std::size_t false_alarms = 0;  // Each doubles the number of steps that begin a rest.
-    std::size_t failed_trials = 0;
+    bool has_failed_trial = false;
     engine::SteadyPoint began_at{};
     engine::SteadyPoint failed_at{};
     engine::SteadyPoint paused_at{};

@@ -19,18 +19,13 @@ void fields(Archive& archive, typename Archive::template Field<CallFailure> fail
   archive(failure.job, failure.tenant, failure.step, failure.type, failure.code, failure.at);
 }
 
-template <class Archive>
-void fields(Archive& archive, typename Archive::template Field<FailingType> failing) {
-  archive(failing.type, failing.failed_trials);
-}
-
 namespace {
 
 template <class Archive>
 void fleet_fields(Archive& archive, typename Archive::template Field<WorkerLine> line) {
   archive.flags(line.is_drained);
   archive(line.plugin.file, line.plugin.name, line.plugin.version, line.plugin.sha256);
-  archive(line.refusals, line.running, line.failures, line.failing);
+  archive(line.refusals, line.running, line.failures, line.failing_types);
 }
 
 template <class Archive>

@@ -87,12 +87,6 @@ struct CallFailure {
   engine::TimePoint at{};
 };
 
-/// The worker has failed several steps of this type in a row (U21).
-struct FailingType {
-  std::string type{};
-  std::size_t failed_trials = 0;
-};
-
 /// One session, as operators see it.
 struct WorkerLine {
   std::string name{};
@@ -116,7 +110,7 @@ struct WorkerLine {
   std::vector<RefusedFile> refusals{};
   std::vector<RunningCall> running{};  // These are the oldest 100 of `calls`.
   std::vector<CallFailure> failures{};
-  std::vector<FailingType> failing{};
+  std::vector<std::string> failing_types{};  // It has failed several steps of these in a row (U21).
 };
 
 /// The calls whose workers are out of reach, with the times at which they count as lost.

@@ -99,7 +99,8 @@ def _(daemon):
     for _ in range(3):
         sick.answer(called(daemon, sick, retry=TWICE), **BAD_DISK)
     wait_for("it rests", lambda: line_of(daemon, "sick")["resting"] == [TYPE])
-    require_in("stepd_workers_resting 1", daemon.ask("GET", "/metrics")[1])
+    require_in('stepd_problems{kind="worker_resting"} 1', daemon.ask("GET", "/metrics")[1])
+    require_in("worker sick keeps failing", daemon.stepctl("status").stdout)
     require_in("resting", daemon.stepctl("worker", "list").stdout)
     fresh = [submit(daemon, (TYPE,)) for _ in range(3)]
 

@@ -58,12 +58,12 @@ std::vector<workers::WorkerLine> listed_workers(const Scope& scope) {
   return lines;
 }
 
-std::vector<workers::FailingType> resting_types(const engine::Catalogue& catalogue,
-                                                const workers::WorkerLine& line) {
+std::vector<std::string> resting_types(const engine::Catalogue& catalogue,
+                                       const workers::WorkerLine& line) {
   if (line.state != workers::WorkerState::connected) return {};
-  std::vector<workers::FailingType> types = line.failing;
-  std::erase_if(types, [&catalogue](const workers::FailingType& failing) {
-    return !engine::spares_failing(engine::serving_pools(catalogue, failing.type, {}));
+  std::vector<std::string> types = line.failing_types;
+  std::erase_if(types, [&catalogue](const std::string& type) {
+    return !engine::spares_failing(engine::serving_pools(catalogue, type, {}));
   });
   return types;
 }

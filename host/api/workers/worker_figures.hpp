@@ -17,8 +17,8 @@ namespace stepd::http {
 [[nodiscard]] std::vector<workers::WorkerLine> listed_workers(const Scope& scope);
 
 /// Returns the step types for which the worker keeps failing and is spared (U21).
-[[nodiscard]] std::vector<workers::FailingType> resting_types(const engine::Catalogue& catalogue,
-                                                              const workers::WorkerLine& line);
+[[nodiscard]] std::vector<std::string> resting_types(const engine::Catalogue& catalogue,
+                                                     const workers::WorkerLine& line);
 
 /// One pool, summed over all hosts.
 struct PoolFigures {

@@ -116,11 +116,9 @@ Answer list_workers(const Scope& scope, Request&) {
   if (backlogs.size() > backlogs_max) backlogs.resize(backlogs_max);
   const auto catalogue = scope.host.catalogue();
   std::vector<ListedWorker> listed;
-  for (const workers::WorkerLine& line : lines) {
-    listed.push_back({line});
-    for (workers::FailingType& each : resting_types(*catalogue, line))
-      listed.back().resting.push_back(std::move(each.type));
-  }
+  listed.reserve(lines.size());
+  for (const workers::WorkerLine& line : lines)
+    listed.push_back({line, resting_types(*catalogue, line)});
   std::vector<std::string> drained;
   for (auto& row : scope.host.reader().definitions_of_kind(engine::DefinitionKind::worker))
     drained.push_back(std::move(row.key.name));

@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "host/api/workers/worker_figures.hpp"
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/standing_jobs.hpp"
 #include "host/model/quota.hpp"
@@ -69,6 +70,7 @@ std::vector<http::Finding> Problems::list(Report report) {
     std::ranges::move(some, std::back_inserter(all));
   };
   add(unserved_backlogs(report));
+  add(resting_workers());
   add(stalled_standing_jobs(*at_.config.snapshot(), at_.host.reader(), at_.host.now().wall,
                             report == Report::at_once ? 1 : 3));
   add(refusing_webhooks());
@@ -118,11 +120,23 @@ std::vector<http::Finding> Problems::unserved_backlogs(Report report) {
   std::vector<http::Finding> findings;
   for (const storage::BacklogLine& line : lines) {
     if (line.type.starts_with(engine::quota_need) || is_offered(*catalogue, line.type)) continue;
-    if (was_offered_lately(line.type)) continue;
+    if (line.type == engine::label_choice_need || was_offered_lately(line.type)) continue;
     // An autoscaler may start the first worker only when a job waits.
     const bool is_young = now.wall - engine::created_at(line.oldest) < restart;
     if (is_young && report == Report::if_lasting) continue;
     findings.push_back(unserved_finding(*catalogue, line));
+  }
+  return findings;
+}
+
+std::vector<http::Finding> Problems::resting_workers() const {
+  const auto catalogue = at_.host.catalogue();
+  std::vector<http::Finding> findings;
+  for (const workers::WorkerLine& line : at_.workers.list()) {
+    for (const std::string& type : http::resting_types(*catalogue, line)) {
+      findings.push_back(
+          finding_of("plugins", found::worker_resting, {{"worker", line.name}, {"type", type}}));
+    }
   }
   return findings;
 }

@@ -15,6 +15,7 @@
 #include "host/cluster/periodic_thread.hpp"
 #include "host/daemon/reload/current_config.hpp"
 #include "host/runtime/host.hpp"
+#include "host/workers/workers.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::daemon {
@@ -37,6 +38,7 @@ class Problems {
     runtime::Host& host;
     storage::Survey& survey;
     http::Webhooks& webhooks;
+    const workers::Workers& workers;
     std::function<bool()> are_all_hosts_draining;  // It must not block.
   };
   explicit Problems(Parts parts) : at_(std::move(parts)) {}
@@ -48,6 +50,7 @@ class Problems {
 
  private:
   [[nodiscard]] std::vector<http::Finding> unserved_backlogs(Report report);
+  [[nodiscard]] std::vector<http::Finding> resting_workers() const;
   [[nodiscard]] std::vector<http::Finding> refusing_webhooks() const;
   /// Notes what the catalogue has offered until now, so that a restart of workers is no problem.
   void follow_catalogue();
