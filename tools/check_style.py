@@ -30,7 +30,7 @@ TIMELESS = ("host/", "storage/", "sdk/include/stepd/", "tests/model/", "tests/de
             "tests/simulation/", "tests/http/", "tests/api/", "plugins/", "tools/stepctl/")
 MAY_ASK_TIME = re.compile(
     r"host/(runtime|contained)/[a-z_]*clock[a-z_]*\.(cpp|hpp)"
-    r"|host/system/(thread_clock|kill_timer)\.cpp"
+    r"|host/system/(thread_clock|kill_timer)\.cpp|tools/stepctl/client/wall_clock\.hpp"
     r"|sdk/include/stepd/(testing/.*|credential_file\.hpp|client/[a-z_]*clock\.hpp)")
 _WALL_CLOCK = re.compile(
     r"system_clock\s*::\s*now|\bgettimeofday\s*\(|\bclock_gettime\s*\("

@@ -222,26 +222,23 @@ void Engine::State::start_plugin_calls() {
 
 void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType* pool,
                                const WorkerSlots::Slot& slot, const Rare<BarredWorkers>& barred) {
+  const JobState& job = active.state();
   auto records = active.tallies ? tallied_records(active, step) : nullptr;
-  Entries entries = start(active.state(), step, rulebook(), pool);
+  Entries entries = start(job, step, rulebook(), pool);
   if (auto* call = std::get_if<CallStarted>(&entries.back())) {
-    call->worker = pool != nullptr ? worker_call(active.state(), *call, slot, workers, settings)
-                                   : host_call(active.state(), *call, *catalogue, settings);
+    call->worker = pool != nullptr ? worker_call(job, *call, slot, workers, settings)
+                                   : host_call(job, *call, *catalogue, settings);
   }
   active.write(std::move(entries), now.wall);
   if (active.hand_over) active.hand_over->last_calls.erase(step);
-  if (!std::holds_alternative<Running>(active.state().steps[step].condition)) {
-    follow_up(active);
-    return;
-  }
+  if (!std::holds_alternative<Running>(job.steps[step].condition)) return follow_up(active);
   const auto is_beside = [step](const CallTable::Call& call) {
     return call.track.step == step && !call.track.over;
   };
-  assert_that(std::ranges::none_of(calls.of(active.state().id), is_beside), active.state().id,
+  assert_that(std::ranges::none_of(calls.of(job.id), is_beside), job.id,
               "a step is not called while one of its calls runs");
   if (active.permits.find(step) != nullptr) active.permits.use(step);
-  auto request = std::make_unique<CallRequest>(request_of(active.state(), step, fencing_token));
-  const JobState& job = active.state();
+  auto request = std::make_unique<CallRequest>(request_of(job, step, fencing_token));
   if (request->deadline) request->deadline = call_deadline(job, end_of_deadline(job), now.wall);
   if (records) request->flow_records = std::move(records);
   request->depth = static_cast<std::uint32_t>(active.ancestors.size());

@@ -43,7 +43,7 @@ def _(daemon: Daemon) -> None:
         page.wait_for_text("dialog .typed", "worker drain web-1:4711")
         page.click("dialog .confirm")
         page.wait_for_text("#workers", "draining")
-        worker.answer(worker.take("call"), "retry", error={"code": "bad_disk", "message": "full"})
+        worker.answer(worker.take("call"), "retry", code="bad_disk", message="full")
         page.wait_for_text("#workers", "drained")
         page.wait_for_text("#failures", "bad_disk")
         page.click("#workers button", "Resume")

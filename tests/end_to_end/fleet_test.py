@@ -11,7 +11,7 @@ from postgres import Cluster
 from raw_worker_support import (SOON, TYPE, called, complete, endings, join, require_fields,
                                 states)
 
-BAD_DISK = {"outcome": "retry", "error": {"code": "bad_disk", "message": "no space"}}
+BAD_DISK = {"outcome": "retry", "code": "bad_disk", "message": "no space"}
 TWICE = {"attempts_max": 2}
 
 
@@ -156,6 +156,7 @@ def _(daemon):
         one.stepctl("worker", "drain", "good", "--wait")
         call = called(two, sick)
         two.stepctl("worker", "resume", "good")
+        wait_for("host1 knows of it", lambda: states(one)["good"] == "connected")
         sick.answer(call, **BAD_DISK)
         wait_for_state(one, call["job"], "succeeded")
 
@@ -191,11 +192,12 @@ def _(daemon):
         require_in([f'did you mean "{name}"', "stepctl worker list"], " ".join(unknown.split()))
 
 
-def upload(**more):
+def upload(number):
+    args = {"n": number}
     return {"steps": [{"id": "local", "runs_on": {"one_of": "box*"},
-                       "steps": [step("fetch", TYPE, **more), step("own", "demo.noop"),
-                                 {"id": "inner", "steps": [step("encode", TYPE)]}],
-                       "finally": {"steps": [step("tidy", TYPE)]}}]}
+                       "steps": [step("fetch", TYPE, args), step("own", "demo.noop"),
+                                 {"id": "inner", "steps": [step("encode", TYPE, args)]}],
+                       "finally": {"steps": [step("tidy", TYPE, args)]}}]}
 
 
 @case("U23: blocks wait for a matching label, and spread over the machines that come")
@@ -210,11 +212,8 @@ def _(daemon):
     daemon.start()
     join(daemon, name="other", labels=["gpu"])
     join(daemon, {"shop.other": SOON}, name="box0", labels=["box0"])
-    daemon.stepctl("job", "test", "-", "--path", "all_well", given=json.dumps(upload()))
-    jobs = []
-    for number in range(9):
-        body = json.dumps(upload()).replace('"args": {}', f'"args": {{"n": {number}}}')
-        jobs.append(submit(daemon, json.loads(body)))
+    daemon.stepctl("job", "test", "-", "--path", "all_well", given=json.dumps(upload(0)))
+    jobs = [submit(daemon, upload(number)) for number in range(9)]
     wait_for("why names the pattern", lambda: "label that matches box*" in why(daemon, jobs[0]))
     wait_for("the backlog names it", lambda: [
         (each.get("label"), each["waits_for"], each["jobs"])

@@ -4,12 +4,12 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <stepd/client/wall_clock.hpp>
 #include <system_error>
 #include <vector>
 
 #include "host/text/instant.hpp"
 #include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/wall_clock.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 
 namespace stepd::stepctl {
@@ -147,7 +147,7 @@ fs::path next_backup_in(const fs::path& folder) {
   if (!fs::is_directory(folder)) {
     throw std::runtime_error(folder.string() + " is not a folder, which --keep needs: create it");
   }
-  std::string time = text::to_text(text::Instant(client::detail::unix_time()));
+  std::string time = text::to_text(wall_clock_time());
   std::erase(time, ':');
   return folder / ("stepd-" + time + ".backup");
 }

@@ -202,9 +202,8 @@ void Timeline::add_entry(Row& row, const json::object& entry) {
   if (type == "admitted") return row.say("", admission_text(entry), Tone::plain);
   if (type == "snapshot_completed") return row.say(step, "its plugin is now loaded", Tone::plain);
   if (type == "attention_raised") return row.say(step, "flagged for attention", Tone::warn);
-  if (type == "deadline_passed") {
+  if (type == "deadline_passed")
     return row.say("", "the deadline passed without a rollback", Tone::warn);
-  }
   if (type == "cancel_noted") {
     const std::string cause = spoken(text_at(entry, "cause"));
     return row.say("", "noted, to be decided with the point of no return: " + cause, Tone::warn);

@@ -1,0 +1,14 @@
+#pragma once
+
+#include <chrono>
+
+#include "host/text/instant.hpp"
+
+namespace stepd::stepctl {
+
+/// Returns this machine's time. Times that are shown come from the daemon's answers instead.
+[[nodiscard]] inline text::Instant wall_clock_time() {
+  return std::chrono::floor<std::chrono::milliseconds>(std::chrono::system_clock::now());
+}
+
+}  // namespace stepd::stepctl
