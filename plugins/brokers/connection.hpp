@@ -24,6 +24,7 @@ enum class Trouble : std::uint8_t {
   lost,         // there is none any more: the messages may have arrived
   suspected,    // as lost, and one of the messages that were sent together caused it
   busy,         // the broker has not taken it, and may later
+  missing,      // The destination does not exist, but may be created soon.
   refused       // it never takes it
 };
 
@@ -46,6 +47,22 @@ struct Patience {
 
 using OutgoingHeaders = std::map<std::string, std::string>;
 
+/// The basic properties of AMQP 0-9-1 that a job may set, under the names that a source reports.
+struct AmqpProperties {
+  std::optional<std::string> reply_to{};
+  std::optional<std::string> type{};
+  std::optional<std::string> message_id{};
+  std::optional<std::string> app_id{};
+  std::optional<std::string> user_id{};
+  std::optional<std::string> content_encoding{};
+  std::optional<std::string> expiration{};
+  std::optional<std::uint8_t> priority{};
+  std::optional<std::uint64_t> timestamp{};
+};
+BOOST_DESCRIBE_STRUCT(AmqpProperties, (),
+                      (reply_to, type, message_id, app_id, user_id, content_encoding, expiration,
+                       priority, timestamp))
+
 /// A message on its way out. What a broker has no place for stays unsaid.
 struct Outgoing {
   std::string exchange;  // of RabbitMQ
@@ -56,6 +73,9 @@ struct Outgoing {
   OutgoingHeaders headers{};
   std::string content_type = "application/json";  // sent to RabbitMQ
   bool is_retained = false;                       // by MQTT, for who subscribes later
+  bool is_mandatory = true;  // RabbitMQ refuses the message if it reaches no queue.
+  AmqpProperties amqp_properties{};
+  std::string mqtt_properties{};  // These are encoded as in an MQTT 5 packet.
 };
 
 /// Why a broker has not taken a message; nothing: it has confirmed it.

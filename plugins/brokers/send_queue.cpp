@@ -51,7 +51,10 @@ std::vector<SendQueue::Place*> SendQueue::next_group() {
 
 void SendQueue::note_outcome(const Place& place) {
   suspects_.erase(place.message->id);
-  if (!place.refusal || place.refusal->trouble() != Trouble::suspected) return;
+  if (!place.refusal) return;
+  // At a missing exchange, RabbitMQ would close the channel on the other messages again.
+  const Trouble trouble = place.refusal->trouble();
+  if (trouble != Trouble::suspected && trouble != Trouble::missing) return;
   if (suspects_.size() >= suspects_max) suspects_.clear();
   suspects_.insert(place.message->id);
 }

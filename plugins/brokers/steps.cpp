@@ -28,6 +28,12 @@ namespace {
     case Trouble::busy:
       throw stepd::Retry{"not_taken",
                          "the broker " + broker + " does not take the message now: " + said};
+    case Trouble::missing:
+      throw stepd::Retry{"no_destination",
+                         "the broker " + broker + " lacks the message's destination: " + said +
+                             " (create it, or correct the step's arguments)",
+                         {},
+                         true};
     case Trouble::refused:
       break;
   }
