@@ -70,7 +70,10 @@ struct DeadLetterFilter {
   std::string subscriber{};  // empty: all; likewise the next two
   std::string type{};
   std::string correlation{};
-  std::optional<bool> early{};  // whether it waits for its saga instance
+  std::optional<bool> early{};       // whether it waits for its saga instance
+  std::string error{};               // This is the error's code; empty selects all.
+  std::optional<TimePoint> since{};  // The letter died at or after this time.
+  std::optional<TimePoint> until{};  // The letter died before this time.
 };
 
 /// A tenant's jobs that wait on disk for a step type or for one of its workers (J8, U3).

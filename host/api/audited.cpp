@@ -57,10 +57,15 @@ access::Deed deed_of(const Scope& scope, Request& request) {
                     .request = said("request_id"),
                     .reason = said("reason")};
   if (deed.verb == "erase_data") return deed;  // The audit must not keep the erased value (D15).
-  for (const char* name :
-       {"verb",     "filter", "expect",      "step",       "from",  "to",     "force",   "truth",
-        "priority", "type",   "key",         "subscriber", "name",  "role",   "tenants", "expires",
-        "latest",   "prune",  "correlation", "early",      "steps", "run_at", "delay"}) {
+  for (const char* name : {"verb",        "filter", "expect",
+                           "step",        "from",   "to",
+                           "force",       "truth",  "priority",
+                           "type",        "key",    "subscriber",
+                           "name",        "role",   "tenants",
+                           "expires",     "latest", "prune",
+                           "correlation", "early",  "steps",
+                           "run_at",      "delay",  "error",
+                           "since",       "until",  "even_if_cancelled"}) {
     const std::string value = said(name);
     if (!value.empty()) deed.details += (deed.details.empty() ? "" : " ") + (name + ('=' + value));
   }

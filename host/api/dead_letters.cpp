@@ -5,6 +5,7 @@
 
 #include "host/api/posting.hpp"
 #include "host/api/render.hpp"
+#include "host/api/render_access.hpp"
 #include "host/api/render_messages.hpp"
 #include "host/api/reruns/prepared_reruns.hpp"
 #include "host/api/routes.hpp"
@@ -14,6 +15,7 @@
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
+#include "host/text/span.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::http {
@@ -154,22 +156,34 @@ Replayed redeliver(const Scope& scope, const std::string& tenant, const storage:
 
 constexpr std::size_t letters_counted_max = 10'000;
 constexpr std::size_t letters_replayed_max = 100'000;
+/// A cancel leaves this error code in the letter, where it outlasts the job.
+constexpr std::string_view cancelled_code = "cancelled";
+
+/// Holds the letters that a bulk replay has matched.
+struct ReplaySelection {
+  std::vector<engine::EventNumber> letters;
+  bool is_carried_out = false;  // Otherwise the replay only reports the counts.
+  bool skips_cancelled = true;
+  std::size_t skipped = 0;
+};
 
 /// Replays letters in order, a few in each turn, and writes the result for each. It stops early if
 /// the host accepts no more requests, the daemon stops or the client leaves.
 class BulkReplay final : public Pending {
  public:
-  /// Without `is_carried_out`, it only reports the count.
-  BulkReplay(const Scope& scope, std::string tenant, engine::Verb verb,
-             std::vector<engine::EventNumber> letters, bool is_carried_out)
-      : scope_(scope), tenant_(std::move(tenant)), verb_(std::move(verb)) {
+  BulkReplay(const Scope& scope, std::string tenant, engine::Verb verb, ReplaySelection selection)
+      : scope_(scope),
+        tenant_(std::move(tenant)),
+        verb_(std::move(verb)),
+        skips_cancelled_(selection.skips_cancelled),
+        skipped_(selection.skipped) {
     json_.begin_object();
     json_.member("request_id", verb_.request_id);
-    json_.member("matched", letters.size());
-    json_.member("carried_out", is_carried_out);
+    json_.member("matched", selection.letters.size());
+    json_.member("carried_out", selection.is_carried_out);
     json_.key("letters");
     json_.begin_array();
-    if (is_carried_out) letters_ = std::move(letters);
+    if (selection.is_carried_out) letters_ = std::move(selection.letters);
   }
 
   std::optional<Answer> poll(const Turn& turn) override {
@@ -184,6 +198,7 @@ class BulkReplay final : public Pending {
     json_.end_array();
     json_.member("accepted", accepted_);
     json_.member("refused", refused_);
+    json_.member("skipped", skipped_);
     json_.member("left", letters_.size() - next_);
     json_.end_object();
     return std::move(reply_);
@@ -196,6 +211,10 @@ class BulkReplay final : public Pending {
     try {
       const auto letter = scope_->host.reader().dead_letter(tenant_, number);
       if (!letter) refuse(404, "no_such_letter", "it has been replayed or discarded meanwhile");
+      if (skips_cancelled_ && letter->error.code == cancelled_code) {
+        ++skipped_;
+        return write_unaccepted(number, cancelled_code, "skipped, because it was cancelled");
+      }
       const auto job = job_to_rerun(*scope_, *letter, verb_);
       if (!job) {
         rerun_queued();  // The older letters reach their queue first (Q16).
@@ -235,17 +254,24 @@ class BulkReplay final : public Pending {
   void write_refused(engine::EventNumber number, const Problem& problem) {
     ++refused_;
     is_host_refusing_ = is_host_refusing_ || problem.status == 503 || problem.status == 507;
+    write_unaccepted(number, problem.code, problem.detail);
+  }
+
+  void write_unaccepted(engine::EventNumber number, std::string_view code,
+                        std::string_view detail) {
     json_.begin_object();
     json_.member("number", number.value);
     json_.member("accepted", false);
-    json_.member("code", problem.code);
-    json_.member("detail", problem.detail);
+    json_.member("code", code);
+    json_.member("detail", detail);
     json_.end_object();
   }
 
   const KeptScope scope_;
   const std::string tenant_;
   const engine::Verb verb_;
+  const bool skips_cancelled_;
+  std::size_t skipped_;
   Reply reply_;
   JsonWriter json_{reply_.body};
   std::vector<engine::EventNumber> letters_;
@@ -257,7 +283,32 @@ class BulkReplay final : public Pending {
   bool is_host_refusing_ = false;
 };
 
-storage::DeadLetterFilter dead_letter_filter_in(const JsonBody& body, const std::string& tenant) {
+/// Adds the error code and the period, which the list and the bulk replay take alike.
+/// `given(name)` returns a value or "", and `reject(name, sentence)` throws.
+void add_error_and_period(storage::DeadLetterFilter& filter, engine::TimePoint now,
+                          const auto& given, const auto& reject) {
+  const auto time_of = [&](const std::string& name) -> std::optional<engine::TimePoint> {
+    const std::string value = given(name);
+    if (value.empty()) return std::nullopt;
+    const auto span = text::parse_span(value);
+    const auto time = span ? now - *span : instant_or_date(value);
+    if (!time) {
+      reject(name, "is " + in_quotes(value) +
+                       ", not a duration such as 2h, a date such as 2030-12-31 or a time with its "
+                       "zone such as 2030-12-31T08:00:00Z");
+    }
+    return time;
+  };
+  filter.error = given("error");
+  filter.since = time_of("since");
+  filter.until = time_of("until");
+  if (filter.until && filter.until < filter.since) {
+    reject("until", "lies before since; a duration counts back from now");
+  }
+}
+
+storage::DeadLetterFilter dead_letter_filter_in(const JsonBody& body, const std::string& tenant,
+                                                engine::TimePoint now) {
   // An empty value, as an unset shell variable leaves it, must not select all letters.
   const auto given = [&body](std::string_view name) {
     if (body.member(name) == R"("")") {
@@ -269,7 +320,16 @@ storage::DeadLetterFilter dead_letter_filter_in(const JsonBody& body, const std:
                                    given("correlation")};
   const std::string_view early = body.member("early");
   if (early == "true" || early == "false") filter.early = early == "true";
+  add_error_and_period(filter, now, given, [](const std::string& name, const std::string& fact) {
+    invalid("wrong_value", "/" + name, fact);
+  });
   return filter;
+}
+
+std::size_t count_cancelled(storage::Survey& survey, storage::DeadLetterFilter filter) {
+  if (!filter.error.empty() && filter.error != cancelled_code) return 0;
+  filter.error = cancelled_code;
+  return survey.dead_letter_numbers(filter, {}, letters_replayed_max).size();
 }
 
 }  // namespace
@@ -281,6 +341,12 @@ Answer list_dead_letters(const Scope& scope, Request& request) {
                                    .type = request.query.one("type").value_or(""),
                                    .correlation = request.query.one("correlation").value_or(""),
                                    .early = request.query.truth("early")};
+  add_error_and_period(
+      filter, scope.host.now().wall,
+      [&request](std::string_view name) { return request.query.one(name).value_or(""); },
+      [](const std::string& name, const std::string& fact) {
+        refuse(400, "bad_parameter", "the parameter " + name + " " + fact);
+      });
   std::vector<std::pair<engine::EventNumber, std::string>> found;  // with their tenants
   std::size_t total = 0;
   for (const std::string& tenant : tenants_of(scope, request)) {
@@ -315,8 +381,9 @@ Answer replay_letters(const Scope& scope, Request& request) {
   const JsonBody body = json_body_of(scope, request);
   const engine::Verb verb = verb_in(scope, body, engine::Verb::Kind::rerun);
   const auto expected = body.whole_number("expect");
-  auto numbers = scope.settings.survey->dead_letter_numbers(
-      dead_letter_filter_in(body, request.tenant), {}, letters_replayed_max + 1);
+  storage::Survey& survey = *scope.settings.survey;
+  const auto filter = dead_letter_filter_in(body, request.tenant, scope.host.now().wall);
+  auto numbers = survey.dead_letter_numbers(filter, {}, letters_replayed_max + 1);
   if (numbers.size() > letters_replayed_max) {
     refuse(422, "too_many_letters",
            "more than " + std::to_string(letters_replayed_max) +
@@ -328,8 +395,11 @@ Answer replay_letters(const Scope& scope, Request& request) {
                std::to_string(*expected) + "; nothing was replayed: ask again with the new count");
   }
   std::ranges::reverse(numbers);
-  return Later{std::make_shared<BulkReplay>(scope, request.tenant, verb, std::move(numbers),
-                                            expected.has_value())};
+  ReplaySelection selection{.letters = std::move(numbers),
+                            .is_carried_out = expected.has_value(),
+                            .skips_cancelled = body.member("even_if_cancelled") != "true"};
+  if (!expected && selection.skips_cancelled) selection.skipped = count_cancelled(survey, filter);
+  return Later{std::make_shared<BulkReplay>(scope, request.tenant, verb, std::move(selection))};
 }
 
 Answer replay_letter(const Scope& scope, Request& request) {

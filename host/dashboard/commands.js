@@ -174,17 +174,33 @@ export function letterCommand(verb, letter) {
 }
 
 /** `filter` as the address of the list of dead letters has it. */
-export function replayAllCommand({ subscriber, type, correlation, early }) {
+export function replayAllCommand({ subscriber, type, correlation, early, error, since, until }) {
   const isEarly = early === "true";
-  const given = Object.entries({ subscriber, type, correlation }).filter(([, each]) => each);
+  const given = Object.entries({ subscriber, type, correlation, error, since, until })
+    .filter(([, each]) => each);
   const filter = { ...Object.fromEntries(given), early: isEarly };
   const post = (body) => change("POST", "/v1/dead-letters:replay", { ...filter, ...body });
   return {
     count: (id) => post(bodyOf({}, id)),
     line: (values, expect) => line(["message", "replay-all"], { "--subscriber": subscriber,
       "--type": type, "--correlation": correlation, "--early": isEarly, "--no-early": !isEarly,
-      "--expect": expect, ...flagsOf(values) }),
+      "--error": error, "--since": since, "--until": until,
+      "--even-if-cancelled": values.even_if_cancelled, "--expect": expect, ...flagsOf(values) }),
     send: (values, id, expect) => post(bodyOf({ ...values, expect }, id)),
+  };
+}
+
+/** Replays ticked letters. Like a bulk replay, it skips the cancelled ones unless asked. */
+export function replayEachCommand(letters) {
+  const commandFor = (some) => eachCommand(some.map((each) => letterCommand("replay", each)));
+  const usual = letters.filter(({ error }) => error?.code !== "cancelled");
+  const skipped = letters.length - usual.length;
+  const [all, some] = [commandFor(letters), commandFor(usual)];
+  return {
+    skipped,
+    line: (values) => (values.even_if_cancelled ? all : some).line(values),
+    send: async ({ even_if_cancelled: isForAll, ...values }, id) =>
+      (isForAll ? all.send(values, id) : { ...await some.send(values, id), skipped }),
   };
 }
 

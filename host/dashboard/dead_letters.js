@@ -19,7 +19,8 @@ import { askAboutMany, verbButton } from "./verb_dialog.js";
  */
 
 const PATH = "/dead-letters";
-const FIELDS = [{ name: "type" }, { name: "subscriber" }, { name: "correlation" }];
+const FIELDS = [{ name: "type" }, { name: "subscriber" }, { name: "correlation" },
+  { name: "error" }, { name: "since", example: "2h" }, { name: "until", example: "2030-12-31" }];
 
 /** @param {Letter} letter */
 function idOf(letter) {

@@ -5,7 +5,7 @@ import { hasRole } from "./access.js";
 import { inOrder, make } from "./dom.js";
 import {
   definitionCommand, eachCommand, jobCommand, letterCommand, manyCommand, replayAllCommand,
-  stepCommand,
+  replayEachCommand, stepCommand,
 } from "./commands.js";
 import { number, say } from "./language.js";
 import { JOB_VERBS, PREPARED_VERBS, STEP_VERBS } from "./verbs.js";
@@ -29,8 +29,8 @@ function control(name, choices) {
   if (name === "output" || name === "event") {
     return make("textarea", { ...own, rows: 3, placeholder: '{"receipt": "R-1"}', class: "json" });
   }
-  if (["force", "even_if_busy", "latest", "even_if_rerun", "accept_arguments", "repeat_cleanups"]
-    .includes(name)) {
+  if (["force", "even_if_busy", "latest", "even_if_rerun", "accept_arguments", "repeat_cleanups",
+    "even_if_cancelled"].includes(name)) {
     return make("input", { ...own, type: "checkbox" });
   }
   if (["from", "to", "run_at"].includes(name)) {
@@ -215,7 +215,9 @@ function bulkOutcome(done) {
       refused: number(answer.refused), left: number(answer.left) }),
     dead > 0 && say("letter.dead_again", { n: dead }),
     rekeyed > 0 && say("dialog.new_keys", { n: rekeyed }),
-    each.find((one) => !one.accepted)?.detail].filter(Boolean).join(" ");
+    answer.skipped > 0 && say("letters.skipped", { n: answer.skipped }),
+    each.find((one) => !one.accepted && one.code !== "cancelled")?.detail]
+      .filter(Boolean).join(" ");
   };
 }
 
@@ -242,6 +244,14 @@ function countedWords(kind, verb, { matched, left_out: leftOut = {} }, filter) {
   return { ...words, does: [...notes, expected, words.does].join(" ") };
 }
 
+/** Offers to include the cancelled letters, if a replay would skip any. */
+function withCancelled(asked, skipped) {
+  if (!skipped) return asked;
+  return { ...asked, fields: ["even_if_cancelled", ...asked.fields],
+    reword: (values) => ({ title: asked.title, does: values.even_if_cancelled ? asked.does
+      : `${say("letters.skipped", { n: skipped })} ${asked.does}` }) };
+}
+
 /**
  * Acts on the ticked rows of a list of "jobs" or "letters". If there are none, it counts what
  * matches the filter, and acts only while as many match as the person was told.
@@ -250,8 +260,10 @@ export async function askAboutMany(kind, verb, filter, ticks) {
   const outcome = bulkOutcome(() => ticks.clear());
   if (ticks.rows.length > 0) {
     const commandOf = kind === "letters" ? letterCommand : jobCommand;
-    ask({ ...bulkWords(kind, verb, ticks.rows.length), outcome,
-      command: eachCommand(ticks.rows.map((row) => commandOf(verb, row))) });
+    const each = verb === "replay" ? replayEachCommand(ticks.rows)
+      : eachCommand(ticks.rows.map((row) => commandOf(verb, row)));
+    ask(withCancelled({ ...bulkWords(kind, verb, ticks.rows.length), outcome, command: each },
+      each.skipped));
     return;
   }
   const id = freshId();
@@ -263,9 +275,10 @@ export async function askAboutMany(kind, verb, filter, ticks) {
   if (location.href !== page) return; // the count is of another tenant or filter
   const countOf = (values) => (values.even_if_rerun ? wider : usual);
   const words = countedWords(kind, verb, usual, filter);
-  ask({ ...words, id, outcome, fields: [...(wider ? ["even_if_rerun"] : []), ...words.fields],
+  ask(withCancelled({ ...words, id, outcome,
+    fields: [...(wider ? ["even_if_rerun"] : []), ...words.fields],
     reword: (values) => countedWords(kind, verb, countOf(values), filter),
     unsure: kind === "letters" ? say("letters.unsure") : undefined,
     command: { line: (values) => command.line(values, countOf(values).matched),
-      send: (values) => command.send(values, id, countOf(values).matched) } });
+      send: (values) => command.send(values, id, countOf(values).matched) } }, usual.skipped));
 }

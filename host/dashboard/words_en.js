@@ -46,7 +46,7 @@ export default {
   "filter.name": "Name", "filter.key": "Key",
   "filter.workflow": "Workflow", "filter.step": "Step type", "filter.error": "Error code",
   "filter.notice": "Notice",
-  "filter.since": "Since",
+  "filter.since": "Since", "filter.until": "Until",
   "list.nothing_yet": "No match among the jobs searched so far.",
   "job.tags": "tags", "job.imported": "imported", "no.imported": "The job was imported.",
   "filter.apply": "Filter", "filter.none": "Clear",
@@ -414,6 +414,9 @@ export default {
   "tokens.none": "There are no tokens.", "tokens.add": "Create token",
   "tokens.add_does": "Whoever has the token can act in this role.",
   "tokens.once": "Copy the token now. It is not shown again.",
+  "letters.skipped": ["{n} cancelled delivery is skipped.",
+    "{n} cancelled deliveries are skipped."],
+  "field.even_if_cancelled": "Include cancelled deliveries",
   "letters.unsure": "There was no response, but some letters may have been replayed. Check the " +
     "list before you replay again.",
   "tokens.unsure": "There was no response, but the token may have been created. Check the " +

@@ -320,6 +320,8 @@ export default {
   "audit.broken": "哈希链已损坏：", "audit.intact": "{n} 行记录完好", "tokens.none": "没有令牌。",
   "tokens.add": "创建令牌", "tokens.add_does": "持有该令牌的人可以按此角色操作。",
   "tokens.once": "请立即复制该令牌，它不会再次显示。",
+  "letters.skipped": "跳过 {n} 个已取消的投递。", "field.even_if_cancelled": "包含已取消的投递",
+  "filter.until": "截止",
   "letters.unsure": "没有收到响应，但部分死信可能已经重放。再次重放前请先检查列表。",
   "tokens.unsure": "没有收到响应，但令牌可能已经创建。请检查列表，如已存在请将其吊销。",
   "tokens.revoke": "吊销", "tokens.revoke_does": "该令牌及其会话将失效，此操作无法撤销。",

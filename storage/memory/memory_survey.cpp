@@ -77,7 +77,9 @@ std::vector<engine::EventNumber> MemorySurvey::dead_letter_numbers(
            {filter.tenant, filter.subscriber, filter.type}, before, without_limit)) {
     const bool fits =
         (filter.correlation.empty() || letter.message.correlation == filter.correlation) &&
-        (!filter.early || *filter.early == (letter.reason == DeadReason::no_instance));
+        (!filter.early || *filter.early == (letter.reason == DeadReason::no_instance)) &&
+        (filter.error.empty() || letter.error.code == filter.error) &&
+        letter.died_at >= filter.since && (!filter.until || letter.died_at < filter.until);
     if (fits && numbers.size() < limit) numbers.push_back(letter.number);
   }
   return numbers;

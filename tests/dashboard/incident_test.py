@@ -202,6 +202,37 @@ def _(daemon):
         require_calm(page)
 
 
+@case("X16 M21: the dashboard filters dead letters and replays cancelled ones only if asked",
+      plugins=("wait",))
+def _(daemon):
+    listen_on_port(daemon)
+    daemon.stepctl("subscription", "add", "shop.placed", "--step", "wait.event")
+    daemon.stepctl("message", "publish", "shop.placed", '{"key": "packed"}', "--id", "ada")
+    daemon.stepctl("job", "cancel", daemon.get("/v1/messages/ada")["letters"][0]["job"])
+    daemon.stepctl("message", "publish", "shop.placed", "{}", "--to", "nobody")
+    wait_for("both are dead", lambda: daemon.get("/v1/dead-letters")["total"] == 2)
+    with Browser() as browser:
+        page = Page(browser)
+        page.open(at(daemon, "/dead-letters?since=1h"))
+        page.wait_for_rows("#dead", 2)
+        page.write("#dead input[name=error]", "cancelled")
+        page.click("#dead .filter button")
+        page.wait_for_rows("#dead", 1)
+        for is_ticked in True, False:
+            if is_ticked:
+                page.click(".toolbar input")
+            page.click(".toolbar button", "Replay")
+            page.wait_for_text("dialog", "1 cancelled delivery is skipped")
+            page.click("dialog .confirm")
+            page.wait_for_text("dialog", "0 accepted, 0 refused")
+            page.click("dialog button[type=button]")
+        page.click(".toolbar button", "Replay")
+        page.click("#field-even_if_cancelled")
+        page.wait_for_text("dialog .typed", "--error cancelled --since 1h --even-if-cancelled")
+        page.click("dialog .confirm")
+        page.wait_for_text("dialog", "1 accepted, 0 refused")
+
+
 @case("X16: messages and sagas are found and read and dead letters are replayed",
       plugins=("demo", "orders"))
 def _(daemon):

@@ -220,6 +220,13 @@ STORE_TEST_CASE("M11 M16: a letter that was given up is dead until it is deliver
         std::vector{letters[0].number});
   CHECK(surveyed({.tenant = "default", .correlation = "d"}).empty());
   CHECK(surveyed({.tenant = "default", .early = true}).empty());
+  const auto died = letters[0].died_at.value();
+  const auto later = died + std::chrono::milliseconds{1};
+  CHECK(surveyed({.tenant = "default", .error = "full", .since = died, .until = later}).size() ==
+        1);
+  CHECK(surveyed({.tenant = "default", .error = "empty"}).empty());
+  CHECK(surveyed({.tenant = "default", .since = later}).empty());
+  CHECK(surveyed({.tenant = "default", .until = died}).empty());
 
   const Redelivery again{"default", letters[0].number, to_consumer(2), noon};
   CHECK(post(store, epoch, again) == EventResult{MessageStored{.letters = 1}});

@@ -227,6 +227,11 @@ ExitCode view_letters_replayed(const Session& session, const Answered& answered)
     session.output.print("replayed " + text_at(result, "accepted") + " of " + letters +
                          (dead == 0 ? "" : "; " + std::to_string(dead) + " failed again") + "\n");
   }
+  if (const std::int64_t skipped = number_at(result, "skipped"); skipped > 0) {
+    session.output.note((true_at(result, "carried_out") ? "skipped " : "a replay skips ") +
+                        counted(skipped, "cancelled job") +
+                        " (to include such jobs, add --even-if-cancelled)\n");
+  }
   if (with_new_keys > 0) {
     session.output.note("new idempotency keys repeat the effects of " +
                         counted(with_new_keys, "job") + "\n");
