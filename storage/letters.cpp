@@ -2,6 +2,7 @@
 #include <utility>
 
 #include "host/model/cause_digest.hpp"
+#include "host/model/source_message.hpp"
 #include "host/text/canonical.hpp"
 #include "host/text/json_value.hpp"
 #include "storage/delivery_names.hpp"
@@ -115,6 +116,10 @@ bool is_repeat(const MessageLine& first, const SentMessage& message) {
 }
 
 void Exchange::record_of_call(const SentMessage& sent) {
+  if (sent.type == engine::event_message_type) {
+    static_cast<void>(record(engine::event_in(sent)));  // A repeated id does nothing (E10).
+    return;
+  }
   const EventResult result = record(sent);
   const auto* repeated = std::get_if<MessageRepeated>(&result);
   if (!repeated || sent.spare_id.empty()) return;

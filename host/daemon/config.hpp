@@ -43,6 +43,14 @@ struct DatabaseConfig {
   bool read_only = false;  // Jobs only query it.
 };
 
+/// How a source's messages become stepd's (M23). Each field is a text with placeholders, or empty.
+struct SourceRoute {
+  std::string type{};
+  std::string id{};
+  std::string correlation{};
+  std::string key{};  // With a key, a message becomes an event.
+};
+
 /// A broker of messages.
 struct BrokerConfig {
   std::string name;
@@ -53,6 +61,7 @@ struct BrokerConfig {
   std::string client = "stepd";  // what it knows stepd by
   std::vector<std::string> tenants{"default"};
   std::map<std::string, std::string> receive{};  // the type of the messages, by their source
+  std::map<std::string, SourceRoute> routes{};   // These sources have `unrouted_type` in `receive`.
 };
 
 struct AuditConfig {

@@ -28,6 +28,7 @@
 #include "host/daemon/remembered_store.hpp"
 #include "host/daemon/service_manager.hpp"
 #include "host/daemon/settings.hpp"
+#include "host/daemon/sources/source_router.hpp"
 #include "host/daemon/standing_jobs.hpp"
 #include "host/daemon/step_server_watch.hpp"
 #include "host/daemon/store_retention.hpp"
@@ -117,9 +118,10 @@ class Daemon {
             storage.member_for(host_, retention_, [this] { plugins_.look_at_refused_plugins(); })),
         modules_(plugins_.registry(), config.limits),
         caller_(modules_, *secrets_),
+        sources_(caller_, config),
         quotas_(config.quotas, storage.survey(), clock_,
                 std::bind_front(&runtime::LiveHost::quotas_changed, &host_)),
-        flows_(caller_, reader_, clock_, config.limits,
+        flows_(sources_, reader_, clock_, config.limits,
                {host_, config_.limits, config_.retry,
                 std::bind_front(reserve_submit, std::ref(quotas_))}),
         runner_({.caller = flows_,
@@ -206,6 +208,7 @@ class Daemon {
   const std::unique_ptr<cluster::Member> member_;  // null on SQLite
   runtime::ModuleCaller modules_;
   runtime::SecretCaller caller_;
+  SourceRouter sources_;
   http::TenantQuotas quotas_;
   runtime::FlowCaller flows_;
   runtime::CallRunner runner_;

@@ -6,6 +6,7 @@
 #include "host/model/cause_digest.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
+#include "host/model/source_message.hpp"
 #include "host/model/tags.hpp"
 #include "host/rules/failure_message.hpp"
 #include "host/rules/rules.hpp"
@@ -357,15 +358,14 @@ void Engine::State::publish(ActiveJob& active, StepIndex step, const Outcome& ou
     const std::string own_id = key + (wish.name.empty() ? place : '/' + wish.name);
     const bool has_given_id = !wish.id.empty();
     if (!has_given_id) wish.id = own_id;
+    const bool is_received = receives_from_broker(*job.definition) || wish.name == rerouted_name;
     const bool inherits_correlation = wish.correlation.empty();
     const bool holds_job = outcome.flow && outcome.flow->outbox_jobs.contains(wish.name);
     const Spawn* checked = holds_job ? &outcome.flow->outbox_jobs.at(wish.name) : nullptr;
     SentMessage& sent = active.draft().messages.emplace_back(message_of(std::move(wish), from));
     if (checked != nullptr) start_outbox_job(sent, *checked);
     // The broker forgets the message, so a dead letter without a subscriber keeps it (M3).
-    if (sent.deliveries.empty() && receives_from_broker(*job.definition)) {
-      sent.deliveries.emplace_back();
-    }
+    if (sent.deliveries.empty() && is_received) sent.deliveries.emplace_back();
     sent.may_repeat = comes_again;
     sent.inherits_correlation = inherits_correlation;
     if (has_given_id) sent.spare_id = own_id;

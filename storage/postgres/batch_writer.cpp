@@ -4,6 +4,7 @@
 #include <array>
 #include <variant>
 
+#include "host/model/source_message.hpp"
 #include "storage/postgres/job_loading.hpp"
 #include "storage/storable.hpp"
 
@@ -201,6 +202,7 @@ void BatchWriter::want(const SentEvent& event) {
 }
 
 void BatchWriter::want(const SentMessage& message) {
+  if (message.type == engine::event_message_type) return want(engine::event_in(message));
   letters_.want_message(message.tenant, message.id);
   for (const engine::Delivery& to : message.deliveries) want(message.tenant, to);
 }

@@ -68,6 +68,7 @@ set(quick_on_postgres
   "X90 R10: retries and failures"
   "M22: one subscription"
   "M3: a broker's message"
+  "M24: a source's replies"
   "R3: an export is imported"
   "R4 R6: figures of yesterday"
   "R7 M21: an operator follows messages"

@@ -9,10 +9,10 @@
 #include "host/access/secret_text.hpp"
 #include "host/api/proxy/identity_headers.hpp"
 #include "host/api/webhooks/webhook_form.hpp"
+#include "host/definition/computed_value.hpp"
 #include "host/definition/message_check.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/http/problem.hpp"
-#include "host/model/name_check.hpp"
 #include "host/text/json_check.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_pointer.hpp"
@@ -39,17 +39,6 @@ std::string headers_as_json(const Head& head, const SignatureFormat& format) {
   return object;
 }
 
-/// Senders name their events as they like, such as `orders/create`, `waitlistEntry.created`,
-/// or `v2.core.account[identity].updated`.
-std::string as_message_type(std::string_view name) {
-  std::string type = in_lower_case(name);
-  std::ranges::replace(type, '/', '.');
-  std::ranges::replace(type, '-', '_');
-  std::ranges::replace(type, '[', '.');
-  std::erase(type, ']');
-  return type;
-}
-
 /// Before Slack sends events to an address, it wants a challenge back from it.
 std::optional<IgnoredRequest> slack_handshake(std::string_view body) {
   if (text::child(body, "type") != R"("url_verification")") return std::nullopt;
@@ -63,11 +52,8 @@ std::optional<IgnoredRequest> slack_handshake(std::string_view body) {
 }
 
 text::JsonText checked_json(std::string_view raw, const engine::Limits& limits) {
-  // A job's arguments or a step's output will hold the body, and a loop or race may hold those.
-  constexpr std::size_t wrapping_levels = 16;
   const std::string_view json = text::without_mark(raw);
-  const auto fault = text::find_fault(
-      json, limits.json_depth_max - std::min(wrapping_levels, limits.json_depth_max / 2));
+  const auto fault = text::find_fault(json, engine::received_depth_max(limits));
   if (!fault) return text::JsonText(text::without_blanks(json));
   if (fault->code != "malformed_json") {
     refuse(400, "bad_body", "the body cannot be stored as it was sent: " + fault->message);
@@ -77,74 +63,27 @@ text::JsonText checked_json(std::string_view raw, const engine::Limits& limits) 
              "): set the sender's content type to application/json");
 }
 
-/// Evaluates values over one request. Headers and digest are computed when they are first read.
-class RequestValues {
+/// An error does not count as false, or a mistake in the condition would drop every request.
+bool holds(const engine::ValueEvaluator& values, const expression::Expression& condition) {
+  const text::JsonText result = values.json_of(condition, "if");
+  if (result.view() != "true" && result.view() != "false")
+    throw engine::BadComputedValue("if", "is neither true nor false");
+  return result.view() == "true";
+}
+
+/// Names a request that is not stored, and therefore needs no valid id.
+std::string description(const engine::ValueEvaluator& values, const WebhookValue& id) try {
+  return "the delivery " + values.needed(id, "id");
+} catch (const engine::BadComputedValue&) {
+  return "a delivery without an id";
+}
+
+/// Holds the variables of one request. Headers and digest are computed when they are first read.
+class RequestVariables {
  public:
-  RequestValues(const SignedRequest& request, const SignatureFormat& format,
-                const text::JsonText& body, std::size_t bytes_max)
-      : request_(request), format_(format), body_(body), bytes_max_(bytes_max) {}
-
-  /// Null gives an empty text.
-  std::string text_of(const WebhookValue& value, std::string_view field) {
-    const auto* computed = std::get_if<expression::Expression>(&value);
-    std::string result = computed ? evaluated(*computed, field) : std::get<std::string>(value);
-    if (result.size() > bytes_max_) {
-      fail(field, "has " + std::to_string(result.size()) + " bytes, and the limit is " +
-                      std::to_string(bytes_max_));
-    }
-    if (!engine::is_printable(result)) fail(field, "contains a control character");
-    return result;
-  }
-
-  std::string needed(const WebhookValue& value, std::string_view field) {
-    std::string result = text_of(value, field);
-    if (result.empty()) fail(field, "is empty");
-    return result;
-  }
-
-  text::JsonText json_of(const expression::Expression& source, std::string_view field) {
-    // The second half pays for scanning nested parts again.
-    const std::size_t free_scan_bytes = 2 * body_.view().size();
-    auto metered = source.evaluate_metered([this](std::string_view name) { return variable(name); },
-                                           {}, free_scan_bytes);
-    if (const auto* error = std::get_if<expression::EvaluationError>(&metered.result)) {
-      fail(field, "cannot be evaluated (" + error->message + ")");
-    }
-    return std::get<text::JsonText>(std::move(metered.result));
-  }
-
-  /// An error does not count as false, or a mistake in the condition would drop every request.
-  bool holds(const expression::Expression& condition) {
-    const text::JsonText result = json_of(condition, "if");
-    if (result.view() != "true" && result.view() != "false")
-      fail("if", "is neither true nor false");
-    return result.view() == "true";
-  }
-
-  /// Names a request that is not stored, and therefore needs no valid id.
-  std::string description(const WebhookValue& id) try {
-    return "the delivery " + needed(id, "id");
-  } catch (const Refusal&) {
-    return "a delivery without an id";
-  }
-
- private:
-  [[noreturn]] static void fail(std::string_view field, const std::string& fact) {
-    refuse(422, "bad_value",
-           "the webhook's " + std::string(field) + " " + fact +
-               ": correct its definition, or what the sender sends");
-  }
-
-  std::string evaluated(const expression::Expression& source, std::string_view field) {
-    const text::JsonText result = json_of(source, field);
-    const std::string_view json = result.view();
-    using Kind = text::JsonCursor::Kind;
-    const Kind kind = text::JsonCursor(json).kind();
-    if (kind == Kind::string) return text::unquoted(json);
-    if (kind == Kind::number) return std::string(json);
-    if (kind != Kind::null) fail(field, "is neither a string nor a number");
-    return {};
-  }
+  RequestVariables(const SignedRequest& request, const SignatureFormat& format,
+                   const text::JsonText& body)
+      : request_(request), format_(format), body_(body) {}
 
   std::string_view variable(std::string_view name) {
     if (name == "body") return body_.view();
@@ -157,10 +96,10 @@ class RequestValues {
     return digest_;
   }
 
+ private:
   const SignedRequest& request_;
   const SignatureFormat& format_;
   const text::JsonText& body_;
-  std::size_t bytes_max_;
   std::string headers_;
   std::string digest_;
 };
@@ -176,24 +115,25 @@ text::JsonText storable_body(text::JsonText part, std::size_t bytes_max) {
 }  // namespace
 
 std::size_t stored_bytes_max(const WebhookDefinition& definition, const engine::Limits& limits) {
-  constexpr std::size_t bytes_max = engine::message_limits::body_bytes_max;
-  if (!definition.key) return bytes_max;
-  // The output of `wait.event` holds the body and the event's id, which may be escaped.
-  const std::size_t reserve = std::min(limits.output_bytes_max / 2, 8 * limits.name_bytes_max);
-  return std::min(bytes_max, limits.output_bytes_max - reserve);
+  return definition.key ? engine::event_data_bytes_max(limits)
+                        : engine::message_limits::body_bytes_max;
 }
 
 WebhookPosting webhook_posting(const WebhookDefinition& definition, const SignedRequest& request,
-                               const engine::Catalogue& catalogue, const engine::Limits& limits) {
+                               const engine::Catalogue& catalogue,
+                               const engine::Limits& limits) try {
   const auto form = form_as_json(definition.signature.scheme, request.body);
   text::JsonText body = checked_json(form ? std::string_view(*form) : request.body, limits);
   if (definition.signature.scheme == SignatureScheme::slack) {
     if (auto handshake = slack_handshake(body.view())) return *std::move(handshake);
   }
-  RequestValues values(request, definition.signature, body, limits.name_bytes_max);
-  if (definition.condition && !values.holds(*definition.condition)) {
+  RequestVariables variables(request, definition.signature, body);
+  const engine::ValueEvaluator values(
+      [&variables](std::string_view name) { return variables.variable(name); }, body.view().size(),
+      limits);
+  if (definition.condition && !holds(values, *definition.condition)) {
     return IgnoredRequest{.reason =
-                              "the condition is false for " + values.description(definition.id)};
+                              "the condition is false for " + description(values, definition.id)};
   }
   // The other expressions see the whole body, so this comes after them.
   const auto take_body = [&] {
@@ -212,7 +152,7 @@ WebhookPosting webhook_posting(const WebhookDefinition& definition, const Signed
                              .data = take_body()};
   }
   engine::Publish message{.id = std::move(id),
-                          .type = as_message_type(values.needed(definition.type, "type")),
+                          .type = engine::as_message_type(values.needed(definition.type, "type")),
                           .correlation = values.text_of(definition.correlation, "correlation")};
   message.body = take_body();
   const std::vector<text::Problem> problems = engine::problems_of(message, catalogue, limits);
@@ -220,6 +160,10 @@ WebhookPosting webhook_posting(const WebhookDefinition& definition, const Signed
   const text::Problem& first = problems.front();
   refuse(422, first.pointer.starts_with("/body") ? "bad_body" : "bad_value",
          "the message's " + first.pointer.substr(1) + " " + first.message);
+} catch (const engine::BadComputedValue& error) {
+  refuse(422, "bad_value",
+         "the webhook's " + std::string(error.what()) +
+             ": correct its definition, or what the sender sends");
 }
 
 }  // namespace stepd::http

@@ -4,21 +4,87 @@
 
 #include "host/daemon/toml_reader.hpp"
 #include "host/definition/message_check.hpp"
+#include "host/expression/expression.hpp"
 
 namespace stepd::daemon {
 namespace {
 
+/// Returns what is wrong with a text that has placeholders, or an empty string.
+std::string fault_in(const std::string& pattern) {
+  const auto parsed = expression::Expression::parse_text(pattern);
+  if (const auto* error = std::get_if<expression::SyntaxError>(&parsed)) {
+    return "has an error at byte " + std::to_string(error->offset + 1) + ": " + error->message;
+  }
+  for (const expression::Read& read : std::get<expression::Expression>(parsed).reads()) {
+    const std::string& variable = read.path.front();
+    if (variable == "body" || variable == "headers" || variable == "correlation") continue;
+    return "reads " + in_quotes(variable) +
+           ", and a source's expressions see only body, headers and correlation";
+  }
+  return {};
+}
+
+std::string read_pattern(TomlReader& at, std::string_view key) {
+  std::string pattern = at.text(key).value_or("");
+  if (std::string fault = fault_in(pattern); !fault.empty()) at.note(key, std::move(fault));
+  return pattern;
+}
+
+std::string read_type(TomlReader& at, std::string_view key) {
+  std::string type = read_pattern(at, key);
+  if (has_placeholder(type)) {
+    if (engine::is_dotted_name(type.substr(0, type.find("${")) + "x")) return type;
+    at.note(key,
+            "must begin with a fixed lower case word and a dot, or a publisher could reach every "
+            "subscriber: \"shop.${body.type}\"");
+  } else if (!type.empty() && !engine::is_message_type(type)) {
+    at.note(key,
+            "must name a type of messages, lower case words with dots between them: "
+            "\"shop.ordered\"");
+  }
+  return type;
+}
+
+SourceRoute read_route(TomlReader& at, const toml::table& given) {
+  SourceRoute route{.type = read_type(at, "type"),
+                    .id = read_pattern(at, "id"),
+                    .correlation = read_pattern(at, "correlation"),
+                    .key = read_pattern(at, "key")};
+  if (!route.id.empty() && !has_placeholder(route.id)) {
+    at.note("id", "must differ between messages: write a placeholder, such as \"${body.id}\"");
+  }
+  if (!given.contains("key") && !given.contains("type")) {
+    at.note("type", "is missing: give a type to publish messages, or a key to send events");
+  }
+  for (const char* name : {"type", "correlation"}) {
+    if (!given.contains("key") || !given.contains(name)) continue;
+    at.note(name, "belongs to a message, but key makes an event: remove one of them");
+  }
+  return route;
+}
+
 void read_sources(TomlReader& at, const toml::table& sources, BrokerConfig& broker) {
   for (const auto& [key, node] : sources) {
     const std::string source(key.str());
-    const std::string type = at.text(source).value_or("");
-    if (!type.empty() && !engine::is_message_type(type)) {
-      at.note(source,
-              "must name a type of messages, lower case words with dots between them: "
-              "\"shop.ordered\"");
+    SourceRoute route;
+    if (const toml::table* given = node.as_table()) {
+      at.table(source, [&](TomlReader& table) { route = read_route(table, *given); });
+    } else {
+      route.type = read_type(at, source);
     }
-    broker.receive.emplace(source, type);
+    const bool is_fixed = !node.is_table() && !has_placeholder(route.type);
+    broker.receive.emplace(source, is_fixed ? route.type : std::string(unrouted_type));
+    if (!is_fixed) broker.routes.emplace(source, std::move(route));
   }
+}
+
+boost::json::object route_table(const SourceRoute& route) {
+  boost::json::object table;
+  if (!route.type.empty()) table["type"] = route.type;
+  if (!route.id.empty()) table["id"] = route.id;
+  if (!route.correlation.empty()) table["correlation"] = route.correlation;
+  if (!route.key.empty()) table["key"] = route.key;
+  return table;
 }
 
 BrokerConfig read_broker(TomlReader& at, std::string name, const toml::table& all,
@@ -63,6 +129,7 @@ boost::json::object broker_table(const BrokerConfig& broker) {
   table["tenants"] = boost::json::array(broker.tenants.begin(), broker.tenants.end());
   boost::json::object receive;
   for (const auto& [source, type] : broker.receive) receive[source] = type;
+  for (const auto& [source, route] : broker.routes) receive[source] = route_table(route);
   table["receive"] = std::move(receive);
   return table;
 }

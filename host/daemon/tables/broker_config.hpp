@@ -2,6 +2,7 @@
 
 #include <boost/json/object.hpp>
 #include <filesystem>
+#include <string_view>
 
 #include "host/daemon/config.hpp"
 
@@ -10,10 +11,17 @@ namespace stepd::daemon {
 
 class TomlReader;
 
+/// A plugin publishes the messages of a source with a route as this type, which the host replaces.
+inline constexpr std::string_view unrouted_type = "stepd.unrouted";
+
+[[nodiscard]] inline bool has_placeholder(std::string_view pattern) {
+  return pattern.find("${") != std::string_view::npos;
+}
+
 /// Paths are relative to `base`.
 void read_brokers(TomlReader& at, Config& config, const std::filesystem::path& base);
 
-/// What stands in the table, as its plugin is told of it.
+/// Returns what stands in the table.
 [[nodiscard]] boost::json::object broker_table(const BrokerConfig& broker);
 
 }  // namespace stepd::daemon

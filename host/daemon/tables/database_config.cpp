@@ -118,6 +118,8 @@ std::map<std::string, json::object, std::less<>> plugin_tables(const Config& con
     json::object broker = broker_table(each);
     broker.erase("driver");
     broker["name"] = each.name;
+    broker["url"] = each.url;  // Several addresses stay lines of one text.
+    broker["receive"] = json::value_from(each.receive);  // The host applies the routes.
     brokers_of[each.driver].push_back(std::move(broker));
   }
   for (auto& [driver, brokers] : brokers_of) tables[driver]["brokers"] = std::move(brokers);

@@ -217,7 +217,8 @@ std::string shared_settings_hash(const Config& config) {
                               .driver = each.driver,
                               .client = each.client,
                               .tenants = each.tenants,
-                              .receive = each.receive});
+                              .receive = each.receive,
+                              .routes = each.routes});
   }
   shared.sso = {.groups = config.sso.groups, .users = config.sso.users};
   for (const auto& [name, place] : config.secrets) shared.secrets[name].grant = place.grant;

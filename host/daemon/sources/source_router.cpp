@@ -1,0 +1,188 @@
+#include "host/daemon/sources/source_router.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "host/daemon/tables/broker_config.hpp"
+#include "host/definition/message_check.hpp"
+#include "host/model/cause_digest.hpp"
+#include "host/model/database.hpp"
+#include "host/model/source_message.hpp"
+#include "host/text/json_check.hpp"
+#include "host/text/json_cursor.hpp"
+
+namespace stepd::daemon {
+namespace {
+
+engine::ComputedValue parsed_pattern(const std::string& pattern) {
+  if (!has_placeholder(pattern)) return pattern;
+  return std::get<expression::Expression>(expression::Expression::parse_text(pattern));
+}
+
+/// Returns an empty string unless the object has such a string.
+std::string string_in(std::string_view object, std::string_view name) {
+  const std::string_view value = text::child(object, name);
+  return value.starts_with('"') ? text::unquoted(value) : std::string();
+}
+
+/// Returns what the computed ids of a source begin with. It ends at its only colon, and has a
+/// slash, which a webhook's name has not. Stored ids contain it, so it must never change.
+std::string id_prefix(const std::string& broker, const std::string& source) {
+  const std::string names = broker + "/" + source;
+  const bool is_plain = names.size() <= 200 && names.find(':') == std::string::npos &&
+                        broker.find('/') == std::string::npos;
+  return (is_plain ? names : "source/" + engine::cause_digest({broker, source})) + ":";
+}
+
+/// Throws BadComputedValue for data that the output of a waiting step could not hold.
+void check_event_data(std::string_view data, const engine::Limits& limits) {
+  const std::size_t bytes_max = engine::event_data_bytes_max(limits);
+  if (data.size() > bytes_max) {
+    throw engine::BadComputedValue("body", "has " + std::to_string(data.size()) +
+                                               " bytes, and the limit for an event is " +
+                                               std::to_string(bytes_max));
+  }
+  if (const auto fault = text::find_fault(data, engine::received_depth_max(limits))) {
+    throw engine::BadComputedValue("body", "cannot be an event (" + fault->message + ")");
+  }
+}
+
+std::string routing_problem(const std::string& broker, const std::string& source,
+                            const engine::BadComputedValue& error) {
+  return "a message from " + source + " of the broker " + broker + " cannot be routed: its " +
+         error.what() + "; correct [broker." + broker +
+         ".receive], restart and replay, or discard the message";
+}
+
+}  // namespace
+
+SourceRouter::SourceRouter(runtime::StepCaller& caller, const Config& config)
+    : caller_(caller), limits_(config.limits) {
+  for (const BrokerConfig& broker : config.brokers) {
+    // A source with a fixed type may have dead letters from a time when it had a route.
+    for (const auto& [source, type] : broker.receive) add_routes(broker, source);
+    step_types_.insert(broker.driver + ".unreadable");
+    if (!broker.routes.empty()) step_types_.insert(broker.driver + ".receive");
+  }
+}
+
+void SourceRouter::add_routes(const BrokerConfig& broker, const std::string& source) {
+  const SourceRoute given = broker.routes.contains(source)
+                                ? broker.routes.at(source)
+                                : SourceRoute{.type = broker.receive.at(source)};
+  for (const std::string& tenant : broker.tenants) {
+    const std::string place = engine::for_tenant(source, tenant);
+    routes_.emplace(TenantBrokerSource{tenant, broker.name, place},
+                    Route{.broker = broker.name,
+                          .source = place,
+                          .unreadable_type = broker.driver + ".unreadable",
+                          .sends_events = !given.key.empty(),
+                          .type = parsed_pattern(given.type),
+                          .id = parsed_pattern(given.id),
+                          .correlation = parsed_pattern(given.correlation),
+                          .key = parsed_pattern(given.key)});
+    // A source that names no tenant belongs to the first one.
+    if (source.find(engine::tenant_mark) == std::string::npos) return;
+  }
+}
+
+const SourceRouter::Route* SourceRouter::route_of(const engine::CallRequest& request) const {
+  if (!step_types_.contains(request.type) || !request.args.view().starts_with('{')) return nullptr;
+  const auto found = routes_.find({request.tenant, string_in(request.args.view(), "broker"),
+                                   string_in(request.args.view(), "source")});
+  return found == routes_.end() ? nullptr : &found->second;
+}
+
+engine::Outcome SourceRouter::run(const engine::CallRequest& request, plugin::CallPorts& ports,
+                                  std::stop_token stop) {
+  const Route* route = route_of(request);
+  if (route != nullptr && request.type == route->unreadable_type && request.letter &&
+      text::child(request.args.view(), "body").starts_with('{')) {
+    return reroute(*route, request);
+  }
+  engine::Outcome outcome = caller_.run(request, ports, std::move(stop));
+  if (route == nullptr) return outcome;
+  for (engine::Publish& message : outcome.messages) {
+    if (message.type == unrouted_type) message = routed_or_kept(*route, std::move(message));
+  }
+  return outcome;
+}
+
+runtime::StepCaller::Share SourceRouter::send_ahead(
+    std::span<const engine::CallRequest* const> calls, engine::TimePoint now) {
+  const auto own = std::ranges::find_if(
+      calls, [this](const engine::CallRequest* call) { return step_types_.contains(call->type); });
+  if (own == calls.begin()) return {.count = 1};
+  return caller_.send_ahead({calls.begin(), own}, now);
+}
+
+engine::Publish SourceRouter::routed(const Route& route, const engine::Publish& received) const {
+  const std::string correlation = text::in_quotes(received.correlation);
+  const auto variable = [&](std::string_view name) -> std::string_view {
+    if (name == "body") return received.body.view();
+    if (name == "correlation") return correlation;
+    return received.headers.empty() ? "{}" : received.headers.view();
+  };
+  const engine::ValueEvaluator values(variable, received.body.view().size(), limits_);
+  engine::Publish message = received;
+  if (const std::string id = values.text_of(route.id, "id"); !id.empty()) {
+    message.id = id_prefix(route.broker, route.source) + id;
+  }
+  if (route.sends_events) {
+    message.type = engine::event_message_type;
+    message.correlation = values.needed(route.key, "key");
+    check_event_data(received.body.view(), limits_);
+    return message;
+  }
+  if (std::string own = values.text_of(route.correlation, "correlation"); !own.empty()) {
+    message.correlation = std::move(own);
+  }
+  message.type = engine::as_message_type(values.needed(route.type, "type"));
+  if (engine::is_dotted_name(message.type)) return message;
+  throw engine::BadComputedValue(
+      "type", text::in_quotes(message.type) + " is not lower case words with dots between them");
+}
+
+/// A message that cannot be routed goes whole to the consumer of the plugin's unreadable messages.
+/// `reroute` answers for that consumer, so the message becomes a dead letter that can be replayed.
+engine::Publish SourceRouter::routed_or_kept(const Route& route, engine::Publish received) const {
+  try {
+    return routed(route, received);
+  } catch (const engine::BadComputedValue& error) {
+    received.body = text::JsonText(
+        R"({"broker":)" + text::in_quotes(route.broker) + R"(,"source":)" +
+        text::in_quotes(route.source) + R"(,"problem":)" + text::in_quotes(error.what()) +
+        R"(,"content":"","id":)" + text::in_quotes(received.id) + R"(,"correlation":)" +
+        text::in_quotes(received.correlation) + R"(,"body":)" + received.body.text() + "}");
+    received.type = route.unreadable_type;
+    received.id += "-unrouted";
+    return received;
+  }
+}
+
+engine::Outcome SourceRouter::reroute(const Route& route,
+                                      const engine::CallRequest& request) const {
+  const std::string_view kept = request.args.view();
+  const engine::Publish received{
+      .name = std::string(engine::rerouted_name),
+      .id = string_in(kept, "id"),
+      .type = std::string(unrouted_type),
+      .correlation = string_in(kept, "correlation"),
+      .body = text::JsonText(std::string(text::child(kept, "body"))),
+      .headers = request.letter ? request.letter->headers : text::JsonText()};
+  try {
+    // Any publisher can send a message of this type, so its fields have not been checked.
+    if (const auto problems = engine::problems_of(received, {}, limits_); !problems.empty()) {
+      throw engine::BadComputedValue(problems.front().pointer.substr(1), problems.front().message);
+    }
+    engine::Publish message = routed(route, received);
+    // Otherwise the message would inherit the correlation id of the dead letter (M4).
+    if (message.correlation.empty()) message.correlation = message.id;
+    return {.output = text::JsonText("{}"), .messages = {std::move(message)}};
+  } catch (const engine::BadComputedValue& error) {
+    return {.kind = engine::OutcomeKind::refused,
+            .error = {"not_routed", routing_problem(route.broker, route.source, error)}};
+  }
+}
+
+}  // namespace stepd::daemon

@@ -1,0 +1,59 @@
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <tuple>
+
+#include "host/daemon/config.hpp"
+#include "host/definition/computed_value.hpp"
+#include "host/runtime/step_caller.hpp"
+
+namespace stepd::daemon {
+
+/// Applies the routes of the brokers' sources to what their plugins publish (M23, M24), and has
+/// another caller run the calls. Any thread may call it.
+class SourceRouter final : public runtime::StepCaller {
+ public:
+  /// `caller` is borrowed and outlives the router. The routes in `config` have been checked.
+  SourceRouter(runtime::StepCaller& caller, const Config& config);
+
+  [[nodiscard]] engine::Outcome run(const engine::CallRequest& request, plugin::CallPorts& ports,
+                                    std::stop_token stop) override;
+  /// A call that may need routing is never sent ahead.
+  [[nodiscard]] Share send_ahead(std::span<const engine::CallRequest* const> calls,
+                                 engine::TimePoint now) override;
+  [[nodiscard]] bool runs_here(const engine::CallRequest& request) const override {
+    return caller_.runs_here(request);
+  }
+  void timed_out(const engine::CallRequest& request) override { caller_.timed_out(request); }
+
+ private:
+  /// An empty string stands for a value that the configuration does not give.
+  struct Route {
+    std::string broker;
+    std::string source;
+    std::string unreadable_type;
+    bool sends_events = false;
+    engine::ComputedValue type;
+    engine::ComputedValue id;
+    engine::ComputedValue correlation;
+    engine::ComputedValue key;
+  };
+  using TenantBrokerSource = std::tuple<std::string, std::string, std::string>;
+
+  void add_routes(const BrokerConfig& broker, const std::string& source);
+  [[nodiscard]] const Route* route_of(const engine::CallRequest& request) const;
+  /// Throws BadComputedValue.
+  [[nodiscard]] engine::Publish routed(const Route& route, const engine::Publish& received) const;
+  [[nodiscard]] engine::Publish routed_or_kept(const Route& route, engine::Publish received) const;
+  [[nodiscard]] engine::Outcome reroute(const Route& route,
+                                        const engine::CallRequest& request) const;
+
+  runtime::StepCaller& caller_;
+  const engine::Limits limits_;
+  std::set<std::string> step_types_;  // The router looks at the calls of these types.
+  std::map<TenantBrokerSource, Route> routes_;
+};
+
+}  // namespace stepd::daemon
