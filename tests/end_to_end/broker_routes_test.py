@@ -10,8 +10,8 @@ from case import (case, main, require, require_in, run_stepd, step, submit, wait
 
 def configure(daemon, route):
     (daemon.place / "stepd.toml").write_text(
-        f'[broker.b]\ndriver = "redis"\nurl = "redis://localhost?socket={daemon.place}/redis/socket"'
-        f'\n[broker.b.receive]\n{route}\n')
+        f'[broker.b]\nurl = "redis://localhost?socket={daemon.place}/redis/socket"\n'
+        f'driver = "redis"\n[broker.b.receive]\n{route}\n')
 
 
 def add(redis, stream, *bodies, fields=""):
