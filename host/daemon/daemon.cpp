@@ -39,6 +39,7 @@
 #include "host/daemon/trouble_log.hpp"
 #include "host/daemon/worker_service.hpp"
 #include "host/dtm_grpc/dtm_grpc_service.hpp"
+#include "host/engine/call_lanes.hpp"
 #include "host/http/listener.hpp"
 #include "host/rehearsal/called_code.hpp"
 #include "host/runtime/call_runner.hpp"
@@ -64,6 +65,11 @@ runtime::FunctionSubmits::Reservation reserve_submit(http::TenantQuotas& quotas,
   std::shared_ptr<const void> reservation = quotas.unsettled().reserve(tenant, factor * max);
   if (reservation == nullptr) return std::nullopt;
   return reservation;
+}
+
+/// The calls of brokers' sources run beside the configured slots (M26). Threads start on demand.
+std::size_t call_threads(const Config& config) {
+  return config.workers + (config.brokers.empty() ? 0 : engine::source_calls_max);
 }
 
 constexpr std::chrono::minutes house_is_kept_every{10};
@@ -130,7 +136,7 @@ class Daemon {
                  .counters = counters_,
                  .log = job_logs_.adding_before(log_of_calls(secrets_)),
                  .connection_counters = &connection_counters_},
-                {.workers = config.workers, .quick = {}, .budgets = config.budgets}),
+                {.workers = call_threads(config), .quick = {}, .budgets = config.budgets}),
         workers_(config, member_.get(), runner_,
                  {.host = host_,
                   .sink = sink(),

@@ -68,6 +68,13 @@ struct HandOver {
   IndexSet last_calls{};     // the steps that this host still calls, once each
 };
 
+/// Says what the calls of a broker's source have left in this host's plugin (M25).
+enum class SourceState : std::uint8_t {
+  unused,  // No call has started, or the plugin knows no last call.
+  open,    // The plugin may hold unconfirmed messages.
+  closed   // The last call has started.
+};
+
 /// How a job waits for the slots of workers (U3).
 struct WorkerUse {
   std::vector<WorkerSlots::Ticket> tickets{};
@@ -281,6 +288,7 @@ class ActiveJob {
   bool says_more_later = false;          // its head waits until its batches are on disk
   bool is_surplus = false;               // It leaves for another host, or for lack of memory.
   bool may_be_evicted = false;           // It may have grown, or was loaded without a claim.
+  SourceState source = SourceState::unused;
   JobSize size{};
   CountedBytes counted{};
   bool is_over_quota = false;  // It returns to disk as soon as it needs a call (Q12).

@@ -16,6 +16,9 @@
 
 namespace stepd::engine {
 
+/// So many calls that read a broker's source run beside the configured slots (M26).
+inline constexpr std::size_t source_calls_max = 512;
+
 /// A step that is ready and waits for a slot.
 struct ReadyStep {
   JobId job;
@@ -72,7 +75,8 @@ class CallLanes {
     Duration quick_below{};
   };
   explicit CallLanes(Limits limits)
-      : quick_below_(limits.quick_below),
+      : calls_max_(limits.calls_max),
+        quick_below_(limits.quick_below),
         steady_{.max = limits.calls_max},
         quick_{.max = limits.quick_calls_max} {}
 
@@ -114,8 +118,13 @@ class CallLanes {
     --tenant.share(quick).taken;
     tenant.share(quick).since = ++places_given_;
   }
+  /// A slow call that adds a slot for as long as it runs takes none from other steps.
+  void add_slot() { ++steady_.max; }
+  void remove_slot() { --steady_.max; }
+  [[nodiscard]] std::size_t slots_added() const { return steady_.max - calls_max_; }
+
   [[nodiscard]] std::size_t taken() const { return steady_.taken + quick_.taken; }
-  [[nodiscard]] std::size_t taken_by_slow_calls() const { return steady_.taken; }
+  [[nodiscard]] std::size_t taken_by_slow_calls() const { return steady_.taken - slots_added(); }
   /// Steps that wait for their tenant's quota are left out, because they compete for no slot.
   [[nodiscard]] std::size_t waiting_for_slow_calls() const {
     return steady_.waiting - (tenants_at_quota_ == 0 ? 0 : waiting_for_quota(steady_));
@@ -136,6 +145,7 @@ class CallLanes {
   [[nodiscard]] static std::vector<Line*>::iterator next_line(Lane& lane);
   [[nodiscard]] static std::size_t waiting_for_quota(const Lane& lane);
 
+  std::size_t calls_max_;
   Duration quick_below_;
   std::uint64_t places_given_ = 0;
   std::size_t tenants_at_quota_ = 0;

@@ -31,6 +31,7 @@ struct CallTrack {
   bool is_detached = false;  // A worker may run it outside this host's sessions and slots (U6).
   bool is_kept = false;      // See CallsKept.
   bool is_own = false;       // Its job is one that stepd runs for itself.
+  bool adds_slot = false;    // It reads a broker's source, in a slot of its own (M26).
   Duration lease{};          // This is `WorkerCall::lease`.
   SteadyPoint lost_at{};     // A detached call is lost then, unless it is adopted.
 

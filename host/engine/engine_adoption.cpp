@@ -23,6 +23,7 @@ void Engine::State::on(ShutdownAsked& event) {
       if (call.track.is_kept || call.track.is_detached) end.kept.insert(call.number);
     }
     take(*active, end);
+    if (owes_last_call(*active)) touch(*active);
   }
 }
 

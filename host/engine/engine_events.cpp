@@ -89,7 +89,8 @@ void Engine::State::on(CallReported& event) {
   }
   const bool ran_here = !track->is_on_worker();
   free_slot(*track, event.outcome.kind == OutcomeKind::succeeded);
-  if (ran_here && !track->quick) window.note_slow_call_ended(event.took, now.steady);
+  if (ran_here && !track->quick && !track->adds_slot)
+    window.note_slow_call_ended(event.took, now.steady);
   if (held.contains(event.call.job) && !has_call_alive(event.call.job)) held.erase(event.call.job);
   ActiveJob* active = find(event.call.job);
   if (!active) {
@@ -97,6 +98,9 @@ void Engine::State::on(CallReported& event) {
     return;
   }
   touch(*active);
+  // A last call that has published the rest of a batch needs another, which confirms it.
+  if (active->source == SourceState::closed && !event.outcome.messages.empty())
+    active->source = SourceState::open;
   if (active->size.bytes() + event.outcome.output.view().size() > place_bytes)
     active->may_be_evicted = true;
   if (ran_here && event.outcome.kind != OutcomeKind::not_started) {

@@ -112,11 +112,6 @@ Entries first_row_of(const MessageLink& link) {
   return {Submitted{}, StepMoved{.resuming = true, .to = Suspended{wait_for_letter({})}}};
 }
 
-/// The job is one that stepd runs for a source in a broker's `receive` table.
-bool receives_from_broker(const JobDefinition& job) {
-  return job.is_own && job.steps.front().type.ends_with(".receive");
-}
-
 }  // namespace
 
 void Engine::State::on(MessageSent& event) {
@@ -358,7 +353,7 @@ void Engine::State::publish(ActiveJob& active, StepIndex step, const Outcome& ou
     const std::string own_id = key + (wish.name.empty() ? place : '/' + wish.name);
     const bool has_given_id = !wish.id.empty();
     if (!has_given_id) wish.id = own_id;
-    const bool is_received = receives_from_broker(*job.definition) || wish.name == rerouted_name;
+    const bool is_received = is_source(job) || wish.name == rerouted_name;
     const bool inherits_correlation = wish.correlation.empty();
     const bool holds_job = outcome.flow && outcome.flow->outbox_jobs.contains(wish.name);
     const Spawn* checked = holds_job ? &outcome.flow->outbox_jobs.at(wish.name) : nullptr;

@@ -159,7 +159,7 @@ void Engine::State::follow_up(ActiveJob& active) {
   if (!foreign_targets.empty() || active.hand_over) plan_hand_over(active);
   if (active.worker_use.reserved_until != SteadyPoint{} && !has_detached_call(active.state().id))
     end_reservation(active);
-  if (ending || draining) return;
+  if ((is_source(active.state()) && call_source(active)) || ending || draining) return;
   if (semaphores.has_damaged_limit()) park_at_damaged_limits(active);
   if (active.is_over_quota && join_quota_backlog(active)) return;
   boost::container::small_vector<StepIndex, 4> for_workers;
@@ -176,7 +176,8 @@ void Engine::State::follow_up(ActiveJob& active) {
     }
     if (!active.defers_permit(step) && !may_call(active, step)) continue;
     active.queue(step);
-    const bool quick = !active.size.is_large() && lanes.is_quick(called_type(active.state(), step));
+    const bool quick = !active.size.is_large() && !is_source(active.state()) &&
+                       lanes.is_quick(called_type(active.state(), step));
     Duration waits_since = now.steady.time_since_epoch();
     if (active.tenant->quota.calls_max != 0 && active.permits.is_granted(step)) {
       // It has had its turn under the quota, and would lose the permit to later steps (Q12).
@@ -224,6 +225,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
                                const WorkerSlots::Slot& slot, const Rare<BarredWorkers>& barred) {
   const JobState& job = active.state();
   auto records = active.tallies ? tallied_records(active, step) : nullptr;
+  const ModuleHash last_build = job.steps[step].module;
   Entries entries = start(job, step, rulebook(), pool);
   if (auto* call = std::get_if<CallStarted>(&entries.back())) {
     call->worker = pool != nullptr ? worker_call(job, *call, slot, workers, settings)
@@ -250,19 +252,17 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   if (const auto trace = trace_of(job)) request->trace = trace->call(request->id.number);
   // The wall clock may have been set back since.
   request->ready_since = now.steady - std::max(now.wall - job.steps[step].ready_since, Duration{});
+  bool adds_slot = false;
   if (pool != nullptr) {
     complete_for_worker(*request, active.state(), settings);
     workers.take(slot, *request);
     if (barred) request->barred = barred;
   } else {
-    request->lease_extension = job.steps[step].worker.lease;
-    // Quick calls are sent ahead as they are, before anybody could put a secret in.
-    request->quick =
-        request->secrets.empty() && !active.size.is_large() && lanes.is_quick(request->type);
-    lanes.take(active.tenant->lane_share(definition.is_own), request->quick);
+    adds_slot = is_source(job) && complete_source_call(active, *request, last_build);
+    take_lane_slot(active, *request);
   }
   if (tenants.quotas()) update_at_quota(*active.tenant);
-  if (lanes.taken() > settings.calls_max) checks.give_way(now.steady);
+  if (lanes.taken() > settings.calls_max + lanes.slots_added()) checks.give_way(now.steady);
   std::string database;
   if (definition.transaction && transaction_of(definition) == step) {
     database = definition.transaction->database;
@@ -276,8 +276,18 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
                           .asks = std::move(database),
                           .worker_slot = slot,
                           .is_own = definition.is_own,
+                          .adds_slot = adds_slot,
                           .lease = job.steps[step].worker.lease});
   active.draft().effects.push_back(StartCall{std::move(request)});
+}
+
+void Engine::State::take_lane_slot(ActiveJob& active, CallRequest& request) {
+  const JobState& job = active.state();
+  request.lease_extension = job.steps[request.step_index].worker.lease;
+  // Quick calls are sent ahead as they are, before anybody could put a secret in.
+  request.quick = request.secrets.empty() && !active.size.is_large() && !is_source(job) &&
+                  lanes.is_quick(request.type);
+  lanes.take(active.tenant->lane_share(job.definition->is_own), request.quick);
 }
 
 void Engine::State::record(ActiveJob& active) {
@@ -519,7 +529,7 @@ bool Engine::State::needs_to_be_seen(const ActiveJob& active, const JobHead& hea
 bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   const JobState& job = active.state();
   if (active.has_queued() || !moves.empty() || held.contains(job.id)) return false;
-  if (active.permits.awaits_answer()) return false;
+  if (active.permits.awaits_answer() || owes_last_call(active)) return false;
   if (active.worker_use.is_in_backlog) {
     // A job that was loaded for a timer stays until that has fired, in the next turn.
     return active.look_at().value_or(SteadyPoint::max()) > now.steady;

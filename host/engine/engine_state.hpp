@@ -242,6 +242,16 @@ struct Engine::State {
   void pass_on(const ActiveJob& active, JobHead& head);
   void fire_adoption_timers();
 
+  // Sources of brokers (engine_sources.cpp)
+  /// Says whether stepd runs the job for a source in a broker's `receive` table.
+  [[nodiscard]] static bool is_source(const JobState& job);
+  /// Says whether the job waits between two calls, and its plugin may hold unconfirmed messages.
+  [[nodiscard]] static bool owes_last_call(const ActiveJob& active);
+  /// Starts the job's next or last call without waiting for a slot. Returns whether it has.
+  bool call_source(ActiveJob& active);
+  /// Returns whether the call has added a slot for itself.
+  bool complete_source_call(ActiveJob& active, CallRequest& request, ModuleHash last_build);
+
   // Several hosts (engine_hosts.cpp)
   [[nodiscard]] bool is_shared() const { return settings.host_number.has_value(); }
   /// The job's steps that wait for a worker do so no longer, and the job is decided again.
@@ -314,6 +324,7 @@ struct Engine::State {
   /// A call on a worker comes with its pool and a free slot.
   void start_call(ActiveJob& active, StepIndex step, const StepType* pool = nullptr,
                   const WorkerSlots::Slot& slot = {}, const Rare<BarredWorkers>& barred = {});
+  void take_lane_slot(ActiveJob& active, CallRequest& request);
   void record(ActiveJob& active);
   void record_new(ActiveJob& active, JobHead head, bool claimed);
   void record_change(ActiveJob& active, std::optional<JobHead> head, bool release);

@@ -25,6 +25,13 @@ bool reads_source(const JobDefinition& job) {
   return job.is_own && (job.name == "inbox" || job.name == "outbox");
 }
 
+/// A broker's messages are recorded although the host has begun to end, because the source's last
+/// call can still confirm them (M25).
+bool keeps_received(const JobState& job, const Stopping& stopping, const Outcome& outcome) {
+  return stopping.cause == StopCause::shutdown && outcome.kind == OutcomeKind::suspended &&
+         job.definition->is_own && job.definition->name == "inbox" && !job.backward;
+}
+
 /// A step that suspends again at once waits at least this long (W1).
 constexpr Duration suspension_min = std::chrono::seconds(1);
 
@@ -83,7 +90,8 @@ class CallEnd {
         type_(known_snapshot(job, step)),
         outcome_(outcome),
         rules_(rules) {
-    if (const auto* stopping = std::get_if<Stopping>(&step_.condition)) cause_ = stopping->cause;
+    const auto* stopping = std::get_if<Stopping>(&step_.condition);
+    if (stopping != nullptr && !keeps_received(job, *stopping, outcome)) cause_ = stopping->cause;
   }
 
   Entries entries() && {
@@ -500,7 +508,7 @@ bool is_retried_past_limit(const JobState& job, StepIndex step) {
 bool goes_on_with(const JobState& job, StepIndex step, const Outcome& outcome) {
   const StepState& state = job.steps[step];
   const auto* stopping = std::get_if<Stopping>(&state.condition);
-  const bool is_stopping = stopping != nullptr;
+  const bool is_stopping = stopping != nullptr && !keeps_received(job, *stopping, outcome);
   if (is_stopping && stopping->cause == StopCause::abandon && abandon_beats_success(job, step)) {
     return false;
   }

@@ -143,6 +143,9 @@ class Receiver {
   [[nodiscard]] virtual std::vector<Incoming> take(std::chrono::milliseconds wait, int stop) = 0;
   /// All that was taken is on record.
   virtual void confirm() = 0;
+  /// Gives back all that is not confirmed, and waits until the broker has processed that and the
+  /// confirmations, but not beyond `until`. It is the last use of the receiver.
+  virtual void close(std::chrono::steady_clock::time_point /*until*/) {}
   /// Gives back what the broker has sent ahead, and gets no more until the next `take`. What was
   /// taken can still be confirmed.
   virtual void pause() {}

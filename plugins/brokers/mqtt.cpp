@@ -155,6 +155,19 @@ class MqttReceiver final : public Receiver {
     connection_.write(packets);
   }
 
+  /// DISCONNECT has no answer, but the broker hangs up once it has read that far.
+  void close(Clock::time_point until) override {
+    connection_.write(PacketWriter{PacketType::disconnect}.packet());
+    try {
+      for (bool has_more = true; has_more && Clock::now() < until;) {
+        has_more = connection_.next(until).has_value();
+      }
+    } catch (const BrokerError&) {
+      return;
+    }
+    throw BrokerError{Trouble::lost, "it has not answered in time"};
+  }
+
  private:
   void subscribe(const Broker& broker, const Patience& patience) {
     const MqttConnection::Terms& terms = connection_.terms();

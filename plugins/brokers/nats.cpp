@@ -291,10 +291,7 @@ class NatsReceiver final : public Receiver {
     subscription_.reset(subscription);
   }
   /// So that the broker does not wait for a confirmation that nobody sends.
-  ~NatsReceiver() override {
-    for (const Owned<natsMsg>& message : taken_) natsMsg_Nak(message.get(), nullptr);
-    for (const auto& [position, message] : held_) natsMsg_Nak(message.get(), nullptr);
-  }
+  ~NatsReceiver() override { give_back(); }
 
   std::vector<Incoming> take(milliseconds wait, int stop) override {
     const auto until = Clock::now() + wait;
@@ -313,7 +310,25 @@ class NatsReceiver final : public Receiver {
     }
   }
 
+  /// A message that has arrived after its fetch gave up would stay away for `ack_wait`.
+  void close(Clock::time_point until) override {
+    expect(natsConnection_FlushTimeout(connection_.get(), milliseconds_until(until)));
+    std::uint64_t late = 0;
+    expect(natsSubscription_QueuedMsgs(subscription_.get(), &late));
+    count_ = static_cast<int>(late);
+    if (late != 0) static_cast<void>(fetch(milliseconds{100}));
+    give_back();
+    expect(natsConnection_FlushTimeout(connection_.get(), milliseconds_until(until)));
+  }
+
  private:
+  void give_back() {
+    for (const Owned<natsMsg>& message : taken_) natsMsg_Nak(message.get(), nullptr);
+    for (const auto& [position, message] : held_) natsMsg_Nak(message.get(), nullptr);
+    taken_.clear();
+    held_.clear();
+  }
+
   [[nodiscard]] std::vector<Incoming> fetched(milliseconds wait) {
     if (held_.empty() || order_.is_holding()) {
       const auto began = Clock::now();

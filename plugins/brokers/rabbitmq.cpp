@@ -208,6 +208,21 @@ class RabbitmqReceiver final : public Receiver {
     }
   }
 
+  /// The broker answers the end of the channel after all that was sent on it. The marker queue's
+  /// channel ends later, so the next host finds the unconfirmed messages back in the queue.
+  void close(Clock::time_point until) override {
+    amqp_channel_close_t of_channel{};
+    of_channel.reply_code = AMQP_REPLY_SUCCESS;
+    AmqpConnection::expect_ok(
+        amqp_send_method(connection_.get(), channel, AMQP_CHANNEL_CLOSE_METHOD, &of_channel));
+    skip_until(AMQP_CHANNEL_CLOSE_OK_METHOD, until);
+    amqp_connection_close_t of_connection{};
+    of_connection.reply_code = AMQP_REPLY_SUCCESS;
+    AmqpConnection::expect_ok(
+        amqp_send_method(connection_.get(), 0, AMQP_CONNECTION_CLOSE_METHOD, &of_connection));
+    skip_until(AMQP_CONNECTION_CLOSE_OK_METHOD, until);
+  }
+
   /// Closing the connection would also give back what is recorded but not confirmed, and a message
   /// without an id would then arrive twice.
   void pause() override {
@@ -245,11 +260,33 @@ class RabbitmqReceiver final : public Receiver {
     return has_turn_;
   }
 
+  /// A stream forgets what was confirmed, and would skip all that comes while nobody reads it. It
+  /// is the only type of queue that refuses a priority, of which 0 is the default.
   void consume() {
+    amqp_table_entry_t priority{amqp_cstring_bytes("x-priority"),
+                                {AMQP_FIELD_KIND_I32, {.i32 = 0}}};
     const auto* answer = amqp_basic_consume(connection_.get(), channel, bytes_of(queue_),
-                                            amqp_empty_bytes, 0, 0, 0, amqp_empty_table);
+                                            amqp_empty_bytes, 0, 0, 0, {1, &priority});
     if (answer != nullptr) consumer_ = text_of(answer->consumer_tag);
-    connection_.expect_answer("let stepd read the queue");
+    try {
+      connection_.expect_answer("let stepd read the queue");
+    } catch (const BrokerError& error) {
+      if (!std::string_view{error.what()}.ends_with("rabbit_stream_queue")) throw;
+      throw BrokerError{Trouble::refused,
+                        "the queue is a stream, which would skip the messages that come while "
+                        "stepd is down; bind a quorum or classic queue beside it, and read that"};
+    }
+  }
+
+  void skip_until(amqp_method_number_t answer, Clock::time_point until) {
+    while (Clock::now() < until) {
+      const auto frame = connection_.frame(slice(until));
+      if (frame && frame->frame_type == AMQP_FRAME_METHOD && frame->payload.method.id == answer) {
+        return;
+      }
+      connection_.release();
+    }
+    throw BrokerError{Trouble::lost, "it has not answered in time"};
   }
 
   /// Returns their tags, and keeps nothing of their content.

@@ -6,6 +6,7 @@
 #include <stepd/once.hpp>
 #include <string_view>
 
+#include "plugins/brokers/addresses.hpp"
 #include "plugins/brokers/names.hpp"
 
 namespace brokers {
@@ -14,8 +15,11 @@ namespace {
 using namespace std::chrono_literals;
 using std::chrono::milliseconds;
 
-/// Those of a call hold its thread.
-constexpr int waiting_max = 8;
+/// So many calls wait for a message, each on a thread. The calls of further sources poll.
+constexpr int waiting_max = 100;
+
+/// A broker gets so long to answer the end of a connection.
+constexpr milliseconds close_within = 3s;
 
 /// Before the next call: after one that has found something or has waited itself.
 constexpr milliseconds pause_min = 50ms;
@@ -202,12 +206,12 @@ class ReceiveCall {
     confirm(stay.reception, before.batch);
     const bool is_over = context_.now().time_since_epoch().count() >= asked_.until_unix_ms;
     if (stay.reception.rest.empty()) {
-      // The next job continues on this connection: closing it could discard the confirmations.
-      if (standing == Places::Standing::last) return;
-      if (is_over) {
-        stay.reception = {};
-        return;
-      }
+      const bool is_last = asked_.is_last.value_or(false);
+      const bool has_successor = standing == Places::Standing::last;
+      // The next job continues on this connection, unless it leaves this host too.
+      if (is_last || (is_over && !has_successor)) close(stay.reception);
+      if (has_successor || is_over) return;
+      if (is_last) context_.suspend_for(pause_min);
     }
     receive(stay.reception, milliseconds{before.pause_ms});
   }
@@ -225,7 +229,7 @@ class ReceiveCall {
   }
 
   /// What is not on record comes again, and so does what can be confirmed no more.
-  static void confirm(Reception& reception, const std::string& recorded) {
+  void confirm(Reception& reception, const std::string& recorded) {
     if (!reception.receiver) {
       reception = {};
       return;
@@ -236,10 +240,23 @@ class ReceiveCall {
         reception.batch.clear();
         return;
       }
+      close(reception);
     } catch (const BrokerError&) {
-      reception.batch.clear();  // the broker sends it again, and its ids make it the same
+      reception = {};  // the broker sends it again, and its ids make it the same
     }
-    reception = {};
+  }
+
+  /// A connection that just ends can take the last confirmations with it.
+  void close(Reception& reception) {
+    const auto receiver = std::exchange(reception, {}).receiver;
+    try {
+      if (receiver) receiver->close(std::chrono::steady_clock::now() + close_within);
+    } catch (const BrokerError& error) {
+      context_.warning("broker connection not closed in order; its last messages may come again",
+                       {{"broker", asked_.broker},
+                        {"source", asked_.source},
+                        {"reason", std::string{error.what()}}});
+    }
   }
 
   [[noreturn]] void receive(Reception& reception, milliseconds pause) {
@@ -268,13 +285,16 @@ class ReceiveCall {
     has_waited_ = waiting.is_free();
     try {
       if (!reception.receiver) {
-        reception.receiver =
-            brokers_.driver.open_receiver(broker_, asked_.source, brokers_.patience);
+        reception.receiver = open_in_turn(broker_, 0, [this](const Broker& one) {
+          return brokers_.driver.open_receiver(one, asked_.source, brokers_.patience);
+        });
       }
       auto messages = reception.receiver->take(has_waited_ ? brokers_.patience.message : 0ms,
                                                context_.stop_fd());
-      if (context_.stop_requested()) reception = {};
-      context_.throw_if_stop_requested();
+      if (context_.stop_requested()) {
+        close(reception);
+        throw stepd::Cancelled{};
+      }
       return messages;
     } catch (const BrokerError& error) {
       reception = {};

@@ -2,6 +2,7 @@
 
 #include <boost/describe.hpp>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -13,8 +14,11 @@ struct Receiving {
   std::string broker;
   std::string source;
   std::int64_t until_unix_ms = 0;  // another job goes on from there
+  /// The host sets this for the call before it stops or hands the job over. That call takes nothing
+  /// new, confirms what is stored and closes the connection.
+  std::optional<bool> is_last{};
 };
-BOOST_DESCRIBE_STRUCT(Receiving, (), (broker, source, until_unix_ms))
+BOOST_DESCRIBE_STRUCT(Receiving, (), (broker, source, until_unix_ms, is_last))
 
 /// Publishes what comes from one source, until its time is over. The messages of a call are on
 /// record together with its end, and the next call confirms them to the broker, over the connection

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "plugins/brokers/addresses.hpp"
+
 namespace brokers {
 namespace {
 
@@ -66,7 +68,10 @@ std::vector<Refusal> SendQueue::send_all(const std::vector<Place*>& places) {
   try {
     if (!sender_ || !sender_->is_usable()) {
       sender_.reset();
-      sender_ = driver_.open_sender(broker_, patience_);
+      // A node may let stepd in and still take no message, as a replica of Redis does.
+      sender_ = open_in_turn(broker_, connections_opened_++, [this](const Broker& one) {
+        return driver_.open_sender(one, patience_);
+      });
     }
     is_open = true;
     return sender_->send(messages);

@@ -42,7 +42,8 @@ class SendQueue {
   const Broker& broker_;
   const Patience patience_;
 
-  std::unique_ptr<Sender> sender_;  // the first call's alone
+  std::unique_ptr<Sender> sender_;      // the first call's alone
+  std::size_t connections_opened_ = 0;  // likewise
 
   std::mutex mutex_;
   std::deque<Place*> waiting_;  // each until its call returns

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <stdexcept>
 
+#include "plugins/brokers/addresses.hpp"
 #include "plugins/brokers/receive.hpp"
 #include "plugins/brokers/url.hpp"
 
@@ -81,7 +82,9 @@ class CheckBroker : public stepd::Step<BrokerToCheck> {
     const Broker& broker = broker_of_tenant(*brokers_, context, asked.broker);
     constexpr std::chrono::milliseconds wait{3'000};
     try {
-      brokers_->driver.open_sender(broker, {.connect = wait, .answer = wait})->check();
+      open_in_turn(broker, 0, [&](const Broker& one) {
+        brokers_->driver.open_sender(one, {.connect = wait, .answer = wait})->check();
+      });
     } catch (const BrokerError& error) {
       throw stepd::Refused{"cannot_connect",
                            "the broker " + broker.name + " cannot be used: " + error.what() +
@@ -104,7 +107,9 @@ bool is_asked_to_stop(int stop) {
 void Brokers::configure(const Settings& wanted) {
   settings = wanted;
   queues_.clear();
-  for (const Broker& broker : settings.brokers) check_address(driver, broker);
+  for (const Broker& broker : settings.brokers) {
+    for (const Broker& one : by_address(broker)) check_address(driver, one);
+  }
 }
 
 std::shared_ptr<SendQueue> Brokers::queue(const Broker& broker, std::chrono::milliseconds answer) {

@@ -1,6 +1,7 @@
 #include "host/daemon/tables/broker_config.hpp"
 
 #include <boost/json/array.hpp>
+#include <sstream>
 
 #include "host/daemon/toml_reader.hpp"
 #include "host/definition/message_check.hpp"
@@ -87,11 +88,28 @@ boost::json::object route_table(const SourceRoute& route) {
   return table;
 }
 
+/// The plugin gets several addresses as lines of one text.
+std::string read_addresses(TomlReader& at, const toml::table& all) {
+  if (all.get_as<toml::array>("url") == nullptr) return at.text("url").value_or("");
+  std::string lines;
+  for (const std::string& url : at.texts("url").value_or(std::vector<std::string>{})) {
+    lines += (lines.empty() ? "" : "\n") + url;
+  }
+  return lines;
+}
+
+boost::json::value addresses_of(const BrokerConfig& broker) {
+  boost::json::array all;
+  std::istringstream lines(broker.url);
+  for (std::string url; std::getline(lines, url);) all.emplace_back(url);
+  return all.size() == 1 ? all.front() : boost::json::value(all);
+}
+
 BrokerConfig read_broker(TomlReader& at, std::string name, const toml::table& all,
                          const std::filesystem::path& base) {
   BrokerConfig broker{.name = std::move(name),
                       .driver = at.text("driver").value_or(""),
-                      .url = at.text("url").value_or(""),
+                      .url = read_addresses(at, all),
                       .password_env = at.text("password_env").value_or("")};
   if (const auto file = at.text("password_file")) {
     broker.password_file = (base / *file).lexically_normal().string();
@@ -122,7 +140,7 @@ void read_brokers(TomlReader& at, Config& config, const std::filesystem::path& b
 }
 
 boost::json::object broker_table(const BrokerConfig& broker) {
-  boost::json::object table{{"driver", broker.driver}, {"url", broker.url}};
+  boost::json::object table{{"driver", broker.driver}, {"url", addresses_of(broker)}};
   if (!broker.password_file.empty()) table["password_file"] = broker.password_file;
   if (!broker.password_env.empty()) table["password_env"] = broker.password_env;
   table["client"] = broker.client;
