@@ -143,10 +143,12 @@ void describe_branches(stepd::Plugin& plugin) {
   plugin.saga<SagaBranch>("dtm.branch")
       .title("Call a branch of a DTM saga")
       .version(step_version, 1)
+      .sends_requests(branch_requests)
       .retry(of_action)
       .compensate_retry(least_wait);
   plugin.step<deliver>("dtm.message")
       .title("Deliver a two-phase DTM message")
+      .sends_requests(branch_requests)
       .version(step_version, 1)
       .retry(least_wait);
   plugin.step<committed>("dtm.committed")

@@ -282,15 +282,18 @@ void describe_decisions(stepd::Plugin& plugin) {
   of_confirms.attempts_max = 1'000'000;  // the most that a saga step may have
   plugin.saga<TwoPhase>("dtm.two_phase")
       .title("Collect the branches of a TCC or XA transaction, then confirm or cancel them")
+      .sends_requests(branch_requests)
       .retry(of_confirms)
       .compensate_retry(least_wait);
   plugin.step<follow>("dtm.workflow")
       .title("Resume a DTM workflow until it has ended")
+      .sends_requests(branch_requests)
       .version(step_version, 1);
   plugin.step<decide>("dtm.decide")
       .title("Wait for the decision on a TCC or XA transaction of an earlier release");
   plugin.step<finish_decided>("dtm.finish")
       .title("Confirm or cancel the branches of a TCC or XA transaction of an earlier release")
+      .sends_requests(branch_requests)
       .retry(least_wait);
 }
 

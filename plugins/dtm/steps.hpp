@@ -14,6 +14,11 @@ inline constexpr std::uint32_t step_version = 2;
 inline constexpr stepd::RetryPolicy least_wait{
     .initial = std::chrono::seconds(1), .max = std::chrono::seconds(1), .jitter = 0};
 
+/// An orderly stop lets a participant answer. DTM's protocol gives each branch a barrier, so no
+/// compensation waits for an unanswered request.
+inline constexpr stepd::RequestPolicy branch_requests{.timeout = std::chrono::seconds(3),
+                                                      .has_barrier = true};
+
 /// Sagas and messages, whose branches are known when the job is made.
 void describe_branches(stepd::Plugin& plugin);
 

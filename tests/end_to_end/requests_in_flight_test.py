@@ -8,10 +8,12 @@ import shutil
 import signal
 import socket
 import sys
+import threading
 import time
 from datetime import datetime
 from typing import Any
 
+import dtm_client
 from case import SETTLED, case, main, require, require_in, step, wait_for, wait_for_state
 from connector_jobs import (
     BROKERS, DATABASES, ONCE, PATIENT, UNDONE, Json, booking, connectors_at, doubts, rest_api, run,
@@ -73,6 +75,35 @@ def _(daemon: Daemon) -> None:
         require(not doubts(daemon, job), doubts(daemon, job))
     require(sorted(service.names()) == sorted([*names, "next", "undo cancelled"]), service.calls)
     require(runs.read_text() == "\n", "the script has run twice")
+
+
+@case("A12: an orderly stop lets a DTM branch finish", ("dtm", "http"))
+def _(daemon: Daemon) -> None:
+    def answer(_request: Any, path: str, *_: Any) -> tuple[int, str]:
+        calls.append(path)
+        released.wait(60)
+        return 200, "{}"
+
+    calls: list[str] = []
+    released, bank = threading.Event(), dtm_client.Participant()
+    bank.answer = answer
+    daemon.start()
+    saga = dtm_client.saga(bank, "g", "/in", request_timeout=60)
+    require(dtm_client.ask(daemon, "POST", "submit", saga)[0] == 200, "it is not submitted")
+    wait_for("the branch is called", lambda: calls)
+
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        url = f"http://127.0.0.1:{silent.getsockname()[1]}/"
+        run(daemon, step("it", "http.request", {"url": url}))
+        with silent.accept()[0] as reader:
+            daemon.signal(signal.SIGTERM)
+            reader.makefile("rb").read()
+    released.set()
+
+    require(daemon.exit_code() == 0, daemon.last_words())
+    daemon.start()
+    dtm_client.wait_for_status(daemon, "g", "succeed")
+    require(calls == ["/in"], calls)
 
 
 @case("A12: a request that outlasts the grace is repeated with a notice", PLUGINS,
