@@ -10,6 +10,7 @@
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <array>
 
 #include "plugins/brokers/amqp_metadata.hpp"
 #include "plugins/brokers/url.hpp"
@@ -130,12 +131,13 @@ class AmqpConnection {
   }
 
   void log_in(const Url& url, const std::string& password, int heartbeat) const {
-    // Or else it would say nothing when the queue is deleted.
-    amqp_table_entry_t wish{.key = amqp_cstring_bytes("consumer_cancel_notify"),
-                            .value = {.kind = AMQP_FIELD_KIND_BOOLEAN, .value = {.boolean = 1}}};
+    // The broker reports a deleted queue and an alarm only to clients that ask for it.
+    const amqp_field_value_t yes{.kind = AMQP_FIELD_KIND_BOOLEAN, .value = {.boolean = 1}};
+    std::array<amqp_table_entry_t, 2> wanted{{{amqp_cstring_bytes("consumer_cancel_notify"), yes},
+                                              {amqp_cstring_bytes("connection.blocked"), yes}}};
     amqp_table_entry_t wishes{
         .key = amqp_cstring_bytes("capabilities"),
-        .value = {.kind = AMQP_FIELD_KIND_TABLE, .value = {.table = {1, &wish}}}};
+        .value = {.kind = AMQP_FIELD_KIND_TABLE, .value = {.table = {2, wanted.data()}}}};
     const amqp_table_t properties{1, &wishes};
     const std::string host = url.path.empty() ? "/" : url.path;
     const std::string user = url.user.empty() ? "guest" : url.user;

@@ -32,6 +32,8 @@ class MqttSender final : public Sender {
           refusals[at] = BrokerError{Trouble::refused, "it is larger than the broker takes"};
         } else if (messages[at]->is_retained && !terms.can_retain) {
           refusals[at] = BrokerError{Trouble::refused, "it retains no messages (leave out retain)"};
+        } else if (!messages[at]->mqtt_properties.empty() && !terms.is_version_5) {
+          refusals[at] = BrokerError{Trouble::refused, "headers and properties need MQTT 5"};
         } else {
           packets += packet;
           open.insert(at + 1);
@@ -55,7 +57,7 @@ class MqttSender final : public Sender {
   [[nodiscard]] std::string packet_of(const Outgoing& message, std::size_t number) const {
     PacketWriter publish{PacketType::publish, 0x02U | (message.is_retained ? 1U : 0U)};
     publish.text(message.to).number(static_cast<std::uint16_t>(number));
-    if (connection_.terms().is_version_5) publish.byte(0);  // no properties
+    if (connection_.terms().is_version_5) publish.sized(message.mqtt_properties);
     return publish.rest(message.body).packet();
   }
 
@@ -230,13 +232,64 @@ class MqttReceiver final : public Receiver {
   std::vector<std::uint16_t> numbers_;  // to be confirmed
 };
 
+/// Holds the properties of MQTT 5 that a job may set, under the names that a source reports.
+struct MqttProperties {
+  std::optional<std::string> response_topic;
+  std::optional<std::string> correlation_data;
+  std::optional<std::string> content_type;
+  std::optional<std::uint32_t> message_expiry;
+};
+BOOST_DESCRIBE_STRUCT(MqttProperties, (),
+                      (response_topic, correlation_data, content_type, message_expiry))
+
 struct ToMqtt {
   std::string broker;
   std::string topic;
   stepd::JsonText body;
   bool retain = false;
+  std::optional<OutgoingHeaders> headers;
+  std::optional<MqttProperties> properties;
 };
-BOOST_DESCRIBE_STRUCT(ToMqtt, (), (broker, topic, body, retain))
+BOOST_DESCRIBE_STRUCT(ToMqtt, (), (broker, topic, body, retain, headers, properties))
+
+/// Over a bad string, the broker would end the connection with all others that are on it.
+[[nodiscard]] std::string encoded_properties(const ToMqtt& target) {
+  PacketWriter writer{PacketType::publish};
+  const auto add = [&writer](const std::string& where, const std::string& text) {
+    const auto is_control = [](unsigned char byte) { return byte < 0x20U || byte == 0x7fU; };
+    if (text.size() > 65'535 || std::ranges::any_of(text, is_control)) {
+      throw stepd::Refused{"bad_property",
+                           where + ": must have less than 64 KiB and no control characters"};
+    }
+    writer.text(text);
+  };
+  const auto add_named = [&](unsigned id, const char* name,
+                             const std::optional<std::string>& text) {
+    if (!text) return;
+    writer.byte(id);
+    add(std::string{"/properties/"} + name, *text);
+  };
+  const MqttProperties given = target.properties.value_or(MqttProperties{});
+  if (const std::string topic = given.response_topic.value_or("none");
+      topic.empty() || topic.find_first_of("+#") != std::string::npos) {
+    throw stepd::Refused{"bad_topic",
+                         "/properties/response_topic: must be a topic without + and #"};
+  }
+  add_named(mqtt_property::response_topic, "response_topic", given.response_topic);
+  add_named(mqtt_property::correlation_data, "correlation_data", given.correlation_data);
+  add_named(mqtt_property::content_type, "content_type", given.content_type);
+  if (const auto seconds = given.message_expiry) {
+    writer.byte(mqtt_property::message_expiry);
+    writer.number(static_cast<std::uint16_t>(*seconds >> 16U));
+    writer.number(static_cast<std::uint16_t>(*seconds));
+  }
+  for (const auto& [name, text] : target.headers.value_or(OutgoingHeaders{})) {
+    writer.byte(mqtt_property::user);
+    add("/headers", name);
+    add("/headers/" + name, text);
+  }
+  return writer.body();
+}
 
 [[nodiscard]] Outgoing outgoing_of(const ToMqtt& target) {
   // The broker would end the connection, with all others that are on it (4.7).
@@ -249,6 +302,7 @@ BOOST_DESCRIBE_STRUCT(ToMqtt, (), (broker, topic, body, retain))
   Outgoing message = outgoing(target.body);
   message.to = target.topic;
   message.is_retained = target.retain;
+  message.mqtt_properties = encoded_properties(target);
   return message;
 }
 

@@ -57,16 +57,19 @@ class PropertyReader {
 
 }  // namespace
 
-std::string PacketWriter::packet() const {
-  std::string whole{first_};
+PacketWriter& PacketWriter::sized(std::string_view bytes) {
   // Seven bits a byte, the lowest first (2.2.3).
-  std::size_t left = body_.size();
+  std::size_t left = bytes.size();
   do {
     const std::size_t digit = left & 0x7fU;
     left >>= 7U;
-    whole += static_cast<char>(digit | (left > 0 ? 0x80U : 0U));
+    body_ += static_cast<char>(digit | (left > 0 ? 0x80U : 0U));
   } while (left > 0);
-  return whole + body_;
+  return rest(bytes);
+}
+
+std::string PacketWriter::packet() const {
+  return first_ + PacketWriter{PacketType::publish}.sized(body_).body();
 }
 
 unsigned Packet::take_byte() {

@@ -68,6 +68,9 @@ class PacketWriter {
     body_ += bytes;
     return *this;
   }
+  /// Writes the bytes after their length as a variable byte integer (2.2.3).
+  PacketWriter& sized(std::string_view bytes);
+  [[nodiscard]] const std::string& body() const { return body_; }
   [[nodiscard]] std::string packet() const;
 
  private:

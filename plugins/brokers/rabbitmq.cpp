@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "plugins/brokers/amqp_confirmations.hpp"
 #include "plugins/brokers/amqp_connection.hpp"
 #include "plugins/brokers/amqp_metadata.hpp"
 #include "plugins/brokers/amqp_readers.hpp"
@@ -22,55 +23,42 @@ constexpr std::uint16_t prefetched = 2 * received_max;
 
 /// AMQP has 255 bytes for it.
 [[nodiscard]] std::string message_id_of(const Outgoing& message) {
+  if (message.amqp_properties.message_id) return *message.amqp_properties.message_id;
   return message.id.size() <= 255 ? message.id : fingerprint({message.id});
 }
 
-/// The reply codes of AMQP 0-9-1 with which a channel's close refuses a message. The others, such
-/// as 311 and 405, are temporary, and so is every close of the connection (320, 506, 541).
-constexpr std::array<int, 3> permanent_replies{AMQP_ACCESS_REFUSED, AMQP_NOT_FOUND,
-                                               AMQP_PRECONDITION_FAILED};
+/// The broker closes the channel over a single message, and does not say which one. Other reply
+/// codes, such as 311 and 405, are temporary, and so is every close of the connection.
+[[nodiscard]] Trouble trouble_of(const amqp_channel_close_t& close, std::size_t unconfirmed) {
+  constexpr std::array<int, 3> codes{AMQP_ACCESS_REFUSED, AMQP_NOT_FOUND, AMQP_PRECONDITION_FAILED};
+  if (std::ranges::count(codes, close.reply_code) == 0) return Trouble::lost;
+  if (unconfirmed != 1) return Trouble::suspected;
+  return close.reply_code == AMQP_NOT_FOUND ? Trouble::missing : Trouble::refused;
+}
 
-/// What becomes of messages that were sent together, by the numbers that the channel gives them.
-class Confirmations {
- public:
-  Confirmations(const std::vector<const Outgoing*>& messages, std::uint64_t before)
-      : messages_{messages}, before_{before}, refusals_(messages.size()) {
-    for (std::size_t at = 0; at < messages.size(); ++at) open_.push_back(before + at + 1);
-  }
+/// Returns the properties that the job has set. They point into `given`.
+[[nodiscard]] amqp_basic_properties_t basic_properties(const AmqpProperties& given) {
+  amqp_basic_properties_t set{};
+  const auto text = [&set](amqp_flags_t flag, const std::optional<std::string>& value) {
+    if (!value) return amqp_empty_bytes;
+    set._flags |= flag;
+    return bytes_of(*value);
+  };
+  set.reply_to = text(AMQP_BASIC_REPLY_TO_FLAG, given.reply_to);
+  set.type = text(AMQP_BASIC_TYPE_FLAG, given.type);
+  set.app_id = text(AMQP_BASIC_APP_ID_FLAG, given.app_id);
+  set.user_id = text(AMQP_BASIC_USER_ID_FLAG, given.user_id);
+  set.content_encoding = text(AMQP_BASIC_CONTENT_ENCODING_FLAG, given.content_encoding);
+  set.expiration = text(AMQP_BASIC_EXPIRATION_FLAG, given.expiration);
+  if (given.priority) set._flags |= AMQP_BASIC_PRIORITY_FLAG;
+  set.priority = given.priority.value_or(0);
+  if (given.timestamp) set._flags |= AMQP_BASIC_TIMESTAMP_FLAG;
+  set.timestamp = given.timestamp.value_or(0);
+  return set;
+}
 
-  [[nodiscard]] bool are_complete() const { return open_.empty(); }
-
-  void settle(std::uint64_t number, bool with_all_before, const Refusal& refusal) {
-    const auto is_meant = [&](std::uint64_t one) {
-      return one == number || (with_all_before && one < number);
-    };
-    for (const std::uint64_t one : open_) {
-      if (is_meant(one) && refusal) refusals_[one - before_ - 1] = refusal;
-    }
-    std::erase_if(open_, is_meant);
-  }
-  /// It goes to no queue, and is confirmed right after the broker has said so.
-  void note_returned(const std::string& id, const BrokerError& why) {
-    for (std::size_t at = 0; at < messages_.size(); ++at) {
-      if (message_id_of(*messages_[at]) == id) refusals_[at] = why;
-    }
-  }
-  /// The broker closes the channel over a single message, and does not say which one.
-  void settle_rest(const amqp_channel_close_t& close) {
-    const bool is_permanent = std::ranges::count(permanent_replies, close.reply_code) != 0;
-    const Trouble if_permanent = open_.size() == 1 ? Trouble::refused : Trouble::suspected;
-    settle(before_ + messages_.size(), true,
-           BrokerError{is_permanent ? if_permanent : Trouble::lost, text_of(close.reply_text)});
-  }
-  [[nodiscard]] std::vector<Refusal> refusals() && { return std::move(refusals_); }
-
- private:
-  const std::vector<const Outgoing*>& messages_;
-  std::uint64_t before_;
-  std::vector<Refusal> refusals_;
-  std::vector<std::uint64_t> open_;
-};
-
+/// During a memory or disk alarm, RabbitMQ blocks a connection at its next publish. It delivers
+/// what was sent once the alarm ends, even from a closed connection, so the sender keeps it open.
 class RabbitmqSender final : public Sender {
  public:
   RabbitmqSender(const Broker& broker, const Patience& patience)
@@ -80,31 +68,46 @@ class RabbitmqSender final : public Sender {
   }
 
   std::vector<Refusal> send(const std::vector<const Outgoing*>& messages) override {
-    Confirmations confirmations{messages, sent_};
-    for (const Outgoing* message : messages) publish(*message);
-    sent_ += messages.size();
     const auto until = Clock::now() + patience_.answer;
-    while (!confirmations.are_complete()) {
-      const auto left = std::chrono::ceil<milliseconds>(until - Clock::now());
-      const auto frame = connection_.frame(left);
+    bool was_blocked = false;
+    for (auto next = messages.begin();;) {
+      while (next != messages.end() && may_publish()) publish_once(**next++);
+      if (is_closed_ || (next == messages.end() && confirmations_.open() == 0)) break;
+      was_blocked = was_blocked || is_blocked_;
+      const auto frame = connection_.frame(std::chrono::ceil<milliseconds>(until - Clock::now()));
       if (!frame) {
-        throw BrokerError{Trouble::lost,
-                          "it has not answered in time (is it out of memory or disk?)"};
+        if (!was_blocked) throw BrokerError{Trouble::lost, "it has not answered in time"};
+        // Only a write reveals that the host of a blocked connection is gone.
+        const amqp_frame_t heartbeat{.frame_type = AMQP_FRAME_HEARTBEAT};
+        AmqpConnection::expect_ok(amqp_send_frame(connection_.get(), &heartbeat));
+        break;
       }
-      if (frame->frame_type == AMQP_FRAME_METHOD) heed(frame->payload.method, confirmations);
+      if (frame->frame_type == AMQP_FRAME_METHOD) heed(frame->payload.method);
     }
     connection_.release();
-    return std::move(confirmations).refusals();
+    return confirmations_.collect(
+        messages, {Trouble::busy, is_closed_ ? "it closed the channel before the message was sent"
+                                             : "it is out of memory or disk"});
   }
 
-  [[nodiscard]] bool is_usable() const override { return !is_closed_ && connection_.is_quiet(); }
+  [[nodiscard]] bool is_usable() const override {
+    return !is_closed_ && (is_blocked_ || confirmations_.open() != 0 || connection_.is_quiet());
+  }
   /// RabbitMQ logs a warning for a connection that just ends.
   void check() override { amqp_connection_close(connection_.get(), AMQP_REPLY_SUCCESS); }
 
  private:
-  void publish(const Outgoing& message) const {
-    amqp_basic_properties_t properties{};
-    properties._flags =
+  /// A connection's first message goes alone, because only a publish reveals an alarm. A whole
+  /// group could fill the socket, which would end the connection and repeat with each retry.
+  [[nodiscard]] bool may_publish() const {
+    return !is_closed_ && !is_blocked_ &&
+           (confirmations_.has_answers() || confirmations_.open() == 0);
+  }
+
+  void publish_once(const Outgoing& message) {
+    if (confirmations_.was_sent(message.id)) return;
+    amqp_basic_properties_t properties = basic_properties(message.amqp_properties);
+    properties._flags |=
         AMQP_BASIC_DELIVERY_MODE_FLAG | AMQP_BASIC_MESSAGE_ID_FLAG | AMQP_BASIC_CONTENT_TYPE_FLAG;
     properties.delivery_mode = AMQP_DELIVERY_PERSISTENT;
     const std::string id = message_id_of(message);
@@ -123,43 +126,52 @@ class RabbitmqSender final : public Sender {
     properties.headers = {static_cast<int>(headers.size()), headers.data()};
     AmqpConnection::expect_ok(amqp_basic_publish(
         connection_.get(), channel, bytes_of(message.exchange), bytes_of(message.to),
-        1 /* to some queue */, 0, &properties, bytes_of(message.body)));
+        message.is_mandatory ? 1 : 0, 0, &properties, bytes_of(message.body)));
+    confirmations_.note_sent(message.id, {message.exchange, message.to, id});
   }
 
-  void heed(const amqp_method_t& method, Confirmations& confirmations) {
+  void heed(const amqp_method_t& method) {
     switch (method.id) {
       case AMQP_BASIC_ACK_METHOD: {
         const auto* ack = static_cast<const amqp_basic_ack_t*>(method.decoded);
-        return confirmations.settle(ack->delivery_tag, ack->multiple != 0, std::nullopt);
+        return confirmations_.settle(ack->delivery_tag, ack->multiple != 0, std::nullopt);
       }
       case AMQP_BASIC_NACK_METHOD: {
         const auto* nack = static_cast<const amqp_basic_nack_t*>(method.decoded);
-        return confirmations.settle(
+        return confirmations_.settle(
             nack->delivery_tag, nack->multiple != 0,
             BrokerError{Trouble::busy, "the queue is full, or could not write it"});
       }
       case AMQP_BASIC_RETURN_METHOD:
-        return note_returned(*static_cast<const amqp_basic_return_t*>(method.decoded),
-                             confirmations);
-      case AMQP_CHANNEL_CLOSE_METHOD:
+        return note_returned(*static_cast<const amqp_basic_return_t*>(method.decoded));
+      case AMQP_CONNECTION_BLOCKED_METHOD:
+      case AMQP_CONNECTION_UNBLOCKED_METHOD:
+        is_blocked_ = method.id == AMQP_CONNECTION_BLOCKED_METHOD;
+        return;
+      case AMQP_CHANNEL_CLOSE_METHOD: {
         is_closed_ = true;
-        return confirmations.settle_rest(*static_cast<const amqp_channel_close_t*>(method.decoded));
+        const auto& close = *static_cast<const amqp_channel_close_t*>(method.decoded);
+        return confirmations_.settle_rest(
+            {trouble_of(close, confirmations_.open()), reason_in(method)});
+      }
       default:
         // The end of the connection, as at a shutdown, says nothing about a message.
         is_closed_ = true;
-        confirmations.settle(sent_, true, BrokerError{Trouble::lost, reason_in(method)});
+        confirmations_.settle_rest({Trouble::lost, reason_in(method)});
     }
   }
 
-  void note_returned(const amqp_basic_return_t& returned, Confirmations& confirmations) const {
+  void note_returned(const amqp_basic_return_t& returned) {
     const BrokerError why{Trouble::refused, "no queue takes what is sent to the exchange \"" +
                                                 text_of(returned.exchange) + "\" with the key \"" +
                                                 text_of(returned.routing_key) +
-                                                "\" (declare and bind one)"};
+                                                "\" (bind one, or set mandatory to false)"};
     const amqp_frame_t head = connection_.next_frame(AMQP_FRAME_HEADER);
     const auto* properties =
         static_cast<const amqp_basic_properties_t*>(head.payload.properties.decoded);
-    confirmations.note_returned(text_of(properties->message_id), why);
+    confirmations_.note_returned({text_of(returned.exchange), text_of(returned.routing_key),
+                                  text_of(properties->message_id)},
+                                 why);
     for (std::uint64_t left = head.payload.properties.body_size; left > 0;) {
       left -= connection_.next_frame(AMQP_FRAME_BODY).payload.body_fragment.len;
     }
@@ -167,7 +179,8 @@ class RabbitmqSender final : public Sender {
 
   AmqpConnection connection_;
   Patience patience_;
-  std::uint64_t sent_ = 0;
+  Confirmations confirmations_;
+  bool is_blocked_ = false;
   bool is_closed_ = false;
 };
 
@@ -375,14 +388,34 @@ struct ToRabbitmq {
   std::optional<std::string> correlation;
   std::optional<OutgoingHeaders> headers;
   std::optional<std::string> content_type;
+  std::optional<AmqpProperties> properties;
+  bool mandatory = true;
 };
 BOOST_DESCRIBE_STRUCT(ToRabbitmq, (),
-                      (broker, exchange, key, body, correlation, headers, content_type))
+                      (broker, exchange, key, body, correlation, headers, content_type, properties,
+                       mandatory))
+
+void check_properties(const AmqpProperties& given) {
+  for (const auto* text : {&given.reply_to, &given.type, &given.message_id, &given.app_id,
+                           &given.user_id, &given.content_encoding, &given.expiration}) {
+    if (text->value_or("").size() <= 255) continue;
+    throw stepd::Refused{"too_long", "/properties: a value has 255 bytes at most in RabbitMQ"};
+  }
+  // The broker would close the channel, with all other messages that are on it.
+  const std::string expiration = given.expiration.value_or("0");
+  if (expiration.empty() || expiration.find_first_not_of("0123456789") != std::string::npos) {
+    throw stepd::Refused{"bad_property",
+                         "/properties/expiration: must be milliseconds, such as \"60000\""};
+  }
+}
 
 [[nodiscard]] Outgoing outgoing_of(const ToRabbitmq& target) {
   Outgoing message = outgoing(target.body, target.correlation, target.headers);
   message.exchange = target.exchange;
   message.to = target.key;
+  message.is_mandatory = target.mandatory;
+  message.amqp_properties = target.properties.value_or(AmqpProperties{});
+  check_properties(message.amqp_properties);
   if (target.content_type) message.content_type = *target.content_type;
   for (const std::string* text :
        {&message.exchange, &message.to, &message.correlation, &message.content_type}) {
@@ -402,7 +435,9 @@ BOOST_DESCRIBE_STRUCT(ToRabbitmq, (),
 
 void describe_publish(stepd::Plugin& plugin, const SharedBrokers& brokers) {
   // The exchange without a name takes a message to the queue that is named like its key.
-  describe_publish_to<ToRabbitmq>(plugin, brokers).default_value(&ToRabbitmq::exchange, "");
+  describe_publish_to<ToRabbitmq>(plugin, brokers)
+      .default_value(&ToRabbitmq::exchange, "")
+      .default_value(&ToRabbitmq::mandatory, true);
 }
 
 }  // namespace

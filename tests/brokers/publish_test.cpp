@@ -66,7 +66,7 @@ TEST_CASE("JetStream takes a message that is sent again for the one that it has"
   CHECK(office.server.taken("mails") == Bodies{"once"});
 }
 
-TEST_CASE("a place that is not there refuses the message with the remedy") {
+TEST_CASE("a place that is not there is reported with the remedy") {
   const Office rabbitmq{rabbitmq_server()};
   rabbitmq.server.make("mails");
   const Office nats{nats_server()};
@@ -81,8 +81,9 @@ TEST_CASE("a place that is not there refuses the message with the remedy") {
   CHECK(no_queue.outcome == Outcome::refused);
   CHECK(no_queue.message ==
         "the broker events does not take the message: no queue takes what is sent to the exchange "
-        "\"\" with the key \"nowhere\" (declare and bind one)");
-  CHECK(no_exchange.outcome == Outcome::refused);
+        "\"\" with the key \"nowhere\" (bind one, or set mandatory to false)");
+  CHECK(no_exchange.outcome == Outcome::retry);
+  CHECK(no_exchange.code == "no_destination");
   CHECK(no_exchange.message.find("no exchange 'none'") != std::string::npos);
   CHECK(after.outcome == Outcome::succeeded);
   CHECK(rabbitmq.server.taken("mails") == Bodies{"found"});

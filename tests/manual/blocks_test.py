@@ -96,6 +96,7 @@ NOT_RUN = {
     ("reference/stepctl.md", "stepctl job submit FILE"): "a synopsis; see links_test.py",
     ("reference/stepctl.md", "stepctl step run"): "needs the tutorial's plugins; see links_test.py",
     ("reference/steps/databases.md", "cpp"): "fragments",
+    ("reference/steps/brokers.md", "yaml"): "applied by tests/end_to_end/broker_publish_test.py",
     ("reference/webhooks.md", "yaml"): "applied by tests/end_to_end/webhooks_test.py",
 }
 DATABASES = "reference/steps/databases.md"
