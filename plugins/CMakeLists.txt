@@ -36,7 +36,7 @@ if(STEPD_CONNECTORS)
   endforeach()
 else()
   # A daemon would load what an earlier configuration has left in the plugins folder.
-  foreach(name grpc mail mariadb mongodb mqtt nats postgres rabbitmq redis remote sms sqlite)
+  foreach(name grpc kafka mail mariadb mongodb mqtt nats postgres rabbitmq redis remote sms sqlite)
     file(REMOVE ${CMAKE_LIBRARY_OUTPUT_DIRECTORY}/${name}.so)
   endforeach()
 endif()

@@ -21,11 +21,12 @@ bool has_shape(std::string_view id, std::string_view shape) {
 }
 
 bool is_generated_id(std::string_view id) {
-  constexpr std::array<std::string_view, 8> shapes{
+  constexpr std::array<std::string_view, 9> shapes{
       "########-####-4###-?###-############",      "########-####-7###-?###-############",
       "########-####-1###-?###-############",      "############4###?###############",
       "rabbitmq-################################", "redis-################################",
-      "nats-################################",     "mqtt-################################"};
+      "nats-################################",     "mqtt-################################",
+      "kafka-################################"};
   if (std::ranges::any_of(shapes, [id](auto shape) { return has_shape(id, shape); })) return true;
   // The ids of a call's messages begin with its idempotency key (M2).
   constexpr std::string_view root = "########-####-####-?###-############";

@@ -24,6 +24,7 @@ stepd_add_broker(redis LIBRARY PkgConfig::hiredis redis.cpp)
 target_link_libraries(stepd_redis PRIVATE stepd_broker_line)
 stepd_add_broker(nats LIBRARY PkgConfig::libnats nats.cpp nats_headers.cpp)
 stepd_add_broker(mqtt LIBRARY stepd_broker_line mqtt.cpp mqtt_connection.cpp mqtt_packet.cpp)
+stepd_add_broker(kafka LIBRARY PkgConfig::rdkafka kafka.cpp kafka_client.cpp kafka_receiver.cpp)
 
 # All but the entry points, so that tests reach it without loading a module.
 add_library(stepd_brokers INTERFACE)

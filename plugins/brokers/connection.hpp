@@ -76,6 +76,7 @@ struct Outgoing {
   bool is_mandatory = true;  // RabbitMQ refuses the message if it reaches no queue.
   AmqpProperties amqp_properties{};
   std::string mqtt_properties{};  // These are encoded as in an MQTT 5 packet.
+  bool is_tombstone = false;      // Kafka gets a null value instead of the body.
 };
 
 /// Why a broker has not taken a message; nothing: it has confirmed it.
@@ -126,6 +127,8 @@ struct Incoming {
   /// earlier releases.
   std::string json{};
   Order order = Order::kept;
+  /// If not empty, this is no message but the report of lost ones, and becomes a dead letter.
+  std::string problem{};
   [[nodiscard]] bool is_too_large() const { return bytes > body_bytes_max; }
 };
 
@@ -158,7 +161,7 @@ class Receiver {
 
 struct Brokers;
 
-enum class Kind : std::uint8_t { rabbitmq, redis, nats, mqtt };
+enum class Kind : std::uint8_t { rabbitmq, redis, nats, mqtt, kafka };
 
 /// What differs from one kind of broker to the next.
 struct Driver {
@@ -172,11 +175,14 @@ struct Driver {
                                              const Patience& patience);
   /// X.publish: where to differs.
   void (*describe_publish)(stepd::Plugin& plugin, const std::shared_ptr<Brokers>& brokers);
+  /// Replaces the check by Url::from, if set. Throws std::invalid_argument.
+  void (*check_url)(std::string_view url) = nullptr;
 };
 
 extern const Driver rabbitmq;
 extern const Driver redis;
 extern const Driver nats;
 extern const Driver mqtt;
+extern const Driver kafka;
 
 }  // namespace brokers

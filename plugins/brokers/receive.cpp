@@ -44,8 +44,9 @@ struct Unreadable {
 
 template <Kind kind>
 constexpr std::string_view stepd_message_type(std::type_identity<Unreadable<kind>>) {
-  constexpr std::array<std::string_view, 4> types{"rabbitmq.unreadable", "redis.unreadable",
-                                                  "nats.unreadable", "mqtt.unreadable"};
+  constexpr std::array<std::string_view, 5> types{"rabbitmq.unreadable", "redis.unreadable",
+                                                  "nats.unreadable", "mqtt.unreadable",
+                                                  "kafka.unreadable"};
   return types.at(static_cast<std::size_t>(kind));
 }
 
@@ -88,6 +89,7 @@ class Publisher {
     } else if (message.order == Order::in_doubt) {
       warn("broker messages from this one on may be out of order; " + order_remedy(), id);
     }
+    if (!message.problem.empty()) return tell_of(message, options);
     const std::string& body = message.json.empty() ? message.body : message.json;
     if (!message.is_too_large() && is_published_in_some_form(body, options)) return;
     // A correlation id that stepd cannot keep is worth less than the message.
@@ -139,9 +141,12 @@ class Publisher {
 
   /// In a message that nobody can handle: so it is among the dead letters, and holds up no other.
   void tell_of(const Incoming& message, const stepd::PublishOptions& options) {
-    const std::string problem = "a message from " + asked_.source + " of the broker " +
-                                asked_.broker + " has " + std::to_string(message.bytes) +
-                                " bytes, which is more than stepd keeps: " + message.left_where;
+    const std::string source = asked_.source + " of the broker " + asked_.broker;
+    const std::string problem =
+        message.problem.empty()
+            ? "a message from " + source + " has " + std::to_string(message.bytes) +
+                  " bytes, which is more than stepd keeps: " + message.left_where
+            : "messages from " + source + " are lost: " + message.problem;
     const Unreadable<Kind::rabbitmq> told{
         // they differ in their types alone
 
@@ -348,6 +353,8 @@ void describe_receive(stepd::Plugin& plugin, const SharedBrokers& brokers) {
       return describe_unreadable<Kind::nats>(plugin, type);
     case Kind::mqtt:
       return describe_unreadable<Kind::mqtt>(plugin, type);
+    case Kind::kafka:
+      return describe_unreadable<Kind::kafka>(plugin, type);
   }
 }
 

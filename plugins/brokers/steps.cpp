@@ -49,6 +49,7 @@ void check_address(const Driver& driver, const Broker& broker) {
                                                   std::string{driver.address}};
   };
   try {
+    if (driver.check_url != nullptr) return driver.check_url(broker.url);
     const Url url = Url::from(broker.url);
     if (std::ranges::count(driver.schemes, url.scheme) == 0) {
       refuse("does not begin with " + std::string{driver.schemes.front()} + "://");

@@ -63,6 +63,8 @@ void read_place(Url& url, std::string_view place) {
 
 }  // namespace
 
+std::string percent_decoded(std::string_view text) { return decoded(text); }
+
 Url Url::from(std::string_view text) {
   const auto [scheme, address] = split(text, "://");
   const auto [front, options] = split(address, "?");

@@ -66,6 +66,7 @@ set(quick_on_postgres
   "R8: a job shows its own lines"
   "R10: an outage"
   "X90 R10: retries and failures"
+  "M21: dead letters are selected"
   "M22: one subscription"
   "M3: a broker's message"
   "M24: a source's replies"
@@ -193,7 +194,12 @@ foreach(script IN LISTS scripts)
         PROPERTIES TIMEOUT 1200)
       continue()
     endif()
-    if(subject STREQUAL "s3")
+    if(subject STREQUAL "kafka_server" AND name MATCHES "20000")
+      stepd_add_system_test("long/${name}" ${script} "${name}" LABELS long release
+        PROPERTIES TIMEOUT 1200)
+      continue()
+    endif()
+    if(subject MATCHES "^(kafka_server|s3)$")
       stepd_add_system_test("${folder}/${name}" ${script} "${name}" LABELS release full_in_release)
       continue()
     endif()

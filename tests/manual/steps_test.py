@@ -16,7 +16,7 @@ from case import case, main, require, wait_for, wait_for_state  # noqa: E402
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 DATABASES = ("sqlite", "postgres", "mariadb")
-BROKERS = ("rabbitmq", "redis", "nats", "mqtt")
+BROKERS = ("rabbitmq", "redis", "nats", "mqtt", "kafka")
 CONFIG = """
 [plugin.bank]
 folder = "PLACE/bank"

@@ -7,6 +7,7 @@ if(librabbitmq_VERSION VERSION_GREATER_EQUAL 0.12)
   target_compile_options(PkgConfig::librabbitmq INTERFACE -Wno-cpp)
 endif()
 pkg_check_modules(libnats REQUIRED IMPORTED_TARGET libnats)
+pkg_check_modules(rdkafka REQUIRED IMPORTED_TARGET rdkafka>=2.0)
 pkg_check_modules(hiredis REQUIRED IMPORTED_TARGET hiredis)
 # The package's own build flags would not fit the precompiled headers.
 set_target_properties(PkgConfig::hiredis PROPERTIES INTERFACE_COMPILE_OPTIONS "")

@@ -17,5 +17,5 @@ target_link_libraries(stepd-bench-bare PRIVATE stepd_build_options grpc++_reflec
   Poco::Net Threads::Threads)
 
 add_custom_target(connector-bench)
-add_dependencies(connector-bench stepd-bench-bare stepd
-  demo dtm grpc http mail mqtt nats program rabbitmq redis remote sms)
+add_dependencies(connector-bench stepd-bench-bare stepd stepctl
+  demo dtm grpc http kafka mail mqtt nats program rabbitmq redis remote sms)
