@@ -4,6 +4,7 @@
 import collections
 import json
 import sys
+from urllib.parse import quote
 
 sys.dont_write_bytecode = True
 from broker_servers import (publish, received, require_outcome, start_with,  # noqa: E402
@@ -99,7 +100,8 @@ def require_each_keys_order(daemon, count):
     numbers, page = collections.defaultdict(list), ""
     while found := daemon.get(f"/v1/messages?type=in.done&limit=1000{page}")["messages"]:
         for one in found:
-            numbers[one["correlation"]].append(daemon.get(f"/v1/messages/{one['id']}")["body"]["n"])
+            body = daemon.get("/v1/messages/" + quote(one["id"], safe=""))["body"]
+            numbers[one["correlation"]].append(body["n"])
         page = f"&before={found[-1]['number']}"
     for key in range(100):
         require_equal(numbers[f"key-{key}"][::-1], list(range(key, count, 100)))

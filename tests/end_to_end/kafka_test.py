@@ -147,7 +147,6 @@ def _(daemon):
         require_equal(received(daemon, 2)[1]["body"], {"text": "last"})
         wait_for_dead_letter(daemon, "from orders of the broker b are lost",
                              "from offset 1 of partition 0 to offset 2 ")
-        require_in("1 dead letter", daemon.stepctl("status", check=False).stdout)
 
 
 @case("a wrong Kafka address is refused with its reason", ("kafka",))

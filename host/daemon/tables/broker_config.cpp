@@ -121,8 +121,8 @@ BrokerConfig read_broker(TomlReader& at, std::string name, const toml::table& al
   });
   if (broker.driver.empty()) {
     at.note("driver",
-            "is missing: name the plugin that speaks to it, \"rabbitmq\", \"redis\", \"nats\" or "
-            "\"mqtt\"");
+            "is missing: name the plugin that speaks to it, \"rabbitmq\", \"redis\", \"nats\", "
+            "\"mqtt\" or \"kafka\"");
   }
   if (broker.url.empty()) at.note("url", "is missing: say where the broker is");
   if (broker.tenants.empty()) at.note("tenants", "must name at least one");
