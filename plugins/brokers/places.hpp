@@ -45,7 +45,7 @@ class Places {
   /// A job that waits gets the place, and the open receiver, once all messages are confirmed.
   void leave(const Claim& claim, Reception reception) noexcept;
   /// From now on, a thread pauses each receiver whose job is not called any more. A plugin is not
-  /// told that the job has moved to another host, or is paused.
+  /// told that the job is paused, or that its host has lost it.
   void pause_when_unused();
 
  private:

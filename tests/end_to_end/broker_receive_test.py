@@ -477,6 +477,8 @@ def _(daemon):
         peer.deliver([b"{}"])
         waiting_successor(9_000_000_000_000)
         daemon.stepctl("job", "cancel", tomorrow)
+        peer.read_until(0xE0)
+        peer.hang_up()
         subscribed().deliver([b"{}"])
 
 

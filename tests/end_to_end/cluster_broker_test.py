@@ -49,7 +49,11 @@ def _(daemon):
         old.serve_until(*consume)
         second.start()
 
-        second.stepctl("host", "drain", first.name)
+        # A paused job gets no last call, so its connection outlasts the drain.
+        job = first.get("/v1/jobs?name=inbox")["jobs"][0]["id"]
+        second.stepctl("job", "pause", job)
+        second.stepctl("host", "drain", first.name, "--wait")
+        second.stepctl("job", "resume", job)
         new = AmqpPeer(broker)
         old.readers = new.readers = 2
         for _ in range(3):
