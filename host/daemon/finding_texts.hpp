@@ -133,11 +133,15 @@ inline constexpr FindingText step_type_missing{
 inline constexpr FindingText worker_missing{
     "worker_missing", warning,
     "jobs wait for a worker with the step type {needs} (tenant {tenant})",
-    "start a worker that can run them, or cancel them; see: stepctl worker list, and stepctl "
+    "start or resume a worker that can run them, or cancel them; see: stepctl worker list, and "
+    "stepctl "
     "--tenant {tenant} job why {job}"};
 inline constexpr FindingText worker_resting{
     "worker_resting", warning, "worker {worker} keeps failing {type}, and gets only trial calls",
-    "repair its machine, or drain it; its failures are in: stepctl worker list"};
+    "repair or drain it; its next success ends this; its failed jobs are in: stepctl worker list"};
+inline constexpr FindingText worker_refuses_plugin{
+    "worker_refuses_plugin", warning, "worker {worker} refuses {file}: {reason}",
+    "replace or remove the file; an earlier build of it keeps serving; see: stepctl worker list"};
 inline constexpr FindingText step_type_incompatible{
     "step_type_incompatible", warning, "jobs wait for the step type {type} (tenant {tenant})",
     "the loaded build cannot run them: install one that can, or cancel them; for example, see: "

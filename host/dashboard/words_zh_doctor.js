@@ -72,7 +72,9 @@ export default {
   "remedy.step_type_missing":
     "安装提供它的插件、启动其 Worker 或步骤服务器，或取消这些任务；示例：stepctl --tenant {tenant} job why {job}",
   "finding.worker_resting": "Worker {worker} 的 {type} 调用连续失败，现在只会收到试探调用",
-  "remedy.worker_resting": "请修复该机器，或将它排空；失败记录见：stepctl worker list",
+  "remedy.worker_resting": "请修复或排空它；下一次调用成功后此提示消失；失败的任务见：stepctl worker list",
+  "finding.worker_refuses_plugin": "Worker {worker} 拒绝加载 {file}：{reason}",
+  "remedy.worker_refuses_plugin": "请替换或删除该文件；之前的构建会继续服务；参见：stepctl worker list",
   "finding.worker_missing": "有任务在等待提供步骤类型 {needs} 的 Worker（租户 {tenant}）",
   "remedy.worker_missing":
     "启动能运行这些任务的 Worker，或取消它们；参见：stepctl worker list 和 stepctl --tenant {tenant} job why {job}",

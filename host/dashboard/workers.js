@@ -105,7 +105,7 @@ function callSection(all, list) {
   return rows.length > 0 && make("section", { id: list }, make("h2", {}, say(`workers.${list}`)),
     dataTable({ rows, words: "workers", idOf, columns: [["name", "name", ({ name }) => name],
       ["step", "name", ({ job, tenant, step }) =>
-        make("a", { href: ofTenant(tenant, `/jobs/${job}`) }, step)],
+        make("a", { href: ofTenant(tenant, `/jobs/${job}`) }, `${job.slice(-8)} · ${step}`)],
       ["type", "wide", ({ type }) => type],
       list === "failures" && ["code", "", ({ code }) => make("code", {}, code)],
       [list === "failures" ? "failed" : "since", "n", (call) =>

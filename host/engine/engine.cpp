@@ -166,6 +166,7 @@ std::optional<SteadyPoint> Engine::wake_at() const {
   if (state_->admit_at) consider(state_->admit_look_at);
   consider(state_->resubscribe_at);
   consider(state_->lines_check_at);
+  consider(state_->absent_workers.due());
   if (!state_->inherited_calls.empty()) consider(state_->inherited_calls.begin()->first);
   if (!state_->reservations.empty()) consider(state_->reservations.begin()->first);
   // What the end of a batch brought about goes out with the next turn.

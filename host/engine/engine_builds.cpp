@@ -25,6 +25,8 @@ Catalogue without_members(Catalogue catalogue) {
 }  // namespace
 
 void Engine::State::on(CatalogueChanged& event) {
+  event.catalogue = absent_workers.follow(*catalogue, std::move(event.catalogue), now.steady,
+                                          3 * settings.worker_lease);
   if (offered_labels(*catalogue) != offered_labels(*event.catalogue))
     types_to_offer.emplace(label_choice_need);
   const Catalogue before = without_members(*catalogue);
@@ -85,9 +87,11 @@ void Engine::State::plan_hand_over(ActiveJob& active) {
   const StepType& build = *build_for(job, *oldest, *catalogue);
   std::uint64_t& target = active.hand_over->target;
   target = target_of(build, !may_use_withdrawn_build(job, *oldest));
-  if (build.elsewhere) return;
-  // This host has the pool, but only workers that are barred from the call (U20).
-  target ^= choose_pools(job, *oldest, *catalogue).worker_elsewhere.value >> 1U;
+  if (!build.is_of_workers()) return;
+  const PoolChoice choice = choose_pools(job, *oldest, *catalogue);
+  if (!choice.barred) return;
+  // Having the pool is not enough, because some of its workers are barred from the call (U20).
+  target ^= choice.worker_elsewhere.value >> 1U;
   worker_targets.insert(target);
 }
 

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "host/engine/absent_workers.hpp"
 #include "host/engine/active_job.hpp"
 #include "host/engine/call_lanes.hpp"
 #include "host/engine/call_table.hpp"
@@ -371,14 +372,14 @@ struct Engine::State {
 
   // Small questions -------------------------------------------------------------------------------
   [[nodiscard]] Rulebook rulebook() const {
-    return {now.wall,
-            *catalogue,
-            settings.defaults,
-            settings.attention_after,
-            settings.crashes_max,
-            settings.limits.args_bytes_max,
-            settings.simulates_waits,
-            &label_turns};
+    return {.now = now.wall,
+            .catalogue = *catalogue,
+            .defaults = settings.defaults,
+            .attention_after = settings.attention_after,
+            .crashes_max = settings.crashes_max,
+            .args_bytes_max = settings.limits.args_bytes_max,
+            .simulates_waits = settings.simulates_waits,
+            .label_turns = &label_turns};
   }
   [[nodiscard]] bool has_call_alive(JobId id) const;
   /// By the wall clock as it goes now; of a job that has one.
@@ -414,6 +415,7 @@ struct Engine::State {
   std::vector<std::uint64_t> foreign_targets;  // see ClaimJobs
   std::set<std::uint64_t> worker_targets;  // These count as foreign too, and name workers (U20).
   mutable LabelTurns label_turns;
+  AbsentWorkers absent_workers;
 
   // Jobs in memory
   JobIdSource ids;

@@ -92,6 +92,7 @@ WorkerSlots::Demand Engine::State::demand_of(ActiveJob& active, StepIndex step) 
   if (!active.defers_permit(step) && !may_call(active, step)) return demand;
   const PoolChoice choice = choose_pools(job, step, *catalogue);
   for (const StepType* pool : choice.here) demand.pools.push_back(pool->module);
+  if (choice.awaits_absent_worker) demand.pools.clear();
   if (choice.barred) demand.barred = choice.barred->keys;
   demand.avoids_worker = avoids_worker(choice, job.steps[step]);
   const bool is_apart = demand.must_stay || choice.passes_over_a_pool ||
@@ -200,6 +201,10 @@ void Engine::State::take_backlogs(JobsClaimed& event) {
 }
 
 void Engine::State::fire_worker_timers() {
+  if (const auto due = absent_workers.due(); due && *due <= now.steady) {
+    CatalogueChanged again{absent_workers.offered()};
+    on(again);
+  }
   if (!lines_check_at || now.steady < *lines_check_at) return;
   lines_check_at.reset();
   for (const auto& [id, step] : workers.avoiding_steps()) {

@@ -9,6 +9,7 @@
 #include "host/model/assertion.hpp"
 #include "host/model/worker_label.hpp"
 #include "host/model/worker_pool.hpp"
+#include "host/rules/sick_workers.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -95,7 +96,8 @@ void WorkerSlots::set_catalogue(const Catalogue& catalogue) {
     for (const EarlierBuild& build : catalogue.earlier_builds(name)) add(build.type);
   }
   for (auto& [name, type] : types_)
-    leave_out_resting(type, serving_pools(catalogue, needed_type(name), needed_label(name)));
+    leave_out_resting(type,
+                      present_and_absent_pools(catalogue, needed_type(name), needed_label(name)));
   doubt_backlogs();
 }
 

@@ -37,9 +37,9 @@ struct Rulebook {
   std::uint32_t crashes_max = 3;
   std::size_t args_bytes_max = Limits{}.args_bytes_max;  // resolved
   bool simulates_waits = false;                          // See EngineSettings.
-  LabelTurns* label_turns =
-      nullptr;                    // The rules advance these. Without them, each turn is the first.
-  std::uint32_t losses_max = 10;  // in a row, of one step (A4)
+  std::uint32_t losses_max = 10;                         // in a row, of one step (A4)
+  // These counters are all that the rules change. Without them, each turn is the first.
+  LabelTurns* label_turns = nullptr;
 };
 
 struct CallTooLong {

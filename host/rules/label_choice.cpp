@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "host/model/worker_pool.hpp"
+#include "host/rules/pool_rules.hpp"
 #include "host/rules/sick_workers.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/text/utf8.hpp"
@@ -15,7 +16,8 @@
 namespace stepd::engine {
 namespace {
 
-using StepTypes = std::set<std::string_view>;
+/// The value is what a step of that type was accepted with, or null if that is not known.
+using StepTypes = std::map<std::string_view, const StepTypeSnapshot*>;
 using Labels = std::vector<std::string_view>;
 
 /// Returns the steps that get the same label as this one, which is among them.
@@ -34,40 +36,53 @@ bool holds_label(const JobState& job, StepIndex step) {
   if (state.runs_on.empty() || std::holds_alternative<Skipped>(state.condition)) return false;
   const bool awaits_call = std::holds_alternative<Ready>(state.condition) ||
                            std::holds_alternative<Retrying>(state.condition);
-  if (!awaits_call || state.phase != Phase::execute || state.resuming || state.label_turn == 0)
-    return true;
-  const bool has_run = state.effect != Effect::none || state.attempts != 0;
-  return has_run && !has_failed_on_worker(state);
+  return !awaits_call || state.phase != Phase::execute || state.resuming ||
+         state.children.spawned_in_row != 0 || state.label_turn == 0;
 }
 
-/// Adds the workers' types that the step and its bodies call with the step's label.
-// NOLINTNEXTLINE(misc-no-recursion): `flow_limits::depth_max` bounds it.
-void add_worker_types(StepTypes& types, const StepDefinition& step, const Catalogue& catalogue) {
-  const StepType* type = catalogue.find(step.type);
-  if (type != nullptr && type->is_of_workers()) types.insert(type->name);
-  for (const JobDefinition* body : inheriting_body_jobs(step)) {
-    for (const StepDefinition& inner : body->steps) {
-      if (inner.runs_on.empty()) add_worker_types(types, inner, catalogue);
+/// What a step and its bodies call with the step's label.
+struct CalledTypes {
+  StepTypes of_workers{};  // A type that nobody offers yet is among these.
+  bool has_function = false;
+
+  // NOLINTNEXTLINE(misc-no-recursion): `flow_limits::depth_max` bounds it.
+  void add(const StepDefinition& step, const StepTypeSnapshot* recorded,
+           const Catalogue& catalogue) {
+    const StepType* type = catalogue.find(step.type);
+    if (type == nullptr ? !step.flow && !step.type.starts_with("stepd.") : type->is_of_workers())
+      of_workers.emplace(step.type, recorded);
+    has_function = has_function || (type != nullptr && type->is_function);
+    for (const JobDefinition* body : inheriting_body_jobs(step)) {
+      for (const StepDefinition& inner : body->steps) {
+        if (inner.runs_on.empty())
+          add(inner, inner.snapshot ? &*inner.snapshot : nullptr, catalogue);
+      }
     }
   }
-}
+};
 
 /// What the workers with one label offer of a block's step types.
 struct LabelOffer {
-  StepTypes types{};
-  StepTypes healthy_types{};
+  std::set<std::string_view> types{};
+  std::set<std::string_view> healthy_types{};
   bool has_failed_block = false;
+  bool has_absent_worker = false;
 };
 
-std::map<std::string_view, LabelOffer> offers_of(const StepTypes& types,
+std::map<std::string_view, LabelOffer> offers_of(const StepTypes& types, Pin pin,
                                                  const std::set<WorkerKey>& failed_on,
                                                  const Catalogue& catalogue) {
   const auto has_failed = [&](const PoolMember& member) { return failed_on.contains(member.key); };
   std::map<std::string_view, LabelOffer> offers;
-  for (const std::string_view type : types) {
-    for (const StepType* pool : serving_pools(catalogue, type, {})) {
+  for (const auto& [type, recorded] : types) {
+    for (const StepType* pool : present_and_absent_pools(catalogue, type, {})) {
+      if (recorded != nullptr && !can_run(*pool, Phase::execute, *recorded, pin)) continue;
       for (const std::string& label : pool->workers.labels) {
         LabelOffer& offer = offers[label];
+        if (has_absent_worker(*pool)) {
+          offer.has_absent_worker = true;
+          continue;
+        }
         offer.types.insert(type);
         if (pool->workers.has_healthy_member()) offer.healthy_types.insert(type);
         if (std::ranges::any_of(pool->workers.members, has_failed)) offer.has_failed_block = true;
@@ -81,10 +96,11 @@ std::map<std::string_view, LabelOffer> offers_of(const StepTypes& types,
 /// workers unless they are the majority, and with few attempts left also those that have failed it.
 Labels fitting_labels(const JobState& job, const std::vector<StepIndex>& block,
                       const Catalogue& catalogue) {
-  StepTypes types;
+  CalledTypes called;
+  StepTypes& types = called.of_workers;
   std::set<WorkerKey> failed_on;
   for (const StepIndex step : block) {
-    add_worker_types(types, job.definition->steps[step], catalogue);
+    called.add(job.definition->steps[step], snapshot(job, step), catalogue);
     if (!has_failed_on_worker(job.steps[step]) || !has_few_attempts(job, step)) continue;
     const std::vector<WorkerKey>& keys = job.steps[step].ran_on->failed_on;
     failed_on.insert(keys.begin(), keys.end());
@@ -92,22 +108,24 @@ Labels fitting_labels(const JobState& job, const std::vector<StepIndex>& block,
   // The operations of a function are not known in advance, so any worker's label may fit them.
   const std::size_t needed = types.size();
   if (needed == 0) {
-    for (const auto& [name, type] : catalogue.types) types.insert(name);
+    for (const auto& [name, type] : catalogue.types) types.emplace(name, nullptr);
   }
   const std::string pattern(label_pattern_of(job, block.front()));
   Labels all;
   Labels healthy;
   Labels untried;
-  for (const auto& [label, offer] : offers_of(types, failed_on, catalogue)) {
-    if (offer.types.size() < needed || fnmatch(pattern.c_str(), std::string(label).c_str(), 0) != 0)
-      continue;
+  bool awaits_absent_worker = false;
+  for (const auto& [label, offer] : offers_of(types, job.definition->pin, failed_on, catalogue)) {
+    if (fnmatch(pattern.c_str(), std::string(label).c_str(), 0) != 0) continue;
+    awaits_absent_worker = awaits_absent_worker || offer.has_absent_worker;
+    if (offer.types.size() < std::max<std::size_t>(needed, 1)) continue;
     all.push_back(label);
     if (offer.healthy_types != offer.types) continue;
     healthy.push_back(label);
     if (!offer.has_failed_block) untried.push_back(label);
   }
   if (!failed_on.empty() && !untried.empty()) return untried;
-  return 2 * healthy.size() >= all.size() ? healthy : all;
+  return awaits_absent_worker || 2 * healthy.size() >= all.size() ? healthy : all;
 }
 
 std::uint32_t next_turn(const JobState& job, StepIndex step, const Rulebook& rules) {
@@ -123,9 +141,9 @@ std::uint32_t next_turn(const JobState& job, StepIndex step, const Rulebook& rul
 
 bool lacks_label_choice(const JobState& job, StepIndex step, const Catalogue& catalogue) {
   if (label_pattern_in(runs_on_of(job, step)).empty()) return false;
-  const StepType* type = catalogue.find(job.definition->steps[step].type);
-  return has_bodies(job, step) || job.definition->steps[step].compensation ||
-         (type != nullptr && type->is_of_workers());
+  CalledTypes called;
+  called.add(job.definition->steps[step], nullptr, catalogue);
+  return called.has_function || !called.of_workers.empty();
 }
 
 bool has_open_label_choice(const JobState& job, StepIndex step) {
@@ -142,7 +160,7 @@ void choose_label(Entries& entries, const JobState& job, StepIndex step, const R
   if (rules.simulates_waits) return entries.push_back(LabelResolved{step, text::JsonText("null")});
   const std::vector<StepIndex> block = block_of(job, step);
   LabelResolved chosen{.step = step};
-  bool has_failed = false;
+  bool has_run = false;
   for (const StepIndex each : block) {
     const StepState& other = job.steps[each];
     if (holds_label(job, each)) {
@@ -152,10 +170,10 @@ void choose_label(Entries& entries, const JobState& job, StepIndex step, const R
     }
     if (other.runs_on.empty() || !job.progress.active.contains(each)) continue;
     chosen = {step, other.runs_on, other.label_turn};
-    has_failed = has_failed || has_failed_on_worker(other);
+    has_run = has_run || other.ran_on || other.effect != Effect::none;
   }
   const Labels labels = fitting_labels(job, block, rules.catalogue);
-  const bool stays = has_failed && std::ranges::count(labels, label_in(chosen.runs_on)) != 0;
+  const bool stays = has_run && std::ranges::count(labels, label_in(chosen.runs_on)) != 0;
   if (!labels.empty() && !stays) {
     if (chosen.turn == 0) chosen.turn = next_turn(job, step, rules);
     chosen.runs_on = text::JsonText(text::in_quotes(labels[(chosen.turn - 1) % labels.size()]));
@@ -169,13 +187,12 @@ void choose_label(Entries& entries, const JobState& job, StepIndex step, const R
   }
 }
 
-std::set<std::tuple<std::string_view, std::string_view, bool>> offered_labels(
-    const Catalogue& catalogue) {
-  std::set<std::tuple<std::string_view, std::string_view, bool>> labels;
+std::set<OfferedLabel> offered_labels(const Catalogue& catalogue) {
+  std::set<OfferedLabel> labels;
   for (const auto& [name, type] : catalogue.types) {
-    for (const StepType* pool : serving_pools(catalogue, name, {})) {
+    for (const StepType* pool : present_and_absent_pools(catalogue, name, {})) {
       for (const std::string& label : pool->workers.labels)
-        labels.emplace(name, label, pool->workers.has_healthy_member());
+        labels.emplace(name, label, pool->module, pool->pool, pool->workers.has_healthy_member());
     }
   }
   return labels;

@@ -26,9 +26,10 @@ namespace stepd::engine {
 /// Records a label for a ready step with a pattern, unless it has the right one or none fits.
 void choose_label(Entries& entries, const JobState& job, StepIndex step, const Rulebook& rules);
 
-/// Returns all that the choice of labels depends on: each step type, with each of its labels and
-/// whether that has a healthy worker.
-[[nodiscard]] std::set<std::tuple<std::string_view, std::string_view, bool>> offered_labels(
-    const Catalogue& catalogue);
+/// A step type, a label, a pool that has both, its state, and whether that has a healthy worker.
+using OfferedLabel = std::tuple<std::string_view, std::string_view, ModuleHash, PoolState, bool>;
+
+/// Returns all that the choice of labels depends on.
+[[nodiscard]] std::set<OfferedLabel> offered_labels(const Catalogue& catalogue);
 
 }  // namespace stepd::engine

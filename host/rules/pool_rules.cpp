@@ -20,15 +20,6 @@ enum class Preference : std::uint8_t {
   has_executed
 };
 
-bool can_run(const StepType& pool, Phase phase, const StepTypeSnapshot& recorded, Pin pin) {
-  if (phase == Phase::compensate && pool.kind != StepKind::saga) return false;
-  if (phase == Phase::probe && !pool.offers_probe) return false;
-  if (pool.is_function != recorded.is_function) return false;
-  if (recorded.build) return pool.pinned_as() == *recorded.build;
-  return pin == Pin::latest ||
-         (pool.accepts_from <= recorded.version && recorded.version <= pool.version);
-}
-
 bool has_crashed(const StepState& step) {
   return step.crashes_in_row != 0 || step.last_error.code == "crashed";
 }
@@ -64,6 +55,7 @@ Preference preference_for(const StepType& pool, const StepState& step, bool is_y
 }
 
 void add_pool(PoolChoice& choice, const StepType& pool) {
+  if (has_absent_worker(pool)) return;
   const auto add = [&](const PoolMember& member) {
     if (!member.elsewhere) {
       if (choice.here.empty() || choice.here.back() != &pool) choice.here.push_back(&pool);
@@ -72,13 +64,23 @@ void add_pool(PoolChoice& choice, const StepType& pool) {
       choice.worker_elsewhere = member.key;
     }
   };
-  if (!choice.barred || pool.workers.members.empty()) return add({.elsewhere = pool.elsewhere});
+  if (!choice.barred || choice.awaits_absent_worker || pool.workers.members.empty())
+    return add({.elsewhere = pool.elsewhere});
   for (const PoolMember& member : pool.workers.members) {
     if (!std::ranges::binary_search(choice.barred->keys, member.key)) add(member);
   }
 }
 
 }  // namespace
+
+bool can_run(const StepType& pool, Phase phase, const StepTypeSnapshot& recorded, Pin pin) {
+  if (phase == Phase::compensate && pool.kind != StepKind::saga) return false;
+  if (phase == Phase::probe && !pool.offers_probe) return false;
+  if (pool.is_function != recorded.is_function) return false;
+  if (recorded.build) return pool.pinned_as() == *recorded.build;
+  return pin == Pin::latest ||
+         (pool.accepts_from <= recorded.version && recorded.version <= pool.version);
+}
 
 std::string suspicion_in_words(const StepState& step) {
   if (!is_suspect(step) || !is_pool_build(step.module)) return {};
@@ -115,7 +117,15 @@ PoolChoice choose_pools(const JobState& job, StepIndex step, const Catalogue& ca
   };
   consider(*catalogue.find(type));
   for (const EarlierBuild& build : catalogue.earlier_builds(type)) consider(build.type);
+  if (pools.empty()) return choice;
+  for (const EarlierBuild& build : catalogue.earlier_builds(type)) {
+    if (has_absent_worker(build.type) && fits_label(build.type, label))
+      pools.push_back(&build.type);
+  }
   choice.barred = barred_workers(job, step, {pools.data(), pools.size()});
+  for (const StepType* pool : pools) add_pool(choice, *pool);
+  if (!choice.here.empty() || choice.elsewhere != nullptr) return choice;
+  choice.awaits_absent_worker = true;
   for (const StepType* pool : pools) add_pool(choice, *pool);
   return choice;
 }

@@ -40,6 +40,10 @@ inline constexpr std::uint32_t suspect_after_losses = 3;
   return reason == ParkReason::workflow_changed || reason == ParkReason::bad_input;
 }
 
+/// Says whether the pool offers this phase, in a version that the step's record and pin allow.
+[[nodiscard]] bool can_run(const StepType& pool, Phase phase, const StepTypeSnapshot& recorded,
+                           Pin pin);
+
 struct PoolChoice {
   /// These are equally good. They point into the catalogue, and the youngest comes first.
   boost::container::small_vector<const StepType*, 2> here{};
@@ -47,6 +51,7 @@ struct PoolChoice {
   bool passes_over_a_pool = false;      // Some other pool with workers is not to get the call.
   Rare<BarredWorkers> barred{};         // Each of those pools has a worker that is not among these.
   WorkerKey worker_elsewhere{};         // This is that worker of `elsewhere`, if any are barred.
+  bool awaits_absent_worker = false;  // All present workers are barred, so no call may start (U21).
 };
 
 /// Chooses among the pools that have workers. The step's type must be one of workers.

@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "host/model/worker_label.hpp"
 #include "host/model/worker_pool.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
@@ -64,6 +65,17 @@ bool has_few_attempts(const JobState& job, StepIndex step) {
   return state.crashes_in_row != 0 || (policy.ends() && 2 * state.attempts >= policy.attempts_max);
 }
 
+std::vector<const StepType*> present_and_absent_pools(const Catalogue& catalogue,
+                                                      std::string_view type,
+                                                      std::string_view label) {
+  std::vector<const StepType*> pools = serving_pools(catalogue, type, label);
+  for (const EarlierBuild& build : catalogue.earlier_builds(type)) {
+    if (has_absent_worker(build.type) && fits_label(build.type, label))
+      pools.push_back(&build.type);
+  }
+  return pools;
+}
+
 Rare<BarredWorkers> barred_workers(const JobState& job, StepIndex step,
                                    std::span<const StepType* const> pools) {
   const StepState& state = job.steps[step];
@@ -78,12 +90,12 @@ Rare<BarredWorkers> barred_workers(const JobState& job, StepIndex step,
     for (const PoolMember& member : pool->workers.members) {
       const Rank rank = ranking.of(member);
       Rank& known = ranks.try_emplace(member.key, rank).first->second;
-      known = std::min(known, rank);
+      known = std::max(known, rank);
     }
   }
   Rank lowest{true, failures_kept};
   for (const auto& [key, rank] : ranks) lowest = std::min(lowest, rank);
-  BarredWorkers barred{.spares_resting = ranking.spares_failing};
+  BarredWorkers barred{.spares_resting = ranking.spares_failing && !lowest.first};
   for (const auto& [key, rank] : ranks) {
     if (rank != lowest) barred.keys.push_back(key);
   }

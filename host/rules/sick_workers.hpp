@@ -1,6 +1,8 @@
 #pragma once
 
 #include <span>
+#include <string_view>
+#include <vector>
 
 #include "host/model/call_request.hpp"
 #include "host/model/entry.hpp"
@@ -22,6 +24,16 @@ void note_worker(JobState& job, const CallEnded& entry);
 
 /// Further failures on one worker could end or park the step, so it waits for another one.
 [[nodiscard]] bool has_few_attempts(const JobState& job, StepIndex step);
+
+/// The vacant pool stands for a healthy worker that has left a moment ago (U21).
+[[nodiscard]] inline bool has_absent_worker(const StepType& pool) {
+  return pool.pool == PoolState::vacant && !pool.workers.members.empty();
+}
+
+/// Returns `serving_pools`, followed by the pools of absent workers.
+[[nodiscard]] std::vector<const StepType*> present_and_absent_pools(const Catalogue& catalogue,
+                                                                    std::string_view type,
+                                                                    std::string_view label);
 
 /// Returns the members of these pools that must not get the step's next call. At least one member
 /// remains. The result is absent if nothing restricts the call.

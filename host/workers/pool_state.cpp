@@ -18,6 +18,8 @@ bool refresh(Pool& pool) {
   if (is_serving && (pool.state != engine::PoolState::serving || oldest < pool.since)) {
     pool.since = oldest;
   }
+  if (pool.since == engine::TimePoint{} && !pool.sessions.empty())
+    pool.since = pool.sessions.front()->connected_at;
   pool.state = is_serving ? engine::PoolState::serving : engine::PoolState::vacant;
   return before != std::pair(pool.state, pool.since);
 }

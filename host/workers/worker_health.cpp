@@ -99,7 +99,7 @@ bool WorkerHealth::check_times(engine::SteadyPoint now) {
     if (now - streak.failed_at >= alarms_forgotten_after) streak.false_alarms = 0;
     if (streak.health == Health::healthy) continue;
     watch(now);
-    if (now - streak.failed_at >= rest_forgotten_after) {
+    if (now - streak.failed_at >= (streak.has_failed_trial ? rest_forgotten_after : pause_max)) {
       streak = {.false_alarms = streak.false_alarms, .failed_at = streak.failed_at};
       has_changed = true;
     } else if (streak.health == Health::resting && now - streak.paused_at >= streak.pause) {

@@ -19,7 +19,7 @@ namespace stepd::workers {
 /// the worker is spared depends on the others, so the engine decides that.
 ///
 ///   healthy ──(three steps fail)──▶ resting ──(pause)──▶ on_trial ──(a call)──▶ resting
-///      ▲──────────────(a call succeeds, or none has failed for ten minutes)────────┘
+///      ▲──────────────(a call succeeds, or none has failed for some time)──────────┘
 ///
 /// The functions that return a bool say whether the result of `of` has changed for any type.
 class WorkerHealth {

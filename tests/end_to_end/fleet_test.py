@@ -116,6 +116,28 @@ def _(daemon):
         complete(daemon, good, good.take("call"))
 
 
+@case("U21: a worker goes on resting while the healthy one restarts, but not for ever", (),
+      config='worker_lease = "2s"')
+def _(daemon):
+    daemon.start()
+    good = join(daemon, name="good", slots=1)
+    called(daemon, good)
+    sick = join(daemon, name="sick", serve=lambda _: BAD_DISK)
+    jobs = [submit(daemon, {"steps": [step("it", TYPE, retry=TWICE)]}) for _ in range(3)]
+    wait_for("it rests", lambda: line_of(daemon, "sick")["resting"] == [TYPE])
+
+    good.leave()
+    sick.sync()
+    good.serve = lambda call: {} if call["job"] in jobs[:2] else None
+    good.hello["slots"] = 4
+    good.join()
+    for job in jobs[:2]:
+        wait_for_state(daemon, job, "succeeded")
+    good.leave()
+
+    wait_for_state(daemon, jobs[2], "failed")
+
+
 @case("U21: no worker rests while all of them fail", ())
 def _(daemon):
     daemon.start()
@@ -254,11 +276,47 @@ def _(daemon):
     daemon.stepctl("worker", "drain", "box2")
     good.answer(moved)
     wait_for_step(daemon, job, "encode", "ready")
-    require_in("Worker box2 offers it, but is drained", why(daemon, job))
+    require_in("worker box2 offers it, but is drained", why(daemon, job))
     daemon.stepctl("worker", "resume", "box2")
 
     complete(daemon, good, good.take("call"))
     require(ran_on(daemon, job) == ["box1", "box2", "box2"], ran_on(daemon, job))
+
+
+@case("U23: a block takes only a machine with its version, and leaves one that dies", (),
+      config='worker_lease = "2s"')
+def _(daemon):
+    daemon.start()
+    box(daemon, "box1", age_ms=60_000)
+    dying, spare = (join(daemon, {TYPE: {**SOON, "version": 2, "accepts_from": 2}}, name=name,
+                         labels=[name]) for name in ("box2", "box3"))
+    call = called(daemon, dying, runs_on={"one_of": "box*"})
+
+    dying.cut()
+
+    complete(daemon, spare, spare.take("call"))
+    require(ran_on(daemon, call["job"]) == ["box2", "box3"], ran_on(daemon, call["job"]))
+
+
+@case("U23 J5: a resume chooses again, and a cleanup without workers' steps needs no label")
+def _(daemon):
+    block = {"runs_on": {"one_of": "box*"}, "finally": {"steps": [step("tidy", "demo.noop")]},
+             "steps": [step("own", "demo.noop"), step("it", TYPE)]}
+    daemon.start()
+    unmatched = submit(daemon, block)
+    wait_for_step(daemon, unmatched, "it", "ready")
+    daemon.stepctl("job", "cancel", unmatched)
+    wait_for_state(daemon, unmatched, "cancelled")
+    first = box(daemon, "box1")
+    job = submit(daemon, block)
+    first.answer(first.take("call"), "refused", code="no", message="no")
+    wait_for_state(daemon, job, "failed")
+    first.leave()
+    second = box(daemon, "box2")
+
+    daemon.stepctl("job", "rerun", job, "--failed", "--yes")
+
+    complete(daemon, second, second.take("call"))
 
 
 @case("U23: a malformed one_of is refused", ())

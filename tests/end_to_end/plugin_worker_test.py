@@ -124,6 +124,36 @@ def _(daemon: Daemon) -> None:
         wait_for("the plugin is withdrawn", lambda: not daemon.get("/v1/workers")["workers"])
 
 
+@case("U14: worker wait names those that serve a build, refuse it or lag", ())
+def _(daemon: Daemon) -> None:
+    def wait(file: Path, timeout: str) -> tuple[int, str]:
+        answer = daemon.stepctl("worker", "wait", file, "--timeout", timeout, check=False)
+        return answer.returncode, " ".join(answer.stderr.split())
+
+    daemon.start()
+    with Scenario(daemon) as test:
+        one, two = test.worker(), test.worker()
+        file = daemon.place / one.name / "plugins/check.so"
+        deploy(daemon, one, "check_plugin_2", "check")
+        wait_for("the new build is offered", lambda: offers(daemon, "coupon"))
+        code, said = wait(file, "100ms")
+        require(code == 1, said)
+        require_in([f"is served by {one.name}", f"worker {two.name} lags"], said)
+
+        deploy(daemon, two, "check_plugin_2", "check")
+        require(wait(file, "1m")[0] == 0, "the workers do not serve the build")
+
+        half = file.read_bytes()[:5000]
+        for worker in (one, two):
+            (daemon.place / worker.name / "plugins/check.so").write_bytes(half)
+        code, said = wait(file, "1m")
+        require(code == 1, said)
+        require_in([f"worker {each.name} refuses check.so" for each in (one, two)], said)
+        require_in("refuses check.so", daemon.stepctl("worker", "list").stderr)
+        require_in("refuses check.so", daemon.stepctl("status").stdout)
+        test.run_a_job()
+
+
 @case("U14: a killed worker leaves no program running", ())
 def _(daemon: Daemon) -> None:
     def programs(process: int) -> list[int]:

@@ -378,7 +378,7 @@ TEST_CASE("A5 J17 P16: raised timeouts and a first id and expected errors are of
 }
 
 TEST_CASE("U20 U23: only rows that name a worker or a turn are of format 20") {
-  const text::JsonText label(R"("box1")");
+  const stepd::text::JsonText label(R"("box1")");
   for (const Entry& entry : std::vector<Entry>{CallEnded{.worker = "box1"}, AvoidanceEnded{},
                                                LabelResolved{.runs_on = label, .turn = 3}}) {
     const std::vector<Entry> row{entry};

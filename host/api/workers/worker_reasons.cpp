@@ -1,10 +1,12 @@
 #include "host/api/workers/worker_reasons.hpp"
 
+#include <fnmatch.h>
+
 #include <algorithm>
 #include <utility>
 
 #include "host/model/worker_pool.hpp"
-#include "host/rules/label_rules.hpp"
+#include "host/rules/label_choice.hpp"
 
 namespace stepd::http {
 
@@ -46,13 +48,17 @@ engine::Reason WorkerReasons::of_wait(engine::Reason reason, const engine::JobSt
   if (!lines_) lines_ = workers_->list();
   const std::string& type = job.definition->steps[step].type;
   const std::string_view label = engine::label_of(job, step);
+  const std::string pattern(label.empty() ? engine::label_pattern_of(job, step) : label);
+  const auto fits = [&pattern](const std::string& each) {
+    return fnmatch(pattern.c_str(), each.c_str(), 0) == 0;
+  };
   const auto drained = std::ranges::find_if(*lines_, [&](const workers::WorkerLine& line) {
     return line.is_drained && std::ranges::count(line.step_types, type) != 0 &&
-           (label.empty() || std::ranges::count(line.labels, label) != 0);
+           (pattern.empty() || std::ranges::any_of(line.labels, fits));
   });
   if (drained == lines_->end()) return reason;
-  reason.message += ". Worker " + drained->name +
-                    " offers it, but is drained (see: stepctl worker resume " + drained->name + ")";
+  reason.message = "waiting for a worker of step type " + type + ": worker " + drained->name +
+                   " offers it, but is drained (see: stepctl worker resume " + drained->name + ")";
   return reason;
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <set>
 #include <utility>
 
 #include "host/api/workers/worker_figures.hpp"
@@ -70,7 +71,7 @@ std::vector<http::Finding> Problems::list(Report report) {
     std::ranges::move(some, std::back_inserter(all));
   };
   add(unserved_backlogs(report));
-  add(resting_workers());
+  add(troubled_workers());
   add(stalled_standing_jobs(*at_.config.snapshot(), at_.host.reader(), at_.host.now().wall,
                             report == Report::at_once ? 1 : 3));
   add(refusing_webhooks());
@@ -129,13 +130,21 @@ std::vector<http::Finding> Problems::unserved_backlogs(Report report) {
   return findings;
 }
 
-std::vector<http::Finding> Problems::resting_workers() const {
+/// Workers that share a folder refuse the same files, so only the first of them is named.
+std::vector<http::Finding> Problems::troubled_workers() const {
   const auto catalogue = at_.host.catalogue();
+  std::set<std::string> refused_files;
   std::vector<http::Finding> findings;
   for (const workers::WorkerLine& line : at_.workers.list()) {
     for (const std::string& type : http::resting_types(*catalogue, line)) {
       findings.push_back(
           finding_of("plugins", found::worker_resting, {{"worker", line.name}, {"type", type}}));
+    }
+    for (const workers::RefusedFile& refused : line.refusals) {
+      if (!refused_files.insert(refused.file).second) continue;
+      findings.push_back(
+          finding_of("plugins", found::worker_refuses_plugin,
+                     {{"worker", line.name}, {"file", refused.file}, {"reason", refused.reason}}));
     }
   }
   return findings;

@@ -50,7 +50,7 @@ class Problems {
 
  private:
   [[nodiscard]] std::vector<http::Finding> unserved_backlogs(Report report);
-  [[nodiscard]] std::vector<http::Finding> resting_workers() const;
+  [[nodiscard]] std::vector<http::Finding> troubled_workers() const;
   [[nodiscard]] std::vector<http::Finding> refusing_webhooks() const;
   /// Notes what the catalogue has offered until now, so that a restart of workers is no problem.
   void follow_catalogue();

@@ -154,7 +154,14 @@ class JobResume {
   void go_on(StepIndex step, StepResumePlan part, bool must_be_same = true) {
     const bool has_work = part.report.takes_over_work();
     if (has_work || latest_ == nullptr) take_over_inputs(entries_, job_, step);
-    if (!has_work) return report_.new_key.add(work_.path_of(step));
+    if (!has_work) {
+      // A label from `one_of` is chosen again, because its machine may have caused the failure.
+      std::erase_if(entries_, [&](const engine::Entry& entry) {
+        const auto* label = std::get_if<engine::LabelResolved>(&entry);
+        return label != nullptr && label->step == step && job_.steps[step].label_turn != 0;
+      });
+      return report_.new_key.add(work_.path_of(step));
+    }
     note_work(step, must_be_same);
     report_.add(part.report);
     part.continued.step = step;

@@ -11,6 +11,7 @@
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/client/wall_clock.hpp"
 #include "tools/stepctl/commands/commands.hpp"
+#include "tools/stepctl/terminal/problem.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -191,7 +192,8 @@ ExitCode run(const Session& session, const WriteBackup& command) {
   if (file) file->finish();
   const json::value damaged = confirm(session, hash);
   if (!file) return ExitCode::done;
-  if (command.keep != 0 && damaged == json::value(0)) prune_beside(name, command.keep);
+  const bool is_sound = damaged == json::value(0);
+  if (command.keep != 0 && is_sound) prune_beside(name, command.keep);
   if (session.json) {
     session.output.print(indented(json::serialize(json::object{
         {"file", name}, {"bytes", check.bytes()}, {"id", hash}, {"damaged_records", damaged}})));
@@ -199,7 +201,11 @@ ExitCode run(const Session& session, const WriteBackup& command) {
     session.output.note("wrote " + bytes_text(check.bytes()) + " to " + printable(name) +
                         "; restore it with stepd --restore\n");
   }
-  return ExitCode::done;
+  if (command.keep == 0 || is_sound) return ExitCode::done;
+  session.output.say(error_line(
+      "the backup is not confirmed as undamaged, so no older one was deleted (see: stepctl doctor)",
+      session.output.err()));
+  return ExitCode::refused;
 }
 
 }  // namespace stepd::stepctl

@@ -1,6 +1,4 @@
-#include <chrono>
-#include <thread>
-
+#include "tools/stepctl/commands/worker_polling.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
 #include "tools/stepctl/views/views.hpp"
 
@@ -23,28 +21,19 @@ std::optional<std::int64_t> calls_of_drained_worker(const json::object& list,
 /// Keeps `calls` in the answer to the drain up to date.
 ExitCode wait_until_idle(const Session& session, json::object& worker,
                          std::optional<Span> at_most) {
-  constexpr std::chrono::milliseconds between_looks(200);
-  constexpr int unavailable = 503;
-  const auto begin = std::chrono::steady_clock::now();
   const std::string name = text_at(worker, "name");
-  while (true) {
-    const Answer answer = session.client.get("/v1/workers");
-    if (!answer.is_good() && answer.status != unavailable) return refuse(session, answer);
-    const std::optional<json::object> list = parse_object(answer.body);
-    if (const auto calls =
-            answer.is_good() && list ? calls_of_drained_worker(*list, name) : std::nullopt) {
-      worker["calls"] = *calls;
-      if (*calls == 0) return ExitCode::done;
-    }
-    if (at_most && std::chrono::steady_clock::now() - begin >= *at_most) {
-      session.output.say(error_line("worker " + printable(name) + " still has " +
-                                        counted(number_at(worker, "calls"), "call") + " after " +
-                                        span_text(*at_most) + "; it stays drained",
-                                    session.output.err()));
-      return ExitCode::refused;
-    }
-    std::this_thread::sleep_for(between_looks);
-  }
+  std::optional<std::int64_t> calls;
+  const auto refusal = poll_workers(session, at_most, [&](const json::object& list) {
+    calls = calls_of_drained_worker(list, name);
+    if (calls) worker["calls"] = *calls;
+    return calls == 0;
+  });
+  if (refusal || calls == 0) return refusal.value_or(ExitCode::done);
+  session.output.say(error_line("worker " + printable(name) + " still has " +
+                                    counted(number_at(worker, "calls"), "call") + " after " +
+                                    span_text(at_most.value_or(Span{})) + "; it stays drained",
+                                session.output.err()));
+  return ExitCode::refused;
 }
 
 }  // namespace

@@ -5,8 +5,8 @@
 #include <filesystem>
 #include <map>
 #include <set>
-#include <thread>
 
+#include "tools/stepctl/commands/worker_polling.hpp"
 #include "tools/stepctl/deploy/staged_build.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
 #include "tools/stepctl/views/views.hpp"
@@ -27,7 +27,11 @@ struct WorkerBuilds {
   std::string refusal{};
   std::string other_version{};
   std::set<std::string> other_files{};
+  bool is_reachable = false;
+  std::chrono::steady_clock::time_point listed_at{};
 };
+
+using SeenWorkers = std::map<std::string, WorkerBuilds>;
 
 /// The workers that are to serve the build, with what keeps each from it.
 struct Rollout {
@@ -55,7 +59,9 @@ void add_session(WorkerBuilds& builds, const json::object& session, const Awaite
     if (text_at(*refused, "sha256") == awaited.sha256) builds.refusal = text_at(*refused, "reason");
   }
   const json::object& plugin = object_at(session, "plugin");
-  const bool is_current = text_at(session, "state") == "connected" || true_at(session, "drained");
+  const std::string state = text_at(session, "state");
+  builds.is_reachable = builds.is_reachable || state != "disconnected";
+  const bool is_current = state != "draining" || true_at(session, "drained");
   if (text_at(plugin, "sha256") == awaited.sha256 && is_current) {
     builds.serves = builds.knows_file = true;
   } else if (text_at(plugin, "file") == awaited.file) {
@@ -67,14 +73,26 @@ void add_session(WorkerBuilds& builds, const json::object& session, const Awaite
   }
 }
 
-/// A worker that has not seen a new file is taken to share the folder if its other files do.
-Rollout rollout_in(const json::object& list, const AwaitedBuild& awaited) {
-  std::map<std::string, WorkerBuilds> workers;
+/// A worker has no session for a moment between two builds, so one that has left is kept for a
+/// while. One that was out of reach is kept, because it may be frozen on its old build.
+void update_seen_workers(SeenWorkers& workers, const json::object& list,
+                         const AwaitedBuild& awaited) {
+  constexpr std::chrono::seconds awaited_for(10);
+  const auto now = std::chrono::steady_clock::now();
   for (const json::value& entry : list_at(list, "workers")) {
     const json::object* session = entry.if_object();
-    if (session == nullptr || text_at(*session, "state") == "disconnected") continue;
-    add_session(workers[text_at(*session, "name")], *session, awaited);
+    if (session == nullptr) continue;
+    WorkerBuilds& builds = workers[text_at(*session, "name")];
+    if (builds.listed_at != now) builds = {.listed_at = now};
+    add_session(builds, *session, awaited);
   }
+  std::erase_if(workers, [&](const auto& each) {
+    return each.second.is_reachable && now - each.second.listed_at > awaited_for;
+  });
+}
+
+/// A worker that has not seen a new file is taken to share the folder if its other files do.
+Rollout rollout_of(const SeenWorkers& workers) {
   std::set<std::set<std::string>> folders;
   for (const auto& [name, builds] : workers) {
     if (builds.knows_file && !builds.other_files.empty()) folders.insert(builds.other_files);
@@ -86,9 +104,10 @@ Rollout rollout_in(const json::object& list, const AwaitedBuild& awaited) {
     } else if (!builds.refusal.empty()) {
       rollout.refusing[name] = builds.refusal;
     } else if (builds.knows_file || folders.contains(builds.other_files)) {
-      rollout.lagging[name] = builds.other_version.empty()
-                                  ? "it has not loaded the file"
-                                  : "it still serves " + builds.other_version;
+      const std::string& version = builds.other_version;
+      rollout.lagging[name] = !builds.is_reachable ? "it is out of reach"
+                              : version.empty()    ? "it has not loaded the file"
+                                                   : "it still serves " + version;
     }
   }
   return rollout;
@@ -116,19 +135,18 @@ void say_trouble(const Session& session, const Rollout& rollout, const AwaitedBu
 }  // namespace
 
 ExitCode run(const Session& session, const WaitForBuild& command) {
-  constexpr std::chrono::milliseconds between_looks(200);
-  constexpr int unavailable = 503;
+  // A worker that is between two sessions at the first look has appeared by then.
+  constexpr std::chrono::seconds watched_at_least(1);
   const AwaitedBuild awaited = awaited_build(command.file);
-  const auto until = std::chrono::steady_clock::now() + command.at_most;
+  const auto begin = std::chrono::steady_clock::now();
+  SeenWorkers workers;
   Rollout rollout;
-  while (true) {
-    const Answer answer = session.client.get("/v1/workers");
-    if (!answer.is_good() && answer.status != unavailable) return refuse(session, answer);
-    if (const auto list = parse_object(answer.body); list && answer.is_good())
-      rollout = rollout_in(*list, awaited);
-    if (rollout.is_over() || std::chrono::steady_clock::now() >= until) break;
-    std::this_thread::sleep_for(between_looks);
-  }
+  const auto refusal = poll_workers(session, command.at_most, [&](const json::object& list) {
+    update_seen_workers(workers, list, awaited);
+    rollout = rollout_of(workers);
+    return rollout.is_over() && std::chrono::steady_clock::now() - begin >= watched_at_least;
+  });
+  if (refusal) return *refusal;
   const bool is_served = rollout.is_over() && rollout.refusing.empty();
   if (session.json) {
     session.output.print(indented(json::serialize(json::object{{"file", awaited.file},
