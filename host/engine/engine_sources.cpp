@@ -21,9 +21,13 @@ bool Engine::State::call_source(ActiveJob& active) {
   const JobState& job = active.state();
   const bool is_leaving = ending || is_handed_over(active);
   if (is_leaving ? !owes_last_call(active) : lanes.slots_added() >= source_calls_max) return false;
-  if (is_for_workers(job, 0)) return false;
   const Obstacle found = obstacle(job, 0, *catalogue);
-  if (found != Obstacle::none && !(is_leaving && found == Obstacle::elsewhere)) return false;
+  if (is_for_workers(job, 0) ||
+      (found != Obstacle::none && !(is_leaving && found == Obstacle::elsewhere))) {
+    // Without its plugin the source has no last call, and the host must not wait for one.
+    if (is_leaving) active.source = SourceState::unused;
+    return false;
+  }
   if (is_leaving) take(active, TimePassed{.steps = {0}});
   if (!std::holds_alternative<Ready>(job.steps.front().condition)) return false;
   if (active.has_queued()) withdraw_steps(active);

@@ -5,6 +5,8 @@
 #include <limits>
 #include <tuple>
 
+#include "storage/dead_reason.hpp"
+
 namespace stepd::storage {
 namespace {
 
@@ -78,7 +80,8 @@ std::vector<engine::EventNumber> MemorySurvey::dead_letter_numbers(
     const bool fits =
         (filter.correlation.empty() || letter.message.correlation == filter.correlation) &&
         (!filter.early || *filter.early == (letter.reason == DeadReason::no_instance)) &&
-        (filter.error.empty() || letter.error.code == filter.error) &&
+        (filter.error.empty() || letter.error.code == filter.error ||
+         static_cast<std::int64_t>(letter.reason) == dead_reason_number(filter.error)) &&
         letter.died_at >= filter.since && (!filter.until || letter.died_at < filter.until);
     if (fits && numbers.size() < limit) numbers.push_back(letter.number);
   }

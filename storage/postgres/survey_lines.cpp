@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "storage/dead_reason.hpp"
 #include "storage/pages.hpp"
 #include "storage/postgres/columns.hpp"
 #include "storage/postgres/due_jobs.hpp"
@@ -98,7 +99,7 @@ std::vector<engine::EventNumber> PostgresReader::dead_letter_numbers(
   constexpr const char* select = R"(
     SELECT number FROM letter WHERE state = 3 AND tenant BETWEEN $1 AND $1 AND number < $2
       AND ($3 = '' OR subscriber = $3) AND ($6 IS NULL OR (reason = 2) = $6)
-      AND ($8 = '' OR error_code = $8)
+      AND ($8 = '' OR error_code = $8 OR reason = $11)
       AND ($9 IS NULL OR died_at >= $9) AND ($10 IS NULL OR died_at < $10)
       AND (($4 = '' AND $5 = '') OR (
         SELECT ($4 = '' OR type = $4) AND ($5 = '' OR correlation = $5)
@@ -107,7 +108,7 @@ std::vector<engine::EventNumber> PostgresReader::dead_letter_numbers(
   const postgres::Rows rows = source_.query(
       select, filter.tenant, before ? postgres::clamped(before->value) : postgres::above_all,
       filter.subscriber, filter.type, filter.correlation, filter.early, postgres::clamped(limit),
-      filter.error, filter.since, filter.until);
+      filter.error, filter.since, filter.until, dead_reason_number(filter.error));
   std::vector<engine::EventNumber> numbers;
   numbers.reserve(rows.size());
   for (const postgres::Row& row : rows) numbers.push_back(row.get<engine::EventNumber>(0));

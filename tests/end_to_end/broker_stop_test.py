@@ -83,6 +83,20 @@ def _(daemon: Daemon) -> None:
         traffic.require_each_once(daemon)
 
 
+@case("M25: a drain ends although the source's plugin is withdrawn", ("mqtt",))
+def _(daemon: Daemon) -> None:
+    require_sqlite("the drain of a store's only host")
+    port, = free_ports(1)
+    with mosquitto(daemon, port) as (_, log):
+        start_with(daemon, "mqtt", f"mqtt://127.0.0.1:{port}", "in")
+        wait_for("stepd has subscribed", lambda: "SUBACK" in log())
+        (daemon.place / "plugins/mqtt.so").unlink()
+        wait_for("it is withdrawn", lambda: "withdrawn" in daemon.stepctl("plugin", "list").stdout)
+        mqtt_send(port, "in", [b"{}"])
+
+        daemon.stepctl("host", "drain", socket.gethostname(), "--wait", "--timeout", "30s")
+
+
 @case("M25: a source moves to another host and back without doubling a message", ("mqtt",))
 def _(daemon: Daemon) -> None:
     def connections() -> int:

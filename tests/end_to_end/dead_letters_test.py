@@ -37,6 +37,8 @@ def _(daemon):
     bob, ada = dead()
 
     require(names("--error", "cancelled") == ["ada"], "by error")
+    require(names("--error", "gave_up") == ["bob", "ada"] and not names("--error", "ended"),
+            "by reason")
     require(names("--since", bob["died_at"]) == ["bob"], "since includes its instant")
     require(names("--until", bob["died_at"]) == ["ada"], "until excludes its instant")
     require(names("--since", "1h") == ["bob", "ada"] and not names("--until", "1h"), "by age")
