@@ -191,6 +191,11 @@ inline constexpr FindingText reading_job_fails{
     "reading_job_fails", fault,
     "{name} (tenant {tenant}): job {job}, which reads {source}, fails: {error}",
     "fix the cause, then see: stepctl --tenant {tenant} job why {job}"};
+inline constexpr FindingText records_lost{
+    "records_lost", warning,
+    "{name} (tenant {tenant}): records of {source} were lost before stepd read them",
+    "recover them, then discard the dead letters that this lists: "
+    "stepctl --tenant {tenant} message dead --error records_lost"};
 inline constexpr FindingText webhook_refusing{
     "webhook_refusing", warning,
     "webhook {name} refused its last delivery: {outcome} (tenant {tenant})",

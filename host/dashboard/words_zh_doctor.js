@@ -105,6 +105,9 @@ export default {
   "finding.reading_job_paused": "{name}（租户 {tenant}）：读取 {source} 的任务 {job} 已暂停",
   "finding.reading_job_fails": "{name}（租户 {tenant}）：读取 {source} 的任务 {job} 失败：{error}",
   "remedy.reading_job_fails": "排除原因后查看：stepctl --tenant {tenant} job why {job}",
+  "finding.records_lost": "{name}（租户 {tenant}）：{source} 的记录在 stepd 读取之前已丢失",
+  "remedy.records_lost":
+    "恢复这些记录，然后丢弃此命令列出的死信：stepctl --tenant {tenant} message dead --error records_lost",
   "finding.webhook_refusing": "Webhook {name} 拒绝了最近一次投递：{outcome}（租户 {tenant}）",
   "remedy.webhook_refusing": "修正发送方或 Webhook；参见：stepctl --tenant {tenant} webhook show {name}",
 

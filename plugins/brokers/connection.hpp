@@ -43,6 +43,7 @@ struct Patience {
   std::chrono::milliseconds connect{5'000};
   std::chrono::milliseconds answer{10'000};   // for that to all that was sent together
   std::chrono::milliseconds message{10'000};  // for the next one to come
+  int stop = -1;  // A driver may give up opening a receiver once this descriptor is readable.
 };
 
 using OutgoingHeaders = std::map<std::string, std::string>;

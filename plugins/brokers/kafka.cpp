@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "plugins/brokers/kafka_client.hpp"
@@ -44,16 +45,24 @@ class KafkaSender final : public Sender {
 
   std::vector<Refusal> send(const std::vector<const Outgoing*>& messages) override {
     results_.assign(messages.size(), RD_KAFKA_RESP_ERR__MSG_TIMED_OUT);
-    for (std::size_t at = 0; at < messages.size(); ++at) produce(*messages[at], results_[at]);
+    const auto unusable = look_up_topics(messages);
+    for (std::size_t at = 0; at < messages.size(); ++at) {
+      if (const auto found = unusable.find(messages[at]->to); found != unusable.end()) {
+        results_[at] = found->second;
+      } else {
+        produce(*messages[at], results_[at]);
+      }
+    }
     // A record that is still on its way keeps its initial result, and ends with this producer.
     static_cast<void>(rd_kafka_flush(client_.get(), client_.timeout()));
     std::vector<Refusal> refusals(messages.size());
     for (std::size_t at = 0; at < messages.size(); ++at) {
       const rd_kafka_resp_err_t error = results_[at];
       if (error == RD_KAFKA_RESP_ERR_NO_ERROR) continue;
-      is_stale_ = true;
-      refusals[at].emplace(trouble_of(error, std::ranges::count(results_, error) == 1),
-                           "topic " + messages[at]->to + ": " + client_.explain(error));
+      const Trouble trouble = trouble_of(error, std::ranges::count(results_, error) == 1);
+      is_stale_ = is_stale_ || trouble == Trouble::lost;
+      known_topics_.erase(messages[at]->to);
+      refusals[at].emplace(trouble, "topic " + messages[at]->to + ": " + client_.explain(error));
     }
     return refusals;
   }
@@ -62,6 +71,31 @@ class KafkaSender final : public Sender {
   void check() override {}
 
  private:
+  /// Returns the error of each topic that is missing or forbidden. By itself, the library takes a
+  /// second to fail a record for such a topic, and then remembers the error for minutes.
+  [[nodiscard]] std::map<std::string, rd_kafka_resp_err_t> look_up_topics(
+      const std::vector<const Outgoing*>& messages) {
+    std::map<std::string, rd_kafka_resp_err_t> unusable;
+    for (const Outgoing* message : messages) {
+      const std::string& name = message->to;
+      if (known_topics_.contains(name) || unusable.contains(name)) continue;
+      const KafkaOwned<rd_kafka_topic_t> topic{
+          rd_kafka_topic_new(client_.get(), name.c_str(), nullptr)};
+      if (!topic) continue;
+      const rd_kafka_metadata_t* found = nullptr;
+      const int wait = std::min(client_.timeout(), 1000);
+      // During an outage, the records themselves wait and fail.
+      if (rd_kafka_metadata(client_.get(), 0, topic.get(), &found, wait)) break;
+      const KafkaOwned<const rd_kafka_metadata_t> owner{found};
+      if (found->topic_cnt == 1 && trouble_of(found->topics->err, true) != Trouble::lost) {
+        unusable.emplace(name, found->topics->err);
+      } else {
+        known_topics_.insert(name);
+      }
+    }
+    return unusable;
+  }
+
   void produce(const Outgoing& message, rd_kafka_resp_err_t& result) {
     OutgoingHeaders fields = message.headers;
     fields.emplace("id", message.id);
@@ -85,7 +119,8 @@ class KafkaSender final : public Sender {
 
   std::vector<rd_kafka_resp_err_t> results_;  // The client's delivery reports write these.
   KafkaClient client_;
-  bool is_stale_ = false;  // A producer remembers a topic's error for minutes.
+  std::set<std::string> known_topics_;
+  bool is_stale_ = false;  // A late delivery report would write another record's result.
 };
 
 struct ToKafka {

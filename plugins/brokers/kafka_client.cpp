@@ -2,7 +2,10 @@
 
 #include <algorithm>
 #include <array>
+#include <future>
 #include <stdexcept>
+#include <system_error>
+#include <thread>
 #include <utility>
 
 #include "plugins/brokers/url.hpp"
@@ -53,6 +56,25 @@ void read_option(KafkaSettings& settings, std::string_view option) {
 }
 
 }  // namespace
+
+/// The library waits for a pending commit and for a name lookup. It calls no callback meanwhile.
+void KafkaFree::operator()(rd_kafka_t* client) const {
+  const auto destroy = [client] {
+    rd_kafka_destroy_flags(client, RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE);
+  };
+  try {
+    std::packaged_task<void()> task{destroy};
+    const std::future<void> done = task.get_future();
+    std::thread thread{std::move(task)};
+    if (done.wait_for(std::chrono::milliseconds{500}) == std::future_status::ready) {
+      thread.join();
+    } else {
+      thread.detach();
+    }
+  } catch (const std::system_error&) {
+    destroy();  // No thread could be started.
+  }
+}
 
 KafkaSettings kafka_settings_in(std::string_view url) {
   const std::string scheme{take_until(url, '/')};
@@ -114,13 +136,14 @@ KafkaClient::KafkaClient(rd_kafka_type_t type, const Broker& broker, const Patie
     made.reset(passed);
     throw BrokerError{Trouble::unreachable, reason.data()};
   }
-  wait_for_login(patience.connect);
+  wait_for_login(patience.connect, patience.stop);
 }
 
 /// A refused connection does not end the wait, because a host may have further addresses.
-void KafkaClient::wait_for_login(std::chrono::milliseconds wait) {
+void KafkaClient::wait_for_login(std::chrono::milliseconds wait, int stop) {
   const auto until = std::chrono::steady_clock::now() + wait;
-  while (!errors_->is_rejected && std::chrono::steady_clock::now() < until) {
+  while (!errors_->is_rejected && std::chrono::steady_clock::now() < until &&
+         !is_asked_to_stop(stop)) {
     char* const cluster = rd_kafka_clusterid(get(), 50);
     const bool is_logged_in = cluster != nullptr;
     rd_kafka_mem_free(get(), cluster);

@@ -13,9 +13,8 @@
 namespace brokers {
 
 struct KafkaFree {
-  void operator()(rd_kafka_t* client) const {
-    rd_kafka_destroy_flags(client, RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE);
-  }
+  /// Waits at most half a second. The destruction then continues in the background.
+  void operator()(rd_kafka_t* client) const;
   void operator()(rd_kafka_conf_t* settings) const { rd_kafka_conf_destroy(settings); }
   void operator()(rd_kafka_error_t* error) const { rd_kafka_error_destroy(error); }
   void operator()(rd_kafka_event_t* event) const { rd_kafka_event_destroy(event); }
@@ -66,7 +65,7 @@ class KafkaClient {
   };
 
   static void note_error(rd_kafka_t* client, int error, const char* reason, void* errors);
-  void wait_for_login(std::chrono::milliseconds wait);
+  void wait_for_login(std::chrono::milliseconds wait, int stop);
 
   std::chrono::milliseconds answer_;
   std::unique_ptr<Errors> errors_ = std::make_unique<Errors>();

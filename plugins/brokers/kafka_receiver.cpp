@@ -20,6 +20,10 @@ using Offsets = std::map<std::int32_t, std::int64_t>;
 constexpr auto search_interval = 5s;
 /// Kafka forgets the offsets of a group without members, by default a week after their commit.
 constexpr auto commit_interval = 10min;
+/// The host kills a call 5 s after asking it to stop, and most requests cannot be interrupted.
+constexpr std::chrono::milliseconds attempt_max = 3s;
+/// A last call has 3 s for its commit and the client's destruction (M25).
+constexpr std::chrono::milliseconds confirm_within = 2s;
 
 [[nodiscard]] KafkaSettings consumer_settings(const Broker& broker) {
   return {{"group.id", broker.client},
@@ -105,6 +109,7 @@ class KafkaReceiver final : public Receiver {
   KafkaReceiver(const Broker& broker, std::string topic, const Patience& patience)
       : topic_{std::move(topic)},
         group_{broker.client},
+        stop_{patience.stop},
         client_{RD_KAFKA_CONSUMER, broker, patience, consumer_settings(broker)},
         handle_{rd_kafka_topic_new(client_.get(), topic_.c_str(), nullptr)},
         records_{rd_kafka_queue_get_consumer(client_.get())} {
@@ -116,22 +121,53 @@ class KafkaReceiver final : public Receiver {
   }
 
   std::vector<Incoming> take(std::chrono::milliseconds wait, int stop) override {
+    stop_ = stop;
     const auto until = Clock::now() + wait;
-    while (true) {
+    while (!is_asked_to_stop(stop)) {
       if (Clock::now() >= next_search_) search_partitions();
       if (!added_.empty() && has_passed(barrier_)) start(std::exchange(added_, {}));
       // The first commit shows at once whether stepd may use the group.
-      if (next_ != committed_ || Clock::now() >= next_commit_) commit();
+      if (next_ != committed_ || Clock::now() >= next_commit_) {
+        if (!commit(std::chrono::milliseconds{client_.timeout()})) require_no_overdue_commit();
+      }
       auto messages = fetched(wait > 0ms ? 100 : 0);
-      if (!messages.empty() || Clock::now() >= until || is_asked_to_stop(stop)) return messages;
+      if (!messages.empty() || Clock::now() >= until) return messages;
     }
+    return {};
   }
 
+  /// If the broker is slow, the next `take` commits again and waits longer.
   void confirm() override {
-    if (next_ != committed_) commit();
+    stop_ = -1;
+    if (next_ != committed_) commit(confirm_within);
   }
+
+  void close(Clock::time_point /*until*/) override { require_no_overdue_commit(); }
 
  private:
+  [[nodiscard]] std::string committing() const {
+    return "commit offsets for the consumer group " + group_;
+  }
+
+  void require_no_overdue_commit() const {
+    if (is_commit_overdue_) client_.require(RD_KAFKA_RESP_ERR__TIMED_OUT, committing());
+  }
+
+  /// Calls `request` with a time limit in milliseconds, and repeats it while it uses that time up.
+  /// A stop ends the repetition. Throws BrokerError.
+  template <class Request>
+  void ask(const std::string& action, const Request& request) const {
+    const auto until = Clock::now() + std::chrono::milliseconds{client_.timeout()};
+    rd_kafka_resp_err_t error = RD_KAFKA_RESP_ERR__TIMED_OUT;
+    for (auto began = Clock::now(); began < until && !is_asked_to_stop(stop_);
+         began = Clock::now()) {
+      const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - began);
+      error = request(static_cast<int>(std::min(left, attempt_max).count()));
+      if (error == RD_KAFKA_RESP_ERR_NO_ERROR || Clock::now() - began < attempt_max / 2) break;
+    }
+    client_.require(error, action);
+  }
+
   [[nodiscard]] Partitions list_of(const Offsets& offsets) const {
     Partitions list{rd_kafka_topic_partition_list_new(static_cast<int>(offsets.size()))};
     for (const auto& [partition, offset] : offsets) {
@@ -153,8 +189,8 @@ class KafkaReceiver final : public Receiver {
   [[nodiscard]] std::int32_t partition_count() const {
     const std::string action = "read the topic " + topic_;
     const rd_kafka_metadata_t* found = nullptr;
-    client_.require(rd_kafka_metadata(client_.get(), 0, handle_.get(), &found, client_.timeout()),
-                    action);
+    ask(action,
+        [&](int wait) { return rd_kafka_metadata(client_.get(), 0, handle_.get(), &found, wait); });
     const KafkaOwned<const rd_kafka_metadata_t> owner{found};
     if (found->topic_cnt != 1 || found->topics->err == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) {
       throw BrokerError{Trouble::missing, "the topic " + topic_ +
@@ -170,7 +206,7 @@ class KafkaReceiver final : public Receiver {
     for (std::int32_t partition = 0; partition < count; ++partition) all[partition] = -1;
     const Partitions list = list_of(all);
     const std::string action = "read the offsets of the consumer group " + group_;
-    client_.require(rd_kafka_committed(client_.get(), list.get(), client_.timeout()), action);
+    ask(action, [&](int wait) { return rd_kafka_committed(client_.get(), list.get(), wait); });
     return offsets_in(*list, action);
   }
 
@@ -181,8 +217,8 @@ class KafkaReceiver final : public Receiver {
     for (auto& entry : partitions) entry.second = end;
     const Partitions list = list_of(partitions);
     const std::string action = "list the offsets of the topic " + topic_;
-    client_.require(rd_kafka_offsets_for_times(client_.get(), list.get(), client_.timeout()),
-                    action);
+    ask(action,
+        [&](int wait) { return rd_kafka_offsets_for_times(client_.get(), list.get(), wait); });
     return offsets_in(*list, action);
   }
 
@@ -224,16 +260,22 @@ class KafkaReceiver final : public Receiver {
                                [&](const auto& end) { return next_.at(end.first) >= end.second; });
   }
 
-  /// A synchronous commit has no time limit, so this one awaits its result on a queue.
-  void commit() {
-    const std::string action = "commit offsets for the consumer group " + group_;
+  /// A synchronous commit has no time limit, so this one awaits its result on a queue. Returns
+  /// false if no result has come in time, or before a stop.
+  bool commit(std::chrono::milliseconds wait) {
+    const std::string action = committing();
     const KafkaOwned<rd_kafka_queue_t> results{rd_kafka_queue_new(client_.get())};
     client_.require(
         rd_kafka_commit_queue(client_.get(), list_of(next_).get(), results.get(), nullptr, nullptr),
         action);
-    const KafkaOwned<rd_kafka_event_t> result{
-        rd_kafka_queue_poll(results.get(), client_.timeout())};
-    const auto error = result ? rd_kafka_event_error(result.get()) : RD_KAFKA_RESP_ERR__TIMED_OUT;
+    const auto until = Clock::now() + wait;
+    KafkaOwned<rd_kafka_event_t> result;
+    do {
+      result.reset(rd_kafka_queue_poll(results.get(), 100));
+    } while (!result && Clock::now() < until && !is_asked_to_stop(stop_));
+    is_commit_overdue_ = !result;
+    if (!result) return false;
+    const auto error = rd_kafka_event_error(result.get());
     if (error == RD_KAFKA_RESP_ERR_UNKNOWN_MEMBER_ID) {
       throw BrokerError{Trouble::refused, "other consumers use the group " + group_ +
                                               " (stop them, or give stepd another `client`)"};
@@ -243,6 +285,7 @@ class KafkaReceiver final : public Receiver {
       committed_ = offsets_in(*list, action);
     }
     next_commit_ = Clock::now() + commit_interval;
+    return true;
   }
 
   /// Waits so many milliseconds for the first record, and not at all for the others.
@@ -292,6 +335,7 @@ class KafkaReceiver final : public Receiver {
 
   std::string topic_;
   std::string group_;
+  int stop_;            // This descriptor belongs to the current call.
   KafkaClient client_;  // It must outlive the library's other objects.
   KafkaOwned<rd_kafka_topic_t> handle_;
   KafkaOwned<rd_kafka_queue_t> records_;
@@ -301,6 +345,7 @@ class KafkaReceiver final : public Receiver {
   Offsets barrier_;
   Clock::time_point next_search_{};
   Clock::time_point next_commit_{};
+  bool is_commit_overdue_ = false;
 };
 
 }  // namespace

@@ -28,7 +28,11 @@ using Clock = std::chrono::steady_clock;
 /// What the library said last in this thread.
 [[nodiscard]] std::string reason(natsStatus status) {
   const char* last = nats_GetLastError(nullptr);
-  return last == nullptr || *last == '\0' ? natsStatus_GetText(status) : last;
+  if (last == nullptr || *last == '\0') return natsStatus_GetText(status);
+  // The text begins with a place in the library's source, such as "(js.c:1213): ".
+  const std::string text = last;
+  const std::size_t end = text.find("): ");
+  return text.starts_with('(') && end != std::string::npos ? text.substr(end + 3) : text;
 }
 void expect(natsStatus status, Trouble trouble = Trouble::lost) {
   if (status != NATS_OK) throw BrokerError{trouble, reason(status)};
@@ -284,10 +288,14 @@ class NatsReceiver final : public Receiver {
     wanted.Config.AckPolicy = js_AckExplicit;
     wanted.Config.MaxAckPending = 2 * received_max;
     natsSubscription* subscription = nullptr;
-    expect(
+    const natsStatus status =
         js_PullSubscribe(&subscription, context, subject_.c_str(),
-                         client_name(broker.client, subject_).c_str(), nullptr, &wanted, nullptr),
-        Trouble::refused);
+                         client_name(broker.client, subject_).c_str(), nullptr, &wanted, nullptr);
+    if (status != NATS_OK && reason(status).starts_with("no stream matches subject")) {
+      throw BrokerError{Trouble::refused, "no stream of JetStream has the subject " + subject_ +
+                                              " (create one, or correct the source)"};
+    }
+    expect(status, Trouble::refused);
     subscription_.reset(subscription);
   }
   /// So that the broker does not wait for a confirmation that nobody sends.

@@ -38,8 +38,9 @@ struct Unreadable {
   std::string broker;
   std::string source;
   std::string problem;
-  std::string content;  // its beginning, in base64
-  BOOST_DESCRIBE_CLASS(Unreadable, (), (broker, source, problem, content), (), ())
+  std::string content;            // its beginning, in base64
+  std::optional<bool> is_lost{};  // The broker cannot deliver the messages any more.
+  BOOST_DESCRIBE_CLASS(Unreadable, (), (broker, source, problem, content, is_lost), (), ())
 };
 
 template <Kind kind>
@@ -89,7 +90,10 @@ class Publisher {
     } else if (message.order == Order::in_doubt) {
       warn("broker messages from this one on may be out of order; " + order_remedy(), id);
     }
-    if (!message.problem.empty()) return tell_of(message, options);
+    if (!message.problem.empty()) {
+      warn("broker messages are lost: " + message.problem, id);
+      return tell_of(message, options);
+    }
     const std::string& body = message.json.empty() ? message.body : message.json;
     if (!message.is_too_large() && is_published_in_some_form(body, options)) return;
     // A correlation id that stepd cannot keep is worth less than the message.
@@ -151,7 +155,8 @@ class Publisher {
         // they differ in their types alone
 
         asked_.broker, asked_.source, problem,
-        stepd::detail::base64_of(std::string_view{message.body}.substr(0, content_max))};
+        stepd::detail::base64_of(std::string_view{message.body}.substr(0, content_max)),
+        message.problem.empty() ? std::nullopt : std::optional{true}};
     context_.publish_as(plugin_ + ".unreadable", told, options);
     bytes_ += stepd::json_text(told).size();
   }
@@ -290,8 +295,10 @@ class ReceiveCall {
     has_waited_ = waiting.is_free();
     try {
       if (!reception.receiver) {
-        reception.receiver = open_in_turn(broker_, 0, [this](const Broker& one) {
-          return brokers_.driver.open_receiver(one, asked_.source, brokers_.patience);
+        Patience patience = brokers_.patience;
+        patience.stop = context_.stop_fd();
+        reception.receiver = open_in_turn(broker_, 0, [&](const Broker& one) {
+          return brokers_.driver.open_receiver(one, asked_.source, patience);
         });
       }
       auto messages = reception.receiver->take(has_waited_ ? brokers_.patience.message : 0ms,
@@ -303,6 +310,7 @@ class ReceiveCall {
       return messages;
     } catch (const BrokerError& error) {
       reception = {};
+      if (context_.stop_requested()) throw stepd::Cancelled{};
       throw stepd::Retry{"cannot_receive", "nothing comes from " + asked_.source +
                                                " of the broker " + asked_.broker + ": " +
                                                error.what()};
@@ -319,7 +327,7 @@ class ReceiveCall {
 
 template <Kind kind>
 void refuse(stepd::Context&, const Unreadable<kind>& told) {
-  throw stepd::Refused{"unreadable", told.problem};
+  throw stepd::Refused{told.is_lost.value_or(false) ? "records_lost" : "unreadable", told.problem};
 }
 
 template <Kind kind>

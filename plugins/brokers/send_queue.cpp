@@ -10,6 +10,12 @@ namespace {
 
 constexpr std::size_t together_max = 256;
 constexpr std::size_t suspects_max = 10'000;  // some are never retried
+/// Asking for a missing destination again delays the other messages.
+constexpr std::chrono::seconds missing_remembered{2};
+
+[[nodiscard]] const std::string& destination_of(const Driver& driver, const Outgoing& message) {
+  return driver.kind == Kind::rabbitmq ? message.exchange : message.to;
+}
 
 }  // namespace
 
@@ -17,7 +23,8 @@ void SendQueue::send(const Outgoing& message) {
   Place own{.message = &message};
   std::unique_lock lock{mutex_};
   waiting_.push_back(&own);
-  own.is_first = !std::exchange(is_sending_, true);
+  refuse_missing();
+  own.is_first = !own.is_over && !std::exchange(is_sending_, true);
   own.turn.wait(lock, [&own] { return own.is_first || own.is_over; });
   if (!own.is_over) {
     const std::vector<Place*> places = next_group();
@@ -30,6 +37,7 @@ void SendQueue::send(const Outgoing& message) {
       places[at]->is_over = true;
       places[at]->turn.notify_one();
     }
+    refuse_missing();
     is_sending_ = !waiting_.empty();
     if (is_sending_) {
       waiting_.front()->is_first = true;
@@ -54,11 +62,33 @@ std::vector<SendQueue::Place*> SendQueue::next_group() {
 void SendQueue::note_outcome(const Place& place) {
   suspects_.erase(place.message->id);
   if (!place.refusal) return;
-  // At a missing exchange, RabbitMQ would close the channel on the other messages again.
   const Trouble trouble = place.refusal->trouble();
-  if (trouble != Trouble::suspected && trouble != Trouble::missing) return;
+  if (trouble == Trouble::missing) {
+    missing_.try_emplace(
+        destination_of(driver_, *place.message),
+        Missing{*place.refusal, std::chrono::steady_clock::now() + missing_remembered});
+  }
+  // At a missing exchange, RabbitMQ would close the channel on the other messages again.
+  const bool closes_channel = trouble == Trouble::missing && driver_.kind == Kind::rabbitmq;
+  if (trouble != Trouble::suspected && !closes_channel) return;
   if (suspects_.size() >= suspects_max) suspects_.clear();
   suspects_.insert(place.message->id);
+}
+
+void SendQueue::refuse_missing() {
+  const auto now = std::chrono::steady_clock::now();
+  std::erase_if(missing_, [now](const auto& entry) { return entry.second.until <= now; });
+  if (missing_.empty()) return;
+  for (Place* const place : waiting_) {
+    const auto found = missing_.find(destination_of(driver_, *place->message));
+    // The first one has been woken to send for the others.
+    if (found == missing_.end() || place->is_first) continue;
+    place->refusal = found->second.error;
+    note_outcome(*place);
+    place->is_over = true;
+    place->turn.notify_one();
+  }
+  std::erase_if(waiting_, [](const Place* place) { return place->is_over; });
 }
 
 std::vector<Refusal> SendQueue::send_all(const std::vector<Place*>& places) {

@@ -1,8 +1,10 @@
 #pragma once
 
+#include <chrono>
 #include <condition_variable>
 #include <cstddef>
 #include <deque>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -33,9 +35,16 @@ class SendQueue {
     Refusal refusal{};
   };
 
-  /// Takes the next ones off `waiting_`. Under the lock, as is the next.
+  struct Missing {
+    BrokerError error;
+    std::chrono::steady_clock::time_point until;
+  };
+
+  /// Takes the next ones off `waiting_`. Under the lock, as are the next two.
   [[nodiscard]] std::vector<Place*> next_group();
   void note_outcome(const Place& place);
+  /// Ends the call of each waiting message whose destination was missing a moment ago.
+  void refuse_missing();
   [[nodiscard]] std::vector<Refusal> send_all(const std::vector<Place*>& places);
 
   const Driver& driver_;
@@ -49,6 +58,7 @@ class SendQueue {
   std::deque<Place*> waiting_;  // each until its call returns
   /// Ids of messages that are sent alone when they are retried, to learn which one is at fault.
   std::set<std::string> suspects_;
+  std::map<std::string, Missing> missing_;  // The key is an exchange or a topic.
   bool is_sending_ = false;
 };
 

@@ -5,10 +5,8 @@
 #include <utility>
 
 namespace brokers {
-namespace {
 
-/// Other letters stand as %20 (RFC 3986, section 2.1).
-[[nodiscard]] std::string decoded(std::string_view text) {
+std::string percent_decoded(std::string_view text) {
   std::string plain;
   for (std::size_t at = 0; at < text.size(); ++at) {
     if (text[at] != '%') {
@@ -26,6 +24,8 @@ namespace {
   }
   return plain;
 }
+
+namespace {
 
 /// What stands before the mark, and what after it; without one all stands before it.
 [[nodiscard]] std::pair<std::string_view, std::string_view> split(std::string_view text,
@@ -51,19 +51,17 @@ void read_place(Url& url, std::string_view place) {
       throw std::invalid_argument{
           "has a password in it: name the file that holds it instead (password_file)"};
     }
-    url.user = decoded(user);
+    url.user = percent_decoded(user);
     place.remove_prefix(at + 1);
   }
   const bool is_bracketed = place.starts_with('[');
   const auto [host, rest] = split(place, is_bracketed ? "]" : ":");
-  url.host = decoded(is_bracketed ? host.substr(1) : host);
+  url.host = percent_decoded(is_bracketed ? host.substr(1) : host);
   const std::string_view port = is_bracketed && rest.starts_with(':') ? rest.substr(1) : rest;
   if (!port.empty()) url.port = port_in(port);
 }
 
 }  // namespace
-
-std::string percent_decoded(std::string_view text) { return decoded(text); }
 
 Url Url::from(std::string_view text) {
   const auto [scheme, address] = split(text, "://");
@@ -72,7 +70,7 @@ Url Url::from(std::string_view text) {
   Url url;
   url.scheme = scheme;
   read_place(url, place);
-  url.path = decoded(path);
+  url.path = percent_decoded(path);
   for (std::string_view rest = options; !rest.empty();) {
     const auto [option, others] = split(rest, "&");
     const auto [name, value] = split(option, "=");
@@ -80,7 +78,7 @@ Url Url::from(std::string_view text) {
       throw std::invalid_argument{"has the option " + std::string{name} +
                                   ", and known are socket and ssl_ca"};
     }
-    (name == "socket" ? url.socket : url.ssl_ca) = decoded(value);
+    (name == "socket" ? url.socket : url.ssl_ca) = percent_decoded(value);
     rest = others;
   }
   if (url.host.empty() && url.socket.empty()) {

@@ -20,7 +20,7 @@ struct Url {
   [[nodiscard]] static Url from(std::string_view text);
 };
 
-/// Replaces each %20 with its byte. Throws std::invalid_argument.
+/// Replaces each %20 with its byte (RFC 3986, section 2.1). Throws std::invalid_argument.
 [[nodiscard]] std::string percent_decoded(std::string_view text);
 
 }  // namespace brokers

@@ -57,6 +57,22 @@ def _(daemon):
         require([name for name in sent if name != "b1"] == ["a1", "a1", "a2", "a3"], sent)
 
 
+@case("retries for a missing exchange do not take the connection from other messages",
+      ("rabbitmq",))
+def _(daemon):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        start(daemon, server)
+        first = publish(daemon, "rabbitmq", exchange="absent", key="k")
+        peer = AmqpPeer(server)
+        next_message(peer)
+        second = publish(daemon, "rabbitmq", exchange="absent", key="k")
+        peer.close(1, 404, "NOT_FOUND - no exchange 'absent'")
+
+        # The broker has not seen the second message.
+        for job in (first, second):
+            wait_for_retry(daemon, job, "no_destination", "no exchange 'absent'")
+
+
 @case("M27: a publish sets AMQP properties and waits for a missing exchange", ("rabbitmq",))
 def _(daemon):
     properties = {"content_encoding": "utf-8", "priority": 5, "reply_to": "replies",

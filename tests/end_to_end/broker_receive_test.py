@@ -114,6 +114,19 @@ def _(daemon):
     require_equal(daemon.get("/v1/messages?type=redis.unreadable")["messages"], [])
 
 
+@case("a NATS source without a stream is reported with a remedy", ("nats",))
+def _(daemon):
+    def errors():
+        return json.dumps(shown(daemon, daemon.get("/v1/jobs?name=inbox")["jobs"][0]["id"]))
+
+    port, = free_ports(1)
+    with nats_server(daemon, port):
+        ask_jetstream(port, "INFO")
+        start_with(daemon, "nats", f"nats://127.0.0.1:{port}", "nowhere")
+        wait_for("the source fails", lambda: "cannot_receive" in errors())
+        require_in("has the subject nowhere (create one, or correct the source)", errors())
+
+
 @case("NATS: subject and headers arrive, and a header that would change is refused", ("nats",))
 def _(daemon):
     port, = free_ports(1)

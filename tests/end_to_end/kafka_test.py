@@ -3,11 +3,13 @@
 
 import json
 import sys
+import time
 
 sys.dont_write_bytecode = True
 from broker_servers import (publish, received, require_outcome, start_with,  # noqa: E402
                             wait_for_retry)
-from case import case, main, require, require_in, shown, submit, wait_for  # noqa: E402
+from case import (case, main, require, require_in, require_in_time, shown, submit,  # noqa: E402
+                  wait_for)
 from kafka_servers import MockCluster, commit, wait_for_commits  # noqa: E402
 
 PRODUCE, OFFSET_COMMIT = 0, 8
@@ -56,6 +58,7 @@ def _(daemon):
             "topic": "orders", "partition": 1, "offset": 0, "timestamp": 0, "key": "order-7",
             "tombstone": False, "fields": {"tag": ["a", {"base64": "/w=="}], "none": None}})
         wait_for_dead_letter(daemon, "1100000 bytes", "offset 4 of partition 1")
+        require_equal(daemon.get("/v1/status")["problems"], [])
         wait_for_commits(kafka.servers, "orders", [0, 6])
 
         # Another group has no offsets, and so reads everything again.
@@ -131,7 +134,62 @@ def _(daemon):
         received(daemon, 1)
 
 
-@case("M28: Kafka records that retention has deleted are reported, and the rest arrives",
+@case("retries for a missing Kafka topic do not delay a publish to another topic", ("kafka",))
+def _(daemon):
+    with MockCluster(orders=1, absent=1) as kafka:
+        kafka.mock("topic_set_error", "absent", UNKNOWN_TOPIC)
+        start_with(daemon, "kafka", f"kafka://{kafka.servers}")
+        jobs = [publish(daemon, "kafka", topic="absent") for _ in range(12)]
+        for job in jobs:
+            wait_for_retry(daemon, job, "no_destination", "topic absent")
+
+        began = time.monotonic()
+        require_outcome(daemon, publish(daemon, "kafka", topic="orders"), "succeeded")
+        require_in_time(time.monotonic() - began < 4, "the publish has waited for the retries")
+
+        kafka.mock("topic_set_error", "absent", 0)
+        for job in jobs:
+            require_outcome(daemon, job, "succeeded")
+
+
+@case("M25: a stop during a Kafka outage ends the source's call in time", ("kafka",))
+def _(daemon):
+    def stop_in_time():
+        began = time.monotonic()
+        require_equal(daemon.stop(), 0)
+        require_in_time(time.monotonic() - began < 4.8, daemon.last_words())
+
+    with MockCluster(orders=1) as kafka:
+        kafka.mock("partition_set_leader", "orders", 0, 1)
+        kafka.mock("coordinator_set", "group", "stepd", 3)
+        start_with(daemon, "kafka", f"kafka://{kafka.servers}", "orders")
+        wait_for_commits(kafka.servers, "orders", [0])
+        kafka.mock("broker_set_down", 3)
+        kafka.send("orders", [(None, b"first")])
+        received(daemon, 1)
+        stop_in_time()  # The commit gets no answer.
+
+        daemon.start()
+        wait_for("the source is called",
+                 lambda: daemon.get("/v1/jobs?name=inbox")["jobs"][0]["state"] == "running")
+        stop_in_time()  # The committed offsets cannot be read.
+
+
+@case("a Kafka tombstone is routed only if the route tests for its missing field", ("kafka",))
+def _(daemon):
+    with MockCluster(plain=1, tested=1) as kafka:
+        for topic in ("plain", "tested"):
+            kafka.send(topic, [(b"k", None)])
+
+        start_with(daemon, "kafka", f"kafka://{kafka.servers}", config="""
+            receive.plain = {type = "in.come", id = "${body.id}"}
+            receive.tested = {type = "in.come", id = "${has(body.id) ? body.id : ''}"}""")
+
+        wait_for_dead_letter(daemon, "not_routed", "plain")
+        require_equal(received(daemon, 1)[0]["headers"]["topic"], "tested")
+
+
+@case("M28, O5: Kafka records that retention has deleted are a problem, and the rest arrives",
       ("kafka",))
 def _(daemon):
     with MockCluster(orders=1) as kafka:
@@ -146,7 +204,17 @@ def _(daemon):
 
         require_equal(received(daemon, 2)[1]["body"], {"text": "last"})
         wait_for_dead_letter(daemon, "from orders of the broker b are lost",
-                             "from offset 1 of partition 0 to offset 2 ")
+                             "from offset 1 of partition 0 to offset 2 ", "records_lost")
+        require(any("warn" in line.lower() and "messages are lost" in line
+                    for line in daemon.log.read_text().splitlines()), daemon.last_words())
+        require_equal([(one["kind"], one["values"]["source"])
+                       for one in daemon.get("/v1/status")["problems"]],
+                      [("records_lost", '"orders"')])
+        require_in("records_lost", [one["code"] for one in daemon.get("/v1/doctor")["findings"]])
+
+        daemon.stepctl("message", "discard", daemon.stepctl(
+            "message", "dead", "--error", "records_lost", "--quiet").stdout.strip())
+        require_equal(daemon.get("/v1/status")["problems"], [])
 
 
 @case("a wrong Kafka address is refused with its reason", ("kafka",))

@@ -11,6 +11,7 @@
 #include "host/model/quota.hpp"
 #include "host/model/worker_label.hpp"
 #include "host/model/worker_pool.hpp"
+#include "host/text/json_cursor.hpp"
 
 namespace stepd::daemon {
 namespace {
@@ -45,6 +46,37 @@ http::Finding unserved_finding(const engine::Catalogue& catalogue,
                      {"job", engine::to_text(line.oldest)}});
 }
 
+/// Returns one finding for each source that has a dead letter with the error `records_lost` (M28).
+std::vector<http::Finding> lost_records(const Config& config, storage::Survey& survey,
+                                        storage::Reader& reader) {
+  constexpr std::size_t letters_read_max = 200;
+  std::set<std::string> tenants;
+  for (const BrokerConfig& broker : config.brokers) {
+    if (broker.driver == "kafka") tenants.insert(broker.tenants.begin(), broker.tenants.end());
+  }
+  std::set<FindingValues> sources;
+  for (const std::string& tenant : tenants) {
+    const storage::DeadLetterFilter filter{
+        .tenant = tenant, .type = "kafka.unreadable", .error = "records_lost"};
+    for (const auto number : survey.dead_letter_numbers(filter, {}, letters_read_max)) {
+      const auto letter = reader.dead_letter(tenant, number);
+      if (!letter || letter->message.body.empty()) continue;
+      const std::string_view body = letter->message.body.view();
+      const std::string_view broker = text::child(body, "broker");
+      if (!broker.starts_with('"')) continue;
+      sources.insert(FindingValues{{"name", text::unquoted(broker)},
+                                   {"source", std::string(text::child(body, "source"))},
+                                   {"tenant", tenant}});
+    }
+  }
+  std::vector<http::Finding> findings;
+  findings.reserve(sources.size());
+  for (const FindingValues& source : sources) {
+    findings.push_back(finding_of("brokers", found::records_lost, source));
+  }
+  return findings;
+}
+
 }  // namespace
 
 bool is_offered(const engine::Catalogue& catalogue, std::string_view needs) {
@@ -74,6 +106,7 @@ std::vector<http::Finding> Problems::list(Report report) {
   add(troubled_workers());
   add(stalled_standing_jobs(*at_.config.snapshot(), at_.host.reader(), at_.host.now().wall,
                             report == Report::at_once ? 1 : 3));
+  add(lost_records(*at_.config.snapshot(), at_.survey, at_.host.reader()));
   add(refusing_webhooks());
   return all;
 }
