@@ -3,7 +3,6 @@
 
 import json
 import socket
-import struct
 import subprocess
 import sys
 import threading
@@ -201,13 +200,17 @@ def _(daemon):
         received(host, 1)
 
         host.stepctl("host", "drain", host.name)
-        peer.serve_until(60, 30)  # cancel
-        peer.socket.sendall(amqp_delivery(2, b"second", b"") + amqp_method(1, 60, 31, b"\1c"))
+        peer.serve_until(20, 40)  # Closing the channel requeues what is not confirmed.
+        peer.socket.sendall(amqp_delivery(2, b"second", b"") + amqp_method(1, 20, 41))
+        peer.serve_until(10, 50)  # close the connection
+        peer.socket.sendall(amqp_method(0, 10, 51))
 
-        require(peer.serve_until(60, 90) == struct.pack(">Q?", 2, True), "it is not requeued")
+        host.stepctl("host", "drain", host.name, "--wait")
+        received(host, 1)
         host.stepctl("host", "resume", host.name)
+        peer = AmqpPeer(broker)
         peer.serve_until(60, 20)
-        peer.socket.sendall(amqp_delivery(3, b"second", b""))
+        peer.socket.sendall(amqp_delivery(1, b"second", b""))
         received(host, 2)
 
 
