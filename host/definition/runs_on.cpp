@@ -35,7 +35,7 @@ text::JsonText JobReader::runs_on(const Sent& sent) {
   if (is_computed(sent)) return text::JsonText(text::without_blanks(sent.text));
   if (const std::string_view one_of = text::child(sent.text, "one_of"); !one_of.empty()) {
     const std::string pattern = one_of.starts_with('"') ? text::unquoted(one_of) : "";
-    const text::JsonText checked(R"({"one_of":)" + text::in_quotes(pattern) + '}');
+    text::JsonText checked(R"({"one_of":)" + text::in_quotes(pattern) + '}');
     if (!is_label_pattern(pattern) || text::value_of(sent.text).as_object().size() != 1) {
       refuse(sent.place, "bad_name",
              R"(must have only "one_of", with a pattern of labels such as "box*": )" +

@@ -11,7 +11,7 @@
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/sick_workers.hpp"
 #include "host/rules/step_bodies.hpp"
-#include "host/text/utf8.hpp"
+#include "host/text/json_cursor.hpp"
 
 namespace stepd::engine {
 namespace {

@@ -162,6 +162,7 @@ void check_record(const ToKafka& target) {
 
 }  // namespace
 
+// NOLINTNEXTLINE(bugprone-throwing-static-initialization): Only its two schemes are allocated.
 const Driver kafka{
     .kind = Kind::kafka,
     .plugin = "kafka",
