@@ -220,7 +220,7 @@ STORE_TEST_CASE("M11 M16: a letter that was given up is dead until it is deliver
         std::vector{letters[0].number});
   CHECK(surveyed({.tenant = "default", .correlation = "d"}).empty());
   CHECK(surveyed({.tenant = "default", .early = true}).empty());
-  const auto died = letters[0].died_at.value_or(engine::TimePoint{});
+  const auto died = letters[0].died_at.value_or(stepd::engine::TimePoint{});
   const auto later = died + std::chrono::milliseconds{1};
   CHECK(surveyed({.tenant = "default", .error = "full", .since = died, .until = later}).size() ==
         1);
