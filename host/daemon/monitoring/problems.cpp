@@ -89,9 +89,15 @@ bool is_offered(const engine::Catalogue& catalogue, std::string_view needs) {
 void Problems::start() {
   const std::scoped_lock lock(mutex_);
   started_at_ = at_.host.now().steady;
-  thread_.start([this] {
+  thread_.start([this, began = at_.host.now().steady] {
     follow_catalogue();
-    return engine::Duration(std::chrono::seconds(1));
+    // A host without workers hardly wakes, once they have had time to connect.
+    constexpr std::chrono::seconds connected_within(8);
+    const auto catalogue = at_.host.catalogue();
+    const auto is_of_workers = [](const auto& each) { return each.second.is_of_workers(); };
+    const bool is_idle = at_.host.now().steady - began > connected_within &&
+                         std::ranges::none_of(catalogue->types, is_of_workers);
+    return engine::Duration(std::chrono::seconds(is_idle ? 20 : 1));
   });
 }
 
