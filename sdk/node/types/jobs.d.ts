@@ -32,7 +32,7 @@ export interface StepBody {
   heartbeat?: string;
   compensate_timeout?: string;
   /** Only workers with this label run the calls. Null stands for any worker. */
-  runs_on?: string | Computed | { one_of: string } | null;
+  runs_on?: string | Computed | null;
 }
 
 export interface StepBranch extends StepBody {
@@ -76,7 +76,7 @@ export interface JobToSubmit {
   /** A failure with one of these codes asks for no attention, if it has left nothing behind. */
   expected_errors?: readonly string[];
   /** Only workers with this label run the calls. Null stands for any worker. */
-  runs_on?: string | Computed | { one_of: string } | null;
+  runs_on?: string | Computed | null;
   transaction?: { database?: string; check_after?: string };
 }
 
