@@ -134,8 +134,7 @@ inline constexpr FindingText worker_missing{
     "worker_missing", warning,
     "jobs wait for a worker with the step type {needs} (tenant {tenant})",
     "start or resume a worker that can run them, or cancel them; see: stepctl worker list, and "
-    "stepctl "
-    "--tenant {tenant} job why {job}"};
+    "stepctl --tenant {tenant} job why {job}"};
 inline constexpr FindingText worker_resting{
     "worker_resting", warning, "worker {worker} keeps failing {type}, and gets only trial calls",
     "repair or drain it; its next success ends this; its failed jobs are in: stepctl worker list"};

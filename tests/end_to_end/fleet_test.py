@@ -111,12 +111,16 @@ def _(daemon):
     for _ in range(2):
         complete(daemon, sick, sick.take("call"))
     require(line_of(daemon, "sick")["resting"] == [], "it still rests")
-    good.answer(held)
     for _ in range(3):
+        sick.answer(called(daemon, sick, retry=TWICE), **BAD_DISK)
+    sick.sync()
+    require(line_of(daemon, "sick")["resting"] == [], "a false alarm has not raised the threshold")
+    good.answer(held)
+    for _ in range(6):
         complete(daemon, good, good.take("call"))
 
 
-@case("U21: a worker goes on resting while the healthy one restarts, but not for ever", (),
+@case("U21: a worker goes on resting while the healthy one restarts, but not for ever",
       config='worker_lease = "2s"')
 def _(daemon):
     daemon.start()
@@ -127,7 +131,11 @@ def _(daemon):
     wait_for("it rests", lambda: line_of(daemon, "sick")["resting"] == [TYPE])
 
     good.leave()
+    # The engine runs this job after it has learnt that the worker has left.
+    wait_for_state(daemon, submit(daemon, ("demo.noop", {})), "succeeded")
     sick.sync()
+    calls = [shown(daemon, job)["steps"][0]["calls"] for job in jobs]
+    require(calls == [1, 1, 1], f"the resting worker has got retries: {calls}")
     good.serve = lambda call: {} if call["job"] in jobs[:2] else None
     good.hello["slots"] = 4
     good.join()
@@ -317,6 +325,23 @@ def _(daemon):
     daemon.stepctl("job", "rerun", job, "--failed", "--yes")
 
     complete(daemon, second, second.take("call"))
+
+
+@case("U21 U23: a block waits for the healthy machine while that restarts")
+def _(daemon):
+    daemon.start()
+    good, sick = box(daemon, "box1"), box(daemon, "box2")
+    for _ in range(3):
+        sick.answer(called(daemon, sick, runs_on="box2", retry={"attempts_max": 1}), **BAD_DISK)
+    wait_for("it rests", lambda: line_of(daemon, "box2")["resting"] == [TYPE])
+    wait_for_state(daemon, submit(daemon, ("demo.noop", {})), "succeeded")
+
+    good.leave()
+    job = submit(daemon, {"steps": [step("it", TYPE, runs_on={"one_of": "box*"})]})
+    wait_for_state(daemon, submit(daemon, ("demo.noop", {})), "succeeded")
+    require(shown(daemon, job)["steps"][0].get("runs_on") != "box2", "it has the sick machine")
+
+    complete(daemon, good, good.join().take("call"))
 
 
 @case("U23: a malformed one_of is refused", ())

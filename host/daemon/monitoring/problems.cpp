@@ -89,7 +89,7 @@ bool is_offered(const engine::Catalogue& catalogue, std::string_view needs) {
 void Problems::start() {
   const std::scoped_lock lock(mutex_);
   started_at_ = at_.host.now().steady;
-  thread_.start([this, began = at_.host.now().steady] {
+  thread_.start([this, began = *started_at_] {
     follow_catalogue();
     // A host without workers hardly wakes, once they have had time to connect.
     constexpr std::chrono::seconds connected_within(8);
