@@ -24,14 +24,6 @@ struct TableSource {
   const char* select;
 };
 
-static_assert(kind_name(engine::DefinitionKind{0}) == "workflow" &&
-              kind_name(engine::DefinitionKind{1}) == "subscription" &&
-              kind_name(engine::DefinitionKind{2}) == "queue" &&
-              kind_name(engine::DefinitionKind{3}) == "limit" &&
-              kind_name(engine::DefinitionKind{4}) == "schedule" &&
-              kind_name(engine::DefinitionKind{5}) == "function" &&
-              kind_name(engine::DefinitionKind{6}) == "webhook" &&
-              kind_name(engine::DefinitionKind{7}) == "worker");
 static_assert(static_cast<int>(engine::PermitState::used) == 3);
 
 /// All but `job` and `journal`.
@@ -98,9 +90,7 @@ constexpr std::array<TableSource, 26> table_sources{{
     {"definition",
      "tenant$ kind name$ version content$ applied? at deleted_at paused? writes due last_at "
      "last_job unbroken_since missed error$ skipped retimed? checksum",
-     R"(SELECT tenant, CASE kind WHEN 'workflow' THEN 0 WHEN 'subscription' THEN 1
-            WHEN 'queue' THEN 2 WHEN 'limit' THEN 3 WHEN 'schedule' THEN 4
-            WHEN 'function' THEN 5 WHEN 'webhook' THEN 6 END,
+     R"(SELECT tenant, (SELECT number FROM definition_kind WHERE word = kind),
           name, version, content, applied, at, deleted_at, paused, writes, due, last_at, last_job,
           unbroken_since, missed, error, skipped, retimed, checksum FROM definition)"},
     {"semaphore_policy",
@@ -140,9 +130,19 @@ constexpr std::string_view select_highest_number = R"sql(
 SELECT max(coalesce((SELECT max(seq) FROM sqlite_sequence), 0),
   coalesce((SELECT max(number) FROM wait), 0)))sql";
 
+/// SQLite stores the kind of a definition as a word, and PostgreSQL as its number.
+std::string query_of(const TableSource& table) {
+  std::string kinds;
+  for (std::size_t number = 0; const auto word : engine::enumerators<engine::DefinitionKind>) {
+    kinds.append(number == 0 ? "('" : ", ('").append(word).append("', ");
+    kinds.append(std::to_string(number++)).append(")");
+  }
+  return "WITH definition_kind (word, number) AS (VALUES " + kinds + ") " + table.select;
+}
+
 void copy_table(Database& source, Connection& connection, const TableSource& table) {
   TableCopy copy(connection, table.table, table.columns);
-  Statement select(source, table.select);
+  Statement select(source, query_of(table));
   for (sqlite::Rows found = select.query(); found.next();) {
     copy.add_rest(found);
     copy.end_row();
@@ -241,8 +241,7 @@ postgres::Totals copy_store(const std::filesystem::path& folder, Connection& con
 std::map<std::string, std::int64_t> count_source_rows(Database& source) {
   std::map<std::string, std::int64_t> counts{{"job", source.number("SELECT count(*) FROM job")}};
   for (const TableSource& table : table_sources) {
-    counts[table.table] =
-        source.number(std::string("SELECT count(*) FROM (").append(table.select).append(")"));
+    counts[table.table] = source.number("SELECT count(*) FROM (" + query_of(table) + ")");
   }
   return counts;
 }
