@@ -7,6 +7,7 @@
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/definition/function_job.hpp"
+#include "host/model/cause_digest.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/http_connection.hpp"
 #include "host/runtime/stored_workflows.hpp"
@@ -75,6 +76,10 @@ Judged judge(engine::ParsedJob parsed, const Rules& rules) {
   if (rules.strict) {
     std::vector<text::Problem> unknown = unknown_types(validated.warnings);
     if (!unknown.empty()) return {job_refused(std::move(unknown))};
+  }
+  if (parsed.is_keyed_for_good) {
+    validated.definition.key_root = engine::root_of_job_key(rules.scope.host.lineage().value,
+                                                            rules.tenant, validated.definition.key);
   }
   runtime::JobOffer offer;
   offer.encoded = engine::encode(validated.definition);

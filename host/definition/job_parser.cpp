@@ -25,10 +25,12 @@
 namespace stepd::engine {
 namespace {
 
-constexpr FieldNames<19> job_members{
-    "name",     "key",   "on_settled",  "args",     "output",         "deadline",    "steps",
-    "priority", "pin",   "transaction", "workflow", "tags",           "expressions", "queue",
-    "run_at",   "delay", "finally",     "runs_on",  "expected_errors"};
+constexpr FieldNames<20> job_members{
+    "name",        "key",         "on_settled",      "args",
+    "output",      "deadline",    "steps",           "priority",
+    "pin",         "transaction", "workflow",        "tags",
+    "expressions", "queue",       "run_at",          "delay",
+    "finally",     "runs_on",     "expected_errors", "idempotency"};
 constexpr std::array<std::string_view, 2> transaction_members{"database", "check_after"};
 constexpr std::array<std::string_view, 5> retry_members{"attempts_max", "initial", "max",
                                                         "multiplier", "jitter"};
@@ -50,6 +52,7 @@ ParsedJob JobReader::job(std::string_view text) && {
     parsed_.warnings.push_back(
         {std::string(setting_ignored_code), "/on_settled", "has no effect without a key; add one"});
   }
+  if (parsed_.is_keyed_for_good) check_idempotency(whole);
   if (names_workflow_ && whole.member("expressions").text == "false") {
     parsed_.warnings.push_back(
         {std::string(setting_ignored_code), "/expressions",
@@ -80,6 +83,8 @@ bool JobReader::take_of_job(std::string_view name, const Sent& sent) {
     }
   } else if (name == "on_settled") {
     parsed_.rerun_unsuccessful = on_settled(sent);
+  } else if (name == "idempotency") {
+    parsed_.is_keyed_for_good = idempotency(sent);
   } else if (name == "args") {
     job.args = object(sent, "an object");
   } else if (name == "output") {
@@ -320,6 +325,25 @@ bool JobReader::on_settled(const Sent& sent) {
   return false;
 }
 
+bool JobReader::idempotency(const Sent& sent) {
+  if (sent.kind() == Kind::string && text::stands_for(sent.text, "key")) return true;
+  refuse(sent.place, "not_allowed",
+         R"(must be the word "key"; the job's key itself goes into the field key)");
+  return false;
+}
+
+void JobReader::check_idempotency(const Sent& job) {
+  if (!job.member("key")) {
+    refuse(job.member("idempotency").place, "not_allowed",
+           R"(needs a key that names this work for ever, such as "order-17"; add one)");
+  }
+  if (parsed_.rerun_unsuccessful) {
+    refuse(job.member("on_settled").place, "not_allowed",
+           R"(cannot be combined with "idempotency": "key", because a new run needs new )"
+           "idempotency keys; remove it, and rerun the job instead");
+  }
+}
+
 std::int32_t JobReader::priority(const Sent& sent) {
   if (!expect(sent, Kind::number, "a whole number")) return 0;
   const double value = number(sent).value_or(0);
@@ -381,17 +405,32 @@ text::Problem problem_of(const text::JsonFault& fault) {
                      std::to_string(fault.column) + ", byte " + std::to_string(fault.offset) + ")"};
 }
 
-/// What was sent but for `on_settled`, which says what to do about an earlier job of this key and
-/// nothing of the job itself.
+/// A repeated key finds its job even if these fields differ (J3).
+constexpr FieldNames<2> fields_beside_content{"on_settled", "idempotency"};
+
+bool is_beside_content(std::string_view quoted_name) {
+  return std::ranges::any_of(fields_beside_content, [quoted_name](std::string_view name) {
+    return text::stands_for(quoted_name, name);
+  });
+}
+
+bool has_only_content(std::string_view job) {
+  text::JsonCursor cursor(job);
+  for (cursor.open(); cursor.more(); cursor.take()) {
+    if (is_beside_content(cursor.key())) return false;
+  }
+  return true;
+}
+
 std::string content_of(std::string_view job) {
-  if (text::child(job, "on_settled").empty()) return text::canonical(job);
+  if (has_only_content(job)) return text::canonical(job);
   std::string content = "{";
   text::JsonCursor cursor(job);
   cursor.open();
   while (cursor.more()) {
     const std::string_view key = cursor.key();
     const std::string_view value = cursor.take();
-    if (text::stands_for(key, "on_settled")) continue;
+    if (is_beside_content(key)) continue;
     if (content.size() > 1) content += ',';
     content.append(key).append(":").append(value);
   }

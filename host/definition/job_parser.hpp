@@ -37,6 +37,7 @@ using WorkflowLookup = std::function<std::optional<WorkflowText>(const WorkflowN
 struct ParsedJob {
   JobDefinition definition{};
   bool rerun_unsuccessful = false;  // "on_settled": "rerun_unsuccessful" (J3)
+  bool is_keyed_for_good = false;   // The job states "idempotency": "key" (A14).
   std::string canonical{};          // what a content hash is made of; empty when there is no key
   std::vector<text::Problem> problems{};  // any: the rest is not to be used
   std::vector<WorkflowName> workflows{};  // those it names as written, also through sub-workflows

@@ -87,6 +87,8 @@ class JobReader : FieldReader {
 
   std::optional<std::uint32_t> attempts(const Sent& sent);
   bool on_settled(const Sent& sent);
+  bool idempotency(const Sent& sent);
+  void check_idempotency(const Sent& job);
   std::int32_t priority(const Sent& sent);
   Pin pin(const Sent& sent);
   text::JsonText runs_on(const Sent& sent);  // It is defined in runs_on.cpp.

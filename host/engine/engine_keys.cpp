@@ -20,7 +20,7 @@ std::string Engine::State::key_of(const JobState& job, StepIndex step, Phase pha
                    .letter = letter_of(job, step),
                    .handles_letters = is_instance(job),
                    .executed_in = undone_job(definition),
-                   .key_root = key_root_of_step(definition, step)};
+                   .key_root = std::string(key_root_of_step(definition, step))};
   name_call(call, definition);
   return idempotency_key(call, phase);
 }

@@ -31,6 +31,10 @@ std::string cause_digest(std::initializer_list<std::string_view> parts) {
   return boost::uuids::to_string(id);
 }
 
+std::string root_of_job_key(std::uint64_t lineage, std::string_view tenant, std::string_view key) {
+  return cause_digest({"key", std::to_string(lineage), tenant, key});
+}
+
 std::string in_generation(std::string digest, std::uint32_t generation) {
   if (generation == 0) return digest;
   return cause_digest({"generation", digest, std::to_string(generation)});

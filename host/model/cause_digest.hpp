@@ -12,6 +12,10 @@ namespace stepd::engine {
 /// release (A11).
 [[nodiscard]] std::string cause_digest(std::initializer_list<std::string_view> parts);
 
+/// Returns the `key_root` of a job whose key names its work for ever (A14).
+[[nodiscard]] std::string root_of_job_key(std::uint64_t lineage, std::string_view tenant,
+                                          std::string_view key);
+
 /// Returns what stands for `digest` if its message reuses an id that has expired so many times.
 [[nodiscard]] std::string in_generation(std::string digest, std::uint32_t generation);
 

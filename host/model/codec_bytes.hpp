@@ -32,7 +32,7 @@ namespace stepd::engine::codec {
 /// The newest versions, and the highest ones read. What an older version can hold is written in it,
 /// so that an older stepd still reads it.
 inline constexpr std::uint64_t entries_version = 20;
-inline constexpr std::uint64_t definition_version = 21;
+inline constexpr std::uint64_t definition_version = 22;
 
 /// Bytes that name no version go between processes of one build, and have every field.
 inline constexpr std::uint64_t unversioned = std::numeric_limits<std::uint64_t>::max();

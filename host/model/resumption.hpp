@@ -40,8 +40,10 @@ namespace stepd::engine {
   return step != nullptr && (index < step->first_index || kept_iteration(step, index) != nullptr);
 }
 
-/// Returns the step's `CallRequest::key_root`.
-[[nodiscard]] inline const std::string& key_root_of_step(const JobDefinition& job, StepIndex step) {
+/// Returns the step's `CallRequest::key_root`. A transaction is always keyed by its job, because a
+/// discarded one stays fenced and its next try needs another key (A14).
+[[nodiscard]] inline std::string_view key_root_of_step(const JobDefinition& job, StepIndex step) {
+  if (job.transaction && transaction_of(job) == step) return {};
   const ContinuedStep* continued = continued_step(job, step);
   return continued != nullptr && !continued->key_root.empty() ? continued->key_root : job.key_root;
 }

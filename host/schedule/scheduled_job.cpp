@@ -16,8 +16,9 @@ namespace {
 
 constexpr std::string_view tells_apart = "the schedule and the instant identify each job";
 constexpr std::string_view says_when = "the schedule says when the job starts";
-constexpr std::array<std::pair<std::string_view, std::string_view>, 5> refused_job_fields{{
+constexpr std::array<std::pair<std::string_view, std::string_view>, 6> refused_job_fields{{
     {"key", tells_apart},
+    {"idempotency", tells_apart},
     {"on_settled", tells_apart},
     {"transaction", "no application would commit it"},
     {"run_at", says_when},

@@ -49,6 +49,7 @@ def jobs_and_errors(daemon, app):
             second)
     taken = app.fails("KeyTaken", "key_taken", "submit", job={**ECHO, "key": "k"})
     require(taken["job"] == first["id"], taken)
+    app.fails("Refused", "key_needed", "submit", job={**NOOP, "idempotency": "key"})
     app.fails("Refused", "duplicate_step", "submit", job={"steps": NOOP["steps"] * 2},
               says="/steps/1/id")
     app.fails("Refused", None, "submit", job={**NOOP, "args": {"large": "x" * (17 << 20)}})

@@ -170,9 +170,10 @@ class JobResume {
 
   /// The step stays in doubt, so A9 applies, and a further resume has the same key again.
   void repeat_with_same_key(StepIndex step) {
-    const engine::CallRequest call{.id = {.job = job_.id},
-                                   .store = context_.store_of(job_.id),
-                                   .key_root = key_root_of_step(*job_.definition, step)};
+    const engine::CallRequest call{
+        .id = {.job = job_.id},
+        .store = context_.store_of(job_.id),
+        .key_root = std::string(key_root_of_step(*job_.definition, step))};
     const std::string key = idempotency_key(call, engine::Phase::execute);
     StepResumePlan part{.continued = {.key_root = key.substr(0, key.find('/'))}};
     part.report.same_key.add(work_.path_of(step));

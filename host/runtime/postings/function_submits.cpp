@@ -109,6 +109,9 @@ FunctionSubmits::Checked FunctionSubmits::check(const std::string& tenant, std::
   engine::QueueLookup queues = stored_queues(host_.reader(), tenant);
   if (valid.problems.empty()) valid.problems = engine::check_queues(valid.definition, queues);
   Checked checked{.job = std::move(valid.definition), .canonical = std::move(parsed.canonical)};
+  if (parsed.is_keyed_for_good) {
+    checked.job.key_root = engine::root_of_job_key(host_.lineage().value, tenant, checked.job.key);
+  }
   for (const text::Problem& problem : valid.problems) {
     checked.problems.append(checked.problems.empty() ? "" : "; ")
         .append(problem.pointer.empty() ? "the job" : problem.pointer)
@@ -132,8 +135,10 @@ plugin::CheckedJob FunctionSubmits::body_for(const engine::CallRequest& turn,
 engine::Outcome FunctionSubmits::submit(const engine::CallRequest& call) const {
   Checked checked = check(call.tenant, call.args.view(), engine::Sender::knows_code);
   engine::JobDefinition& job = checked.job;
-  job.key_root =
-      engine::cause_digest({"submit", engine::idempotency_key(call, engine::Phase::execute)});
+  if (job.key_root.empty()) {
+    job.key_root =
+        engine::cause_digest({"submit", engine::idempotency_key(call, engine::Phase::execute)});
+  }
   // No user can choose a key with a control character.
   engine::SubmitKey key{.key = job.key.empty() ? "\x1fsubmit/" + job.key_root : job.key,
                         .content = {plugin::sha256(checked.canonical)}};

@@ -43,6 +43,9 @@ function isObject(value) {
  */
 function withKey(job) {
   if (!isObject(job)) throw new errors.Refused("a job must be an object", "not_a_job");
+  if (job.idempotency !== undefined && (job.key ?? null) === null) {
+    throw new errors.Refused("a job with idempotency needs a key of your own", "key_needed");
+  }
   return { ...job, key: job.key ?? newId() };
 }
 

@@ -77,6 +77,8 @@ export interface JobToSubmit {
   tags?: object;
   expressions?: boolean;
   on_settled?: "return" | "rerun_unsuccessful";
+  /** The steps' idempotency keys derive from `key`, which must never name other work. */
+  idempotency?: "key";
   deadline?: string;
   queue?: string;
   run_at?: string;

@@ -135,7 +135,11 @@ namespace detail {
 
 /// The job with a key, so that a repeat makes no second one.
 [[nodiscard]] inline boost::json::object with_key(boost::json::object job) {
-  if (job.if_contains("key") == nullptr) job["key"] = random_id();
+  if (job.contains("key")) return job;
+  if (job.contains("idempotency")) {
+    throw Refused(Refusal::own("key_needed", "a job with idempotency needs a key of your own"));
+  }
+  job["key"] = random_id();
   return job;
 }
 

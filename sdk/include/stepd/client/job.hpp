@@ -200,6 +200,9 @@ class Job {
   Job& pin(std::string_view pin) { return set("pin", detail::json_of(pin)); }
   /// When the key's last job has settled without success, run it anew instead of returning it.
   Job& rerun_unsuccessful() { return set("on_settled", "rerun_unsuccessful"); }
+  /// With "key", the steps' idempotency keys derive from the job's key, which must never name other
+  /// work. A job that is submitted again after a restore then has the same keys.
+  Job& idempotency(std::string_view source) { return set("idempotency", detail::json_of(source)); }
   /// For a transaction: how long stepd waits for the submit before it asks the database (10 s).
   Job& check_after(std::chrono::microseconds span) {
     boost::json::value& transaction = json_["transaction"];

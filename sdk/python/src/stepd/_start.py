@@ -50,10 +50,14 @@ def job_of(target: object, values: tuple[Any, ...], args: Json) -> Json:
 
 
 def keyed_job_of(target: object, values: tuple[Any, ...], args: Json) -> Json:
-    """The argument `key` is the job's, unless the step has a parameter of that name."""
+    """`key` and `idempotency="key"` are the job's, unless the step has such a parameter."""
     is_parameter = isinstance(target, Step) and "key" in target._forms
     if is_parameter and isinstance(target, Workflow):
         raise errors.Refused(f"key is a parameter of both start and {target._type}: submit the "
                              "function's .job(...) instead", "bad_arguments")
     key = None if is_parameter else args.pop("key", None)
-    return job_of(target, values, args) | {"key": key}
+    fields = {"key": key}
+    takes_idempotency = isinstance(target, Step) and "idempotency" in target._forms
+    if args.get("idempotency") == "key" and not takes_idempotency:
+        fields["idempotency"] = args.pop("idempotency")
+    return job_of(target, values, args) | fields

@@ -80,8 +80,9 @@ class Client(Requests[Json, Iterator[Json]]):
     def start(self, target: object, /, *values: Any, **args: Any) -> Submitted:
         """Submits a step, a workflow function, or the function or stored workflow of this name.
 
-        One that is given as an object needs no connected worker yet. `key` is the job's key, unless
-        the step has such a parameter. For other fields of the job, submit `target.job(...)`.
+        One that is given as an object needs no connected worker yet. `key` and `idempotency="key"`
+        are the job's, unless the step has such a parameter. For other fields of the job, submit
+        `target.job(...)`.
         """
         return self.submit(keyed_job_of(target, values, args))
 

@@ -30,7 +30,11 @@ _DUPLICATE_KEY_CODES = ("23505", "1062", "1555", "2067")  # PostgreSQL, MySQL an
 def with_key(job: Mapping[str, Any]) -> dict[str, Any]:
     """The job with a key, so that a repeated request makes no second job."""
     sent = as_sent(job)
-    return sent | {"key": new_id().hex} if sent.get("key") is None else sent
+    if sent.get("key") is not None:
+        return sent
+    if "idempotency" in sent:
+        raise errors.Refused("a job with idempotency needs a key of your own", "key_needed")
+    return sent | {"key": new_id().hex}
 
 
 def warn_of_unknown_types(answer: Mapping[str, Any]) -> None:
