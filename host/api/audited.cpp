@@ -65,7 +65,8 @@ access::Deed deed_of(const Scope& scope, Request& request) {
                            "expires",     "latest", "prune",
                            "correlation", "early",  "steps",
                            "run_at",      "delay",  "error",
-                           "since",       "until",  "even_if_cancelled"}) {
+                           "since",       "until",  "even_if_cancelled",
+                           "every"}) {
     const std::string value = said(name);
     if (!value.empty()) deed.details += (deed.details.empty() ? "" : " ") + (name + ('=' + value));
   }

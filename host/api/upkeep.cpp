@@ -9,6 +9,7 @@
 #include "host/api/routes.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/system/thread_clock.hpp"
+#include "host/text/span.hpp"
 
 namespace stepd::http {
 namespace {
@@ -84,6 +85,10 @@ Answer back_up(const Scope& scope, Request& request) {
 }
 
 Answer confirm_backup(const Scope& scope, Request& request) {
+  // The audit entry of this request keeps the interval.
+  if (const auto every = request.query.one("every"); every && !text::parse_span(*every)) {
+    refuse(400, "bad_parameter", "every must be a duration such as 1h");
+  }
   const auto made = scope.access.store.deeds({.verb = "back_up", .object = request.subject}, 1);
   if (made.empty()) {
     refuse(404, "no_such_backup",

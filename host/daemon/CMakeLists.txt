@@ -13,7 +13,7 @@ target_sources(stepd_daemon PRIVATE
   files/file_plugins.cpp files/job_folders.cpp files/shared_folder.cpp
   functions/function_registry.cpp functions/hello_gate.cpp sources/source_router.cpp
   integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp
-  monitoring/host_reports.cpp monitoring/problems.cpp
+  monitoring/backup_schedule.cpp monitoring/host_reports.cpp monitoring/problems.cpp
   monitoring/client_certificates.cpp reload/secret_watch.cpp
   monitoring/startup_probes.cpp reload/config_changes.cpp reload/config_reloader.cpp ${tables})
 stepd_optimise_lightly(stepd_daemon)

@@ -21,7 +21,6 @@
 #include "host/rules/job_state.hpp"
 #include "host/system/file_descriptor.hpp"
 #include "host/text/blotter.hpp"
-#include "host/text/instant.hpp"
 #include "storage/postgres/postgres_access.hpp"
 #include "storage/postgres/postgres_reader.hpp"
 #include "storage/sqlite/disk/file_space.hpp"
@@ -49,10 +48,6 @@ bool is_parked_by_crashes(const engine::JobState& state, std::string_view needs)
     if (state.definition->steps[at].type == engine::needed_type(needs)) return true;
   }
   return false;
-}
-
-std::string to_the_minute(engine::TimePoint time) {
-  return text::to_text(time).substr(0, 16).replace(10, 1, " ") + " UTC";
 }
 
 std::string in_megabytes(std::uint64_t bytes) { return std::to_string(bytes / 1'000'000) + " MB"; }
@@ -513,6 +508,10 @@ class Doctor {
       return note(found::backup_damaged, {{"count", std::to_string(damaged_in_backup_)}});
     }
     const bool is_old = *last_backup_ < patient_.now - std::chrono::days(2);
+    const auto is_overdue = [](const auto& each) {
+      return each.code == found::backup_overdue.code;
+    };
+    if (std::ranges::any_of(findings_, is_overdue)) return;
     note(is_old ? found::backup_old : found::backup_recent,
          {{"time", to_the_minute(*last_backup_)}});
   }

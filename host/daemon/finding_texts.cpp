@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "host/text/instant.hpp"
+
 namespace stepd::daemon {
 namespace {
 
@@ -18,6 +20,10 @@ std::string filled_in(std::string_view text, const FindingValues& values) {
 }
 
 }  // namespace
+
+std::string to_the_minute(engine::TimePoint time) {
+  return text::to_text(time).substr(0, 16).replace(10, 1, " ") + " UTC";
+}
 
 http::Finding finding_of(std::string check, const FindingText& text, FindingValues values) {
   return {.check = std::move(check),

@@ -22,6 +22,9 @@ using FindingValues = std::map<std::string, std::string>;
 [[nodiscard]] http::Finding finding_of(std::string check, const FindingText& text,
                                        FindingValues values = {});
 
+/// Formats a time for a finding, such as "2030-12-31 08:00 UTC".
+[[nodiscard]] std::string to_the_minute(engine::TimePoint time);
+
 namespace found {
 
 using enum http::Finding::State;
@@ -259,6 +262,10 @@ inline constexpr FindingText backup_recent{"backup_recent", ok,
                                            "the last backup was made at {time}"};
 inline constexpr FindingText backup_old{"backup_old", warning, "the last backup was made at {time}",
                                         "stepctl backup FILE"};
+inline constexpr FindingText backup_overdue{
+    "backup_overdue", warning, "a backup is due every {every}, but the last was made at {time}",
+    "check the timer or the container that makes them; to stop expecting them, make one with "
+    "stepctl backup --every 0s FILE"};
 inline constexpr FindingText backup_damaged{
     "backup_damaged", warning, "the last backup has damaged records ({count})",
     "keep the earlier backups, repair what stepctl doctor --deep names, and make a new one"};

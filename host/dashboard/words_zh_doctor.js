@@ -147,6 +147,8 @@ export default {
   "remedy.traces_refused": "启动收集器，或更正 [traces]",
   "finding.backup_recent": "上次备份于 {time}",
   "finding.backup_old": "上次备份于 {time}，已超过两天",
+  "finding.backup_overdue": "应每 {every} 备份一次，但上次备份于 {time}",
+  "remedy.backup_overdue": "请检查执行备份的定时器或容器；若不再定期备份，请运行一次 stepctl backup --every 0s FILE",
   "finding.backup_damaged": "上次备份含有损坏的记录（{count}）",
   "remedy.backup_damaged": "请保留更早的备份，修复 stepctl doctor --deep 列出的记录，然后重新备份",
   "finding.backup_absent": "从未做过备份",

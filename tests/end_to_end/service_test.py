@@ -75,7 +75,7 @@ def _(daemon: Daemon) -> None:
     folder = daemon.place / "backups"
     line = re.search(r"ExecStart=@bin_folder@/stepctl (.*)",
                      (UNITS / "stepd-backup.service.in").read_text())[1]
-    words = shlex.split(line.replace("${BACKUPS_KEPT}", "2")
+    words = shlex.split(line.replace("${BACKUPS_KEPT}", "2").replace("${BACKUP_EVERY}", "1d")
                         .replace("${BACKUP_FOLDER}", str(folder)))
     daemon.start()
     require_in("is not a folder", daemon.stepctl(*words, check=False).stderr)

@@ -7,6 +7,7 @@
 
 #include "host/api/workers/worker_figures.hpp"
 #include "host/daemon/finding_texts.hpp"
+#include "host/daemon/monitoring/backup_schedule.hpp"
 #include "host/daemon/standing_jobs.hpp"
 #include "host/model/quota.hpp"
 #include "host/model/worker_label.hpp"
@@ -114,6 +115,7 @@ std::vector<http::Finding> Problems::list(Report report) {
                             report == Report::at_once ? 1 : 3));
   add(lost_records(*at_.config.snapshot(), at_.survey, at_.host.reader()));
   add(refusing_webhooks());
+  if (at_.config.snapshot()->store.url.empty()) add(overdue_backup(at_.audit, at_.host.now().wall));
   return all;
 }
 

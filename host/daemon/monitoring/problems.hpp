@@ -16,6 +16,7 @@
 #include "host/daemon/reload/current_config.hpp"
 #include "host/runtime/host.hpp"
 #include "host/workers/workers.hpp"
+#include "storage/access_store.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::daemon {
@@ -37,6 +38,7 @@ class Problems {
     const CurrentConfig& config;
     runtime::Host& host;
     storage::Survey& survey;
+    storage::AccessStore& audit;
     http::Webhooks& webhooks;
     const workers::Workers& workers;
     std::function<bool()> are_all_hosts_draining;  // It must not block.

@@ -5,11 +5,14 @@
 #include <algorithm>
 #include <filesystem>
 #include <system_error>
+#include <thread>
+#include <utility>
 #include <vector>
 
 #include "host/text/instant.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/client/wall_clock.hpp"
+#include "tools/stepctl/commands/backup_target.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
 
@@ -120,9 +123,10 @@ void print_all(Output& output, std::string_view piece) {
 
 /// The backup is whole whatever comes of this. Returns the number of its damaged records, or
 /// null if the daemon does not report it.
-json::value confirm(const Session& session, const std::string& hash) {
+json::value confirm(const Session& session, const std::string& hash, std::optional<Span> every) {
   Asked stored(operations::operation("confirm_backup"));
   stored.set("backup", hash);
+  if (every) stored.set("every", text::to_text(*every));
   sign(stored);
   try {
     const Answer told = send(session.client, stored);
@@ -145,9 +149,7 @@ json::value confirm(const Session& session, const std::string& hash) {
 
 /// Names of this form sort by time. They have no colon, which some file systems refuse.
 fs::path next_backup_in(const fs::path& folder) {
-  if (!fs::is_directory(folder)) {
-    throw std::runtime_error(folder.string() + " is not a folder, which --keep needs: create it");
-  }
+  require_backup_folder(folder);
   std::string time = text::to_text(wall_clock_time());
   std::erase(time, ':');
   return folder / ("stepd-" + time + ".backup");
@@ -170,9 +172,13 @@ void prune_beside(const fs::path& newest, std::size_t keep) {
   for (std::size_t at = keep - 1; at < earlier.size(); ++at) fs::remove(earlier[at]);
 }
 
-}  // namespace
+/// The result of one try. A backup with damaged records is written, but counts as refused.
+struct BackupResult {
+  ExitCode code = ExitCode::done;
+  std::string file{};  // It is empty if nothing was written.
+};
 
-ExitCode run(const Session& session, const WriteBackup& command) {
+BackupResult write_backup(const Session& session, const WriteBackup& command) {
   const std::string name = command.keep == 0 ? command.file : next_backup_in(command.file).string();
   if (name == "-" && session.output.out().terminal) {
     throw std::runtime_error("cannot write a backup to a terminal: name a file, or a pipe");
@@ -187,11 +193,11 @@ ExitCode run(const Session& session, const WriteBackup& command) {
     check.add(piece);
     file ? file->write(piece) : print_all(session.output, piece);
   });
-  if (!answer.is_good()) return refuse(session, answer);
+  if (!answer.is_good()) return {.code = refuse(session, answer)};
   const std::string& hash = check.checked_hash();
   if (file) file->finish();
-  const json::value damaged = confirm(session, hash);
-  if (!file) return ExitCode::done;
+  const json::value damaged = confirm(session, hash, command.every);
+  if (!file) return {.file = "/dev/stdout"};
   const bool is_sound = damaged == json::value(0);
   if (command.keep != 0 && is_sound) prune_beside(name, command.keep);
   if (session.json) {
@@ -201,11 +207,64 @@ ExitCode run(const Session& session, const WriteBackup& command) {
     session.output.note("wrote " + bytes_text(check.bytes()) + " to " + printable(name) +
                         "; restore it with stepd --restore\n");
   }
-  if (command.keep == 0 || is_sound) return ExitCode::done;
+  if (command.keep == 0 || is_sound) return {.file = name};
   session.output.say(error_line(
       "the backup is not confirmed as undamaged, so no older one was deleted (see: stepctl doctor)",
       session.output.err()));
-  return ExitCode::refused;
+  return {.code = ExitCode::refused, .file = name};
+}
+
+/// A container may start before stepd does, so an unreachable daemon is always waited for. Other
+/// errors end the command only at its first backup, where they show a mistake in the set-up.
+BackupResult try_backup(const Session& session, const WriteBackup& command,
+                        const BackupFolder& folder, bool is_first) {
+  const auto failed = [&session](const std::string& reason) {
+    session.output.say(error_line(reason, session.output.err()));
+    return BackupResult{.code = ExitCode::unreachable};
+  };
+  try {
+    folder.require_mounted();
+    return write_backup(session, command);
+  } catch (const Unreachable& error) {
+    return failed("no stepd answers at " + to_text(session.client.address()) + ": " + error.what());
+  } catch (const std::runtime_error& error) {
+    if (is_first) throw;
+    return failed(error.what());
+  }
+}
+
+ExitCode repeat_backups(const Session& session, const WriteBackup& command) {
+  const Span every = command.every.value_or(Span{});
+  constexpr Span first_pause = std::chrono::seconds(1);
+  constexpr Span pause_max = std::chrono::minutes(5);
+  const BackupFolder folder(command.file);
+  Span pause = first_pause;
+  for (bool is_first = true;;) {
+    const auto began = std::chrono::steady_clock::now();
+    const BackupResult result = try_backup(session, command, folder, is_first);
+    if (result.file.empty()) {
+      if (is_first && result.code == ExitCode::refused) return result.code;
+      std::this_thread::sleep_for(pause);
+      pause = std::min({2 * pause, every, pause_max});
+      continue;
+    }
+    if (std::exchange(is_first, false)) warn_if_beside_store(session, result.file);
+    pause = first_pause;
+    std::this_thread::sleep_until(began + every);
+  }
+}
+
+}  // namespace
+
+ExitCode run(const Session& session, const WriteBackup& command) {
+  if (command.repeats()) return repeat_backups(session, command);
+  if (command.every && command.file != "-") {
+    const fs::path target = fs::absolute(command.file);
+    BackupFolder(command.keep != 0 ? target : target.parent_path()).require_mounted();
+  }
+  const BackupResult result = write_backup(session, command);
+  if (!result.file.empty()) warn_if_beside_store(session, result.file);
+  return result.code;
 }
 
 }  // namespace stepd::stepctl

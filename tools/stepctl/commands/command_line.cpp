@@ -211,6 +211,10 @@ void Parser::add_flags_of(CLI::App* app, SubmitJobs& submit) {
                   "Idempotency key: resubmitting returns the same job, even if it failed (see: "
                   "stepctl job rerun; or \"on_settled\": \"rerun_unsuccessful\" in the job)")
       ->type_name("KEY");
+  app->add_option("--idempotency", submit.idempotency,
+                  "With key, the steps keep their idempotency keys if the job is submitted again "
+                  "after a restore")
+      ->type_name("key");
   app->add_option("--priority", priority, "-100 to 100, higher runs sooner")->type_name("N");
   add_options(app, submit.start);
   add_options(app, submit.asked);
@@ -268,6 +272,17 @@ void Parser::add_flags_of(CLI::App* app, WriteBackup& backup) {
                   "FILE is a folder: add stepd-TIME.backup, and keep the newest N such files")
       ->check(CLI::Range(1, 10'000).description(""))
       ->type_name("N");
+  CLI::Option* every =
+      app->add_option_function<std::string>(
+             "--every", [&backup](const std::string& text) { backup.every = parse_span(text); },
+             "With --keep: repeat at this interval; the status reports an overdue backup. 0s ends "
+             "that")
+          ->type_name("SPAN")
+          ->check([](const std::string& text) {
+            return parse_span(text) ? std::string() : text + " is not a duration such as 1h";
+          });
+  app->add_flag("--once", backup.once, "With --every: make one backup, because a timer repeats it")
+      ->needs(every);
 }
 
 void Parser::add_flags_of(CLI::App* app, DrainHost& drain) {
@@ -431,6 +446,10 @@ std::string complete(Parser& parser, CLI::App* app, Command& command) {
       app->count("--tag") + app->count("--correlation") == 0 &&
       (app->count("--all") == 0 || global.tenant.empty())) {
     return "say what to erase: --tag NAME=VALUE, --correlation TEXT, or --tenant NAME --all";
+  }
+  const auto* backup = std::get_if<WriteBackup>(&command);
+  if (backup != nullptr && backup->repeats() && backup->keep == 0) {
+    return "--every needs --keep N and a folder, or --once";
   }
   const auto* drain = std::get_if<DrainHost>(&command);
   if (drain != nullptr && !drain->self && drain->asked.text("host").empty()) {

@@ -71,6 +71,7 @@ struct SubmitJobs {
   Asked asked{operations::operation("submit_job")};
   std::string file{};  // "-": stdin
   std::optional<std::string> key{};
+  std::string idempotency{};
   std::optional<std::int64_t> priority{};
   Waiting wait{};
   WorkflowChoice workflow{};
@@ -184,8 +185,12 @@ struct WatchStepTypes {
   bool once = false;
 };
 struct WriteBackup {
-  std::string file;      // "-": stdout
-  std::size_t keep = 0;  // Unless it is zero, `file` is a folder that keeps so many backups.
+  std::string file;             // "-": stdout
+  std::size_t keep = 0;         // Unless it is zero, `file` is a folder that keeps so many backups.
+  std::optional<Span> every{};  // stepd expects backups at this interval; zero ends that.
+  bool once = false;            // A timer repeats the command.
+
+  [[nodiscard]] bool repeats() const { return every > Span{} && !once; }
 };
 struct EraseData {
   Asked asked{operations::operation("erase_data")};

@@ -59,6 +59,7 @@ std::vector<JobMember> members_given(const SubmitJobs& command) {
   const auto add = [&members](const char* name, const std::string& value) {
     if (!value.empty()) members.push_back({name, json::serialize(json::string(value))});
   };
+  add("idempotency", command.idempotency);
   add("queue", command.start.queue);
   add("run_at", command.start.run_at);
   add("delay", command.start.delay);
