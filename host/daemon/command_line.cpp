@@ -93,6 +93,19 @@ void add_store_options(CLI::App& app, Overrides& to) {
                  "This host's name among those of the store (default: the machine's name)");
 }
 
+void add_take_over_options(CLI::App& app, TakeOver& how) {
+  const auto needs_errand = [&app](const std::string&) {
+    return app.count("--moved") + app.count("--restore") == 0 ? "needs --moved or --restore" : "";
+  };
+  app.add_flag("--keep-tokens", how.keeps_tokens,
+               "With --restore, or --moved on PostgreSQL: revoke no tokens, because the copy is up "
+               "to date")
+      ->check(needs_errand);
+  app.add_flag("--accept-damage", how.accepts_damage,
+               "With --restore or --moved: continue although the copy fails the integrity check")
+      ->check(needs_errand);
+}
+
 /// What is done in place of running; one at a time.
 void add_errands(CLI::App& app, Run& run) {
   CLI::Option* check = app.add_flag("--check-config", run.check_config,
@@ -101,13 +114,7 @@ void add_errands(CLI::App& app, Run& run) {
       "--moved", run.moved,
       "Record that the original of a copied state folder or restored database dump will never run "
       "again, and exit");
-  app.add_flag("--keep-tokens", run.keep_tokens,
-               "With --restore, or --moved on PostgreSQL: revoke no tokens, because the copy is up "
-               "to date")
-      ->check([&app](const std::string&) {
-        return app.count("--moved") + app.count("--restore") == 0 ? "needs --moved or --restore"
-                                                                  : "";
-      });
+  add_take_over_options(app, run.take_over);
   CLI::Option* doctor = app.add_flag("--doctor", run.doctor,
                                      "Check the state folder as `stepctl doctor` does, and exit")
                             ->excludes(check, moved);
@@ -138,9 +145,16 @@ void add_errands(CLI::App& app, Run& run) {
              "--compact", run.compact,
              "Rewrite the SQLite store of a stopped state folder without its free space, and exit")
           ->excludes(check, moved, doctor, restore, move, take_back);
+  CLI::Option* downgrade =
+      app.add_flag(
+             "--downgrade", run.downgrade,
+             "Let the previous release run on this store, or name what prevents that, and exit")
+          ->excludes(check, moved, doctor, restore, move, take_back, compact);
+  app.add_flag("--dry-run", run.dry_run, "With --downgrade: change nothing; hosts may be running")
+      ->needs(downgrade);
   app.add_flag("--forget-store", run.forget_store,
                "Let the state folder accept another or an empty store at its next start, and exit")
-      ->excludes(check, moved, doctor, restore, move, take_back, compact);
+      ->excludes(check, moved, doctor, restore, move, take_back, compact, downgrade);
 }
 
 }  // namespace

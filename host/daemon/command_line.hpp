@@ -6,6 +6,7 @@
 #include <variant>
 
 #include "host/daemon/config.hpp"
+#include "host/daemon/errands.hpp"
 
 namespace stepd::daemon {
 
@@ -14,7 +15,9 @@ struct Run {
   Overrides overrides;
   bool check_config = false;
   bool moved = false;          // take the state folder over and end
-  bool keep_tokens = false;    // It goes with `moved` or `restore`.
+  TakeOver take_over;          // It goes with `moved` or `restore`.
+  bool downgrade = false;      // The store is handed to the previous release.
+  bool dry_run = false;        // The downgrade only reads.
   bool forget_store = false;   // let the state folder accept any store, and end
   bool compact = false;        // rewrite its SQLite file without free pages, and end
   bool doctor = false;         // examine it and end

@@ -9,6 +9,7 @@
 
 #include "host/access/access.hpp"
 #include "host/daemon/doctor.hpp"
+#include "host/daemon/integrity/copy_check.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/remembered_store.hpp"
 #include "host/system/durable_files.hpp"
@@ -26,14 +27,8 @@ namespace fs = std::filesystem;
 
 constexpr const char* lost_work_warning =
     "if this store is from a backup, a job that it lacks gets new idempotency keys when you submit "
-    "it again, and a repeated workflow function may get new keys too";
-
-void require_jobs(const fs::path& state_dir) {
-  std::error_code absent;
-  if (fs::file_size(storage::sqlite_file(state_dir), absent) != 0 && !absent) return;
-  throw std::runtime_error("there are no jobs in " + state_dir.string() +
-                           "; name the folder that has them (--state-dir)");
-}
+    "it again, unless it states \"idempotency\": \"key\", and a repeated workflow function may get "
+    "new keys too";
 
 [[noreturn]] void fail_with_errno(const std::string& what) {
   throw std::system_error(errno, std::generic_category(), what);
@@ -101,13 +96,14 @@ void warn_of_revoked_tokens(const fs::path& folder) {
 }
 
 /// Returns the time of the backup.
-engine::TimePoint fill_from(const fs::path& backup, const fs::path& folder, bool keeps_tokens) {
+engine::TimePoint fill_from(const fs::path& backup, const fs::path& folder, TakeOver how) {
   const fs::path work = restore_folder(folder);
   fs::create_directory(work);
   system::sync_with_parents(folder);
   const std::string digits = copy_checked(backup, storage::sqlite_file(work));
   storage::unpack_backup(work);
-  const engine::TimePoint made_at = record_restore(work, digits, keeps_tokens);
+  check_copied_folder(work, how.accepts_damage);
+  const engine::TimePoint made_at = record_restore(work, digits, how.keeps_tokens);
   // SQLite leaves a log that it could not take in, and does not say so.
   if (fs::exists(work / "access.db-wal") && !fs::is_empty(work / "access.db-wal")) {
     throw std::runtime_error("the tokens cannot be revoked in " + folder.string() + ": make room");
@@ -122,16 +118,17 @@ engine::TimePoint fill_from(const fs::path& backup, const fs::path& folder, bool
   return made_at;
 }
 
-void take_over_dump(const std::string& url, bool keeps_tokens) {
+void take_over_dump(const std::string& url, TakeOver how) {
   const std::string place = storage::postgres::describe(url);
   storage::postgres::Connection connection({.url = url});
   if (!storage::postgres::server_condition(connection).has_store) {
     throw std::runtime_error("there are no jobs in PostgreSQL at " + place +
                              "; restore the dump first, or name another database (--store)");
   }
+  check_restored_database(url, how.accepts_damage);
   const auto warn = [](const std::string& sentence) { log::warn(sentence); };
   const storage::PostgresStore store(
-      url, {.is_moved = true, .listeners = {.on_warning = warn}, .keeps_tokens = keeps_tokens});
+      url, {.is_moved = true, .listeners = {.on_warning = warn}, .keeps_tokens = how.keeps_tokens});
   log::warn(lost_work_warning);
   log::info("jobs go on here once stepd is started" + log::field("store", place));
 }
@@ -182,18 +179,22 @@ void compact_store(const Config& config) {
             << " MB, and shrinks by itself when jobs are removed.\n";
 }
 
-void take_over_moved(const Config& config, bool keeps_tokens) {
-  if (!config.store.url.empty()) return take_over_dump(config.store.url, keeps_tokens);
+void take_over_moved(const Config& config, TakeOver how) {
+  if (!config.store.url.empty()) return take_over_dump(config.store.url, how);
   const fs::path& state_dir = config.state_dir;
   require_store_present(config);
   require_jobs(state_dir);
+  {
+    const storage::sqlite::FolderLock lock(state_dir);
+    check_copied_folder(state_dir, how.accepts_damage);
+  }
   const storage::SqliteStore store(state_dir, {.prewrite_wal = false, .is_moved = true});
-  if (keeps_tokens) warn_of_revoked_tokens(state_dir);
+  if (how.keeps_tokens) warn_of_revoked_tokens(state_dir);
   log::warn(lost_work_warning);
   log::info("jobs go on here once stepd is started" + log::field("state_dir", state_dir.string()));
 }
 
-void restore(const Config& config, const fs::path& backup, bool keeps_tokens) {
+void restore(const Config& config, const fs::path& backup, TakeOver how) {
   if (!config.store.url.empty()) {
     throw std::runtime_error(
         "--restore fills a SQLite store, and this one is PostgreSQL: restore what pg_dump has "
@@ -211,7 +212,7 @@ void restore(const Config& config, const fs::path& backup, bool keeps_tokens) {
   }
   engine::TimePoint made_at;
   try {
-    made_at = fill_from(backup, folder, keeps_tokens);
+    made_at = fill_from(backup, folder, how);
   } catch (const std::runtime_error&) {
     clear_restore(folder);
     throw;
@@ -219,11 +220,11 @@ void restore(const Config& config, const fs::path& backup, bool keeps_tokens) {
   clear_restore(folder);
   std::cout
       << "The backup of " << text::to_text(made_at) << " is in " << folder.string()
-      << ". Its tokens are " << (keeps_tokens ? "kept" : "revoked")
+      << ". Its tokens are " << (how.keeps_tokens ? "kept" : "revoked")
       << ".\nJobs that had not settled then go on from there, and "
          "repeat what they have done since.\nIf the original will never run again, let them:\n"
          "  stepd --moved --state-dir "
-      << folder.string() << "\n";
+      << folder.string() << (how.accepts_damage ? " --accept-damage\n" : "\n");
 }
 
 bool print_findings(const Config& config, bool is_deep) {

@@ -17,6 +17,7 @@
 #include "host/daemon/config.hpp"
 #include "host/daemon/config_variables.hpp"
 #include "host/daemon/daemon.hpp"
+#include "host/daemon/downgrade/downgrade.hpp"
 #include "host/daemon/errands.hpp"
 #include "host/daemon/exit_codes.hpp"
 #include "host/daemon/log.hpp"
@@ -97,11 +98,12 @@ bool concerns_serving_alone(const ConfigProblem& problem) {
 int run_errand(const Run& command, const Config& config) {
   try {
     if (command.doctor) return print_findings(config, command.deep) ? exit_ok : exit_failed;
+    if (command.downgrade) downgrade(config, command.dry_run);
     if (command.compact) compact_store(config);
     if (command.forget_store) accept_any_store(config);
     if (!command.move_jobs.empty()) move_to_postgres(config, command.move_jobs);
     if (!command.take_back_jobs.empty()) take_back_from_postgres(config, command.take_back_jobs);
-    if (!command.restore.empty()) restore(config, command.restore, command.keep_tokens);
+    if (!command.restore.empty()) restore(config, command.restore, command.take_over);
     return exit_ok;
   } catch (const std::runtime_error& error) {
     std::cerr << "stepd: " << error.what() << "\n";
@@ -127,7 +129,7 @@ int run_or_restart(const Run& command, const LoadedConfig& loaded, const Surroun
   std::string remedy = "look at " + place_of_store(loaded.config);
   try {
     if (command.moved) {
-      take_over_moved(loaded.config, command.keep_tokens);
+      take_over_moved(loaded.config, command.take_over);
       return exit_ok;
     }
     const RaisedFileLimit open_files;
@@ -169,8 +171,8 @@ int run(const Run& command, std::span<char*> arguments) {
   surroundings.variables = take_config_variables();
   auto loaded = load_config(command.overrides, surroundings);
   const bool is_errand = command.doctor || command.forget_store || command.compact ||
-                         !command.restore.empty() || !command.move_jobs.empty() ||
-                         !command.take_back_jobs.empty();
+                         command.downgrade || !command.restore.empty() ||
+                         !command.move_jobs.empty() || !command.take_back_jobs.empty();
   if (is_errand || command.moved) std::erase_if(loaded.problems, concerns_serving_alone);
   tell(loaded.problems);
   if (!loaded.problems.empty()) return exit_usage;

@@ -99,6 +99,12 @@ void require_store_present(const Config& config) {
   require_remembered_store(config, store ? store->lineage : engine::StoreName{});
 }
 
+void require_jobs(const fs::path& state_dir) {
+  if (has_content(storage::sqlite_file(state_dir))) return;
+  throw std::runtime_error("there are no jobs in " + state_dir.string() +
+                           "; name the folder that has them (--state-dir)");
+}
+
 void require_remembered_store(const Config& config, engine::StoreName lineage) {
   const auto known = remembered(config);
   if (!known || known->lineage == lineage || known->lineage == engine::StoreName{}) return;

@@ -12,6 +12,9 @@ namespace stepd::daemon {
 /// Throws StoreError if the configured store is absent or, on PostgreSQL, another one. It changes
 /// nothing.
 void require_store_present(const Config& config);
+/// Throws std::runtime_error unless the folder has a SQLite store.
+void require_jobs(const std::filesystem::path& state_dir);
+
 /// Throws StoreError if the folder remembers another lineage. That of a new store is zero.
 void require_remembered_store(const Config& config, engine::StoreName lineage);
 

@@ -8,6 +8,7 @@
 #include <system_error>
 
 #include "host/contained/plugin_program.hpp"
+#include "host/daemon/integrity/copy_check.hpp"
 #include "host/http/listener.hpp"
 #include "storage/move/move_jobs.hpp"
 #include "storage/sqlite/folder_lock.hpp"
@@ -83,6 +84,7 @@ void look_at_state(const Config& config, bool is_moved, std::vector<ConfigProble
       return;
     }
     storage::require_usable(folder, is_moved);
+    if (!is_moved && fs::exists(storage::sqlite_file(folder))) check_pages_if_copied(folder);
     if (fs::exists(storage::access_file(folder))) {
       const storage::SqliteAccess opened(folder, storage::sqlite::Database::Access::read);
     }

@@ -96,20 +96,23 @@ void end_all_hosts(CommitLog::Transaction& transaction) {
   clear_up_after(transaction, ended);
 }
 
+std::optional<std::string> running_host(Connection& connection) {
+  const Rows running = connection.query(
+      std::string("SELECT name FROM host WHERE beat_at + lease > ") + database_now);
+  return running.empty() ? std::nullopt : std::optional(running.front().get<std::string>(0));
+}
+
 /// An older host would resume a job and leave its bodies paused, so none may run (N10). One whose
 /// lease is over has ended its calls (N4).
 void migrate_store(Connection& connection) {
   CommitLog(connection).write_as_nobody([&](CommitLog::Transaction& transaction) {
     const auto store = find_store(connection);
     if (!store || store->version == schema_version) return transaction.discard();
-    const Rows running = connection.query(
-        std::string("SELECT name FROM host WHERE beat_at + lease > ") + database_now);
-    if (!running.empty()) {
+    if (const auto host = running_host(connection)) {
       throw StoreError(StoreError::Kind::away,
                        "PostgreSQL at " + describe(connection.url()) +
                            ": the store must be migrated from schema version " +
-                           std::to_string(store->version) + ", and host " +
-                           running.front().get<std::string>(0) +
+                           std::to_string(store->version) + ", and host " + *host +
                            " still runs an older stepd. Stop all hosts of the older version");
     }
     // Autovacuum gives way only to a session that has waited for `deadlock_timeout`, one second.
@@ -164,6 +167,28 @@ bool open_store(Connection& connection, const PostgresOptions& options) {
     CommitLog(patient).write_as_nobody([&](CommitLog::Transaction&) { note_restore(patient); });
   }
   return is_copy;
+}
+
+std::int64_t require_stopped_hosts(Connection& connection) {
+  if (const auto host = running_host(connection)) {
+    throw StoreError(StoreError::Kind::broken,
+                     "PostgreSQL at " + describe(connection.url()) +
+                         ": the store is in use by host " + *host +
+                         ". Stop all hosts; if one was killed, wait until its lease ends");
+  }
+  return connection.query("SELECT max(number) FROM commit_log").front().get<std::int64_t>(0);
+}
+
+void end_stopped_hosts(Connection& connection, std::int64_t last_commit) {
+  CommitLog(connection).write_as_nobody([&](CommitLog::Transaction& transaction) {
+    if (require_stopped_hosts(connection) != last_commit) {
+      throw StoreError(StoreError::Kind::broken,
+                       "PostgreSQL at " + describe(connection.url()) +
+                           ": a host has run meanwhile. Keep all hosts stopped, and try again");
+    }
+    if (connection.query("SELECT 1 FROM host").empty()) return transaction.discard();
+    end_all_hosts(transaction);
+  });
 }
 
 }  // namespace stepd::storage::postgres

@@ -26,5 +26,12 @@ void require_usable(const std::string& url, const PostgresOptions& options = {})
 /// True: it was a copy, and is now a store of its own, without hosts (D7).
 bool open_store(Connection& connection, const PostgresOptions& options);
 
+/// Throws if a host still has its lease. Returns the number of the store's last commit.
+std::int64_t require_stopped_hosts(Connection& connection);
+
+/// Removes the killed hosts that are still on record and frees their jobs, as a migration does. It
+/// throws instead if a host has run since `require_stopped_hosts` returned `last_commit`.
+void end_stopped_hosts(Connection& connection, std::int64_t last_commit);
+
 }  // namespace postgres
 }  // namespace stepd::storage

@@ -1,5 +1,7 @@
 #include "storage/postgres/schema.hpp"
 
+#include <set>
+#include <sstream>
 #include <string_view>
 #include <vector>
 
@@ -92,12 +94,16 @@ std::vector<std::string_view> migrations_after(std::int64_t from) {
   return all;
 }
 
+std::vector<std::string_view> statements_with_migrations() {
+  std::vector<std::string_view> statements = schema_statements();
+  for (const std::string_view later : migrations_after(1)) statements.push_back(later);
+  return statements;
+}
+
 std::vector<std::string_view> table_names() {
   constexpr std::string_view prefix = "CREATE TABLE ";
   std::vector<std::string_view> names;
-  std::vector<std::string_view> statements = schema_statements();
-  for (const std::string_view later : migrations_after(1)) statements.push_back(later);
-  for (std::string_view statement : statements) {
+  for (std::string_view statement : statements_with_migrations()) {
     if (!statement.starts_with(prefix)) continue;
     statement.remove_prefix(prefix.size());
     names.push_back(statement.substr(0, statement.find(' ')));
@@ -199,6 +205,24 @@ std::optional<StoreRow> find_store(Connection& connection) {
       .front()
       .read(0, store.is_copy, store.moved_from, store.was_joined, store.lineage);
   return store;
+}
+
+std::vector<std::string> missing_indexes(Connection& connection) {
+  constexpr std::string_view keyword = "INDEX ";
+  std::set<std::string> names;
+  for (const std::string_view statement : statements_with_migrations()) {
+    const bool drops = statement.starts_with("DROP INDEX ");
+    if (!drops && !statement.starts_with("CREATE INDEX ")) continue;
+    const std::string rest(statement.substr(statement.find(keyword) + keyword.size()));
+    if (!drops) names.insert(rest.substr(0, rest.find(' ')));
+    std::istringstream dropped(drops ? rest : "");
+    for (std::string name; std::getline(dropped >> std::ws, name, ',');) names.erase(name);
+  }
+  for (const Row& row : connection.query(
+           "SELECT indexname::text FROM pg_indexes WHERE schemaname = current_schema()")) {
+    names.erase(row.get<std::string>(0));
+  }
+  return {names.begin(), names.end()};
 }
 
 /// The first key is "step" in ASCII.

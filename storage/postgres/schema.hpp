@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "storage/postgres/connection.hpp"
 #include "storage/postgres/totals.hpp"
@@ -25,6 +26,9 @@ struct StoreRow {
 /// Absent: the schema is empty, and a store can be created in it. Throws `broken` if there is no
 /// schema, a right is missing, the tables are another program's, or a newer stepd's (N10).
 [[nodiscard]] std::optional<StoreRow> find_store(Connection& connection);
+
+/// Returns the names of the indexes that a store of the newest version lacks.
+[[nodiscard]] std::vector<std::string> missing_indexes(Connection& connection);
 
 /// Takes the lock of write transactions exclusively (N2). It can be taken before the store exists.
 void lock_store(Connection& connection);

@@ -66,9 +66,13 @@ FileMark mark_of(const std::filesystem::path& file) {
   return {.born = tells ? found.stx_btime.tv_sec * second + found.stx_btime.tv_nsec : 0};
 }
 
-void require_original(Database& database) {
+bool is_copy(Database& database) {
   const auto before = noted_mark(database);
-  if (!before || is_same_file(*before, mark_of(database.file()))) return;
+  return before && !is_same_file(*before, mark_of(database.file()));
+}
+
+void require_original(Database& database) {
+  if (!is_copy(database)) return;
   const std::int64_t unsettled = database.number(count_unsettled);
   if (unsettled != 0) refuse_copy(database, unsettled);
 }

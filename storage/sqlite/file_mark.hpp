@@ -15,6 +15,9 @@ struct FileMark {
 };
 [[nodiscard]] FileMark mark_of(const std::filesystem::path& file);
 
+/// Returns whether the file differs from the one in which its mark was noted.
+[[nodiscard]] bool is_copy(Database& database);
+
 /// Compares the file with the mark that was noted in it when it was last taken over. A StoreError
 /// when it is another file and has unsettled jobs: where the first one is still in use they would
 /// run twice.

@@ -6,6 +6,7 @@
 #include <system_error>
 
 #include "storage/sqlite/failure.hpp"
+#include "storage/sqlite/file_mark.hpp"
 #include "storage/sqlite/job_columns.hpp"
 #include "storage/sqlite/schema.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
@@ -180,6 +181,17 @@ void unpack_backup(const fs::path& folder) {
   sqlite::require_ours(backup, sqlite::migrations());
   unpack(backup, folder);
   backup.run(become_a_copy);
+}
+
+FileFacts file_facts(const fs::path& folder) {
+  Database jobs(sqlite_file(folder), Database::Access::read);
+  sqlite::require_ours(jobs, sqlite::migrations());
+  const std::int64_t version = jobs.number("PRAGMA user_version");
+  if (version != sqlite::migrations().back().version) return {.schema_version = version};
+  return {.schema_version = version,
+          .has_newest_schema = true,
+          .is_copy = sqlite::is_copy(jobs),
+          .is_from_backup = jobs.number("SELECT born FROM host") < 0};
 }
 
 Examined examine_jobs(const fs::path& folder, const GoesOn& goes_on, bool is_deep) {

@@ -37,6 +37,15 @@ using OpenFiles = std::map<std::string, std::ifstream>;
 /// counts as a copy, and its fencing tokens are above those that the original has reached (X38).
 void unpack_backup(const std::filesystem::path& folder);
 
+struct FileFacts {
+  std::int64_t schema_version = 0;
+  bool has_newest_schema = false;  // The next two are known only for the newest schema.
+  bool is_copy = false;            // No stepd has taken this file over yet (D7).
+  bool is_from_backup = false;     // This copy was made by `unpack_backup`.
+};
+/// Describes the jobs' file without changing it.
+[[nodiscard]] FileFacts file_facts(const std::filesystem::path& folder);
+
 struct Examined {
   std::vector<std::string> damage{};
   std::optional<engine::TimePoint> newest_job{};

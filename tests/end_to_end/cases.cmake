@@ -111,6 +111,13 @@ set(quick_on_postgres
   "Q14: the quota of unsettled jobs"
   "U3: a backlog obeys verbs"
   "U3 L1: a loop wider"
+  "A14: a job that is submitted again"
+  "D17: every kind of record"
+  "D17: a job with a new feature"
+  "D17: newer formats"
+  "D17: a missing or older store"
+  "D18: a copy with a damaged record"
+  "D18: a dump that was restored in part"
   "D8: a wrong call is not made"
   "D8: a wrong permit count")
 

@@ -7,6 +7,7 @@ import sqlite3
 import subprocess
 import sys
 
+import every_record
 import notes_plugin
 import stores
 from case import (CASES, case, main, require, require_in, require_in_time, run_stepd, shown, step,
@@ -118,6 +119,39 @@ def _(daemon):
         keys = {note["key"] for note in notes_plugin.noted(daemon, "parent", 2)}
         require(len(keys) == 1, f"the idempotency key has changed: {keys}")
         daemon.stepctl("audit", "verify")
+
+
+# These rows are left by the expiry of large jobs and message ids, or by a saga that observes.
+RARE_ROWS = """
+INSERT INTO removed_parent VALUES (1); INSERT INTO removed_body_parent VALUES (2);
+INSERT INTO expired_id VALUES (3, 1);
+INSERT INTO observed SELECT saga, 'site.bye', 'ann', tenant, job FROM instance"""
+
+
+@case("move: every kind of record and definition goes on in PostgreSQL", **every_record.WITH)
+def _(daemon):
+    jobs = every_record.fill(daemon)
+    kinds = {*daemon.get("/v1/definition.schema.json")["properties"]["kind"]["enum"],
+             "function", "worker"}
+    before = everything_listed(daemon)
+    daemon.kill()
+    stores.edit_store(daemon, RARE_ROWS)
+    tables = in_sqlite(daemon, "SELECT group_concat(name) FROM sqlite_schema WHERE type = 'table'")
+    empty = {name for name in tables.split(",") if not stores.count_in_store(daemon, name)}
+    # The folder of schema version 15 has bundles.
+    require(empty <= {"bundle", "unfiled"}, f"every_record.py leaves these tables empty: {empty}")
+    stored = in_sqlite(daemon, "SELECT group_concat(DISTINCT kind) FROM definition")
+    require(set(stored.split(",")) == kinds, stored)
+
+    with Cluster(daemon) as cluster:
+        succeed(daemon, "--move-jobs", cluster.server.url)
+
+        require(cluster.server.sql("SELECT count(DISTINCT kind) FROM definition")
+                == str(len(kinds)), "a kind of definition is lost")
+        daemon.command += ["--store", cluster.server.url]
+        daemon.start()
+        require(everything_listed(daemon) == before, "the lists differ")
+        every_record.finish(daemon, jobs)
 
 
 def waiting_job(daemon):

@@ -10,18 +10,9 @@ import released_instances as instances
 from case import CASES, case, main, require, require_in, run_stepd
 from postgres import Cluster
 from released_test import WITH, kept, open_whole
+from stores import postgres_schema
 
 CASES.clear()  # those of released_test
-
-
-def schema_of(server, database):
-    """The columns and indexes of the store's tables, and its functions."""
-    return server.sql("""
-        SELECT table_name, column_name, udt_name, is_nullable FROM information_schema.columns
-        WHERE table_schema = 'public' ORDER BY table_name, ordinal_position;
-        SELECT indexdef FROM pg_indexes WHERE schemaname = 'public' ORDER BY 1;
-        SELECT pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = 'public'::regnamespace
-        ORDER BY proname""", database=database)
 
 
 def open_dump(daemon, version):
@@ -45,7 +36,7 @@ def open_dump(daemon, version):
         # A change of a schema needs a new version, with a migration.
         fresh = cluster.add(server.new_database("fresh"))
         fresh.start()
-        now, then = (set(schema_of(server, name).splitlines()) for name in ("fresh", "stepd"))
+        now, then = (postgres_schema(server, name) for name in ("fresh", "stepd"))
         require(now == then, f"a new store differs from the restored one: {now ^ then}")
 
 

@@ -97,6 +97,12 @@ def finish(daemon, server=None):
     return {"outcomes": outcomes, "calls": calls_in(daemon), "saga": seen_keys(daemon, 3)}
 
 
+def require_way_back(daemon):
+    """A program of a release uses no new feature, so the previous release can read its records."""
+    ended = run_stepd(daemon, "--downgrade", "--dry-run")
+    require(ended.returncode == 0, ended.stdout + ended.stderr)
+
+
 def require_same_end(daemon, commit, server=None):
     """The jobs end as with the release, after the same calls with the same idempotency keys."""
     unpack(ARCHIVES / f"{commit}-flows.tar.xz", daemon.place, "postgres" if server else "sqlite")
@@ -106,6 +112,7 @@ def require_same_end(daemon, commit, server=None):
 
     require(now["saga"] == told["saga"], f"the saga's keys are {now['saga']}, not {told['saga']}")
     require_same_jobs(now, told)
+    require_way_back(daemon)
 
 
 def require_same_jobs(now, told):

@@ -103,3 +103,4 @@ def require_same_end(daemon, commit, languages, server=None, *, released_sdks):
         flows.require_same_jobs(now[language], told[language])
     if "cpp" in languages:
         require_replay_by_installed_plugin(daemon)
+    flows.require_way_back(daemon)

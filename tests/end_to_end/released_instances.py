@@ -56,3 +56,4 @@ def require_conversation_goes_on(daemon, commit, server=None):
     chunks = daemon.ask("GET", f"/v1/jobs/{job}:watch?chunks=true")[1]
     require_in(['"data":"lamp"', '"data":"table"'], chunks)
     require(chunks.count("event: chunk") == 2, chunks)
+    flows.require_way_back(daemon)

@@ -48,6 +48,29 @@ def on_postgres():
     return _server is not None
 
 
+def postgres_server():
+    return _server
+
+
+def postgres_schema(server, database):
+    """The columns and indexes of the store's tables, and its functions, as a set of lines."""
+    return set(server.sql("""
+        SELECT table_name, column_name, udt_name, is_nullable FROM information_schema.columns
+        WHERE table_schema = 'public' ORDER BY table_name, ordinal_position;
+        SELECT indexdef FROM pg_indexes WHERE schemaname = 'public' ORDER BY 1;
+        SELECT pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = 'public'::regnamespace
+        ORDER BY proname""", database=database).splitlines())
+
+
+def dump(daemon):
+    """All tables and rows of the store, as lines of SQL."""
+    if on_postgres():
+        lines = _run(postgres_program("pg_dump"), _server.url).splitlines()
+        return [line for line in lines if "restrict " not in line]  # These lines are random.
+    with contextlib.closing(sqlite3.connect(daemon.state / "stepd.db")) as store:
+        return [*store.iterdump(), *store.execute("PRAGMA user_version")]
+
+
 def edit_store(daemon, script, postgres=None):
     """Runs SQL on the store; `postgres` replaces `script` where the two differ."""
     if on_postgres():
@@ -104,11 +127,16 @@ def back_up(daemon):
     return file
 
 
+def restore_dump(daemon, file, *options):
+    remove_store(daemon)
+    _run(postgres_program("pg_restore"), "--dbname", _server.url, *options, file)
+
+
 def restore(daemon, file):
     """Replaces the store of a stopped daemon, and returns what `--moved` says. No other may run."""
-    remove_store(daemon)
     if on_postgres():
-        _run(postgres_program("pg_restore"), "--dbname", _server.url, file)
+        restore_dump(daemon, file)
     else:
+        remove_store(daemon)
         _run(*daemon.command, "--restore", file)
     return _run(*daemon.command, "--moved")

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "host/daemon/integrity/job_scan.hpp"
 #include "host/model/checksum.hpp"
 #include "host/rules/job_state.hpp"
 #include "storage/pages.hpp"
@@ -20,18 +21,12 @@ class RecordSearch {
       : reader_(reader), found_(found), between_pages_(between_pages) {}
 
   std::size_t jobs() {
-    std::size_t count = 0;
-    constexpr std::size_t jobs_at_once = 1000;
-    for (auto lines = reader_.page({}, {}, jobs_at_once); !lines.empty();
-         lines = reader_.page({}, lines.back().id, jobs_at_once)) {
-      count += reader_.read_each(lines.size(), [&](std::size_t at) {
-        std::vector<engine::DamagedRecord> damaged;
-        check_job(lines[at].id, damaged);
-        for (const engine::DamagedRecord& damage : damaged) found_(damage);
-        between_pages_();
-      });
-    }
-    return count;
+    return read_each_job(reader_, [this](engine::JobId id) {
+      std::vector<engine::DamagedRecord> damaged;
+      check_job(id, damaged);
+      for (const engine::DamagedRecord& damage : damaged) found_(damage);
+      between_pages_();
+    });
   }
 
   void tenants() {
