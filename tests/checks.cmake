@@ -1,5 +1,5 @@
 # What is true of the text of the tree, and that each check finds what it is there to find.
-foreach(check abi layers plugin_versions rules style)
+foreach(check abi layers plugin_versions rules style way_back)
   set(script ${PROJECT_SOURCE_DIR}/tools/check_${check}.py)
   add_test(NAME ${check} COMMAND ${Python3_EXECUTABLE} ${script})
   add_test(NAME ${check}_self_test COMMAND ${Python3_EXECUTABLE} ${script} --self-test)
