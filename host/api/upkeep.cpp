@@ -77,8 +77,8 @@ Answer back_up(const Scope& scope, Request& request) {
     if (!room || *room >= made.bytes + backup_digits) return made;
     refuse(507, "no_room_for_backup",
            "the backup has " + std::to_string(made.bytes + backup_digits) +
-               " bytes, and where it is to go there is room for " + std::to_string(*room) +
-               ": make room there, or choose another place");
+               " bytes, but its target has room for " + std::to_string(*room) +
+               ": make room there, keep fewer backups, or choose another place");
   });
   const std::uint64_t bytes = backup.bytes + backup_digits;
   return Download{bytes, std::make_shared<BackupSource>(std::move(backup), announced)};

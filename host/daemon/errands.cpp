@@ -26,9 +26,9 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr const char* lost_work_warning =
-    "if this store is from a backup, a job that it lacks gets new idempotency keys when you submit "
-    "it again, unless it states \"idempotency\": \"key\", and a repeated workflow function may get "
-    "new keys too";
+    "if this store is from a backup, later jobs are lost. Such a job gets new idempotency keys "
+    "when you submit it again, unless it states \"idempotency\": \"key\". A repeated workflow "
+    "function may get new keys too";
 
 [[noreturn]] void fail_with_errno(const std::string& what) {
   throw std::system_error(errno, std::generic_category(), what);
@@ -60,7 +60,7 @@ std::string copy_checked(const fs::path& backup, const fs::path& to) {
   if (held == Poco::DigestEngine::digestToHex(hash.digest())) return held;
   throw std::runtime_error(
       backup.string() +
-      " is cut off, damaged or no backup, for it does not end with its SHA-256: "
+      " is cut off, damaged or no backup, because it does not match its SHA-256: "
       "unpack it if it is compressed, or take another file that `stepctl backup` has written");
 }
 
@@ -102,7 +102,7 @@ engine::TimePoint fill_from(const fs::path& backup, const fs::path& folder, Take
   system::sync_with_parents(folder);
   const std::string digits = copy_checked(backup, storage::sqlite_file(work));
   storage::unpack_backup(work);
-  check_copied_folder(work, how.accepts_damage);
+  check_unpacked_backup(work, how.accepts_damage);
   const engine::TimePoint made_at = record_restore(work, digits, how.keeps_tokens);
   // SQLite leaves a log that it could not take in, and does not say so.
   if (fs::exists(work / "access.db-wal") && !fs::is_empty(work / "access.db-wal")) {
@@ -218,13 +218,12 @@ void restore(const Config& config, const fs::path& backup, TakeOver how) {
     throw;
   }
   clear_restore(folder);
-  std::cout
-      << "The backup of " << text::to_text(made_at) << " is in " << folder.string()
-      << ". Its tokens are " << (how.keeps_tokens ? "kept" : "revoked")
-      << ".\nJobs that had not settled then go on from there, and "
-         "repeat what they have done since.\nIf the original will never run again, let them:\n"
-         "  stepd --moved --state-dir "
-      << folder.string() << (how.accepts_damage ? " --accept-damage\n" : "\n");
+  std::cout << "The backup of " << text::to_text(made_at) << " is in " << folder.string()
+            << ". Its tokens are " << (how.keeps_tokens ? "kept" : "revoked")
+            << ".\nIts unsettled jobs will continue from that time, and repeat their later steps.\n"
+               "Make sure that the original store never runs again, and then run:\n"
+               "  stepd --moved --state-dir "
+            << folder.string() << (how.accepts_damage ? " --accept-damage\n" : "\n");
 }
 
 bool print_findings(const Config& config, bool is_deep) {

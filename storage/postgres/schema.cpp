@@ -212,11 +212,14 @@ std::vector<std::string> missing_indexes(Connection& connection) {
   std::set<std::string> names;
   for (const std::string_view statement : statements_with_migrations()) {
     const bool drops = statement.starts_with("DROP INDEX ");
-    if (!drops && !statement.starts_with("CREATE INDEX ")) continue;
-    const std::string rest(statement.substr(statement.find(keyword) + keyword.size()));
-    if (!drops) names.insert(rest.substr(0, rest.find(' ')));
-    std::istringstream dropped(drops ? rest : "");
-    for (std::string name; std::getline(dropped >> std::ws, name, ',');) names.erase(name);
+    const bool creates =
+        statement.starts_with("CREATE INDEX ") || statement.starts_with("CREATE UNIQUE INDEX ");
+    if (!drops && !creates) continue;
+    std::istringstream rest(
+        std::string(statement.substr(statement.find(keyword) + keyword.size())));
+    std::string name;
+    if (creates && rest >> name) names.insert(name);
+    while (drops && std::getline(rest >> std::ws, name, ',')) names.erase(name);
   }
   for (const Row& row : connection.query(
            "SELECT indexname::text FROM pg_indexes WHERE schemaname = current_schema()")) {

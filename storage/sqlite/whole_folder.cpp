@@ -194,6 +194,15 @@ FileFacts file_facts(const fs::path& folder) {
           .is_from_backup = jobs.number("SELECT born FROM host") < 0};
 }
 
+std::vector<std::string> examine_access_file(const fs::path& folder) {
+  const fs::path file = access_file(folder);
+  if (!fs::exists(file)) return {};
+  if (fs::is_empty(file)) return {"it is empty"};
+  auto damage = LongRead(file, [] { return true; }).texts("PRAGMA integrity_check(5)");
+  std::erase(damage, "ok");
+  return damage;
+}
+
 Examined examine_jobs(const fs::path& folder, const GoesOn& goes_on, bool is_deep) {
   LongRead jobs(sqlite_file(folder), goes_on);
   sqlite::require_ours(jobs.database(), sqlite::migrations());

@@ -46,6 +46,9 @@ struct FileFacts {
 /// Describes the jobs' file without changing it.
 [[nodiscard]] FileFacts file_facts(const std::filesystem::path& folder);
 
+/// Returns what is wrong with the file of the tokens and the audit log. A folder may have none.
+[[nodiscard]] std::vector<std::string> examine_access_file(const std::filesystem::path& folder);
+
 struct Examined {
   std::vector<std::string> damage{};
   std::optional<engine::TimePoint> newest_job{};

@@ -28,6 +28,7 @@ tests:
       - {series: 'stepd_certificate_expiry_timestamp_seconds', values: 1213200x121}
       - {series: 'stepd_client_certificate_expiry_timestamp_seconds{file="a"}', values: 1213200x121}
       - {series: 'stepd_tokens_expiring', values: 0x30 1x90}
+      - {series: 'stepd_problems{kind="backup_overdue"}', values: _x31 1x89}
       - {series: 'stepd_backup_last_success_timestamp_seconds', values: -169200x121}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 30m, exp_samples: []}
@@ -52,6 +53,7 @@ tests:
           - {labels: '{alertname="StepdCertificateEnds"}', value: 1}
           - {labels: '{alertname="StepdClientCertificateEnds"}', value: 1}
           - {labels: '{alertname="StepdTokenExpires"}', value: 1}
+          - {labels: '{alertname="StepdBackupOverdue"}', value: 1}
           - {labels: '{alertname="StepdNoBackup"}', value: 1}
   # After two hours of downtime, only the schedule that has missed more is reported, for an hour.
   - interval: 1m

@@ -28,7 +28,7 @@ def store_with(daemon, job=WAITING, state="waiting"):
 
 def replace_by_copy(daemon):
     daemon.state.rename(daemon.place / "original")
-    shutil.copytree(daemon.place / "original", daemon.state)
+    shutil.copytree(daemon.place / "original", daemon.state, ignore=lambda *_: ["stepd.sock"])
     return daemon.state / "stepd.db"
 
 
@@ -70,6 +70,25 @@ def _(daemon):
     daemon.start()
 
 
+@case("D18: a copy that lacks its newest commits or its tokens is not taken over", PLUGINS)
+def _(daemon):
+    require_sqlite("the files of a state folder")
+    store_with(daemon)
+    daemon.start()
+    submit(daemon, WAITING)
+    daemon.kill()
+    replace_by_copy(daemon)
+
+    (daemon.state / "stepd.db-wal").unlink()
+    require_refused(daemon, ["commits are missing"], "--moved")
+
+    for name in ("stepd.db", "stepd.db-wal"):
+        shutil.copy(daemon.place / "original" / name, daemon.state)
+    for file in daemon.state.glob("access.db*"):
+        file.write_bytes(b"")
+    require_refused(daemon, ["access.db: it is empty"], "--moved")
+
+
 @case("D18: a copy with a damaged record is taken over only on request", PLUGINS)
 def _(daemon):
     job, backup = store_with(daemon)
@@ -102,7 +121,7 @@ def _(daemon):
 
     backup.write_bytes(with_sha256(database.replace(b"1250000", b"9250000")))
     require_accepted_with_warning(daemon, "--restore", backup)
-    require_accepted_with_warning(daemon, "--moved")
+    require(run_stepd(daemon, "--moved").returncode == 0, "the restored backup is refused")
 
 
 @case("D18: a dump that was restored in part is not taken over", PLUGINS)
@@ -116,6 +135,8 @@ def _(daemon):
                     stores.postgres_server().url, dump], check=True)
     stores.edit_store(daemon, "DELETE FROM job")
     require_refused(daemon, ["1 jobs are counted, and 0 are there"], "--moved")
+    stores.edit_store(daemon, "DROP INDEX job_key_name")
+    require_refused(daemon, ["the index job_key_name is missing"], "--moved")
 
     stores.restore(daemon, dump)
 

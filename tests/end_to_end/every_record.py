@@ -74,4 +74,6 @@ def finish(daemon, jobs):
     for job in jobs:
         wait_for_state(daemon, job, "succeeded")
     require(instances.reply(daemon, "lamp") == 4, "the stored reply has changed")
-    require(run_stepd(daemon, "--doctor", "--deep").returncode == 0, "the doctor finds a fault")
+    daemon.stop()
+    checked = run_stepd(daemon, "--moved")
+    require(checked.returncode == 0 and "damage" not in checked.stderr, checked.stderr)

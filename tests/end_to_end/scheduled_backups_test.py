@@ -17,10 +17,10 @@ BESIDE = "on the same device as the store"
 
 
 @contextlib.contextmanager
-def repeated_backups(daemon, folder):
+def repeated_backups(daemon, folder, every="1s"):
     """Yields a function that returns what the command has said so far."""
     log = daemon.place / "backups.log"
-    command = [daemon.build / "bin/stepctl", "--server", daemon.server, "backup", "--every", "1s",
+    command = [daemon.build / "bin/stepctl", "--server", daemon.server, "backup", "--every", every,
                "--keep", "2", folder]
     with log.open("wb") as output, subprocess.Popen(command, stderr=output) as process:
         try:
@@ -57,6 +57,8 @@ def _(daemon):
         wait_for("two are kept", lambda: len(list(folder.iterdir())) == 2)
 
     require(said().count(BESIDE) == 1, said())
+    with repeated_backups(daemon, folder, "1h") as said:
+        wait_for("a restart keeps the interval", lambda: "the next backup is due in" in said())
     restore(daemon, max(folder.iterdir()))
     daemon.start()
     wait_for_state(daemon, job, "succeeded")

@@ -23,17 +23,32 @@ struct CopyDamage {
   }
 };
 
+/// `examine` returns what is wrong with one file, or throws if it cannot read so far.
+template <class Examine>
+void add_faults_of(std::string_view file, const Examine& examine, CopyDamage& damage) try {
+  for (const std::string& fact : examine()) damage.add(std::string(file) + ": " + fact);
+} catch (const storage::StoreError& error) {
+  if (error.kind != storage::StoreError::Kind::damaged) throw;
+  damage.add(std::string(file) + ": its pages cannot be read");
+}
+
 CopyDamage damaged_pages(const std::filesystem::path& folder, bool is_deep) {
-  CopyDamage damage;
-  try {
-    const storage::GoesOn to_the_end = [] { return true; };
-    for (const std::string& fact : storage::examine_jobs(folder, to_the_end, is_deep).damage) {
-      damage.add(fact);
+  const auto examine_jobs = [&] {
+    auto examined = storage::examine_jobs(
+        folder, [] { return true; }, is_deep);
+    // An older file that was put back in place lacks commits too, and that is intended.
+    const storage::FileFacts file = storage::file_facts(folder);
+    if (is_deep && file.is_copy && !file.is_from_backup && examined.missing.count != 0 &&
+        !examined.missing.noticed_at) {
+      examined.damage.push_back("its last " + std::to_string(examined.missing.count) +
+                                " commits are missing, as if stepd.db-wal was not copied");
     }
-  } catch (const storage::StoreError& error) {
-    if (error.kind != storage::StoreError::Kind::damaged) throw;
-    damage.add("its pages cannot be read");
-  }
+    return examined.damage;
+  };
+  CopyDamage damage;
+  add_faults_of("stepd.db", examine_jobs, damage);
+  add_faults_of(
+      "access.db", [&folder] { return storage::examine_access_file(folder); }, damage);
   return damage;
 }
 
@@ -64,22 +79,31 @@ void refuse_or_log(const std::string& place, const CopyDamage& damage, bool acce
   throw storage::StoreError(
       storage::StoreError::Kind::damaged,
       place + " is damaged, so stepd does not take it over: " + fact +
-          ". Copy or restore it again, or use an earlier backup. If no better copy exists, add "
-          "--accept-damage to --restore and --moved");
+          ". Copy or restore it again, or use an earlier backup. If no better copy exists, try "
+          "--accept-damage with --restore and --moved; stepd can run beside damaged records, but "
+          "seldom on damaged pages");
+}
+
+/// The reader knows only the newest schema, and a check must not migrate the file.
+bool has_readable_records(const std::filesystem::path& folder, bool accepts_damage) {
+  const CopyDamage pages = damaged_pages(folder, true);
+  refuse_or_log("this copy of the store", pages, accepts_damage);
+  return pages.count == 0 && storage::file_facts(folder).has_newest_schema;
 }
 
 }  // namespace
 
+void check_unpacked_backup(const std::filesystem::path& folder, bool accepts_damage) {
+  if (!has_readable_records(folder, accepts_damage)) return;
+  storage::SqliteReader reader(folder, 1, storage::SqliteReader::Source::backup);
+  refuse_or_log("the backup", damaged_records(reader, true), true);
+}
+
 void check_copied_folder(const std::filesystem::path& folder, bool accepts_damage) {
-  const CopyDamage pages = damaged_pages(folder, true);
-  refuse_or_log("this copy of the store", pages, accepts_damage);
-  if (pages.count != 0) return;
-  // The reader knows only the newest schema, and a check must not migrate the file.
-  const storage::FileFacts file = storage::file_facts(folder);
-  if (!file.has_newest_schema) return;
+  if (!has_readable_records(folder, accepts_damage)) return;
+  if (storage::file_facts(folder).is_from_backup) return;
   storage::SqliteReader reader(folder, 1);
-  refuse_or_log("this copy of the store", damaged_records(reader, true),
-                accepts_damage || file.is_from_backup);
+  refuse_or_log("this copy of the store", damaged_records(reader, true), accepts_damage);
 }
 
 void check_restored_database(const std::string& url, bool accepts_damage) {

@@ -8,7 +8,10 @@
 namespace stepd::daemon {
 
 /// Checks the SQLite file's pages and indexes, and the checksums of its records. Damaged records
-/// of a backup are always accepted, because its SHA-256 shows that the original had them too.
+/// are always accepted, because the backup's SHA-256 shows that the original had them too.
+void check_unpacked_backup(const std::filesystem::path& folder, bool accepts_damage);
+
+/// Checks the same, except for the records of a backup, which its restore has checked.
 void check_copied_folder(const std::filesystem::path& folder, bool accepts_damage);
 
 /// Checks that a dump was restored to its end, and the checksums of its records.

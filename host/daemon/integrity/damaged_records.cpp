@@ -106,8 +106,9 @@ class RecordSearch {
 }  // namespace
 
 void find_damaged_definitions(storage::Reader& reader, const OnDamage& found) {
-  using enum engine::DefinitionKind;
-  for (const auto kind : {workflow, subscription, queue, limit, schedule, webhook}) {
+  for (std::size_t number = 0; number < engine::enumerators<engine::DefinitionKind>.size();
+       ++number) {
+    const auto kind = static_cast<engine::DefinitionKind>(number);
     for (const engine::StoredDefinition& row : reader.definitions_of_kind(kind)) {
       if (row.damaged) found(engine::damage_of(row.key));
     }

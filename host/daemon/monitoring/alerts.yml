@@ -241,6 +241,14 @@ groups:
           summary: "a token expires soon, or has just expired: stepctl doctor"
           description: "A token is within 14 days, or a quarter of its life, of its expiry (`stepd_tokens_expiring`). `stepctl doctor` names it; rotate it."
           manual: "docs/operating/access.md#rotating-credentials"
+      - alert: StepdBackupOverdue
+        expr: stepd_problems{kind="backup_overdue"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "a scheduled backup is overdue: stepctl status"
+          description: "A scheduled backup of SQLite is half an interval late. Check the timer or the container that makes them."
+          manual: "docs/operating/backup.md#hourly-backups-to-another-machine"
       - alert: StepdNoBackup
         expr: time() - stepd_backup_last_success_timestamp_seconds > 2 * 86400
         for: 10m

@@ -3,6 +3,7 @@
 #include "host/access/audit.hpp"
 #include "host/daemon/finding_texts.hpp"
 #include "host/text/span.hpp"
+#include "storage/store.hpp"
 
 namespace stepd::daemon {
 namespace {

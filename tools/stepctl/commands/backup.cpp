@@ -155,8 +155,8 @@ fs::path next_backup_in(const fs::path& folder) {
   return folder / ("stepd-" + time + ".backup");
 }
 
-/// Deletes only files whose names differ from the new backup's in nothing but digits.
-void prune_beside(const fs::path& newest, std::size_t keep) {
+/// Returns the files whose names differ from this backup's in nothing but digits, newest first.
+std::vector<fs::path> backups_beside(const fs::path& newest) {
   const auto form_of = [](const fs::path& file) {
     std::string name = file.filename().string();
     std::ranges::replace_if(
@@ -169,6 +169,11 @@ void prune_beside(const fs::path& newest, std::size_t keep) {
       earlier.push_back(file);
   }
   std::ranges::sort(earlier, std::greater{});
+  return earlier;
+}
+
+void prune_beside(const fs::path& newest, std::size_t keep) {
+  const std::vector<fs::path> earlier = backups_beside(newest);
   for (std::size_t at = keep - 1; at < earlier.size(); ++at) fs::remove(earlier[at]);
 }
 
@@ -233,11 +238,23 @@ BackupResult try_backup(const Session& session, const WriteBackup& command,
   }
 }
 
+/// A container that keeps restarting would otherwise replace all kept backups within minutes.
+void wait_until_due(const Session& session, const fs::path& folder, Span every) {
+  const std::vector<fs::path> kept = backups_beside(next_backup_in(folder));
+  if (kept.empty()) return;
+  const auto age = std::chrono::floor<Span>(fs::file_time_type::clock::now() -
+                                            fs::last_write_time(kept.front()));
+  if (age < Span{} || age >= every) return;
+  session.output.note("the next backup is due in " + span_text(every - age) + "\n");
+  std::this_thread::sleep_for(every - age);
+}
+
 ExitCode repeat_backups(const Session& session, const WriteBackup& command) {
   const Span every = command.every.value_or(Span{});
   constexpr Span first_pause = std::chrono::seconds(1);
   constexpr Span pause_max = std::chrono::minutes(5);
   const BackupFolder folder(command.file);
+  wait_until_due(session, command.file, every);
   Span pause = first_pause;
   for (bool is_first = true;;) {
     const auto began = std::chrono::steady_clock::now();
