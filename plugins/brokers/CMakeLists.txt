@@ -19,7 +19,8 @@ endfunction()
 stepd_add_plugin_library(stepd_broker_line line.cpp)
 target_link_libraries(stepd_broker_line PUBLIC stepd_broker_steps OpenSSL::SSL)
 
-stepd_add_broker(rabbitmq LIBRARY PkgConfig::librabbitmq amqp_metadata.cpp rabbitmq.cpp)
+stepd_add_broker(rabbitmq LIBRARY PkgConfig::librabbitmq amqp_metadata.cpp amqp_stream_offset.cpp
+  rabbitmq.cpp)
 stepd_add_broker(redis LIBRARY PkgConfig::hiredis redis.cpp)
 target_link_libraries(stepd_redis PRIVATE stepd_broker_line)
 stepd_add_broker(nats LIBRARY PkgConfig::libnats nats.cpp nats_headers.cpp)

@@ -84,6 +84,17 @@ class AmqpConnection {
     throw BrokerError{trouble, "it does not " + wish + ": " + reason_of(reply)};
   }
 
+  [[nodiscard]] static std::string reason_of(const amqp_rpc_reply_t& reply) {
+    if (reply.reply_type == AMQP_RESPONSE_SERVER_EXCEPTION) return reason_in(reply.reply);
+    return amqp_error_string2(reply.library_error);
+  }
+
+  /// Answers the broker's closing of a channel.
+  void confirm_close(amqp_channel_t closed) const {
+    amqp_channel_close_ok_t answer{};
+    expect_ok(amqp_send_method(get(), closed, AMQP_CHANNEL_CLOSE_OK_METHOD, &answer));
+  }
+
   /// Whether it is there and says nothing, as one does that nobody has asked.
   [[nodiscard]] bool is_quiet() const {
     pollfd end{amqp_get_sockfd(get()), POLLIN, 0};
@@ -96,11 +107,6 @@ class AmqpConnection {
       amqp_destroy_connection(connection);
     }
   };
-
-  [[nodiscard]] static std::string reason_of(const amqp_rpc_reply_t& reply) {
-    if (reply.reply_type == AMQP_RESPONSE_SERVER_EXCEPTION) return reason_in(reply.reply);
-    return amqp_error_string2(reply.library_error);
-  }
 
   void connect(const Url& url, const Patience& patience) const {
     const bool is_secured = url.scheme == "amqps";

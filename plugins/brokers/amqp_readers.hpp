@@ -26,6 +26,7 @@ class AmqpReaders {
   }
 
   [[nodiscard]] bool has_others() { return consumers() > 1U; }
+  [[nodiscard]] const std::string& marker() const { return marker_; }
   /// The broker does not allow the marker queue, so no other connection is seen.
   [[nodiscard]] bool is_refused() const { return is_refused_; }
 
@@ -52,9 +53,7 @@ class AmqpReaders {
     is_refused_ = reply.reply_type == AMQP_RESPONSE_SERVER_EXCEPTION &&
                   reply.reply.id == AMQP_CHANNEL_CLOSE_METHOD;
     if (!is_refused_) return connection_.expect_answer("let stepd use the queue " + marker_);
-    amqp_channel_close_ok_t closed{};
-    AmqpConnection::expect_ok(
-        amqp_send_method(connection_.get(), own_channel, AMQP_CHANNEL_CLOSE_OK_METHOD, &closed));
+    connection_.confirm_close(own_channel);
   }
 
   const AmqpConnection& connection_;

@@ -44,6 +44,7 @@ struct Patience {
   std::chrono::milliseconds answer{10'000};   // for that to all that was sent together
   std::chrono::milliseconds message{10'000};  // for the next one to come
   int stop = -1;  // A driver may give up opening a receiver once this descriptor is readable.
+  std::chrono::sys_seconds opened_at{};  // A receiver without a saved place reads from this time.
 };
 
 using OutgoingHeaders = std::map<std::string, std::string>;
@@ -130,6 +131,7 @@ struct Incoming {
   Order order = Order::kept;
   /// If not empty, this is no message but the report of lost ones, and becomes a dead letter.
   std::string problem{};
+  std::string warning{};  // If not empty, this is logged with the message's id.
   [[nodiscard]] bool is_too_large() const { return bytes > body_bytes_max; }
 };
 

@@ -3,12 +3,14 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <optional>
 #include <utility>
 
 #include "plugins/brokers/amqp_confirmations.hpp"
 #include "plugins/brokers/amqp_connection.hpp"
 #include "plugins/brokers/amqp_metadata.hpp"
 #include "plugins/brokers/amqp_readers.hpp"
+#include "plugins/brokers/amqp_stream_offset.hpp"
 #include "plugins/brokers/names.hpp"
 #include "plugins/brokers/steps.hpp"
 
@@ -189,9 +191,9 @@ class RabbitmqReceiver final : public Receiver {
   RabbitmqReceiver(const Broker& broker, const std::string& queue, const Patience& patience)
       : connection_{broker, patience, 60},
         readers_{connection_, "stepd.readers." + fingerprint({broker.client, broker.name, queue})},
-        queue_{queue} {
-    amqp_basic_qos(connection_.get(), channel, 0, prefetched, 0);
-    connection_.expect_answer("limit what it sends ahead");
+        queue_{queue},
+        first_time_{patience.opened_at} {
+    limit_prefetch();
   }
 
   std::vector<Incoming> take(milliseconds wait, int stop) override {
@@ -219,6 +221,7 @@ class RabbitmqReceiver final : public Receiver {
     if (const std::uint64_t last = std::exchange(last_, 0); last != 0) {
       AmqpConnection::expect_ok(amqp_basic_ack(connection_.get(), channel, last, 1));
     }
+    if (stream_) stream_->save();
   }
 
   /// The broker answers the end of the channel after all that was sent on it. The marker queue's
@@ -245,7 +248,9 @@ class RabbitmqReceiver final : public Receiver {
         amqp_send_method(connection_.get(), channel, AMQP_BASIC_CANCEL_METHOD, &cancel));
     consumer_.clear();
     next_redelivery_ = Order::in_doubt;
-    for (const std::uint64_t tag : deliveries_until_cancelled()) {
+    const std::vector<std::uint64_t> tags = deliveries_until_cancelled();
+    if (stream_) return;  // The next subscription starts behind the last message that was taken.
+    for (const std::uint64_t tag : tags) {
       AmqpConnection::expect_ok(amqp_basic_reject(connection_.get(), channel, tag, 1));
     }
   }
@@ -273,22 +278,42 @@ class RabbitmqReceiver final : public Receiver {
     return has_turn_;
   }
 
-  /// A stream forgets what was confirmed, and would skip all that comes while nobody reads it. It
-  /// is the only type of queue that refuses a priority, of which 0 is the default.
+  void limit_prefetch() {
+    amqp_basic_qos(connection_.get(), channel, 0, prefetched, 0);
+    connection_.expect_answer("limit what it sends ahead");
+  }
+
+  /// A stream is the only type of queue that refuses a priority, of which 0 is the default.
   void consume() {
-    amqp_table_entry_t priority{amqp_cstring_bytes("x-priority"),
-                                {AMQP_FIELD_KIND_I32, {.i32 = 0}}};
-    const auto* answer = amqp_basic_consume(connection_.get(), channel, bytes_of(queue_),
-                                            amqp_empty_bytes, 0, 0, 0, {1, &priority});
-    if (answer != nullptr) consumer_ = text_of(answer->consumer_tag);
+    if (stream_) return subscribe(stream_->argument());
     try {
-      connection_.expect_answer("let stepd read the queue");
+      return subscribe({amqp_cstring_bytes("x-priority"), {AMQP_FIELD_KIND_I32, {.i32 = 0}}});
     } catch (const BrokerError& error) {
       if (!std::string_view{error.what()}.ends_with("rabbit_stream_queue")) throw;
-      throw BrokerError{Trouble::refused,
-                        "the queue is a stream, which would skip the messages that come while "
-                        "stepd is down; bind a quorum or classic queue beside it, and read that"};
     }
+    connection_.confirm_close(channel);
+    amqp_channel_open(connection_.get(), channel);
+    connection_.expect_answer("open a channel");
+    limit_prefetch();
+    subscribe(stream_.emplace(connection_, readers_.marker() + ".offset", first_time_).argument());
+  }
+
+  void subscribe(amqp_table_entry_t argument) {
+    const auto* answer = amqp_basic_consume(connection_.get(), channel, bytes_of(queue_),
+                                            amqp_empty_bytes, 0, 0, 0, {1, &argument});
+    if (answer != nullptr) consumer_ = text_of(answer->consumer_tag);
+    connection_.expect_answer("let stepd read the queue");
+  }
+
+  /// The offset tells a message without an id from all others.
+  void take_from_stream(AmqpStreamOffset& stream, Incoming& message, const amqp_frame_t& head) {
+    const std::uint64_t offset = stream.note_taken(
+        *static_cast<const amqp_basic_properties_t*>(head.payload.properties.decoded));
+    if (message.mark.empty()) message.mark = "offset " + std::to_string(offset);
+    if (!stream.is_refused() || std::exchange(has_warned_, true)) return;
+    message.warning =
+        "the stream's offset is not saved, so messages that come during a restart are skipped; let "
+        "stepd configure, write and read stepd.readers.*";
   }
 
   void skip_until(amqp_method_number_t answer, Clock::time_point until) {
@@ -334,7 +359,9 @@ class RabbitmqReceiver final : public Receiver {
     }
     const auto& delivery = *static_cast<const amqp_basic_deliver_t*>(frame.payload.method.decoded);
     const std::uint64_t tag = delivery.delivery_tag;
-    Incoming message = message_in(delivery, connection_.next_frame(AMQP_FRAME_HEADER));
+    const amqp_frame_t head = connection_.next_frame(AMQP_FRAME_HEADER);
+    Incoming message = message_in(delivery, head);
+    if (stream_) take_from_stream(*stream_, message, head);
     if (readers_.is_refused() && delivery.redelivered != 0) message.order = next_redelivery_;
     next_redelivery_ = delivery.redelivered == 0 ? Order::overtaken : Order::kept;
     for (std::size_t read = 0; read < message.bytes;) {
@@ -345,7 +372,8 @@ class RabbitmqReceiver final : public Receiver {
     }
     connection_.release();
     message.mark = routes_.mark_of(message);
-    if (message.is_too_large()) {
+    if (stream_) message.left_where = "it stays in its stream";
+    if (message.is_too_large() && !stream_) {
       message.left_where = "it is in the dead letter exchange of its queue, if that has one";
       too_large_.push_back(tag);
     } else {
@@ -370,11 +398,14 @@ class RabbitmqReceiver final : public Receiver {
   AmqpConnection connection_;
   AmqpReaders readers_;
   std::string queue_;
+  std::chrono::sys_seconds first_time_;
   Clock::time_point opened_ = Clock::now();
   bool has_waited_ = false;
   bool has_turn_ = false;
   Order next_redelivery_ = Order::in_doubt;  // Only the first of a series is reported.
   std::string consumer_;  // This is the tag of the subscription, and empty during a pause.
+  std::optional<AmqpStreamOffset> stream_;
+  bool has_warned_ = false;
   RecentRoutes routes_;
   std::uint64_t last_ = 0;  // of what is to be confirmed; 0: nothing
   std::vector<std::uint64_t> too_large_;

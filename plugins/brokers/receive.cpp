@@ -90,6 +90,7 @@ class Publisher {
     } else if (message.order == Order::in_doubt) {
       warn("broker messages from this one on may be out of order; " + order_remedy(), id);
     }
+    if (!message.warning.empty()) warn(message.warning, id);
     if (!message.problem.empty()) {
       warn("broker messages are lost: " + message.problem, id);
       return tell_of(message, options);
@@ -297,6 +298,7 @@ class ReceiveCall {
       if (!reception.receiver) {
         Patience patience = brokers_.patience;
         patience.stop = context_.stop_fd();
+        patience.opened_at = std::chrono::floor<std::chrono::seconds>(context_.now());
         reception.receiver = open_in_turn(broker_, 0, [&](const Broker& one) {
           return brokers_.driver.open_receiver(one, asked_.source, patience);
         });

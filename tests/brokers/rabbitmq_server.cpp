@@ -67,6 +67,13 @@ class RabbitmqServer final : public Server {
     client.expect_answer();
     amqp_queue_purge(client.get(), 1, amqp_cstring_bytes(place.c_str()));
   }
+  void make_stream(const std::string& place) const {
+    const Client client{port_};
+    amqp_table_entry_t type{amqp_cstring_bytes("x-queue-type"),
+                            {AMQP_FIELD_KIND_UTF8, {.bytes = amqp_cstring_bytes("stream")}}};
+    amqp_queue_declare(client.get(), 1, amqp_cstring_bytes(place.c_str()), 0, 1, 0, 0, {1, &type});
+    client.expect_answer();
+  }
   void send(const std::string& place, const std::string& body) override {
     const Client client{port_};
     amqp_confirm_select(client.get(), 1);
@@ -142,4 +149,8 @@ class RabbitmqServer final : public Server {
 Server& rabbitmq_server() {
   static RabbitmqServer server;
   return server;
+}
+
+void make_rabbitmq_stream(const std::string& place) {
+  dynamic_cast<RabbitmqServer&>(rabbitmq_server()).make_stream(place);
 }

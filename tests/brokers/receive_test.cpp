@@ -48,6 +48,41 @@ TEST_CASE("what comes from a broker is published and then confirmed there") {
   CHECK(restarted.received() == Bodies{});
 }
 
+TEST_CASE("a RabbitMQ stream is read from its end and then without a gap or a new id") {
+  Server& server = rabbitmq_server();
+  make_rabbitmq_stream("log");
+  const Office office{server, "log"};
+  const auto connect = [&] {
+    const auto now = std::chrono::floor<std::chrono::seconds>(std::chrono::system_clock::now());
+    return server.driver().open_receiver(office.entry, "log", {.opened_at = now});
+  };
+  const auto next = [](brokers::Receiver& receiver) {
+    const std::vector<brokers::Incoming> taken = receiver.take(20s, -1);
+    REQUIRE(taken.size() == 1);
+    return taken.front().body + " at " + taken.front().mark;
+  };
+  const auto restart = [&](std::unique_ptr<brokers::Receiver>& receiver) {
+    receiver->close(std::chrono::steady_clock::now() + 20s);
+    receiver = connect();
+  };
+  auto receiver = connect();
+  CHECK(receiver->take(100ms, -1).empty());
+
+  restart(receiver);
+  server.send("log", "during a restart");
+  CHECK(next(*receiver) == "during a restart at offset 0");
+  server.send("log", "before a pause");
+  receiver->pause();
+  receiver->confirm();
+  CHECK(next(*receiver) == "before a pause at offset 1");
+  restart(receiver);
+  CHECK(next(*receiver) == "before a pause at offset 1");
+  receiver->confirm();
+  restart(receiver);
+  server.send("log", "last");
+  CHECK(next(*receiver) == "last at offset 2");
+}
+
 TEST_CASE("what was not confirmed comes again as the same message where the broker can say so") {
   Server& server = GENERATE(from_range(every_server()))();
   CAPTURE(server.driver().plugin);

@@ -40,6 +40,7 @@ class Server {
 [[nodiscard]] Server& redis_server();
 [[nodiscard]] Server& nats_server();
 [[nodiscard]] Server& mqtt_server();
+void make_rabbitmq_stream(const std::string& place);
 /// All four, for GENERATE.
 using AnyServer = Server& (*)();
 [[nodiscard]] std::vector<AnyServer> every_server();

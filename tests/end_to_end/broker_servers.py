@@ -132,9 +132,12 @@ class Redis:
                               check=True, capture_output=True, text=True).stdout
 
 
+def amqp_frame(kind: int, channel: int, payload: bytes) -> bytes:
+    return struct.pack(">BHI", kind, channel, len(payload)) + payload + b"\xce"
+
+
 def amqp_method(channel, class_id, method_id, arguments=b""):
-    payload = struct.pack(">HH", class_id, method_id) + arguments
-    return struct.pack(">BHI", 1, channel, len(payload)) + payload + b"\xce"
+    return amqp_frame(1, channel, struct.pack(">HH", class_id, method_id) + arguments)
 
 
 class AmqpPeer:

@@ -11,9 +11,9 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 
-from broker_servers import (AmqpPeer, NatsClient, Redis, amqp_method, ask_jetstream, free_ports,
-                            mosquitto, mqtt_send, nats_server, publish, received, require_outcome,
-                            sized, start_with)
+from broker_servers import (AmqpPeer, NatsClient, Redis, amqp_frame, amqp_method, ask_jetstream,
+                            free_ports, mosquitto, mqtt_send, nats_server, publish, received,
+                            require_outcome, sized, start_with)
 from case import case, main, require, require_in, require_sqlite, submit, wait_for, wait_for_state
 from daemon import Daemon
 from postgres import Cluster
@@ -186,20 +186,27 @@ def _(daemon: Daemon) -> None:
     require(stored(daemon) == confirmed, f"{stored(daemon)} are stored, {confirmed} confirmed")
 
 
-@case("a RabbitMQ stream is refused as a source", ("rabbitmq",))
+@case("a RabbitMQ stream is read from its end if its offset may not be saved", ("rabbitmq",))
 def _(daemon: Daemon) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         start_with(daemon, "rabbitmq", f"amqp://127.0.0.1:{server.getsockname()[1]}", "in")
         peer = AmqpPeer(server)
+        peer.readers = 0
         peer.serve_until(60, 10)
         peer.ANSWERS = {}
         require(b"x-priority" in peer.serve_until(*CONSUME), "a stream would accept this")
         peer.close(1, 406, "PRECONDITION_FAILED - invalid arg 'x-priority' for queue 'in' in vhost "
                            "'/' of queue type rabbit_stream_queue")
+        peer.ANSWERS = AmqpPeer.ANSWERS
 
-        job, = daemon.get("/v1/jobs?name=inbox")["jobs"]
-        wait_for("the job says why",
-                 lambda: "the queue is a stream" in json.dumps(daemon.journal(job["id"])))
+        require(b"x-stream-offsetS" + sized(b"next", ">I") in peer.serve_until(*CONSUME), "offset")
+        headers = sized(sized(b"x-stream-offset", ">B") + b"l" + struct.pack(">q", 7), ">I")
+        peer.socket.sendall(amqp_method(1, 60, 60, b"\1c" + struct.pack(">QB", 1, 0) + b"\0\2in")
+                            + amqp_frame(2, 1, struct.pack(">HHQH", 60, 0, 2, 0x2000) + headers)
+                            + amqp_frame(3, 1, b"{}"))
+
+        received(daemon, 1)
+        wait_for("it warns", lambda: "offset is not saved" in daemon.log.read_text())
 
 
 @case("M26: more sources than call slots all listen, and leave the slots free", ("redis", "demo"))
