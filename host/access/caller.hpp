@@ -36,6 +36,7 @@ struct Caller {
   std::string file_token{};  // Its access ends when the token file no longer holds this (X11).
   std::optional<ProxyClaim> claim{};           // Only a user of single sign-on has one.
   std::map<std::string, Role> tenant_roles{};  // In these tenants, that user has more than `role`.
+  int process = 0;  // This is the pid of the Unix socket's peer, if the kernel tells it.
 
   [[nodiscard]] bool is_in_browser() const { return !session.empty() || claim.has_value(); }
   [[nodiscard]] Role role_in(const std::string& tenant) const {

@@ -21,7 +21,8 @@ access::Caller user_at(const Poco::Net::StreamSocket& socket) {
       ::getsockopt(socket.impl()->sockfd(), SOL_SOCKET, SO_PEERCRED, &peer, &length) == 0;
   return {.actor = "uid:" + (told ? std::to_string(peer.uid) : "unknown"),
           .door = "unix",
-          .role = access::Role::administer};
+          .role = access::Role::administer,
+          .process = peer.pid};
 }
 
 /// Empty: none.
@@ -44,7 +45,10 @@ Guard::Guard(access::Access& access, const ListenAddress& address, Carries carri
 
 access::Caller Guard::admit(const Head& head) const {
   if (is_local(head)) {
-    return access::is_shaped_as_token(token_of(head)) ? by_token(head) : local_user_;
+    if (!access::is_shaped_as_token(token_of(head))) return local_user_;
+    access::Caller caller = by_token(head);
+    caller.process = local_user_.process;
+    return caller;
   }
   if (!address_.is_unix()) {
     demand_tls_or_proxy(head);

@@ -166,7 +166,8 @@ void write_hosts(Page& page, const Scope& scope) {
   if (const storage::HostLine* own = host_with(list, host.epoch())) page.sample(own->jobs_held);
 }
 
-void write_workers(Page& page, const std::vector<workers::WorkerLine>& lines) {
+void write_workers(Page& page, const Scope& scope) {
+  const std::vector<workers::WorkerLine> lines = listed_workers(scope);
   using enum workers::WorkerState;
   page.family("workers", "gauge", "Workers of all hosts, by state.");
   for (const workers::WorkerState state : {connected, draining, disconnected}) {
@@ -187,6 +188,9 @@ void write_workers(Page& page, const std::vector<workers::WorkerLine>& lines) {
   page.gauge("worker_calls", "Calls that workers have been sent and have not answered.", calls);
   page.gauge("worker_capacity", "Slots of workers, without those of blocked processes.", capacity);
   page.gauge("worker_suspect_calls", "Calls of steps that may crash or block a worker.", suspects);
+  std::size_t awaited = 0;
+  for (const AwaitedWorker& worker : awaited_workers(silent_calls(scope))) awaited += worker.calls;
+  page.gauge("worker_awaited_calls", "Calls that wait for a worker that is out of reach.", awaited);
 }
 
 /// A job may name any step type, so only the largest backlogs get a label of their own (X27).
@@ -234,7 +238,7 @@ std::optional<Page> recorded_figures(const Scope& scope,
   write_failed_schedule_jobs(page, schedules_with_failed_jobs(scope));
   write_problem_counts(page, scope.settings.upkeep->problems());
   write_hosts(page, scope);
-  write_workers(page, listed_workers(scope));
+  write_workers(page, scope);
   const std::vector<BacklogFigures> backlogs = backlog_figures(scope, loads);
   write_backlogs(page, of_step_types(backlogs));
   write_waiting_times(page, waiting_times(scope, backlogs), queues, limits, now);

@@ -493,6 +493,7 @@ void write_step_type(JsonWriter& json, const engine::StepType& type, Detail deta
     write_span(json, "heartbeat", type.heartbeat);
     write_span(json, "compensate_timeout", type.compensate_timeout);
     if (type.connector) write_span(json, "request_timeout", type.connector->timeout);
+    if (type.outage != engine::Duration{}) write_span(json, "outage", type.outage);
     json.member("probe", type.offers_probe);
     json.member("not_repeatable", type.not_repeatable);
     write_read_only(json, type.read_only);

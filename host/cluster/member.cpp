@@ -4,12 +4,12 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <fstream>
 #include <system_error>
 #include <utility>
 
 #include "host/runtime/crash_mark.hpp"
 #include "host/runtime/store_name.hpp"
+#include "host/system/process_identity.hpp"
 
 namespace stepd::cluster {
 namespace {
@@ -37,8 +37,7 @@ std::string place_of(const std::filesystem::path& state_folder) {
   if (::stat(state_folder.c_str(), &folder) != 0) {
     throw std::system_error(errno, std::generic_category(), state_folder.string());
   }
-  std::string boot;
-  std::ifstream("/proc/sys/kernel/random/boot_id") >> boot;
+  std::string boot = plugin::boot_id();
   if (boot.empty()) boot = std::to_string(runtime::random_store_name().value);
   return boot + "/" + std::to_string(folder.st_dev) + "/" + std::to_string(folder.st_ino);
 }

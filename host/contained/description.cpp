@@ -19,13 +19,13 @@ using std::chrono::milliseconds;
 // Image copies these structs field by field. When one grows, copy the new field, use it in
 // tests/end_to_end/modules/features.cpp, and only then update its number here.
 static_assert(boost::pfr::tuple_size_v<Described> == 4);
-static_assert(boost::pfr::tuple_size_v<engine::StepType> == 26);  // Plugins have no pool.
+static_assert(boost::pfr::tuple_size_v<engine::StepType> == 27);  // Plugins have no pool.
 static_assert(boost::pfr::tuple_size_v<engine::ReadOnly> == 2);
 static_assert(boost::pfr::tuple_size_v<engine::Connector> == 4);  // Only the host sets is_remote.
 static_assert(boost::pfr::tuple_size_v<engine::Hears> == 8);
 static_assert(boost::pfr::tuple_size_v<engine::RetryOverrides> == 5);
 static_assert(boost::pfr::tuple_size_v<stepd_plugin> == 11);
-static_assert(boost::pfr::tuple_size_v<stepd_step> == 32);
+static_assert(boost::pfr::tuple_size_v<stepd_step> == 33);
 static_assert(boost::pfr::tuple_size_v<stepd_hears> == 6);
 static_assert(boost::pfr::tuple_size_v<stepd_retry_policy> == 6);
 
@@ -105,6 +105,7 @@ class Image final {
     step.request_timeout_ms = in_ms(connector.timeout);
     if (connector.is_configurable) step.request_flags |= STEPD_REQUESTS_CONFIGURABLE;
     if (connector.has_barrier) step.request_flags |= STEPD_REQUESTS_BARRIER;
+    step.outage_ms = in_ms(type.outage);
     pointers_.push_back(&step);
   }
 

@@ -12,6 +12,8 @@
 #include <system_error>
 #include <thread>
 
+#include "host/system/process_identity.hpp"
+
 namespace stepd::contained {
 namespace {
 
@@ -49,19 +51,12 @@ std::string line_of(std::string text) {
 
 std::string without_blanks(const std::string& line) { return line.substr(0, line.find(' ')); }
 
-std::string this_boot() {
-  std::ifstream file("/proc/sys/kernel/random/boot_id");
-  std::string id;
-  std::getline(file, id);
-  return id;
-}
-
 }  // namespace
 
 void end_recorded_processes(const fs::path& file) {
   std::ifstream before(file);
   std::string boot;
-  if (!std::getline(before, boot) || without_blanks(boot) != this_boot()) return;
+  if (!std::getline(before, boot) || without_blanks(boot) != plugin::boot_id()) return;
   std::vector<OneProcess> processes;
   for (OneProcess process; before >> process.number >> process.began;) {
     if (process.number > 0) processes.push_back(process);  // A damaged line must not match all.
@@ -79,7 +74,7 @@ ProcessRecord::ProcessRecord(const fs::path& file)
     throw std::system_error(errno, std::generic_category(), "cannot open " + name_);
   }
   end_recorded_processes(file);
-  std::string whole = line_of(this_boot());
+  std::string whole = line_of(plugin::boot_id());
   while (whole.size() < (1 + lines_at_first) * line_bytes) whole += line_of({});
   require_written(0, whole);
   // What is longer has been ended as well.

@@ -162,7 +162,8 @@ class Daemon {
                    job_folders_}),
         problems_({current_config_, host_, storage.survey(), storage.access(), webhooks_.webhooks(),
                    workers_, [this] { return are_all_hosts_draining(); }}),
-        reports_({member_.get(), host_, progress_, webhooks_.webhooks(), job_logs_.signals()}),
+        reports_(
+            {member_.get(), host_, progress_, webhooks_.webhooks(), job_logs_.signals(), workers_}),
         upkeep_({current_config_, reloader_, host_, retention_, storage.access(), spans_,
                  connections_, problems_, job_folders_, certificate_.get()}),
         server_(host_, access_, server_settings()) {

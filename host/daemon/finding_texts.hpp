@@ -147,6 +147,16 @@ inline constexpr FindingText worker_missing{
 inline constexpr FindingText worker_resting{
     "worker_resting", warning, "worker {worker} keeps failing {type}, and gets only trial calls",
     "repair or drain it; its next success ends this; its failed jobs are in: stepctl worker list"};
+inline constexpr FindingText worker_awaited{
+    "worker_awaited", warning,
+    "worker {worker} is out of reach, and its calls ({calls}) are repeated by {until}",
+    "if it is dead, end the wait: stepctl worker bury {worker}"};
+inline constexpr FindingText unknown_workers_awaited{
+    "unknown_workers_awaited", warning,
+    "workers have not returned since their host ended, and their calls ({calls}) are repeated by "
+    "{until}",
+    "if all workers that stepctl worker list lacks are dead, end the wait: stepctl worker bury "
+    "unknown"};
 inline constexpr FindingText worker_refuses_plugin{
     "worker_refuses_plugin", warning, "worker {worker} refuses {file}: {reason}",
     "replace or remove the file; an earlier build of it keeps serving; see: stepctl worker list"};

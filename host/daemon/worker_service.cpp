@@ -38,6 +38,7 @@ workers::Settings WorkerService::settings_of(const Config& config) {
   settings.host_name = config.store.host_name;
   settings.shares_work = [this] { return member_->shares_work(); };
   settings.ask_for_jobs = [this](auto wanted) { member_->ask_for_jobs(std::move(wanted)); };
+  settings.on_session_left = [this](const auto& left) { reports_.add(left, host_.now().wall); };
   settings.on_lines = [this](const std::vector<workers::WorkerLine>& lines) {
     member_->catalogues().offer_workers(workers::encode_lines(lines));
   };
@@ -58,6 +59,7 @@ void WorkerService::open() {
   state_ = workers::HostState::serving;
   if (member_ == nullptr) return;
   drains_reader_.start([this] {
+    reports_.set_own(hub_.silent_calls(), host_.now().wall);
     try {
       follow_drains();
       return drains_read_every;
@@ -84,6 +86,26 @@ std::string WorkerService::worker_of(const engine::CallId& call) const {
     if (std::ranges::count(line.running, call, &workers::RunningCall::id) != 0) return line.name;
   }
   return {};
+}
+
+workers::SilentCalls WorkerService::silent_calls() {
+  if (member_ == nullptr) return hub_.silent_calls();
+  return reports_.completed(hub_.silent_calls(), member_->other_hosts());
+}
+
+void WorkerService::bury(std::vector<engine::CallId> calls) {
+  if (member_ != nullptr) reports_.add_buried(calls);
+  hub_.bury(std::move(calls));
+}
+
+std::string WorkerService::take_report(bool everything) {
+  return reports_.take(member_->membership().epoch, everything);
+}
+
+void WorkerService::take_in_report(std::string_view report) {
+  WorkerReports::News news = reports_.read(report);
+  for (engine::SessionLeft& left : news.left) host_.tell_engine(std::move(left));
+  if (!news.buried.empty()) hub_.bury(std::move(news.buried));
 }
 
 void WorkerService::drain() {

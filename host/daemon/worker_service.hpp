@@ -10,6 +10,7 @@
 #include "host/cluster/member.hpp"
 #include "host/daemon/config.hpp"
 #include "host/daemon/functions/function_registry.hpp"
+#include "host/daemon/worker_reports.hpp"
 #include "host/workers/worker_hub.hpp"
 
 namespace stepd::daemon {
@@ -39,7 +40,12 @@ class WorkerService final : public workers::Workers {
   [[nodiscard]] std::vector<workers::WorkerLine> list() const override;
   [[nodiscard]] std::string worker_of(const engine::CallId& call) const override;
   void follow_drains() override;
-  [[nodiscard]] workers::SilentCalls silent_calls() override { return hub_.silent_calls(); }
+  [[nodiscard]] workers::SilentCalls silent_calls() override;
+  void bury(std::vector<engine::CallId> calls) override;
+
+  /// These two carry WorkerReports between the hosts of a shared store.
+  [[nodiscard]] std::string take_report(bool everything);
+  void take_in_report(std::string_view report);
 
  private:
   [[nodiscard]] workers::Settings settings_of(const Config& config);
@@ -58,11 +64,12 @@ class WorkerService final : public workers::Workers {
   std::shared_ptr<const engine::Catalogue> merged_;  // The host shares it.
 
   FunctionRegistry functions_;
+  WorkerReports reports_;
   workers::WorkerHub hub_;
 
   std::mutex drains_mutex_;  // It guards the next, and keeps the readings in their order.
   std::optional<std::uint64_t> drains_revision_;
-  cluster::PeriodicThread drains_reader_;  // It runs only on a shared store.
+  cluster::PeriodicThread drains_reader_;  // It runs only on a shared store, and fills `reports_`.
 };
 
 }  // namespace stepd::daemon

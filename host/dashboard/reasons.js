@@ -16,8 +16,10 @@ function withoutRequest({ message, next }) {
   return at < 0 ? message : message.slice(0, at);
 }
 
-/** A link to the queue, limit or schedule that the reason's next request is about. */
+/** A link to the queue, limit, schedule or worker that the reason's next request is about. */
 function gateLink({ next }) {
+  if (next?.[0]?.endsWith(":bury"))
+    return [" → ", make("a", { href: "/workers" }, say("nav.workers"))];
   const [, kind, name] = / \/v1\/(queue|limit|schedule)s\/([^?:]+)/.exec(next?.[0]) ?? [];
   return kind && [" → ", definitionLink(kind, name)];
 }
@@ -27,7 +29,8 @@ function sentence(reason, job, step) {
   const races = step?.flow?.[step.condition?.branch ?? 0].body.race;
   const code = races && reason.code === "waiting_for_body" ? "waiting_for_winner" : reason.code;
   const key = awaitsOperations ? "why.waiting_for_operations" : `why.${code}`;
-  if (!knows(key) || reason.child || (step?.flow && reason.code === "running")) {
+  const awaitsLease = reason.until && ["running", "stopping"].includes(reason.code);
+  if (!knows(key) || reason.child || awaitsLease || (step?.flow && reason.code === "running")) {
     return make("span", { lang: "en" }, folded(withoutRequest(reason)));
   }
   return folded(say(key, { type: step?.type, key: step?.waits_for, call: step?.calls,

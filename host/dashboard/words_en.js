@@ -452,6 +452,10 @@ export default {
   "workers.step": "Step", "workers.code": "Error", "workers.failed": "Failed",
   "workers.resting": "It keeps failing {types}, and gets only trial calls.",
   "workers.absent": "{name} is drained and not connected.",
+  "workers.awaited": "Out of reach", "workers.awaited_calls": "Calls",
+  "workers.repeated": "Repeated", "workers.unknown": "workers whose host has ended",
+  "worker_does.bury": "Its calls count as lost, and are repeated at once. Do this only if the " +
+    "worker is dead, or the calls may overlap.",
   "worker_does.drain": "The worker finishes its running calls and gets no new ones, also after " +
     "a restart.",
   "worker_does.resume": "The worker takes calls again.", "step.worker": "on {name}",

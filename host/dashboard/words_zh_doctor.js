@@ -76,6 +76,11 @@ export default {
     "安装提供它的插件、启动其 Worker 或步骤服务器，或取消这些任务；示例：stepctl --tenant {tenant} job why {job}",
   "finding.worker_resting": "Worker {worker} 的 {type} 调用连续失败，现在只会收到试探调用",
   "remedy.worker_resting": "请修复或排空它；下一次调用成功后此提示消失；失败的任务见：stepctl worker list",
+  "finding.worker_awaited": "Worker {worker} 已失联，其 {calls} 个调用最迟在 {until} 重新执行",
+  "remedy.worker_awaited": "若它已终止，可结束等待：stepctl worker bury {worker}",
+  "finding.unknown_workers_awaited": "有 Worker 在其宿主结束后未返回，其 {calls} 个调用最迟在 {until} 重新执行",
+  "remedy.unknown_workers_awaited": "若 stepctl worker list 中缺少的 Worker 均已终止，可结束等待：" +
+    "stepctl worker bury unknown",
   "finding.worker_refuses_plugin": "Worker {worker} 拒绝加载 {file}：{reason}",
   "remedy.worker_refuses_plugin": "请替换或删除该文件；之前的构建会继续服务；参见：stepctl worker list",
   "finding.worker_missing": "有任务在等待提供步骤类型 {needs} 的 Worker（租户 {tenant}）",

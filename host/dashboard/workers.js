@@ -22,6 +22,7 @@ import { askAboutDefinition, verbButton } from "./verb_dialog.js";
  * @typedef {import("./definitions.js").PageContext} PageContext
  * @typedef {{type: string, label?: string, waits_for: string, jobs: number,
  *   oldest_created_at: ?string}} Backlog
+ * @typedef {{name: string, calls: number, until: string}} Awaited
  */
 
 /** @type {Object<string, string>} Workers, pools and backlogs borrow the marks of these states. */
@@ -118,6 +119,20 @@ function absentDrains(drained, all, page) {
     make("p", {}, say("workers.absent", { name }), " ", drainButton(name, true, page)));
 }
 
+/** @param {Awaited[]} rows @param {PageContext} page */
+function awaitedSection(rows, page) {
+  /** @param {Awaited} worker */
+  const buryButton = ({ name }) => verbButton("definition_verb", "bury",
+    hasRole("administer") ? null : "no.role",
+    () => askAboutDefinition("worker", "bury", name, page));
+  return rows.length > 0 && make("section", { id: "awaited" },
+    make("h2", {}, say("workers.awaited")),
+    dataTable({ rows, words: "workers", idOf: ({ name }) => name, columns: [
+      ["name", "name", ({ name }) => (name === "unknown" ? say("workers.unknown") : name)],
+      ["awaited_calls", "n", ({ calls }) => number(calls)],
+      ["repeated", "n", ({ until }) => distance(until)], ["", "act", buryButton]] }));
+}
+
 /** @param {Capacity[]} rows @param {Set<string>} functions */
 function poolTable(rows, functions) {
   return dataTable({ rows, words: "workers", idOf: ({ pool }) => pool,
@@ -147,13 +162,14 @@ export function workers(page) {
     title: () => say("nav.workers"),
     every: () => 2000,
     load: () => Promise.all([read("/v1/workers"), readFunctions()]),
-    /** @param {[{workers: Worker[], drained: string[], pools: Capacity[], backlogs: Backlog[]},
-     *   Set<string>]} given */
-    draw: ([{ workers: all, drained, pools, backlogs }, functions]) => [
+    /** @param {[{workers: Worker[], drained: string[], pools: Capacity[], backlogs: Backlog[],
+     *   awaited: Awaited[]}, Set<string>]} given */
+    draw: ([{ workers: all, drained, pools, backlogs, awaited }, functions]) => [
       make("h1", {}, say("nav.workers")),
       make("section", { id: "workers" },
         all.length === 0 ? emptyNote(say("workers.none")) : workerTable(all, page),
         absentDrains(drained, all, page)),
+      awaitedSection(awaited, page),
       pools.length > 0 && make("section", { id: "pools" },
         make("h2", {}, say("workers.pools")), poolTable(pools, functions)),
       make("section", { id: "backlogs" }, make("h2", {}, say("workers.backlogs")),

@@ -264,6 +264,8 @@ bool JobReader::take_of_step(JobReader& reader, StepDefinition& step, std::strin
     if (sent.kind() != Kind::object) step.timeout = reader.span(sent);
   } else if (name == "heartbeat") {
     step.heartbeat = reader.span(sent);
+  } else if (name == "outage") {
+    step.outage = reader.span(sent);
   } else if (name == "compensate_timeout") {
     step.compensate_timeout = reader.span(sent);
   } else if (name == "runs_on") {

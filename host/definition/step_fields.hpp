@@ -20,8 +20,8 @@ constexpr FieldNames<(counts + ...)> joined_names(const FieldNames<counts>&... l
 }
 
 /// They apply to the calls of one step type. `timeout` and `runs_on` also apply to other bodies.
-inline constexpr FieldNames<5> step_type_fields{"retry", "compensate_retry", "heartbeat",
-                                                "compensate_timeout", "compensate"};
+inline constexpr FieldNames<6> step_type_fields{
+    "retry", "compensate_retry", "heartbeat", "compensate_timeout", "compensate", "outage"};
 inline constexpr auto call_fields =
     joined_names(FieldNames<1>{"timeout"}, step_type_fields, FieldNames<1>{"runs_on"});
 inline constexpr FieldNames<6> nested_body_fields{"steps",  "workflow", "fail",

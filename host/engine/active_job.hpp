@@ -234,7 +234,7 @@ class ActiveJob {
 
   /// The record says since when it waits: the span goes on from there.
   void was_set_aside(TimePoint due, Duration wait) {
-    if (wait > Duration::zero()) set_aside_ = Due{due, wait};
+    set_aside_ = wait > Duration::zero() ? std::optional(Due{due, wait}) : std::nullopt;
   }
 
   /// The length of the wait that ends first; zero: it is none, or it ends by the wall clock alone.

@@ -27,7 +27,7 @@ void Engine::State::free_slot(const CallTrack& track, bool has_answered) {
   if (track.worker_slot.type != nullptr) workers.give_back(track.worker_slot);
   if (!track.is_on_worker()) lanes.give_back(track.tenant->lane_share(track.is_own), track.quick);
   if (track.adds_slot) lanes.remove_slot();
-  if (!track.is_detached && tenants.quotas()) update_at_quota(*track.tenant);
+  if (!track.detached() && tenants.quotas()) update_at_quota(*track.tenant);
   if (!track.asks.empty()) checks.over(track.asks, has_answered);
 }
 

@@ -201,6 +201,8 @@ struct PoolSlots {
   bool is_for_turns = false;     // A pool has a second entry if turns have their own slots (U11).
   bool has_call_leases = false;  // A worker of the pool gives each call a lease of its own (U15).
   std::vector<WatchedSlots> watched{};  // These are part of `slots`, and are sorted.
+  /// This is the sum of the shares of the sessions that may get a call that starts now (U24).
+  std::optional<std::uint32_t> roster{};
   friend bool operator==(const PoolSlots&, const PoolSlots&) = default;
 };
 
@@ -210,7 +212,7 @@ struct SlotsChanged {
 };
 
 /// A worker says that it has this call of an earlier host (U12). If that is so, a StartCall with
-/// `is_adopted` follows. Then comes an AnswerBlob, which is `fenced` if another host has the job.
+/// `is_adopted` follows. Then comes an AnswerAdoption.
 struct CallNamed {
   CallId call{};
   ReplyToken reply{};
@@ -230,6 +232,19 @@ struct JobsWanted {
   std::vector<JobId> jobs{};
 };
 
+/// An operator says that the workers of these calls are dead. Detached ones are lost now (U25).
+struct CallsBuried {
+  std::vector<CallId> calls{};
+};
+
+/// A worker has left a session for good, and has named all calls that it had in it (U24).
+struct SessionLeft {
+  std::uint64_t run = 0;  // The sessions of one run of a host have this in common.
+  ModuleHash pool{};
+  std::uint32_t share = 0;  // See `PoolSlots::roster`.
+  std::vector<CallId> named{};
+};
+
 /// Replaces the quotas of all tenants. Running calls go on (Q12).
 struct QuotasChanged {
   Quotas quotas{};
@@ -240,7 +255,7 @@ using Event =
                  JobLoaded, WaitsMoved, CatalogueChanged, ShutdownAsked, ImportAsked, EventSent,
                  Mail, MessageSent, LetterAsked, SubscriptionAsked, DefinitionsAsked, FiringAsked,
                  SettingsChanged, HostsChanged, BodiesStarted, SlotsChanged, TrialAsked,
-                 QuotasChanged, CallNamed, CallsKept, JobsWanted>;
+                 QuotasChanged, CallNamed, CallsKept, JobsWanted, CallsBuried, SessionLeft>;
 
 // Effects -----------------------------------------------------------------------------------------
 
@@ -268,6 +283,12 @@ struct AnswerBlob {
   CallId call{};
   ReplyToken reply{};
   BlobStatus status = BlobStatus::stored;
+};
+/// Says whether another host holds the job of a call that a worker has named.
+enum class Holder : std::uint8_t { no_other_host, other_host };
+struct AnswerAdoption {
+  ReplyToken reply{};
+  Holder holder = Holder::no_other_host;
 };
 /// Answers the sender of `Turn::postings[posting]` with what the store said of it, or why nothing
 /// was recorded.
@@ -297,8 +318,9 @@ struct JobSettled {
   Duration took{};
 };
 
-using EffectAction = std::variant<StartCall, StopCall, AnswerSubmit, AnswerVerb, AnswerBlob,
-                                  AnswerEvent, AnswerDerived, TellTrouble, TellSpan, JobSettled>;
+using EffectAction =
+    std::variant<StartCall, StopCall, AnswerSubmit, AnswerVerb, AnswerBlob, AnswerEvent,
+                 AnswerDerived, TellTrouble, TellSpan, JobSettled, AnswerAdoption>;
 
 /// An effect, and the record it must not precede.
 struct CommitEffect {
@@ -393,8 +415,15 @@ struct JobsInMemory {
   std::optional<TimePoint> over_quota_since{};  // The same for a step that waits for a quota.
 };
 
-/// The calls on workers whose end is not on disk yet. One that no session has is lost at its time.
-using OpenWorkerCalls = std::map<CallId, std::optional<TimePoint>>;
+/// A call that may be running out of reach, so that its job waits for the end of its lease.
+struct LeaseWait {
+  TimePoint since{};
+  TimePoint until{};
+  bool is_of_host = false;  // It ran in a host that has ended, and not on a worker (N6).
+};
+
+/// The calls on workers whose end is not on disk yet. One that no session has comes with its wait.
+using OpenWorkerCalls = std::map<CallId, std::optional<LeaseWait>>;
 
 class Engine {
  public:

@@ -44,7 +44,7 @@ void Engine::State::remove_job(ActiveJob& active) {
 void Engine::State::weigh(ActiveJob& active) {
   std::size_t bytes = std::min(active.size.bytes(), window.bytes_max() / 4);
   const auto has_slot = [](const CallTable::Call& call) {
-    return !call.track.over && !call.track.quick;
+    return !call.track.is_over() && !call.track.quick;
   };
   // The bytes of a small job in the window never bind, which spares the lookup.
   const bool is_outside = active.worker_use.is_outside_window;

@@ -81,15 +81,15 @@ void Engine::State::on(VerbRequested& event) {
 
 void Engine::State::on(CallReported& event) {
   CallTrack* track = calls.find(event.call);
-  if (!track || std::exchange(track->over, true)) return;
+  if (!track || track->is_over()) return;
   if (track->worker_slot.type != nullptr) {
     const bool is_returned = event.outcome.kind == OutcomeKind::not_started;
-    if (is_returned && event.outcome.error.code == call_detached_code)
-      return detach(event.call, *track);
+    if (is_returned && event.outcome.error.code == call_detached_code) return detach(event, *track);
     workers.measure(track->worker_slot, event, now.steady);
   }
   const bool ran_here = !track->is_on_worker();
   free_slot(*track, event.outcome.kind == OutcomeKind::succeeded);
+  track->state = FinishedCall{};
   if (ran_here && !track->quick && !track->adds_slot)
     window.note_slow_call_ended(event.took, now.steady);
   if (held.contains(event.call.job) && !has_call_alive(event.call.job)) held.erase(event.call.job);
@@ -119,7 +119,7 @@ void Engine::State::on(CallOverran& event) {
 void Engine::State::on(BlobOffered& event) {
   ActiveJob* active = find(event.call.job);
   const CallTrack* track = calls.find(event.call);
-  const bool is_alive = active && track && !track->over;
+  const bool is_alive = active && track && !track->is_over();
   if (!is_alive || (!event.spawns.empty() && !may_start_jobs(active->state(), *track))) {
     effects.push_back({.action = AnswerBlob{event.call, event.reply, BlobStatus::fenced}});
     return;
@@ -194,7 +194,7 @@ void Engine::State::on(WaitsMoved&) {
 void Engine::State::on(EventSent& event) {
   if (event.by) {
     const CallTrack* track = calls.find(*event.by);
-    if (!track || track->over) {
+    if (!track || track->is_over()) {
       effects.push_back({.action = AnswerEvent{event.reply, std::nullopt, {}}});
       return;
     }
@@ -451,7 +451,7 @@ void Engine::State::park_refused(ActiveJob& active) {
   take(active, RecordRefused{});
   const JobId id = active.state().id;
   for (const auto& [number, track] : calls.of(id)) {
-    if (track.over) continue;
+    if (track.is_over()) continue;
     held.insert(id);
     effects.push_back({.action = StopCall{{id, number}, StopCause::abandon}});
   }
@@ -459,7 +459,7 @@ void Engine::State::park_refused(ActiveJob& active) {
 
 bool Engine::State::has_call_alive(JobId id) const {
   return std::ranges::any_of(calls.of(id),
-                             [](const CallTable::Call& call) { return !call.track.over; });
+                             [](const CallTable::Call& call) { return !call.track.is_over(); });
 }
 
 std::optional<LoadedJob> Engine::State::take_in(LoadedJob loaded) {
@@ -478,13 +478,13 @@ std::optional<LoadedJob> Engine::State::take_in(LoadedJob loaded) {
   const JobSize size(*folded, loaded);
   ActiveJob& active = add_job(*std::move(folded), size);
   active.trim() = std::move(trim);
+  Due aside;
   if (loaded.head.due) {
-    TimePoint due = *loaded.head.due;
-    for (const Duration leap : moves) {
-      due = end_after_leap(due, loaded.head.wait, leap, now.wall);
-    }
-    active.was_set_aside(due, loaded.head.wait);
+    aside = {*loaded.head.due, loaded.head.wait};
+    for (const Duration leap : moves)
+      aside.at = end_after_leap(aside.at, aside.span, leap, now.wall);
   }
+  active.was_set_aside(aside.at, aside.span);
   active.worker_use.was_handed_over = catalogue->has_other_hosts && has_ready_retry(active.state());
   active.head_on_record = std::move(loaded.head);
   active.permits.load(loaded.mail.permits);
@@ -494,7 +494,7 @@ std::optional<LoadedJob> Engine::State::take_in(LoadedJob loaded) {
   set_ancestors(active, std::move(loaded.mail.ancestors));
   // First of all: the store gave them before anything else could end those waits (E5).
   for (GivenEvent& post : std::exchange(loaded.mail.posts, {})) give(active, std::move(post));
-  inherit_calls(active);
+  inherit_calls(active, aside);
   HostGone gone;
   for (const CallTable::Call& call : calls.of(id)) gone.alive.insert(call.number);
   for (const CallId& call : settings.crashed) {

@@ -33,19 +33,19 @@ void complete_turn(CallRequest& turn, const JobState& job, const Catalogue& cata
   turn.may_linger = expects_pools && may_linger(job.steps[turn.step_index]);
 }
 
-WorkerCall worker_call(const JobState& job, const CallStarted& started,
-                       const WorkerSlots::Slot& slot, const WorkerSlots& workers,
-                       const EngineSettings& settings) {
-  WorkerCall call{settings.worker_lease, settings.session_token, slot.is_suspect};
-  if (workers.has_call_leases(slot.pool)) call.lease = call_lease(job, started, settings);
-  return call;
+WorkerCall worker_call(const JobState& job, const CallStarted& started, const StepType& pool,
+                       const PoolSlots& offered, const EngineSettings& settings) {
+  return {.lease = offered.has_call_leases ? call_lease(job, started, pool, settings)
+                                           : settings.worker_lease,
+          .session_token = offered.roster.value_or(settings.session_token)};
 }
 
 /// A host that has a store to itself has no lease that a call could outlast (N4).
 WorkerCall host_call(const JobState& job, const CallStarted& call, const Catalogue& catalogue,
                      const EngineSettings& settings) {
   if (!settings.host_number) return {};
-  const Duration extension = lease_extension(job, call, catalogue, settings);
+  const Duration extension =
+      lease_extension(job, call, *build_for(job, call.step, catalogue), settings);
   return {.lease = extension, .session_token = extension == Duration{} ? 0 : settings.place_token};
 }
 
@@ -55,15 +55,26 @@ TimePoint call_deadline(const JobState& job, TimePoint end, TimePoint now) {
 
 /// A worker is told of the step's own `compensate`, which must not overtake the step's requests.
 void complete_for_worker(CallRequest& call, const JobState& job, const EngineSettings& settings) {
-  call.session_token = settings.session_token;
-  const Duration lease = job.steps[call.step_index].worker.lease;
-  if (lease > settings.worker_lease) call.worker_lease = lease;
+  const WorkerCall& recorded = job.steps[call.step_index].worker;
+  call.session_token = recorded.session_token;
+  if (recorded.lease > settings.worker_lease) call.worker_lease = recorded.lease;
   call.has_compensation = static_cast<bool>(job.definition->steps[call.step_index].compensation);
   const auto& enclosure = job.definition->enclosure;
   call.precedes_cleanup = finally_of(*job.definition) || (enclosure && enclosure->precedes_finally);
   call.first_job = job.definition->first_id;
   call.is_last_attempt = call.attempts_max != 0 && call.attempt >= call.attempts_max &&
                          !is_retried_past_limit(job, call.step_index);
+}
+
+/// Says whether the job may be released although this step is in a call (U17, U26).
+bool passes_with_call(const ActiveJob& active, StepIndex step, const CallTable& calls,
+                      bool is_ending) {
+  const JobState& job = active.state();
+  const auto is_it = [&](const CallTable::Call& call) {
+    return call.number == job.steps[step].last_call && call.track.detached();
+  };
+  return (active.worker_use.is_wanted || (is_ending && calls.last_lease_end(job.id))) &&
+         std::ranges::any_of(calls.of(job.id), is_it);
 }
 
 bool begins_backoff(const Entry& entry) {
@@ -157,8 +168,10 @@ void Engine::State::follow_up(ActiveJob& active) {
   if (!active.permits.empty()) return_permits(active);
   if (active.state().gate) pass_gates(active);
   if (!foreign_targets.empty() || active.hand_over) plan_hand_over(active);
-  if (active.worker_use.reserved_until != SteadyPoint{} && !has_detached_call(active.state().id))
+  if (active.worker_use.reserved_until != SteadyPoint{} && !calls.has_detached(active.state().id))
     end_reservation(active);
+  if (ending && calls.last_lease_end(active.state().id) && !std::exchange(active.is_surplus, true))
+    withdraw_steps(active);
   if ((is_source(active.state()) && call_source(active)) || ending || draining) return;
   if (semaphores.has_damaged_limit()) park_at_damaged_limits(active);
   if (active.is_over_quota && join_quota_backlog(active)) return;
@@ -228,14 +241,16 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   const ModuleHash last_build = job.steps[step].module;
   Entries entries = start(job, step, rulebook(), pool);
   if (auto* call = std::get_if<CallStarted>(&entries.back())) {
-    call->worker = pool != nullptr ? worker_call(job, *call, slot, workers, settings)
-                                   : host_call(job, *call, *catalogue, settings);
+    call->worker = pool != nullptr
+                       ? worker_call(job, *call, *pool, workers.offered(slot.pool), settings)
+                       : host_call(job, *call, *catalogue, settings);
+    call->worker.is_suspect = slot.is_suspect;
   }
   active.write(std::move(entries), now.wall);
   if (active.hand_over) active.hand_over->last_calls.erase(step);
   if (!std::holds_alternative<Running>(job.steps[step].condition)) return follow_up(active);
   const auto is_beside = [step](const CallTable::Call& call) {
-    return call.track.step == step && !call.track.over;
+    return call.track.step == step && !call.track.is_over();
   };
   assert_that(std::ranges::none_of(calls.of(job.id), is_beside), job.id,
               "a step is not called while one of its calls runs");
@@ -321,7 +336,7 @@ void Engine::State::record(ActiveJob& active) {
     head.due = std::min(now.wall, active.head_on_record.due.value_or(now.wall));
   }
   if (release && active.hand_over) head.target = active.hand_over->target;
-  if (release && active.worker_use.is_wanted) pass_on(active, head);
+  if (release && (active.worker_use.is_wanted || ending)) pass_on(active, head);
   record_doubts(active, semaphores);
   for (const Entry& entry : active.draft().entries) {
     add_stop(active, entry);
@@ -536,7 +551,7 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   }
   if (!is_handed_over(active) && has_conditions_left(job)) return false;
   for (const StepIndex step : job.progress.active) {
-    if (is_in_call(job.steps[step]) && !passes_with_call(active, step)) return false;
+    if (is_in_call(job.steps[step]) && !passes_with_call(active, step, calls, ending)) return false;
     if (std::holds_alternative<Ready>(job.steps[step].condition) && is_called_here(active, step) &&
         obstacle(job, step, *catalogue) == Obstacle::none && !active.permits.waits(step)) {
       return false;

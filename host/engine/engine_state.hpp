@@ -18,6 +18,7 @@
 #include "host/engine/engine.hpp"
 #include "host/engine/free_queues.hpp"
 #include "host/engine/job_window.hpp"
+#include "host/engine/left_sessions.hpp"
 #include "host/engine/queues_and_limits.hpp"
 #include "host/engine/quota_backlog.hpp"
 #include "host/engine/subscribers.hpp"
@@ -73,6 +74,8 @@ struct Engine::State {
   void on(CallNamed& event);
   void on(CallsKept& event);
   void on(JobsWanted& event);
+  void on(CallsBuried& event);
+  void on(SessionLeft& event);
   void on(QuotasChanged& event);
 
   // What events come down to ----------------------------------------------------------------------
@@ -238,15 +241,13 @@ struct Engine::State {
 
   // Calls that outlive their host (engine_adoption.cpp)
   /// Counts the calls that may have outlived the job's last host as running until their lease ends.
-  void inherit_calls(ActiveJob& active);
+  /// `passed_on` is the due time and the wait of the job's head; see `pass_on`.
+  void inherit_calls(ActiveJob& active, const Due& passed_on);
   void adopt(ActiveJob* active, const CallNamed& named, bool is_held_elsewhere);
-  void detach(const CallId& call, CallTrack& track);
+  void detach(const CallReported& report, CallTrack& track);
   void reserve(ActiveJob& active);
   void end_reservation(ActiveJob& active);
-  [[nodiscard]] bool has_detached_call(JobId id) const;
-  /// Says whether the job may be released although this step is in a call.
-  [[nodiscard]] bool passes_with_call(const ActiveJob& active, StepIndex step) const;
-  /// Forgets the calls of a wanted job as it is released, and gives its worker time to return.
+  /// Forgets the detached calls of a job as it is released, and says how long they may run.
   void pass_on(const ActiveJob& active, JobHead& head);
   void fire_adoption_timers();
 
@@ -362,7 +363,7 @@ struct Engine::State {
   template <typename Condition>
   void drop(JobId id, const Condition& condition) {
     for (const CallTable::Call& call : calls.of(id)) {
-      if (condition(call) && !call.track.over) free_slot(call.track, true);
+      if (condition(call) && !call.track.is_over()) free_slot(call.track, true);
     }
     calls.erase_if(id, condition);
   }
@@ -434,7 +435,8 @@ struct Engine::State {
   WorkerSlots workers;
   std::optional<SteadyPoint> lines_check_at;  // Stalled steps then return to their backlogs.
   std::multimap<SteadyPoint, CallId> inherited_calls;  // Each is lost then, unless it is adopted.
-  std::multimap<SteadyPoint, JobId> reservations;      // See `WorkerUse::reserved_until`.
+  LeftSessions left_sessions;
+  std::multimap<SteadyPoint, JobId> reservations;  // See `WorkerUse::reserved_until`.
   CheckPace checks;
   JobTimers timers;
   std::map<JobId, std::vector<Event>> deferred;  // events for jobs that are not here just now

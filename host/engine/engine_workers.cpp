@@ -133,7 +133,7 @@ void Engine::State::update_window(ActiveJob& active) {
   bool uses_workers = (!use.tickets.empty() && !is_excess) || !active.near_bodies.empty();
   bool uses_host = active.has_queued();
   for (const CallTable::Call& call : calls.of(active.state().id)) {
-    if (!call.track.over) (call.track.is_on_worker() ? uses_workers : uses_host) = true;
+    if (!call.track.is_over()) (call.track.is_on_worker() ? uses_workers : uses_host) = true;
   }
   for (const JobId id : active.near_bodies) {
     const ActiveJob* body = find(id);
@@ -209,9 +209,10 @@ void Engine::State::fire_worker_timers() {
   lines_check_at.reset();
   for (const auto& [id, step] : workers.avoiding_steps()) {
     ActiveJob& active = *find(id);
-    if (!may_end_avoidance(active.state(), step, now.wall)) continue;
-    active.write({AvoidanceEnded{step}}, now.wall);
-    touch(active);
+    while (may_end_avoidance(active.state(), step, now.wall)) {
+      active.write({AvoidanceEnded{step}}, now.wall);
+      touch(active);
+    }
   }
   for (const JobId id : workers.stalled_jobs(settings.shares_work, now.steady)) {
     ActiveJob& active = *find(id);

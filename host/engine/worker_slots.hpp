@@ -100,8 +100,8 @@ class WorkerSlots {
   void set_slots(std::span<const PoolSlots> slots);
   /// No pool is known, so that the engine can skip all of this.
   [[nodiscard]] bool is_unused() const { return types_.empty(); }
-  [[nodiscard]] bool has_call_leases(ModuleHash build) const {
-    return pool(build, false).offered.has_call_leases;
+  [[nodiscard]] const PoolSlots& offered(ModuleHash build) const {
+    return pool(build, false).offered;
   }
   /// Takes a `backlog_key`. Returns null if no pool has that type and label.
   [[nodiscard]] Type* find(std::string_view name);

@@ -115,6 +115,7 @@ struct StepType {
   bool is_function = false;              // It is a workflow function (H1).
   std::optional<Connector> connector{};  // Other hosts are not told of this and the next.
   Rare<Declarations> declared{};
+  Duration outage{};  // A call outlasts at most so long an outage (N4, U15). Zero: none is stated.
 
   [[nodiscard]] bool is_of_workers() const { return pool != PoolState::none; }
   /// Returns the build that `pin: exact` records.

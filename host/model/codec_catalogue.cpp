@@ -32,7 +32,7 @@ void build_fields(A& archive, typename A::template Field<StepType> type,
   auto& [name, version, accepts_from, kind, offers_probe, not_repeatable, retry, compensate_retry,
          timeout, heartbeat, compensate_timeout, args_schema, output_schema, title, description,
          plugin, module, message_saga, hears, elsewhere, read_only, pool, workers, is_function,
-         connector, declared] = type;
+         connector, declared, outage] = type;
   archive(name, version, accepts_from, kind, retry, compensate_retry, timeout, heartbeat);
   archive(compensate_timeout, title, description, plugin, module);
   archive.flags(offers_probe, not_repeatable, message_saga);
@@ -52,7 +52,7 @@ std::string encode_build(const StepType& type, bool is_loaded, bool withdrawn) {
   writer(type.read_only, type.workers.since);
   writer.flags(type.is_of_workers(), type.pool == PoolState::serving, type.is_function);
   writer(type.workers.labels, type.workers.unlabelled);
-  writer(type.workers.members);
+  writer(type.workers.members, type.outage);
   return writer.take();
 }
 
@@ -77,6 +77,7 @@ void decode_build(std::string_view bytes, Catalogue& catalogue) {
   reader.flags(is_of_workers, is_serving, build.type.is_function);
   if (reader.has_more()) reader(build.type.workers.labels, build.type.workers.unlabelled);
   if (reader.has_more()) reader(build.type.workers.members);
+  if (reader.has_more()) reader(build.type.outage);
   if (is_of_workers) build.type.pool = is_serving ? PoolState::serving : PoolState::vacant;
   build.type.args_schema = checked_schema(reader, std::move(parts.args_schema));
   build.type.output_schema = checked_schema(reader, std::move(parts.output_schema));

@@ -74,6 +74,8 @@ bool step_has_runs_on(const StepDefinition& step) {
 
 std::uint64_t lowest_version_for(const JobDefinition& job) {
   if (job.transaction && !job.key_root.empty()) return 22;
+  // A body raises the format of the job around it too, which then shows what a reader needs.
+  if (states_outage(job)) return 22;
   if (function_instance_of(job) != nullptr) return 21;
   if (job.first_id != JobId{} || !job.expected_errors.empty()) return 19;
   if (job.origin && job.origin->resumption) return 18;

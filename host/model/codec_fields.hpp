@@ -74,7 +74,7 @@ template <class A>
 void fields(A& archive, typename A::template Field<StepDefinition> step) {
   auto& [id, type, args, args_have_references, after, pivot, retry, compensate_retry, timeout,
          heartbeat, compensate_timeout, snapshot, condition, flow, output_is_used, compensation,
-         is_finally, runs_on] = step;
+         is_finally, runs_on, outage] = step;
   archive(id, type, args);
   archive.flags(args_have_references, pivot);
   archive(after, retry, compensate_retry);
@@ -83,6 +83,7 @@ void fields(A& archive, typename A::template Field<StepDefinition> step) {
   archive.since(13, compensation);
   archive.since(14, is_finally);
   archive.since(18, runs_on);
+  archive.since(22, outage);
 }
 
 template <class A>

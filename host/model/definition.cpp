@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "host/model/flow.hpp"
+
 namespace stepd::engine {
 
 std::optional<StepIndex> transaction_of(const JobDefinition& definition) {
@@ -22,6 +24,14 @@ bool uses_control_flow(const JobDefinition& definition) {
          std::ranges::any_of(definition.steps, [](const StepDefinition& step) {
            return step.flow || step.compensation || !step.condition.empty();
          });
+}
+
+bool states_outage(const JobDefinition& definition) {
+  return std::ranges::any_of(definition.steps, [](const StepDefinition& step) {
+    const auto in_body = [](const JobDefinition* body) { return states_outage(*body); };
+    return step.outage ||
+           ((step.flow || step.compensation) && std::ranges::any_of(body_jobs(step), in_body));
+  });
 }
 
 std::optional<StepIndex> find_step(const JobDefinition& definition, std::string_view id) {

@@ -79,6 +79,7 @@ struct StepDefinition {
   SharedFlow compensation{};
   bool is_finally = false;   // It runs after all others, once the job's outcome is fixed (G2).
   text::JsonText runs_on{};  // This is a label, null for any worker, or a template of one (U13).
+  std::optional<Duration> outage{};  // It replaces `StepType::outage`.
   friend bool operator==(const StepDefinition&, const StepDefinition&) = default;
 };
 
@@ -211,6 +212,9 @@ struct PolicyDefaults {
 
 /// The job has expressions, a condition or a step with control flow.
 [[nodiscard]] bool uses_control_flow(const JobDefinition& definition);
+
+/// A step of the job, or of one of its bodies, has the field `outage`.
+[[nodiscard]] bool states_outage(const JobDefinition& definition);
 
 [[nodiscard]] std::optional<StepIndex> find_step(const JobDefinition& definition,
                                                  std::string_view id);

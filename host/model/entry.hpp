@@ -235,7 +235,8 @@ struct LabelResolved {
   friend bool operator==(const LabelResolved&, const LabelResolved&) = default;
 };
 
-/// The retry has waited long enough for another worker, and may return to the last one (U20).
+/// The retry has waited long enough for another worker, and may return to the last one. After a
+/// second such entry, it may also go to a resting one (U20).
 struct AvoidanceEnded {
   StepIndex step = 0;
   friend bool operator==(const AvoidanceEnded&, const AvoidanceEnded&) = default;

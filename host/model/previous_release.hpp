@@ -21,6 +21,7 @@ inline constexpr std::uint32_t abi_minor = 6;
 /// empty if the job has none.
 [[nodiscard]] inline std::string_view newer_feature(const JobDefinition& job) {
   if (job.transaction && !job.key_root.empty()) return R"("idempotency": "key" with a transaction)";
+  if (states_outage(job)) return R"("outage" beside a step)";
   return {};
 }
 

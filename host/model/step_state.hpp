@@ -178,16 +178,19 @@ struct PhaseCounts {
 /// except that a request which may outlast its host's lease has its extension in `lease` (N4).
 struct WorkerCall {
   Duration lease{};                 // A later host waits at least so long for the call (U6).
-  std::uint32_t session_token = 0;  // The sessions of one run of a host share this (U12).
+  std::uint32_t session_token = 0;  // It stands for the sessions that may get it (U12, U24).
   bool is_suspect = false;          // The step may end or block its process (U10).
   friend bool operator==(const WorkerCall&, const WorkerCall&) = default;
 };
+
+/// The workers that a retry still avoids. Each AvoidanceEnded moves it on by one (U20).
+enum class Avoidance : std::uint8_t { none, resting, failed };
 
 /// The workers that have run a step's calls (U20).
 struct WorkerHistory {
   std::string last{};                  // This one has ended the last call that began.
   std::vector<WorkerKey> failed_on{};  // These have the latest failures of execute, in order.
-  bool avoids_last_failure = false;
+  Avoidance avoids = Avoidance::none;
   friend bool operator==(const WorkerHistory&, const WorkerHistory&) = default;
 };
 

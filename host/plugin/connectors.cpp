@@ -65,6 +65,15 @@ std::optional<engine::Connector> connector_of(const engine::StepType& type) {
                            .has_barrier = found->has_barrier};
 }
 
+/// Step servers cannot state an `outage`, and neither can builds of releases up to 1.3. The timeout
+/// of the request and `worker_outage` bound the result.
+engine::Duration implied_outage(std::string_view type, const engine::Connector& connector) {
+  constexpr std::array<std::string_view, 4> prefixes{"http.", "grpc.", "mail.", "sms."};
+  const auto begins_it = [type](std::string_view prefix) { return type.starts_with(prefix); };
+  const bool is_one_request = connector.is_remote || std::ranges::any_of(prefixes, begins_it);
+  return std::chrono::days(is_one_request ? 1 : 0);
+}
+
 void grant_connections(engine::Catalogue& catalogue, const RegistrySettings& settings) {
   const auto table = settings.configuration.find(engine::http_plugin_id);
   if (table == settings.configuration.end() || !table->second.contains("connections")) return;
@@ -87,6 +96,7 @@ void add_connectors(engine::Catalogue& catalogue, const RegistrySettings& settin
     }
     catalogue.connectors.emplace(type.name, *connector);
     type.connector = connector;
+    if (type.outage == engine::Duration{}) type.outage = implied_outage(type.name, *connector);
   };
   for (auto& [name, type] : catalogue.types) add(type);
   for (auto& [name, builds] : catalogue.earlier) {

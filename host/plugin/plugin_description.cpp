@@ -311,6 +311,7 @@ StepModule step_of(const stepd_step* step, std::size_t index) {
   if (STEPD_HAS(step, not_repeatable)) type.not_repeatable = step->not_repeatable != 0;
   type.read_only = read_only_of(*step, name);
   type.connector = connector_of(*step, name);
+  if (STEPD_HAS(step, outage_ms)) type.outage = span_of(step->outage_ms, name + "'s outage_ms");
   take_messages(*step, name, module);
   type.is_function = STEPD_HAS(step, is_workflow) && step->is_workflow != 0;
   if (type.is_function && (type.kind != engine::StepKind::plain || type.offers_probe ||

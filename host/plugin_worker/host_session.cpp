@@ -9,6 +9,7 @@
 
 #include "host/plugin_worker/call_execution.hpp"
 #include "host/plugin_worker/messages.hpp"
+#include "host/system/process_identity.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
 
@@ -42,6 +43,24 @@ void SharedState::report(Level level, std::string_view event, const std::string&
   cluster::LogLine line{level, event, {{"plugin", offer.plugin}, {"build", offer.build}}};
   if (!reason.empty()) line.fields.emplace_back("reason", reason);
   settings.log(line);
+}
+
+void SharedState::kill_at(Clock::time_point time) {
+  if (std::exchange(killed_at, time) == time) return;
+  if (time == Clock::time_point::max()) return kill_timer.disarm();
+  // A worker that is not stopped exits by itself meanwhile, and says why.
+  constexpr milliseconds margin(200);
+  kill_timer.arm(std::chrono::ceil<std::chrono::microseconds>(time.time_since_epoch()) + margin);
+}
+
+void SharedState::update_kill_timer() {
+  Clock::time_point first = Clock::time_point::max();
+  for (const auto& session : sessions) {
+    for (const auto& [number, call] : session->calls())
+      first = std::min(first, session->exit_at(*call));
+  }
+  for (const auto& [call, limit] : dropped) first = std::min(first, limit);
+  kill_at(first);
 }
 
 HostSession::HostSession(SharedState& shared)
@@ -104,6 +123,9 @@ std::string HostSession::hello() {
   const std::string steps = describe(shared_.offer.steps, shared_.offer.connectors);
   const bool has_functions = std::ranges::any_of(
       shared_.offer.steps, [](const auto& entry) { return entry.second->type.is_function; });
+  const plugin::ProcessIdentity own = plugin::own_identity();
+  const boost::json::object process{
+      {"pid", own.pid}, {"pid_namespace", own.pid_namespace}, {"boot_id", own.boot_id}};
   const std::scoped_lock lock(shared_.mutex);
   link_ = Link::greeting;
   greeted_at_ = Clock::now();
@@ -122,6 +144,7 @@ std::string HostSession::hello() {
       .flag("draining", is_draining_)
       .flag("runs_plugin", true)
       .json("plugin", shared_.offer.source)
+      .json("process", text::text_of(process))
       .json("steps", steps);
   if (id_.empty()) return message.take();
   return message.string("session", id_)
@@ -193,6 +216,7 @@ void HostSession::take(std::string_view line) {
   if (type == "pong") {
     renewed_at_ =
         std::max(renewed_at_, shared_.created_at + milliseconds(message.required("ping")));
+    shared_.update_kill_timer();
     return outbox_.acknowledge(message.required("received"));
   }
   ++received_;
@@ -254,6 +278,7 @@ void HostSession::take_call(const Message& message) {
   if (shared_.is_leaving || is_draining_ || !has_lease())
     return end_call(*call, {.kind = engine::OutcomeKind::not_started});
   if (const auto unfit = check_arguments(*call)) return end_call(*call, *unfit);
+  shared_.kill_at(std::min(shared_.killed_at, exit_at(*call)));
   call->session = this;
   calls_.emplace_hint(calls_.end(), call->number, call);
   (call->request.is_function ? shared_.turns : shared_.steps).put(call);

@@ -62,6 +62,15 @@ struct SharedState {
   std::string refusals = "[]";  // This is the field `files` of the message `refusals`.
   std::map<const Call*, Clock::time_point> dropped{};  // Each of these must have ended by its time.
   std::map<std::uint64_t, Ask> asks{};
+  /// It ends the worker, and with it all calls, if the worker is stopped and cannot end one in
+  /// time.
+  plugin::KillTimer kill_timer{};
+  Clock::time_point killed_at = Clock::time_point::max();
+
+  /// The maximum disarms the timer.
+  void kill_at(Clock::time_point time);
+  /// Sets the timer to when the first of all calls must have ended.
+  void update_kill_timer();
 
   void report(cluster::LogLine::Level level, std::string_view event,
               const std::string& reason) const;
@@ -109,6 +118,8 @@ class HostSession {
   [[nodiscard]] const std::map<std::uint64_t, SharedCall>& calls() const { return calls_; }
   [[nodiscard]] std::size_t unacknowledged_bytes() const { return outbox_.bytes(); }
   [[nodiscard]] bool has_lease() const { return Clock::now() - renewed_at_ < lease_ / 2; }
+  /// The call must have ended by then (U15).
+  [[nodiscard]] Clock::time_point exit_at(const Call& call) const;
   [[nodiscard]] bool is_open() const { return !id_.empty(); }
   [[nodiscard]] bool is_connected() const { return link_ != Link::down; }
   [[nodiscard]] bool is_draining() const { return is_draining_; }
@@ -127,8 +138,6 @@ class HostSession {
   void end_session();
   void give_up(const std::string& reason);
   [[nodiscard]] std::string named_calls() const;
-  /// The call must have ended by then (U15).
-  [[nodiscard]] Clock::time_point exit_at(const Call& call) const;
   /// The session is to end, and none of its calls runs.
   [[nodiscard]] bool is_done() const;
   [[nodiscard]] bool is_ping_due() const;

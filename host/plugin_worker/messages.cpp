@@ -44,6 +44,7 @@ boost::json::object describe(const engine::StepType& type) {
                              {"timeout_ms", whole_ms(type.timeout)},
                              {"compensate_timeout_ms", whole_ms(type.compensate_timeout)}};
   if (type.heartbeat.count() != 0) fields["heartbeat_ms"] = whole_ms(type.heartbeat);
+  if (type.outage.count() != 0) fields["outage_ms"] = whole_ms(type.outage);
   if (!type.args_schema.empty()) fields["args_schema"] = type.args_schema.value();
   if (!type.output_schema.empty()) fields["output_schema"] = type.output_schema.value();
   if (type.read_only && type.read_only->argument.empty()) {

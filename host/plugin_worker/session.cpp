@@ -53,6 +53,7 @@ Session::State Session::tick() {
   const std::scoped_lock lock(shared_.mutex);
   HostSessions& sessions = shared_.sessions;
   for (const auto& each : sessions) each->tick();
+  shared_.update_kill_timer();
   std::erase_if(sessions, [](const auto& each) { return each->is_draining() && !each->is_open(); });
   offer_free_slots();
   for (const auto& [call, limit] : shared_.dropped) {

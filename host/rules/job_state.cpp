@@ -75,7 +75,8 @@ class Fold {
   }
 
   void operator()(const AvoidanceEnded& entry) const {
-    job_.steps[entry.step].ran_on.ensure().avoids_last_failure = false;
+    Avoidance& avoids = job_.steps[entry.step].ran_on.ensure().avoids;
+    avoids = avoids == Avoidance::failed ? Avoidance::resting : Avoidance::none;
   }
 
   void operator()(const CallStarted& entry) const {

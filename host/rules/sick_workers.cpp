@@ -28,9 +28,9 @@ struct Ranking {
     const bool is_failing = member.health != Health::healthy;
     if (!has_failed_on_worker(step)) return {spares_failing && member.health == Health::resting, 0};
     const WorkerHistory& history = *step.ran_on;
+    if (history.avoids == Avoidance::resting) return {spares_failing && is_failing, 0};
     if (has_few_attempts) return {is_failing, std::ranges::count(history.failed_on, member.key)};
-    const bool is_avoided = history.avoids_last_failure && history.failed_on.back() == member.key;
-    return {spares_failing && is_failing, is_avoided ? 1 : 0};
+    return {spares_failing && is_failing, history.failed_on.back() == member.key ? 1 : 0};
   }
 };
 
@@ -50,7 +50,7 @@ void note_worker(JobState& job, const CallEnded& entry) {
   if (!is_charged_failure(entry.outcome) || was_stopped) return;
   if (history.failed_on.size() == failures_kept) history.failed_on.erase(history.failed_on.begin());
   history.failed_on.push_back(worker_key(entry.worker));
-  history.avoids_last_failure = true;
+  history.avoids = Avoidance::failed;
 }
 
 bool has_ready_retry(const JobState& job) {
@@ -62,7 +62,8 @@ bool has_ready_retry(const JobState& job) {
 bool has_few_attempts(const JobState& job, StepIndex step) {
   const StepState& state = job.steps[step];
   const RetryPolicy& policy = policy_of(known_snapshot(job, step), Phase::execute);
-  return state.crashes_in_row != 0 || (policy.ends() && 2 * state.attempts >= policy.attempts_max);
+  const bool is_last = policy.ends() && state.attempts + 1 >= policy.attempts_max;
+  return state.crashes_in_row != 0 || (is_last && !is_retried_past_limit(job, step));
 }
 
 std::vector<const StepType*> present_and_absent_pools(const Catalogue& catalogue,
@@ -81,8 +82,9 @@ Rare<BarredWorkers> barred_workers(const JobState& job, StepIndex step,
   const StepState& state = job.steps[step];
   const bool is_retry = has_failed_on_worker(state);
   const auto has_failing = [](const StepType* pool) { return pool->workers.has_failing_member(); };
-  if (state.phase != Phase::execute || (!is_retry && std::ranges::none_of(pools, has_failing)))
-    return {};
+  const bool avoids =
+      is_retry ? state.ran_on->avoids != Avoidance::none : std::ranges::any_of(pools, has_failing);
+  if (state.phase != Phase::execute || !avoids) return {};
 
   const Ranking ranking{state, spares_failing(pools), is_retry && has_few_attempts(job, step)};
   std::map<WorkerKey, Rank> ranks;
@@ -105,9 +107,15 @@ Rare<BarredWorkers> barred_workers(const JobState& job, StepIndex step,
 
 bool may_end_avoidance(const JobState& job, StepIndex step, TimePoint now) {
   const StepState& state = job.steps[step];
-  return has_failed_on_worker(state) && state.ran_on->avoids_last_failure &&
-         std::holds_alternative<Ready>(state.condition) &&
-         now - state.ready_since >= avoidance_max && !has_few_attempts(job, step);
+  if (!has_failed_on_worker(state) || state.ran_on->avoids == Avoidance::none ||
+      !std::holds_alternative<Ready>(state.condition)) {
+    return false;
+  }
+  const Duration waited = now - state.ready_since;
+  const auto deadline = deadline_of(job);
+  if (deadline > state.ready_since && waited >= (*deadline - state.ready_since) / 4) return true;
+  return state.ran_on->avoids == Avoidance::failed && waited >= avoidance_max &&
+         !has_few_attempts(job, step);
 }
 
 }  // namespace stepd::engine

@@ -22,7 +22,7 @@ void note_worker(JobState& job, const CallEnded& entry);
 /// A step of the job is ready, and has failed on a worker.
 [[nodiscard]] bool has_ready_retry(const JobState& job);
 
-/// Further failures on one worker could end or park the step, so it waits for another one.
+/// The step has crashed or has one attempt left, so it waits for another worker beyond 10 s.
 [[nodiscard]] bool has_few_attempts(const JobState& job, StepIndex step);
 
 /// The vacant pool stands for a healthy worker that has left a moment ago (U21).
@@ -40,7 +40,7 @@ void note_worker(JobState& job, const CallEnded& entry);
 [[nodiscard]] Rare<BarredWorkers> barred_workers(const JobState& job, StepIndex step,
                                                  std::span<const StepType* const> pools);
 
-/// The ready step has waited for another worker for long enough to return to its last one.
+/// The ready step has waited for another worker for long enough to record AvoidanceEnded.
 [[nodiscard]] bool may_end_avoidance(const JobState& job, StepIndex step, TimePoint now);
 
 }  // namespace stepd::engine

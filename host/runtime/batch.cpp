@@ -455,6 +455,9 @@ void Batch::carry_out(Part& part, engine::CommitEffect& effect, Consequences& to
     to.replies.emplace_back(verb->reply, std::move(verb->verdict));
   } else if (auto* blob = std::get_if<engine::AnswerBlob>(&effect.action)) {
     to.replies.emplace_back(blob->reply, allowed ? blob->status : engine::BlobStatus::fenced);
+  } else if (auto* adoption = std::get_if<engine::AnswerAdoption>(&effect.action)) {
+    to.replies.emplace_back(adoption->reply,
+                            allowed ? adoption->holder : engine::Holder::other_host);
   }
 }
 

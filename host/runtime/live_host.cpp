@@ -464,19 +464,17 @@ void LiveHost::slots_changed(engine::SlotsChanged change) {
   inbox_.put([&](EngineMail& mail) { mail.events.emplace_back(std::move(change)); });
 }
 
-bool LiveHost::adopt_then(engine::CallNamed named, ReplyDesk::OnSaved then) {
+bool LiveHost::adopt_then(engine::CallNamed named, ReplyDesk::OnAdopted then) {
   if (closed_.load()) return false;
-  named.reply = desk_.open_blob(std::move(then));
+  named.reply = desk_.open_adoption(std::move(then));
   inbox_.put([&](EngineMail& mail) { mail.events.emplace_back(named); });
   return true;
 }
 
-void LiveHost::keep_calls(engine::CallsKept kept) {
-  inbox_.put([&](EngineMail& mail) { mail.events.emplace_back(std::move(kept)); });
-}
-
-void LiveHost::jobs_wanted(engine::JobsWanted wanted) {
-  inbox_.put([&](EngineMail& mail) { mail.events.emplace_back(std::move(wanted)); });
+void LiveHost::tell_engine(WorkerNews news) {
+  inbox_.put([&](EngineMail& mail) {
+    std::visit([&mail](auto& event) { mail.events.emplace_back(std::move(event)); }, news);
+  });
 }
 
 /// The engine answers a question after its turn, so `health` then counts all calls that it starts.

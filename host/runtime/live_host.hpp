@@ -115,11 +115,11 @@ class LiveHost final : public Host, public AttemptSink {
   void slots_changed(engine::SlotsChanged change);
 
   /// Asks the engine to adopt a worker's call (U12). `then` and the result are as in `save_then`.
-  bool adopt_then(engine::CallNamed named, ReplyDesk::OnSaved then);
-  /// It must come before `stop`.
-  void keep_calls(engine::CallsKept kept);
-  /// Another host asks for these jobs (U17).
-  void jobs_wanted(engine::JobsWanted wanted);
+  bool adopt_then(engine::CallNamed named, ReplyDesk::OnAdopted then);
+  /// Tells the engine about the calls of workers. CallsKept must come before `stop`.
+  using WorkerNews =
+      std::variant<engine::CallsKept, engine::JobsWanted, engine::CallsBuried, engine::SessionLeft>;
+  void tell_engine(WorkerNews news);
   /// Returns nothing if the engine does not run, or does not answer within a second.
   [[nodiscard]] std::optional<engine::OpenWorkerCalls> open_worker_calls();
 

@@ -58,6 +58,12 @@ engine::ReplyToken ReplyDesk::open_blob(OnSaved then) {
   return next_++;
 }
 
+engine::ReplyToken ReplyDesk::open_adoption(OnAdopted then) {
+  const std::scoped_lock lock(mutex_);
+  adoption_callbacks_.emplace_hint(adoption_callbacks_.end(), next_, std::move(then));
+  return next_++;
+}
+
 engine::ReplyToken ReplyDesk::open_event(OnRecorded then) {
   const std::scoped_lock lock(mutex_);
   event_callbacks_.emplace_hint(event_callbacks_.end(), next_, std::move(then));
@@ -86,6 +92,10 @@ void ReplyDesk::deliver(std::vector<Delivery> deliveries) {
     if (auto callback = event_callbacks_.extract(token)) {
       calls.events.emplace_back(std::move(callback.mapped()),
                                 std::get<EventAnswer>(std::move(reply)));
+      continue;
+    }
+    if (auto callback = adoption_callbacks_.extract(token)) {
+      calls.adoptions.emplace_back(std::move(callback.mapped()), std::get<engine::Holder>(reply));
       continue;
     }
     auto found = waits_.upper_bound(token);
@@ -129,6 +139,9 @@ void ReplyDesk::give_up(Question kind, const std::string& message) {
     for (auto& [token, then] : std::exchange(blob_callbacks_, {})) {
       calls.blobs.emplace_back(std::move(then), engine::BlobStatus::fenced);
     }
+    for (auto& [token, then] : std::exchange(adoption_callbacks_, {})) {
+      calls.adoptions.emplace_back(std::move(then), engine::Holder::other_host);
+    }
   }
   end_round(std::move(lock), std::move(calls));
 }
@@ -140,6 +153,7 @@ void ReplyDesk::end_round(std::unique_lock<std::mutex> lock, Calls calls) {
   for (auto& [then, answer] : calls.submits) then(std::move(answer));
   for (auto& [then, status] : calls.blobs) then(status);
   for (auto& [then, answer] : calls.events) then(std::move(answer));
+  for (auto& [then, holder] : calls.adoptions) then(holder);
 }
 
 void ReplyDesk::put_reply(ReplyWait& wait, std::size_t index, Reply reply) {

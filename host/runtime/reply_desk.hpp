@@ -18,7 +18,8 @@
 
 namespace stepd::runtime {
 
-using Reply = std::variant<SubmitAnswer, engine::Verdict, engine::BlobStatus, EventAnswer>;
+using Reply =
+    std::variant<SubmitAnswer, engine::Verdict, engine::BlobStatus, EventAnswer, engine::Holder>;
 enum class Question : std::uint8_t { submit, verb, blob, event };
 
 /// What one thread waits for: as many replies as it asked questions.
@@ -58,6 +59,10 @@ class ReplyDesk {
   using OnSaved = std::function<void(engine::BlobStatus)>;
   [[nodiscard]] engine::ReplyToken open_blob(OnSaved then);
 
+  /// Opens one adoption in the same way. It is given up together with the blobs.
+  using OnAdopted = std::function<void(engine::Holder)>;
+  [[nodiscard]] engine::ReplyToken open_adoption(OnAdopted then);
+
   /// Opens one event or message in the same way.
   using OnRecorded = std::function<void(EventAnswer)>;
   [[nodiscard]] engine::ReplyToken open_event(OnRecorded then);
@@ -78,6 +83,7 @@ class ReplyDesk {
     std::vector<std::pair<OnSubmitted, SubmitAnswer>> submits;
     std::vector<std::pair<OnSaved, engine::BlobStatus>> blobs;
     std::vector<std::pair<OnRecorded, EventAnswer>> events;
+    std::vector<std::pair<OnAdopted, engine::Holder>> adoptions;
   };
   void end_round(std::unique_lock<std::mutex> lock, Calls calls);
 
@@ -89,6 +95,7 @@ class ReplyDesk {
   std::map<engine::ReplyToken, OnSubmitted> callbacks_;
   std::map<engine::ReplyToken, OnSaved> blob_callbacks_;
   std::map<engine::ReplyToken, OnRecorded> event_callbacks_;
+  std::map<engine::ReplyToken, OnAdopted> adoption_callbacks_;
 };
 
 }  // namespace stepd::runtime

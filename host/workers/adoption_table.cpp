@@ -72,10 +72,10 @@ void AdoptionTable::begin(Connection& connection, Hello hello) {
 
 void AdoptionTable::ask_engine(Entry adoption, const NamedCall& named, bool may_load) {
   const engine::CallId id = named.ticket.call;
-  const auto on_answer = [this, adoption, id](engine::BlobStatus status) {
-    hub_.tasks.put([this, adoption, id, status]() -> TaskThreads::Completion {
-      return [this, adoption, id, status] {
-        adoption->candidates.at(id).is_elsewhere = status == engine::BlobStatus::fenced;
+  const auto on_answer = [this, adoption, id](engine::Holder holder) {
+    hub_.tasks.put([this, adoption, id, holder]() -> TaskThreads::Completion {
+      return [this, adoption, id, holder] {
+        adoption->candidates.at(id).is_elsewhere = holder == engine::Holder::other_host;
         count_down(adoption);
       };
     });

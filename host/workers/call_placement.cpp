@@ -51,8 +51,11 @@ Session* session_for(const PreparedCall& call, const Pools& pools) {
   const engine::CallRequest& request = *call.request;
   const auto pool = pools.find(request.module);
   if (pool == pools.end()) return nullptr;
+  const auto roster = std::ranges::find(pool->second.rosters, request.session_token, &Roster::sum);
+  if (roster == pool->second.rosters.end()) return nullptr;
   Session* best = nullptr;
   for (Session* session : pool->second.sessions) {
+    if (session->serial > roster->newest) continue;
     if (!has_room(*session, request) || is_barred(*session, request)) continue;
     const Slots& slots = slots_for(request, *session);
     if (call.turn && call.turn->last_worker() == worker_of(*session) &&

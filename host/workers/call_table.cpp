@@ -161,14 +161,11 @@ void CallTable::erase(Call& call) {
 }
 
 /// Open `ask`s get no answer, so the worker repeats them.
-void CallTable::detach_all(Session& session) {
-  while (!session.calls.empty()) {
-    Call& call = *session.calls.begin()->second;
-    const engine::CallId id = call.request->id;
-    save_last(call);
-    pending_.reports.push_back({id, detached_outcome()});
-    erase(call);
-  }
+void CallTable::detach(Call& call, std::optional<engine::Duration> rest) {
+  save_last(call);
+  pending_.reports.push_back({call.request->id, detached_outcome()});
+  pending_.reports.back().outcome.retry_after = rest;
+  erase(call);
 }
 
 bool CallTable::stop(const engine::CallId& id, StopCause cause) {
@@ -515,20 +512,21 @@ void CallTable::finish_all(Session& session, const engine::Outcome& outcome) {
   }
 }
 
-/// The session may still be resumed. Its worker must then neither begin nor continue these calls.
-void CallTable::finish_expired(Session& session, engine::Duration silence,
-                               const engine::Outcome& outcome) {
-  for (auto next = session.calls.begin(); next != session.calls.end();) {
-    Call& call = *(next++)->second;
-    if (silence < call.request->worker_lease) continue;
-    engine::assert_that(session.connection == nullptr, call.request->id.job,
-                        "a lost call cannot reach its worker any more");
-    session.channel.replace(call.message,
-                            MessageWriter("stop").integer("call", call.number).take());
-    stop(call, StopCause::shutdown);
-    log_death(call, {.outcome = outcome});
-    finish(call, outcome, now_.steady - call.sent_at);
-  }
+void CallTable::finish_unreceived(Session& session, std::uint64_t last_call) {
+  for (auto next = session.calls.upper_bound(last_call); next != session.calls.end();)
+    finish(*(next++)->second, busy_outcome(), {});
+}
+
+/// The session may still be resumed. Its worker must then neither begin nor continue the call.
+void CallTable::lose(Call& call, const std::string& message) {
+  engine::assert_that(call.session.connection == nullptr, call.request->id.job,
+                      "a lost call cannot reach its worker any more");
+  const engine::Outcome outcome{.kind = OutcomeKind::lost, .error = {"lost", message}};
+  call.session.channel.replace(call.message,
+                               MessageWriter("stop").integer("call", call.number).take());
+  stop(call, StopCause::shutdown);
+  log_death(call, {.outcome = outcome});
+  finish(call, outcome, now_.steady - call.sent_at);
 }
 
 void CallTable::finish(Call& call, engine::Outcome outcome, engine::Duration took) {

@@ -90,8 +90,9 @@ class CallTable {
   void send(PreparedCall prepared, const Pools& pools);
   /// Takes over a call that the session's worker has from an earlier host (U12).
   void adopt(PreparedCall prepared, Session& session, const NamedCall& named);
-  /// Forgets the session's calls without ending them, for the next host to adopt.
-  void detach_all(Session& session);
+  /// Forgets a call without ending it, for the next host to adopt. `rest` is what is left of its
+  /// lease, unless that is to begin again.
+  void detach(Call& call, std::optional<engine::Duration> rest = {});
   /// Returns null if no worker has the call.
   [[nodiscard]] const Session* session_of(const engine::CallId& id) const;
   /// Returns false if no worker has the call.
@@ -107,8 +108,10 @@ class CallTable {
   [[nodiscard]] const Call* check_times(Session& session);
   /// Reports all calls of a session of which none can be running.
   void finish_all(Session& session, const engine::Outcome& outcome);
-  /// Reports the calls whose own lease is not longer than `silence`, or that have none (U15).
-  void finish_expired(Session& session, engine::Duration silence, const engine::Outcome& outcome);
+  /// Reports the calls that come after the last one that the worker has received (U24).
+  void finish_unreceived(Session& session, std::uint64_t last_call);
+  /// Reports a call of a session without a connection as lost.
+  void lose(Call& call, const std::string& message);
 
  private:
   std::uint64_t post(Session& session, std::string message);

@@ -8,6 +8,7 @@
 #include "host/model/shared_catalogue.hpp"
 #include "host/model/worker_label.hpp"
 #include "host/model/worker_pool.hpp"
+#include "host/system/process_identity.hpp"
 #include "host/system/sha256.hpp"
 #include "host/text/json_check.hpp"
 #include "host/text/json_children.hpp"
@@ -138,27 +139,40 @@ Hello with_types(Hello hello, std::string_view steps, const Grant& grant,
 }
 
 /// A call with an unreadable ticket is left out, because another version may have made that.
-std::vector<NamedCall> read_named_calls(std::string_view list, std::uint64_t last_call) {
+void read_named_calls(Hello& hello, std::string_view list) {
   constexpr std::size_t named_calls_max = 50'000;
   if (!list.starts_with('[') || text::find_syntax_fault(list, description_depth_max)) {
     reject_field("calls", "a list");
   }
-  std::vector<NamedCall> calls;
+  std::vector<NamedCall>& calls = hello.calls;
   text::JsonCursor cursor(list);
   for (cursor.open(); cursor.more();) {
     const Message call(cursor.take());
-    const std::uint64_t number = call.required("call", 1, static_cast<std::int64_t>(last_call));
+    const std::uint64_t number =
+        call.required("call", 1, static_cast<std::int64_t>(hello.last_call));
     const std::chrono::milliseconds elapsed(
         call.integer("elapsed_ms", 0, hello_ms_max).value_or(0));
-    if (const auto ticket = read_ticket(call.string("ticket")))
-      calls.push_back({number, *ticket, elapsed});
+    const auto ticket = read_ticket(call.string("ticket"));
+    if (ticket) calls.push_back({number, *ticket, elapsed});
+    if (!ticket || calls.size() == named_calls_max) hello.left.reset();
+    if (hello.left) hello.left->named.push_back(ticket->call);
     if (calls.size() > named_calls_max) reject_field("calls", "at most 50,000 calls");
   }
   std::ranges::sort(calls, {}, &NamedCall::number);
   if (std::ranges::adjacent_find(calls, {}, &NamedCall::number) != calls.end()) {
     reject_field("calls", "a list that names each call once");
   }
-  return calls;
+}
+
+/// A proxy is the socket's peer too, and the pids of a container mean nothing outside it.
+int read_process(std::string_view json, const Grant& grant) {
+  if (json.empty() || grant.peer == 0) return 0;
+  const Message process(json);
+  const plugin::ProcessIdentity named{process.integer("pid").value_or(0),
+                                      process.string("pid_namespace"), process.string("boot_id")};
+  plugin::ProcessIdentity peer = plugin::own_identity();
+  peer.pid = grant.peer;
+  return named == peer && !peer.pid_namespace.empty() && !peer.boot_id.empty() ? grant.peer : 0;
 }
 
 std::size_t read_optional_slots(const Message& message, std::string_view name) {
@@ -219,6 +233,7 @@ Hello read_hello(const Message& message, const Grant& grant,
   hello.labels = read_worker_labels(message.json_unless_null("labels"));
   hello.runs_plugin = message.flag("runs_plugin");
   hello.plugin = read_plugin(message.json_unless_null("plugin"));
+  hello.process = read_process(message.json_unless_null("process"), grant);
   hello.slots = message.required("slots", 1, slots_max);
   hello.turn_slots = read_optional_slots(message, "turn_slots");
   hello.isolated_slots = read_optional_slots(message, "isolated_slots");
@@ -235,7 +250,9 @@ Hello read_hello(const Message& message, const Grant& grant,
     const std::string_view calls = message.json_unless_null("calls");
     if (calls.empty() && !hello.has_call_leases) return hello;
     hello.last_call = message.required("last_call", 0, Message::integer_max / 2);
-    if (!calls.empty()) hello.calls = read_named_calls(calls, hello.last_call);
+    // A draining session may have been split, and then has only some of the calls.
+    if (hello.has_call_leases && !hello.is_draining) hello.left.emplace();
+    if (!calls.empty()) read_named_calls(hello, calls);
     if (hello.calls.empty() && !hello.has_call_leases) return hello;
   } else if (hello.has_call_leases) {
     hello.last_call = static_cast<std::uint64_t>(

@@ -2,10 +2,12 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "host/engine/engine.hpp"
 #include "host/model/catalogue.hpp"
 #include "host/workers/call_ticket.hpp"
 #include "host/workers/message.hpp"
@@ -47,6 +49,9 @@ struct Hello {
   std::vector<std::string> labels{};  // They are sorted and distinct (U13).
   bool runs_plugin = false;  // Its calls get the further fields that the plugin ABI needs (U14).
   PluginBuild plugin{};
+  int process = 0;  // This is the worker's pid if this host can see its end, and otherwise 0 (U15).
+  /// It is present if `calls` are all that the worker has in `session` (U24).
+  std::optional<engine::SessionLeft> left{};
 };
 
 [[nodiscard]] bool covers(const Grant& grant, std::string_view step_type);

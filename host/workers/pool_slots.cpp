@@ -7,6 +7,8 @@ namespace {
 
 /// Calls that ignore `stop` keep their slots while a fresh process offers new ones.
 constexpr std::size_t capacity_factor_max = 4;
+/// A call of an older roster is returned, and starts again.
+constexpr std::size_t rosters_max = 1024;
 
 std::size_t capacity_within(const Slots& slots, std::optional<std::int64_t> told) {
   if (!told) return slots.announced;
@@ -15,6 +17,7 @@ std::size_t capacity_within(const Slots& slots, std::optional<std::int64_t> told
 
 engine::PoolSlots sum_of_slots(engine::ModuleHash build, const Pool& pool, bool is_for_turns) {
   engine::PoolSlots sum{.pool = build, .suspects_max = 0, .is_for_turns = is_for_turns};
+  sum.roster = pool.rosters.front().sum;
   for (const Session* session : pool.sessions) {
     const Slots& slots = is_for_turns ? session->turns : session->steps;
     if (session->takes_calls() && !slots.is_closed()) {
@@ -40,6 +43,17 @@ engine::PoolSlots sum_of_slots(engine::ModuleHash build, const Pool& pool, bool 
 void set_capacity(Session& session, const Message& capacity) {
   session.steps.capacity = capacity_within(session.steps, capacity.integer("slots"));
   session.turns.capacity = capacity_within(session.turns, capacity.integer("turn_slots"));
+}
+
+void update_roster(Pool& pool) {
+  Roster roster;
+  for (const Session* session : pool.sessions) {
+    if (session->stage != Stage::working) continue;
+    roster = {roster.sum + session->share, std::max(roster.newest, session->serial)};
+  }
+  if (!pool.rosters.empty() && pool.rosters.front() == roster) return;
+  pool.rosters.push_front(roster);
+  if (pool.rosters.size() > rosters_max) pool.rosters.pop_back();
 }
 
 std::vector<engine::PoolSlots> slots_of(engine::ModuleHash build, const Pool& pool) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -68,6 +69,9 @@ struct Session {
   bool is_leaving = false;           // The worker itself has sent `drain`.
   bool awaits_token = false;  // Its token has ended, and it has not resumed with another (U1).
   bool is_drained = false;    // An operator has drained the worker's name (U22).
+  std::optional<engine::SteadyPoint> died_at{};  // Its process was found to have ended then (U15).
+  std::uint64_t serial = 0;  // The sessions of a host are numbered in the order of their beginning.
+  std::uint32_t share = 0;   // See `engine::PoolSlots::roster`.
   engine::WorkerKey key{};
   std::shared_ptr<WorkerHealth> health{};  // The sessions of one name in one pool share it.
   std::vector<RefusedFile> refusals{};
@@ -104,11 +108,20 @@ struct Session {
   }
 };
 
+/// The working sessions of a pool at one time. A call goes only to one of those that were working
+/// when the engine started it, because the call's record stands for them (U24).
+struct Roster {
+  std::uint32_t sum = 0;     // This is the sum of their shares.
+  std::uint64_t newest = 0;  // This is the highest of their serials.
+  friend bool operator==(const Roster&, const Roster&) = default;
+};
+
 /// The workers of this host with one description and build label (U2).
 struct Pool {
   std::vector<engine::StepType> types{};
   std::size_t description_bytes = 0;
   std::vector<Session*> sessions{};
+  std::deque<Roster> rosters{};  // The current one comes first.
   engine::SteadyPoint emptied_at{};
   // The catalogue has these two.
   engine::PoolState state = engine::PoolState::none;

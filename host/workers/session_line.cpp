@@ -33,7 +33,8 @@ WorkerLine line_of(const Session& session, const Pool& pool, engine::Now now) {
                   .plugin = session.hello.plugin,
                   .refusals = session.refusals,
                   .failures = session.health->failures(),
-                  .failing_types = session.health->failing_types()};
+                  .failing_types = session.health->failing_types(),
+                  .started_at = session.connected_at - session.hello.age};
   for (const engine::StepType& type : pool.types) line.step_types.push_back(type.name);
   for (const auto& [number, call] : session.calls) {
     if (line.running.size() == listed_calls_max) break;

@@ -7,6 +7,7 @@
 #include "host/runtime/logs/job_logs.hpp"
 #include "host/runtime/store_name.hpp"
 #include "host/system/hexadecimal.hpp"
+#include "host/system/process_identity.hpp"
 #include "host/system/sha256.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/workers/call_messages.hpp"
@@ -31,6 +32,11 @@ constexpr std::size_t logged_warnings_max = 20;
 std::string random_digits() {
   const std::string seed = std::to_string(runtime::random_store_name().value);
   return plugin::hexadecimal(plugin::sha256(seed).substr(0, 8));
+}
+
+/// Every host computes the same share from a session's id, which the share does not give away.
+std::uint32_t share_of(std::string_view session) {
+  return static_cast<std::uint32_t>(digest_of_arguments(session));
 }
 
 std::string in_milliseconds(engine::Duration span) {
@@ -184,6 +190,12 @@ Session& SessionTable::begin(const Connection& connection, Hello hello) {
   session.steps = {.announced = session.hello.slots, .capacity = session.hello.slots};
   session.turns = {.announced = session.hello.turn_slots, .capacity = session.hello.turn_slots};
   session.last_call = session.hello.last_call;
+  session.serial = ++last_serial_;
+  session.share = share_of(id);
+  if (const auto last = sessions_.find(session.hello.session);
+      last != sessions_.end() && last->second.stage == Stage::ended) {
+    calls_.finish_unreceived(last->second, session.last_call);
+  }
   if (session.hello.is_draining) session.stage = Stage::draining;
   session.is_drained = drained_.contains(session.hello.name);
   session.key = engine::worker_key(session.hello.name);
@@ -214,6 +226,9 @@ void SessionTable::resume(Session& session, const Connection& connection, const 
   if (session.stage == Stage::working) require_slots(session.hello.slots, &session);
   session.channel.rewind(session.id == hello.session ? hello.received : 0);
   session.receipts.rewind();
+  session.hello.process = hello.process;
+  session.died_at.reset();
+  if (session.id != hello.session) session.hello.left = hello.left;
   if (session.connection != nullptr) close(*session.connection);
 }
 
@@ -255,6 +270,7 @@ void SessionTable::receive(Session& session, const Message& message) {
   const std::string type = message.string("type");
   if (type.empty()) reject_field("type", "the name of a message");
   session.adopted.clear();
+  if (session.hello.left) report_left(session);
   if (type == "ping") return answer_ping(session, message);
   if (type == "hello") throw BadMessage("a connection has only one hello");
   if (type == "welcome" || type == "error" || type == "pong") return;
@@ -281,6 +297,17 @@ void SessionTable::receive(Session& session, const Message& message) {
   if (session.channel.bytes() > 2 * unacknowledged_bytes_max) {
     throw BadMessage("its pings do not acknowledge the messages of stepd");
   }
+}
+
+/// The worker's first message proves that it has its welcome, so it cannot return to its last
+/// session and get further calls there.
+void SessionTable::report_left(Session& session) {
+  engine::SessionLeft left = std::exchange(session.hello.left, {}).value_or(engine::SessionLeft{});
+  left.run = digest_of_arguments(session.hello.session.substr(0, id_prefix_.size()));
+  left.pool = session.hello.pool;
+  left.share = share_of(session.hello.session);
+  if (settings_.on_session_left) settings_.on_session_left(left);
+  at_.host.tell_engine(std::move(left));
 }
 
 void SessionTable::answer_ping(Session& session, const Message& ping) {
@@ -403,7 +430,7 @@ void SessionTable::keep_calls(Session& session) {
       send_drain(session);
     engine::CallsKept kept;
     for (const auto& [number, call] : session.calls) kept.calls.push_back(call->request->id);
-    at_.host.keep_calls(std::move(kept));
+    at_.host.tell_engine(std::move(kept));
     note_change();
   }
   const auto is_young = [this](const auto& entry) {
@@ -414,14 +441,20 @@ void SessionTable::keep_calls(Session& session) {
   if (session.calls.empty()) return;
   log(Level::info, "worker keeps its calls", session);
   session.stage = Stage::detached;
-  calls_.detach_all(session);
+  while (!session.calls.empty()) calls_.detach(*session.calls.begin()->second);
 }
 
 /// The next holder counts the calls' leases from when it takes their jobs, so no pong may follow.
+/// A wait that has begun goes on there if this host stops (U26).
 void SessionTable::hand_over(Session& session, const Refusal& refusal) {
   if (!session.calls.empty()) log(Level::info, "worker keeps its calls", session);
+  const bool is_awaited = is_stopping_ && !session.is_reachable();
   if (session.connection != nullptr) close(*session.connection, &refusal);
-  calls_.detach_all(session);
+  while (!session.calls.empty()) {
+    Call& call = *session.calls.begin()->second;
+    const engine::Duration rest = std::max(lease_end(call) - now_.steady, engine::Duration{});
+    calls_.detach(call, is_awaited ? std::optional(rest) : std::nullopt);
+  }
   remove(session, {});
 }
 
@@ -439,6 +472,21 @@ void SessionTable::follow_workers(const std::set<engine::JobId>& jobs) {
         std::ranges::any_of(session.calls, is_wanted)) {
       hand_over(session, {"unavailable", "another host has asked for the worker's calls"});
     }
+  }
+}
+
+void SessionTable::bury(const std::set<engine::CallId>& calls) {
+  for (auto next = sessions_.begin(); next != sessions_.end();) {
+    Session& session = (next++)->second;
+    const auto is_buried = [&calls](const auto& each) {
+      return calls.contains(each.second->request->id);
+    };
+    if (session.is_reachable() || std::ranges::none_of(session.calls, is_buried)) continue;
+    const Refusal refusal("session_ended",
+                          "an operator has buried the worker " + session.hello.name);
+    if (session.connection != nullptr) close(*session.connection, &refusal);
+    while (!session.calls.empty()) calls_.lose(*session.calls.begin()->second, refusal.what());
+    remove(session, {});
   }
 }
 
@@ -469,6 +517,8 @@ void SessionTable::check_times(Session& session) {
     if (session.health->check_times(now_.steady)) note_change();
     if (!session.health->is_watched()) pending_.slots_may_differ = true;
   }
+  const int process = session.is_reachable() || session.died_at ? 0 : session.hello.process;
+  if (process != 0 && plugin::has_ended(process)) session.died_at = now_.steady;
   const engine::Duration silence = now_.steady - session.renewed_at;
   // After an outage of the database, a worker gets a whole lease to bring its results (U16).
   const bool is_awaited =
@@ -493,26 +543,42 @@ void SessionTable::expire(Session& session, engine::Duration silence) {
                         "the lease of the worker " + session.hello.name + " was not renewed for " +
                             in_milliseconds(std::chrono::floor<std::chrono::seconds>(silence)));
   if (session.connection != nullptr) close(*session.connection, &refusal);
-  const bool is_over = std::ranges::all_of(session.calls, [silence](const auto& each) {
-    return each.second->request->worker_lease <= silence;
-  });
+  const auto has_expired = [this](const auto& each) {
+    return lease_end(*each.second) <= now_.steady;
+  };
+  const bool is_over = std::ranges::all_of(session.calls, has_expired);
   if (is_over) log(Level::warning, "worker lost", session, refusal.what());
-  const std::string cause = "; it has crashed, was killed, is frozen or is cut off";
-  calls_.finish_expired(
-      session, silence,
-      {.kind = engine::OutcomeKind::lost, .error = {"lost", refusal.what() + cause}});
+  const std::string cause = session.died_at
+                                ? "; its process has crashed or was killed"
+                                : "; it has crashed, was killed, is frozen or is cut off";
+  for (auto next = session.calls.begin(); next != session.calls.end();) {
+    const auto each = *next++;
+    if (has_expired(each)) calls_.lose(*each.second, refusal.what() + cause);
+  }
   if (is_over) return remove(session, {});
   static_cast<void>(calls_.check_times(session));
 }
 
+/// A step's programs die later than their worker, so its death leaves the session's lease to wait.
+engine::SteadyPoint SessionTable::lease_end(const Call& call) const {
+  const Session& session = call.session;
+  engine::SteadyPoint end =
+      session.renewed_at + std::max(settings_.lease, call.request->worker_lease);
+  if (session.died_at) end = std::min(end, *session.died_at + settings_.lease);
+  const bool follows_outage = now_.steady - unanswered_at_ < settings_.lease;
+  return session.hello.has_call_leases && follows_outage
+             ? std::max(end, unanswered_at_ + settings_.lease)
+             : end;
+}
+
 SilentCalls SessionTable::silent_calls() const {
+  const auto by_wall = [this](engine::SteadyPoint at) { return now_.wall + (at - now_.steady); };
   SilentCalls silent;
   for (const auto& [id, session] : sessions_) {
     if (session.is_reachable()) continue;
-    const engine::TimePoint renewed_at = now_.wall - (now_.steady - session.renewed_at);
     for (const auto& [number, call] : session.calls) {
-      silent[call->request->id] =
-          renewed_at + std::max(settings_.lease, call->request->worker_lease);
+      silent[call->request->id] = {session.hello.name, by_wall(session.renewed_at),
+                                   by_wall(lease_end(*call))};
     }
   }
   return silent;
@@ -572,6 +638,7 @@ void SessionTable::publish() {
   std::vector<engine::PoolSlots> slots;
   for (auto& [build, pool] : pools_) {
     if (refresh(pool)) types_differ = true;
+    update_roster(pool);
     for (const engine::PoolSlots& each : slots_of(build, pool)) slots.push_back(each);
   }
   if (types_differ || are_members_due) {

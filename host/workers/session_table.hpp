@@ -40,6 +40,8 @@ class SessionTable {
   void begin_stop() { is_stopping_ = true; }
   /// Detaches the calls of the sessions that are out of reach and have a call of these jobs (U17).
   void follow_workers(const std::set<engine::JobId>& jobs);
+  /// Reports those of these calls as lost whose sessions are out of reach (U25).
+  void bury(const std::set<engine::CallId>& calls);
   /// Only the workers of these names are drained from now on (U22).
   void set_drained(std::set<std::string> names);
   /// Applies all time limits.
@@ -75,6 +77,9 @@ class SessionTable {
   void answer_ping(Session& session, const Message& ping);
   void check_times(Session& session);
   void expire(Session& session, engine::Duration silence);
+  /// Returns when the call is lost unless its worker renews the lease.
+  [[nodiscard]] engine::SteadyPoint lease_end(const Call& call) const;
+  void report_left(Session& session);
   void end(Session& session, const Refusal& refusal);
   void close(Connection& connection, const Refusal* refusal = nullptr);
   void remove(Session& session, const engine::Outcome& of_its_calls);
@@ -91,6 +96,7 @@ class SessionTable {
 
   std::map<Connection*, engine::SteadyPoint> ungreeted_;  // The value says when it was opened.
   std::map<std::string, Session> sessions_;
+  std::uint64_t last_serial_ = 0;
   Pools pools_;
   engine::SteadyPoint unanswered_at_{};  // The host was last without its own lease then.
   bool is_stopping_ = false;             // The host may also be draining or without its lease.

@@ -139,6 +139,8 @@ void add_worker_fields(engine::StepType& type, const DescribedFields& fields) {
       fields.integer("accepts_from", 1, type.version).value_or(type.version));
   type.compensate_timeout =
       fields.duration("compensate_timeout_ms", 0).value_or(type.compensate_timeout);
+  if (const auto outage = fields.duration("outage_ms", 0))
+    type.outage = std::max<engine::Duration>(*outage, std::chrono::milliseconds(1));
   if (const auto timeout = fields.duration("request_timeout_ms", 1)) {
     type.connector =
         engine::Connector{.timeout = *timeout, .has_barrier = fields.flag("has_barrier")};

@@ -45,6 +45,8 @@ struct Settings {
   /// Asks other hosts for their jobs (U17). It is optional, is called outside the lock, and may
   /// throw StoreError.
   std::function<void(engine::JobsWanted)> ask_for_jobs{};
+  /// Tells other hosts that a worker has left its last session (U24). It is optional.
+  std::function<void(const engine::SessionLeft&)> on_session_left{};
 };
 
 }  // namespace stepd::workers

@@ -182,15 +182,21 @@ void WorkerHub::begin_stop() {
 
 void WorkerHub::release_jobs(engine::JobsWanted wanted) {
   change([&] { sessions_.follow_workers({wanted.jobs.begin(), wanted.jobs.end()}); });
-  at_.host.jobs_wanted(std::move(wanted));
+  at_.host.tell_engine(std::move(wanted));
+}
+
+void WorkerHub::bury(std::vector<engine::CallId> calls) {
+  change([&] { sessions_.bury({calls.begin(), calls.end()}); });
+  at_.host.tell_engine(engine::CallsBuried{std::move(calls)});
 }
 
 SilentCalls WorkerHub::silent_calls() {
   SilentCalls silent;
   change([&] { silent = sessions_.silent_calls(); });
-  for (const auto& [call, lost_at] :
+  for (const auto& [call, wait] :
        at_.host.open_worker_calls().value_or(engine::OpenWorkerCalls{})) {
-    if (lost_at) silent[call] = *lost_at;
+    if (!wait) continue;
+    silent[call] = {std::string(wait->is_of_host ? "" : unknown_worker), wait->since, wait->until};
   }
   return silent;
 }

@@ -29,6 +29,8 @@ class WorkerHub final : public runtime::AttemptRunner {
   void begin_stop();
   /// Another host asks for these jobs, because a worker has named their calls there (U17).
   void release_jobs(engine::JobsWanted wanted);
+  /// See Workers, but this and `silent_calls` cover only this host.
+  void bury(std::vector<engine::CallId> calls);
   /// The engine has ended with every result on disk.
   void acknowledge_all();
   /// Tells the workers that the host has stopped, and closes their connections.

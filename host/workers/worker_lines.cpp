@@ -46,6 +46,7 @@ std::string encode_lines(const std::vector<WorkerLine>& lines) {
     line_fields(record, line);
     record(line.labels);
     fleet_fields(record, line);
+    record(line.started_at);
     records.push_back(record.take());
   }
   writer(records);
@@ -62,6 +63,7 @@ std::vector<WorkerLine> decode_lines(std::string_view bytes) try {
     line_fields(record, lines.emplace_back());
     if (record.has_more()) record(lines.back().labels);
     if (record.has_more()) fleet_fields(record, lines.back());
+    if (record.has_more()) record(lines.back().started_at);
   }
   return lines;
 } catch (const engine::UnreadableRecord&) {

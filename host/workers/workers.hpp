@@ -45,6 +45,7 @@ class Receiver {
 struct Grant {
   std::string actor{};
   std::string address{};
+  int peer = 0;  // This is the pid at the other end of a Unix socket, and otherwise zero.
   /// The worker may offer types that begin with one of these; without a list, it may offer any.
   std::optional<std::vector<std::string>> prefixes{};
   /// Says whether the token has been revoked or has expired. It may read the store, and is false
@@ -111,10 +112,19 @@ struct WorkerLine {
   std::vector<RunningCall> running{};  // These are the oldest 100 of `calls`.
   std::vector<CallFailure> failures{};
   std::vector<std::string> failing_types{};  // It has failed several steps of these in a row (U21).
+  engine::TimePoint started_at{};            // The worker's process began then, by its own word.
 };
 
-/// The calls whose workers are out of reach, with the times at which they count as lost.
-using SilentCalls = std::map<engine::CallId, engine::TimePoint>;
+/// The journal does not name a call's worker, so a host may inherit a call without that name.
+inline constexpr std::string_view unknown_worker = "unknown";
+
+/// A call that may be running out of reach. Its job waits until it counts as lost.
+struct SilentCall {
+  std::string worker{};  // It is empty if the call ran in a host that has ended (N6).
+  engine::TimePoint since{};
+  engine::TimePoint until{};
+};
+using SilentCalls = std::map<engine::CallId, SilentCall>;
 
 /// The workers of this host. Any thread may call it.
 class Workers {
@@ -130,8 +140,10 @@ class Workers {
   [[nodiscard]] virtual std::string worker_of(const engine::CallId& call) const = 0;
   /// Reads from the store which workers are drained, and applies that (U22). Throws StoreError.
   virtual void follow_drains() = 0;
-  /// It may wait a second for the engine.
+  /// Includes those of other hosts, which may be a second old. It may wait a second for the engine.
   [[nodiscard]] virtual SilentCalls silent_calls() = 0;
+  /// Has every host record those of these calls as lost that are still out of reach (U25).
+  virtual void bury(std::vector<engine::CallId> calls) = 0;
 };
 
 }  // namespace stepd::workers

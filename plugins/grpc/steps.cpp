@@ -111,6 +111,7 @@ void describe(stepd::Plugin& plugin, const SharedServers& servers) {
           "takes is asked of the server, or stands in a file. The idempotency key goes along as "
           "metadata.")
       .sends_requests({.timeout = Settings{}.timeout, .is_configurable = true})
+      .outage(std::chrono::days(1))
       .default_value(&CallArguments::message, stepd::JsonText{"{}"})
       .default_value(&CallArguments::metadata, {});
 }

@@ -330,6 +330,7 @@ void describe(stepd::Plugin& plugin, const SharedClient& client) {
       .default_value(&RequestArguments::method, Method::GET)
       .default_value(&RequestArguments::headers, {})
       .sends_requests({.timeout = Settings{}.timeout, .is_configurable = true})
+      .outage(std::chrono::days(1))
       .read_only_if("method", {"GET", "HEAD"});
 }
 

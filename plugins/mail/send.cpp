@@ -139,6 +139,7 @@ void describe(stepd::Plugin& plugin, const SharedServers& servers) {
           "is replaced. 4xx is tried again, 5xx refused. Every attempt has the same "
           "Message-ID, made of the idempotency key.")
       .sends_requests({.timeout = Settings{}.timeout, .is_configurable = true})
+      .outage(std::chrono::days(1))
       .default_value(&Letter::cc, {})
       .default_value(&Letter::bcc, {})
       .default_value(&Letter::headers, {})

@@ -164,7 +164,8 @@ void describe(stepd::Plugin& plugin, const SharedGateways& gateways) {
       .description(
           "By a gateway of the configuration. With values, {{name}} in the text is replaced. "
           "The idempotency key is sent as Idempotency-Key, and wherever the gateway wants it.")
-      .sends_requests({.timeout = Settings{}.timeout, .is_configurable = true});
+      .sends_requests({.timeout = Settings{}.timeout, .is_configurable = true})
+      .outage(std::chrono::days(1));
 }
 
 }  // namespace sms

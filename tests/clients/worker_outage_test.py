@@ -8,8 +8,8 @@ from datetime import datetime
 sys.dont_write_bytecode = True
 from every_worker import (EMBEDDED, KINDS, begin_each, finish, require_undisturbed,  # noqa: E402
                           start_workers, submit_each)
-from case import case, main, require, require_in, shown, wait_for  # noqa: E402
-from harness import Scenario, listed_workers  # noqa: E402
+from case import case, main, require, require_in, shown, step, wait_for  # noqa: E402
+from harness import Scenario, listed_workers, submit  # noqa: E402
 from held_calls import reason  # noqa: E402
 from postgres import Cluster  # noqa: E402
 from released_flows import unpack_sources  # noqa: E402
@@ -103,6 +103,41 @@ def _(daemon):
             test.next_call(call["job"], phase="compensate").end()
 
 
+@case("U15 A8: a killed worker is replaced soon on the socket and by a step's outage over TCP", (),
+      f'{CONFIG}worker_outage = "10m"\n')
+def _(daemon):
+    daemon.start()
+    with Scenario(daemon) as test:
+        workers = start_workers(test)
+        local = begin_each(test)
+        workers += start_workers(test, {"remote": "python"}, proxy=test.proxy(), slots=2)
+        patient, = begin_each(test, ["remote"])
+        hasty = test.next_call(submit(daemon, {"steps": [step(
+            "it", "check.plain", runs_on="remote", timeout="10m", outage="1s")]}))
+
+        for worker in workers:
+            worker.kill()
+        test.launch("node", labels=[*KINDS, "remote"], slots=10)
+
+        finish(test, [test.next_call(call["job"]) for call in (*local, hasty)], "lost")
+        until = reason(daemon, patient["job"], "running")["until"]
+        require(datetime.fromisoformat(until).timestamp() > time.time() + 300, until)
+
+
+@case("U14 A8: a stepd worker that is stopped ends its call before the repeat", (), SHORT_OUTAGE)
+def _(daemon):
+    daemon.start()
+    with Scenario(daemon) as test:
+        stopped, = start_workers(test, {"plugin": KINDS["plugin"]})
+        call, = begin_each(test, ["plugin"])
+
+        stopped.process.send_signal(signal.SIGSTOP)
+        test.launch("node", labels=["plugin"])
+
+        finish(test, [test.next_call(call["job"])], "lost")
+        require(stopped.exit_code() == -signal.SIGKILL, stopped.output())
+
+
 @case("U15 A8: a session that returns keeps its long call and does not begin a lost one", (),
       CONFIG)
 def _(daemon):
@@ -164,7 +199,7 @@ def _(daemon):
     kinds = {"python": KINDS["python-supervised"]}
     daemon.start()
     with Scenario(daemon) as test:
-        workers = [*start_workers(test, kinds, slots=1),
+        workers = [*start_workers(test, kinds, slots=1, proxy=test.proxy()),
                    *start_workers(test, kinds, slots=1, environment=old)]
         require(len(daemon.get("/v1/workers")["pools"]) == 1, "the workers are in two pools")
         calls = {call.worker: call for call in begin_each(test, ["python"] * 2)}

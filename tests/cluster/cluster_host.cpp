@@ -252,8 +252,8 @@ void ClusterHost::commit() {
 
 /// Forwards a verb that another host must answer, and holds the answer to an edit.
 void ClusterHost::take_reply(runtime::ReplyDesk::Delivery delivery) {
-  if (const auto* status = std::get_if<BlobStatus>(&delivery.second)) {
-    return sessions_.take_answer(delivery.first, *status);
+  if (const auto* holder = std::get_if<Holder>(&delivery.second)) {
+    return sessions_.take_answer(delivery.first, *holder);
   }
   const auto request = world_.requests.find(delivery.first);
   if (request == world_.requests.end()) return;

@@ -129,9 +129,10 @@ void WorkerSessions::stop(const CallId& call) {
   if (found != sessions_.end()) found->second.is_stopped = true;
 }
 
-void WorkerSessions::detach(const CallId& call) {
+void WorkerSessions::detach(const CallId& call, std::optional<Duration> rest) {
   const Error detached{.code = std::string(call_detached_code)};
-  host_.post(CallReported{call, {.kind = OutcomeKind::not_started, .error = detached}});
+  host_.post(CallReported{
+      call, {.kind = OutcomeKind::not_started, .error = detached, .retry_after = rest}});
 }
 
 bool WorkerSessions::is_open_on_record(const CallId& call) const {
@@ -142,13 +143,13 @@ bool WorkerSessions::is_open_on_record(const CallId& call) const {
 }
 
 /// One adoption in eight fails because its connection has broken meanwhile.
-void WorkerSessions::take_answer(ReplyToken token, BlobStatus status) {
+void WorkerSessions::take_answer(ReplyToken token, Holder holder) {
   const auto found = std::ranges::find_if(
       sessions_, [token](const auto& entry) { return entry.second.token == token; });
   auto& [call, session] = *found;
   const bool can_welcome = host_.is_serving() && world_.chance.below(8) != 0;
   const bool is_handed_over = session.stage == Stage::handed_over;
-  if (status == BlobStatus::fenced && is_open_on_record(call)) {
+  if (holder == Holder::other_host && is_open_on_record(call)) {
     if (world_.worker_bug != WorkerBug::never_asks_holder) host_.ask_for_job(call.job);
   } else if (can_welcome) {
     if (is_handed_over) world_.judge.call_is_adopted(call);
@@ -190,7 +191,9 @@ void WorkerSessions::tick() {
     if (session.stage != Stage::attached) return false;
     if (host_.is_ending() && world_.worker_bug != WorkerBug::stops_kept_calls) {
       ++world_.judge.seen["calls kept through a stop"];
-      detach(call);
+      const Duration silence = now - session.renewed_at;
+      const Duration rest = std::max(call_lease_length - silence, Duration{});
+      detach(call, silence >= session_lease / 2 ? std::optional(rest) : std::nullopt);
       return true;
     }
     ++calls;

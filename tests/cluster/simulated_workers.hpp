@@ -87,7 +87,7 @@ class WorkerSessions {
   void hand_over(const engine::CallId& call) { sessions_.at(call).stage = Stage::handed_over; }
   void stop(const engine::CallId& call);
   /// Concludes the adoption that has asked the engine under this token.
-  void take_answer(engine::ReplyToken token, engine::BlobStatus status);
+  void take_answer(engine::ReplyToken token, engine::Holder holder);
   /// Another host has asked for the job, so its calls in silent sessions are detached.
   void follow_workers(engine::JobId job);
   /// The host begins to stop, and leaves its calls to the next one.
@@ -108,7 +108,7 @@ class WorkerSessions {
     engine::SteadyPoint heard_at{};
   };
 
-  void detach(const engine::CallId& call);
+  void detach(const engine::CallId& call, std::optional<engine::Duration> rest = {});
   [[nodiscard]] bool is_open_on_record(const engine::CallId& call) const;
 
   World& world_;

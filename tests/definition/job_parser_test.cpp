@@ -141,7 +141,7 @@ TEST_CASE("J6: problems say what would do") {
   CHECK(message(with_step(R"("priority":1)")) ==
         "is not a field of a step; its fields are \"id\", \"step\", \"args\", \"after\", "
         "\"pivot\", \"timeout\", \"retry\", \"compensate_retry\", \"heartbeat\", "
-        "\"compensate_timeout\", \"compensate\", \"runs_on\", …");
+        "\"compensate_timeout\", \"compensate\", \"outage\", …");
   CHECK(message(R"({"steps":[{"id":"first"},{"after":["frist"]}]})") ==
         "names no step of the job: \"frist\" (did you mean \"first\"?)");
   CHECK(message(R"({"steps":"x"})") == "must be a list of steps, not a string");

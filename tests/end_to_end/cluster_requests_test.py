@@ -30,6 +30,10 @@ def _(daemon):
         jobs = [run(host, post(f"{api}/{name}")) for name in ("long", "ending")]
         script = run(host, {"id": "it", "step": "program.run", "args": {
             "command": "sh", "arguments": ["-c", f"[ -e {began} ] || (: > {began}; sleep 600)"]}})
+        gate = daemon.place / "gate"
+        jobs.append(run(host, {"id": "it", "step": "program.run", "outage": "1m", "args": {
+            "command": "sh", "arguments": ["-c", f"mkfifo {gate} && read line < {gate}"]}}))
+        wait_for("the script with an outage runs", gate.exists)
         service.wait_for_active("long", "ending")
         wait_for("the script runs", began.exists)
 
@@ -42,6 +46,8 @@ def _(daemon):
         wait_for_state(host, script, "succeeded")
         require(outcomes(host, script) == ["lost", "succeeded"], host.journal(script))
         service.release()
+        require(outcomes(host, jobs[-1]) == [], host.journal(jobs[-1]))
+        gate.write_text("go on\n")
         for job in jobs:
             wait_for_state(host, job, "succeeded")
         require(sorted(service.names()) == ["ending", "long"], service.names())

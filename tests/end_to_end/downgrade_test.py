@@ -107,6 +107,21 @@ def _(daemon):
     downgrade(daemon)
 
 
+@case("D17: an outage is named in a body and in a workflow", ("demo",))
+def _(daemon):
+    daemon.start()
+    steps = [{"id": "all", "steps": [{"id": "it", "step": "demo.noop", "outage": "10s"}]}]
+    every_record.apply(daemon, {"kind": "workflow", "name": "export", "steps": steps})
+    job = submit(daemon, {"steps": steps})
+    wait_for_state(daemon, job, "succeeded")
+    daemon.stop()
+
+    said = refusal(daemon)
+
+    require_in([job, 'workflow export', '"outage" beside a step'], said)
+    require("format 22" not in said, said)
+
+
 @case("D17: newer formats are found in journals and checkpoints and subscriptions",
       ("demo", "wait"))
 def _(daemon):

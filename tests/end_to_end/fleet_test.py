@@ -74,6 +74,20 @@ def _(daemon):
     require("avoidance_ended" in [each["type"] for each in daemon.journal(first["job"])], "early")
 
 
+@case("U20: no attempt waits for a busy worker for more than a quarter of the deadline's rest", ())
+def _(daemon):
+    daemon.start()
+    busy = join(daemon, name="busy", slots=1)
+    called(daemon, busy)
+    free = join(daemon, name="free", slots=1)
+    job = submit(daemon, {"deadline": "12s", "steps": [step("it", TYPE, retry=TWICE)]})
+
+    free.answer(free.take("call"), **BAD_DISK)
+    wait_for("the retry waits", lambda: "last call ran on free" in why(daemon, job))
+
+    complete(daemon, free, free.take("call"))
+
+
 @case("U20 A7: a step that crashes on the youngest pool gets the same build elsewhere", ())
 def _(daemon):
     daemon.start()

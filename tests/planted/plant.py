@@ -50,7 +50,7 @@ PLANTS = {
 void Engine::State::on(CallReported& event) {
   if (planted(PlantedBug::takes_late_reports)) {
     for (const auto& [number, other] : calls.of(event.call.job)) {
-      if (!other.over) event.call.number = number;
+      if (!other.is_over()) event.call.number = number;
     }
   }
 """),
@@ -59,8 +59,8 @@ planted(PlantedBug::never_checks_back)
                               ? Duration(std::chrono::days(900))
                               : checks.first_wait(definition.transaction->check_after, now.steady);
 """),
-        ("active && track && !track->over;",
-         "active && track && (!track->over || planted(PlantedBug::saves_when_over));"),
+        ("active && track && !track->is_over();",
+         "active && track && (!track->is_over() || planted(PlantedBug::saves_when_over));"),
         ("""\
   active->draft().blobs.push_back(
       {event.kind, step, phase, std::move(event.key), std::move(event.bytes)});

@@ -25,7 +25,7 @@ stepd_add_test_module(good_greedy echo.c
   DEFINITIONS MODULE_VERSION="2.0.0" MODULE_TYPE="other.echo")
 stepd_add_test_module(other echo.c DEFINITIONS MODULE_ID="test.other" MODULE_TYPE="other.echo")
 stepd_add_test_module(same_type echo.c DEFINITIONS MODULE_ID="test.same_type")
-stepd_add_test_module(newer_abi echo.c DEFINITIONS MODULE_ID="test.future" MODULE_ABI_MINOR=7)
+stepd_add_test_module(newer_abi echo.c DEFINITIONS MODULE_ID="test.future" MODULE_ABI_MINOR=8)
 stepd_add_test_module(two_faces echo.c
   DEFINITIONS MODULE_ID="test.two_faces" MODULE_CODE_ID="test.another")
 stepd_add_test_module(no_note echo.c DEFINITIONS MODULE_WITHOUT_NOTE)

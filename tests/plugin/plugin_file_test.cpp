@@ -186,10 +186,10 @@ TEST_CASE("a library without a stepd note is refused though it has the entry sym
 
 TEST_CASE("a plugin for another ABI is refused with both versions and the cure") {
   CHECK(contains(refusal_of(small_plugin("newer_abi")),
-                 "needs the stepd plugin ABI 1.7 and this stepd offers 1.6; run a newer stepd"));
+                 "needs the stepd plugin ABI 1.8 and this stepd offers 1.7; run a newer stepd"));
   CHECK(contains(
       refusal_of_bytes(with_note([](stepd_note& note) { note.description.abi_major = 2; })),
-      "needs the stepd plugin ABI 2.0 and this stepd offers 1.6"));
+      "needs the stepd plugin ABI 2.0 and this stepd offers 1.7"));
   CHECK(contains(
       refusal_of_bytes(with_note([](stepd_note& note) { note.description.abi_major = 0; })),
       "build it with a current SDK"));

@@ -68,7 +68,8 @@ TEST_CASE("the command tree holds every command of the command line") {
         "plugin list\nplugin reinstate\nplugin show\nplugin deploy\nplugin keygen\nplugin sign\n"
         "plugin lock\nplugin new\nplugin validate\nstep list\nstep show\nstep run\n"
         "step bench\nstatus\nhost list\nhost show\nhost drain\nhost resume\nhost bury\n"
-        "worker list\nworker drain\nworker resume\nworker wait\ntop\ndashboard\ntoken add\ntoken "
+        "worker list\nworker drain\nworker resume\nworker bury\nworker wait\ntop\ndashboard\ntoken "
+        "add\ntoken "
         "list\ntoken revoke\naudit "
         "list\naudit verify\nerase\nbackup\nconfig reload\ndoctor\nhealth live\nhealth "
         "ready\ndev\ncompletion\n");

@@ -50,7 +50,8 @@ void authorize_worker(const Scope& scope, const Request& request) {
 }
 
 workers::Grant grant_to_caller(const Scope& scope) {
-  workers::Grant grant{.actor = scope.caller.actor, .address = scope.caller.door};
+  workers::Grant grant{
+      .actor = scope.caller.actor, .address = scope.caller.door, .peer = scope.caller.process};
   if (scope.caller.token.empty()) return grant;
   grant.prefixes = scope.caller.step_prefixes;
   grant.is_revoked = [&tokens = scope.access.tokens, id = scope.caller.token] {

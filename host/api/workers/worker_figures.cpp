@@ -58,6 +58,25 @@ std::vector<workers::WorkerLine> listed_workers(const Scope& scope) {
   return lines;
 }
 
+workers::SilentCalls silent_calls(const Scope& scope) {
+  workers::Workers* const all = scope.settings.workers;
+  return all != nullptr ? all->silent_calls() : workers::SilentCalls{};
+}
+
+std::vector<AwaitedWorker> awaited_workers(const workers::SilentCalls& calls) {
+  std::map<std::string_view, AwaitedWorker> by_name;
+  for (const auto& [id, call] : calls) {
+    if (call.worker.empty()) continue;
+    AwaitedWorker& worker = by_name[call.worker];
+    worker = {call.worker, worker.calls + 1, std::min(worker.since, call.since),
+              std::max(worker.until, call.until)};
+  }
+  std::vector<AwaitedWorker> workers;
+  workers.reserve(by_name.size());
+  for (auto& [name, worker] : by_name) workers.push_back(std::move(worker));
+  return workers;
+}
+
 std::vector<std::string> resting_types(const engine::Catalogue& catalogue,
                                        const workers::WorkerLine& line) {
   if (line.state != workers::WorkerState::connected) return {};

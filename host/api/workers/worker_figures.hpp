@@ -16,6 +16,20 @@ namespace stepd::http {
 /// Returns the workers of all hosts, by name.
 [[nodiscard]] std::vector<workers::WorkerLine> listed_workers(const Scope& scope);
 
+/// Returns the calls of all hosts that may be running out of reach.
+[[nodiscard]] workers::SilentCalls silent_calls(const Scope& scope);
+
+/// A worker that is out of reach, and for whose calls jobs wait.
+struct AwaitedWorker {
+  std::string name{};
+  std::size_t calls = 0;
+  engine::TimePoint since = engine::TimePoint::max();
+  engine::TimePoint until{};  // The last of its calls is lost then.
+};
+
+/// Returns them by name.
+[[nodiscard]] std::vector<AwaitedWorker> awaited_workers(const workers::SilentCalls& calls);
+
 /// Returns the step types for which the worker keeps failing and is spared (U21).
 [[nodiscard]] std::vector<std::string> resting_types(const engine::Catalogue& catalogue,
                                                      const workers::WorkerLine& line);

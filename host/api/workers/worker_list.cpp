@@ -74,6 +74,13 @@ void write_listed_fields(JsonWriter& json, const ListedWorker& listed) {
   write_listed(json, "failures", worker.failures);
 }
 
+void write_listed_fields(JsonWriter& json, const AwaitedWorker& worker) {
+  json.member("name", worker.name);
+  json.member("calls", worker.calls);
+  write_time(json, "since", worker.since);
+  write_time(json, "until", worker.until);
+}
+
 void write_listed_fields(JsonWriter& json, const PoolFigures& pool) {
   json.member("pool", to_text(pool.pool));
   json.member_or_null("build", pool.build_label);
@@ -127,6 +134,7 @@ Answer list_workers(const Scope& scope, Request&) {
   json.begin_object();
   write_listed(json, "workers", listed);
   write_strings(json, "drained", drained);
+  write_listed(json, "awaited", awaited_workers(silent_calls(scope)));
   write_listed(json, "pools", pool_figures(*catalogue, lines));
   write_listed(json, "backlogs", backlogs);
   json.end_object();

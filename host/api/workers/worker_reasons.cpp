@@ -31,15 +31,21 @@ engine::Reason WorkerReasons::of_call(engine::Reason reason, const engine::JobSt
                                       engine::StepIndex step) {
   const bool is_on_worker = engine::is_pool_build(job.steps[step].module);
   if (!is_on_worker && job.steps[step].worker.lease == engine::Duration{}) return reason;
-  if (const std::string name = running_worker(workers_, job, step); !name.empty())
-    reason.message += " on worker " + name;
   if (!calls_) calls_ = workers_->silent_calls();
   const auto found = calls_->find({job.id, job.steps[step].last_call});
+  const std::string name =
+      found == calls_->end() ? running_worker(workers_, job, step) : found->second.worker;
+  if (!name.empty() && name != workers::unknown_worker) reason.message += " on worker " + name;
   if (found == calls_->end()) return reason;
   reason.message += is_on_worker ? "; its worker is out of reach, and may still be running it"
                                  : "; its host has ended, and its request may still be open";
   reason.message += ", so the call counts as lost only when its lease ends";
-  reason.until = found->second;
+  reason.until = found->second.until;
+  if (!is_on_worker) return reason;
+  reason.message += name == workers::unknown_worker
+                        ? ". If all workers that have not returned to a host are dead, bury them"
+                        : ". If the worker is dead, bury it";
+  reason.hints = {{"bury_worker", name}};
   return reason;
 }
 

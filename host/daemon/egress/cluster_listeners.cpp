@@ -5,14 +5,15 @@
 #include <utility>
 
 #include "host/daemon/log.hpp"
+#include "host/system/process_identity.hpp"
 
 namespace stepd::daemon {
 
 ClusterListeners::ClusterListeners(const std::filesystem::path& state_dir)
     : file_(std::filesystem::absolute(state_dir) / "listeners") {
-  std::ifstream("/proc/sys/kernel/random/boot_id") >> network_;
   std::error_code unknown;
-  network_ += "/" + std::filesystem::read_symlink("/proc/self/ns/net", unknown).string();
+  network_ = plugin::boot_id() + "/" +
+             std::filesystem::read_symlink("/proc/self/ns/net", unknown).string();
 }
 
 std::string ClusterListeners::announcement(const TokenFreeListeners& own) const {

@@ -17,7 +17,7 @@ void report_fields(Archive& archive, typename Archive::template Field<runtime::C
 /// A later version may append further lists, which this one ignores.
 std::string encode_report(const std::vector<runtime::CallProgress>& calls,
                           const http::Webhooks::LastPosts& posts,
-                          const std::set<engine::JobId>& streams) {
+                          const std::set<engine::JobId>& streams, const std::string& of_workers) {
   engine::codec::Writer writer;
   writer(calls.size());
   for (const runtime::CallProgress& call : calls) report_fields(writer, call);
@@ -25,6 +25,7 @@ std::string encode_report(const std::vector<runtime::CallProgress>& calls,
   for (const auto& [path, post] : posts) writer(path, post.at, post.refusal);
   writer(streams.size());
   for (const engine::JobId job : streams) writer(job);
+  writer(of_workers);
   return writer.take();
 }
 
@@ -64,11 +65,11 @@ void HostReports::receive(std::string_view report) {
     at_.progress.add_foreign(call);
     at_.host.tell_followers(std::move(call));
   }
-  const std::scoped_lock lock(mutex_);
   for (reader(count); count != 0; --count) {
     std::string path;
     http::LastPost post;
     reader(path, post.at, post.refusal);
+    const std::scoped_lock lock(mutex_);
     if (http::LastPost& known = received_[path]; known.at < post.at) known = post;
   }
   if (!reader.has_more()) return;
@@ -77,6 +78,9 @@ void HostReports::receive(std::string_view report) {
     reader(job);
     at_.streams.stored(job);
   }
+  std::string of_workers;
+  if (reader.has_more()) reader(of_workers);
+  if (!of_workers.empty()) at_.workers.take_in_report(of_workers);
 }
 
 /// A post stays in `received_` until the webhooks could be read from the store.
@@ -97,6 +101,7 @@ void HostReports::send_changes() {
   const bool sends_all = std::exchange(informed_, others) != others;
   if (sends_all) sent_.clear();
   const std::set<engine::JobId> streams = at_.streams.take_changes();
+  const std::string of_workers = at_.workers.take_report(sends_all);
   if (informed_.empty()) return;
   if (!streams.empty()) streamed_at_ = std::chrono::steady_clock::now();
   http::Webhooks::LastPosts posts = at_.webhooks.last_posts();
@@ -105,8 +110,8 @@ void HostReports::send_changes() {
     return before.contains(each.first) && before.at(each.first) == each.second;
   });
   const std::vector<runtime::CallProgress> calls = at_.progress.take_changes(sends_all);
-  if (calls.empty() && posts.empty() && streams.empty()) return;
-  at_.member->report(encode_report(calls, posts, streams));
+  if (calls.empty() && posts.empty() && streams.empty() && of_workers.empty()) return;
+  at_.member->report(encode_report(calls, posts, streams, of_workers));
 }
 
 }  // namespace stepd::daemon

@@ -8,14 +8,15 @@
 #include "host/api/webhooks/webhooks.hpp"
 #include "host/cluster/member.hpp"
 #include "host/cluster/periodic_thread.hpp"
+#include "host/daemon/worker_service.hpp"
 #include "host/runtime/live_host.hpp"
 #include "host/runtime/logs/stream_signals.hpp"
 
 namespace stepd::daemon {
 
 /// Exchanges with the other hosts what each keeps only in memory: the progress of calls, the
-/// latest POST to each webhook (N7), and which streams have grown. On a store that is not shared,
-/// it does nothing. One thread calls it.
+/// latest POST to each webhook (N7), which streams have grown, and WorkerReports. On a store that
+/// is not shared, it does nothing. One thread calls it.
 class HostReports {
  public:
   /// All are borrowed and outlive it.
@@ -25,6 +26,7 @@ class HostReports {
     runtime::ProgressBoard& progress;
     http::Webhooks& webhooks;
     runtime::StreamSignals& streams;
+    WorkerService& workers;
   };
   /// The member must not have started yet.
   explicit HostReports(Parts parts);

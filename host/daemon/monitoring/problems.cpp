@@ -12,6 +12,7 @@
 #include "host/model/quota.hpp"
 #include "host/model/worker_label.hpp"
 #include "host/model/worker_pool.hpp"
+#include "host/text/instant.hpp"
 #include "host/text/json_cursor.hpp"
 
 namespace stepd::daemon {
@@ -111,6 +112,7 @@ std::vector<http::Finding> Problems::list(Report report) {
   };
   add(unserved_backlogs(report));
   add(troubled_workers());
+  add(awaited_workers());
   add(stalled_standing_jobs(*at_.config.snapshot(), at_.host.reader(), at_.host.now().wall,
                             report == Report::at_once ? 1 : 3));
   add(lost_records(*at_.config.snapshot(), at_.survey, at_.host.reader()));
@@ -187,6 +189,22 @@ std::vector<http::Finding> Problems::troubled_workers() const {
           finding_of("plugins", found::worker_refuses_plugin,
                      {{"worker", line.name}, {"file", refused.file}, {"reason", refused.reason}}));
     }
+  }
+  return findings;
+}
+
+/// A worker that returns within half of its lease has only met a restart.
+std::vector<http::Finding> Problems::awaited_workers() const {
+  const engine::TimePoint lately = at_.host.now().wall - at_.config.snapshot()->worker_lease / 2;
+  std::vector<http::Finding> findings;
+  for (const http::AwaitedWorker& worker : http::awaited_workers(at_.workers.silent_calls())) {
+    if (worker.since > lately) continue;
+    const bool is_unknown = worker.name == workers::unknown_worker;
+    findings.push_back(finding_of(
+        "plugins", is_unknown ? found::unknown_workers_awaited : found::worker_awaited,
+        {{"worker", worker.name},
+         {"calls", std::to_string(worker.calls)},
+         {"until", text::to_text(std::chrono::ceil<std::chrono::seconds>(worker.until))}}));
   }
   return findings;
 }

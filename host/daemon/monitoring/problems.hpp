@@ -40,7 +40,7 @@ class Problems {
     storage::Survey& survey;
     storage::AccessStore& audit;
     http::Webhooks& webhooks;
-    const workers::Workers& workers;
+    workers::Workers& workers;
     std::function<bool()> are_all_hosts_draining;  // It must not block.
   };
   explicit Problems(Parts parts) : at_(std::move(parts)) {}
@@ -53,6 +53,7 @@ class Problems {
  private:
   [[nodiscard]] std::vector<http::Finding> unserved_backlogs(Report report);
   [[nodiscard]] std::vector<http::Finding> troubled_workers() const;
+  [[nodiscard]] std::vector<http::Finding> awaited_workers() const;
   [[nodiscard]] std::vector<http::Finding> refusing_webhooks() const;
   /// Notes what the catalogue has offered until now, so that a restart of workers is no problem.
   void follow_catalogue();

@@ -22,7 +22,7 @@ using engine::StepDefinition;
 /// Leaves only what says which work the step does.
 void strip_to_work(StepDefinition& step, const engine::Catalogue& catalogue) {
   step.retry = step.compensate_retry = {};
-  step.timeout = step.heartbeat = step.compensate_timeout = std::nullopt;
+  step.timeout = step.heartbeat = step.compensate_timeout = step.outage = std::nullopt;
   step.snapshot.reset();
   step.output_is_used = false;
   boost::json::value args = text::value_of(step.args.empty() ? "{}" : step.args.view());

@@ -37,7 +37,7 @@ extern "C" {
 #endif
 
 #define STEPD_ABI_MAJOR 1u
-#define STEPD_ABI_MINOR 6u /* raised by the first thing that is appended to a frozen version */
+#define STEPD_ABI_MINOR 7u /* raised by the first thing that is appended to a frozen version */
 
 #define STEPD_EXPORT __attribute__((visibility("default"), used))
 
@@ -383,6 +383,10 @@ typedef struct stepd_step {
   uint32_t request_flags;     /* STEPD_REQUESTS_* */
   uint32_t reserved_3;        /* 0 */
   /* end of 1.5 */
+
+  /* A call goes on for at most so long while stepd or its database is out of reach, and is repeated
+   * only afterwards if its process has died. A host before 1.7 ignores this. */
+  int64_t outage_ms; /* 0: not stated */
 } stepd_step;
 
 /* The host as a whole, for init; it and what it hands out live as long as the process. Its

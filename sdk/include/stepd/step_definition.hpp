@@ -209,6 +209,12 @@ class StepDefinition {
     record_->abi.heartbeat_ms = span.count();
     return *this;
   }
+  /// A call goes on for at most so long without stepd or its database, within its timeout and the
+  /// daemon's `worker_outage`. If its worker or host dies, it is repeated only after that time.
+  StepDefinition& outage(std::chrono::milliseconds span) {
+    record_->abi.outage_ms = span.count() == 0 ? 1 : span.count();
+    return *this;
+  }
   /// A step in doubt is not simply run again: without an answer from a probe it parks.
   StepDefinition& not_repeatable() {
     record_->abi.not_repeatable = 1;

@@ -18,7 +18,7 @@ const { JOB_SETTINGS, Step } = require("./workflow/handles.js");
 const STEP_TYPE = /^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$/;
 const FUNCTIONS = ["execute", "compensate", "probe"];
 const SETTINGS = ["title", "description", "argsSchema", "outputSchema", "timeoutMs", "retry",
-  "notRepeatable", "readOnly", "heartbeatMs"];
+  "notRepeatable", "readOnly", "heartbeatMs", "outageMs"];
 // These count only as own fields, because a step's class may have a method such as `delay`.
 const OWN_SETTINGS = ["limit", ...JOB_SETTINGS];
 const RETRY_SETTINGS = ["attemptsMax", "initialMs", "maxMs", "multiplier", "jitter"];

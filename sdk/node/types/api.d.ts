@@ -1884,6 +1884,11 @@ export type StepType = {
   timeout: MaybeSpan;
   heartbeat: MaybeSpan;
   compensate_timeout: MaybeSpan;
+  /**
+   * Only if the type states it: a call outlasts at most so long an outage, within its timeout and
+   * `worker_outage`.
+   */
+  outage?: string;
   /** Only for a type of this host that sends requests: how long a service may work on one. */
   request_timeout?: string;
   probe: boolean;
@@ -2379,6 +2384,11 @@ export type WhyReason = {
   next?: Next;
 };
 
+export type WorkerBurial = {
+  name: string;
+  calls_ended: number;
+};
+
 export type WorkerDrain = {
   name: string;
   drained: boolean;
@@ -2388,6 +2398,15 @@ export type WorkerDrain = {
 };
 
 export type Workers = {
+  /** The workers that are out of reach while they have calls, by name. Their jobs wait. */
+  awaited?: Array<{
+    /** `unknown` stands for the workers whose host has ended, if no host knows their names. */
+    name: string;
+    calls: number;
+    since: Time;
+    /** The last of the calls counts as lost then. */
+    until: Time;
+  }>;
   /** By name. The figures of other hosts' workers are a few seconds old. */
   workers: Array<{
     name: string;

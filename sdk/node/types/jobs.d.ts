@@ -40,6 +40,7 @@ export interface StepBody {
   compensate_retry?: RetryPolicy;
   timeout?: string | Computed;
   heartbeat?: string;
+  outage?: string;
   compensate_timeout?: string;
   /** Only workers with this label run the calls. Null stands for any worker. */
   runs_on?: string | Computed | null;

@@ -156,6 +156,8 @@ export interface StepDefinition<Args, Output, Context extends Call = Call> exten
   timeoutMs?: number;
   /** On a worker, the longest time between heartbeats. The step then has no default timeout. */
   heartbeatMs?: number;
+  /** On a worker, a call goes on at most so long without stepd. Less replaces a dead one sooner. */
+  outageMs?: number;
   retry?: {
     attemptsMax?: number;
     initialMs?: number;

@@ -178,6 +178,7 @@ void describe_steps(stepd::Plugin& plugin) {
   plugin.saga<Stall>("features.stall")
       .retry(once)
       .heartbeat(200ms)
+      .outage(7s)
       .compensate_retry({.attempts_max = 9, .initial = 13ms})
       .compensate_timeout(2h);
   plugin.workflow<relay>("features.relay");

@@ -137,6 +137,7 @@ constexpr auto operation_views = std::to_array<std::pair<std::string_view, View>
     {"reload_config", view_config_reload},
     {"list_workers", view_workers},
     {"resume_worker", view_worker_resumed},
+    {"bury_worker", view_worker_buried},
     {"list_hosts", view_hosts},
     {"show_host", view_host},
     {"resume_host", view_host_resumed},

@@ -209,6 +209,7 @@ ExitCode view_step_type(const Session& session, const Answered& answered) {
   add_line(table, type.contains("workers") ? "served by" : "plugin", plugin_of_type(type));
   add_line(table, "time-out", text_at(type, "timeout"));
   add_line(table, "heartbeat", text_at(type, "heartbeat"));
+  add_line(table, "outage", text_at(type, "outage"));
   add_line(table, "undo time-out", text_at(type, "compensate_timeout"));
   add_line(table, "request time-out", text_at(type, "request_timeout"));
   add_line(table, "retry", policy_text(type, "retry"));

@@ -94,6 +94,7 @@ class TenantTable {
 [[nodiscard]] ExitCode view_step_type(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_status(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_workers(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_worker_buried(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_worker_resumed(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_hosts(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_host(const Session& session, const Answered& answered);

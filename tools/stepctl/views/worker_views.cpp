@@ -54,6 +54,14 @@ std::vector<Cell> worker_row(const json::object& worker, std::optional<Instant> 
            (host.empty() ? "" : ", on host " + host)}};
 }
 
+std::vector<Cell> awaited_row(const json::object& worker, std::optional<Instant> now) {
+  const std::string name = text_at(worker, "name");
+  return {{name, Tone::warn},
+          {text_at(worker, "calls")},
+          age_cell(worker, "until", now),
+          {"stepctl worker bury " + name}};
+}
+
 std::vector<Cell> pool_row(const json::object& pool, std::optional<Instant> now) {
   const std::string state = text_at(pool, "state");
   return {pool_cell(pool),
@@ -142,6 +150,12 @@ ExitCode view_worker_resumed(const Session& session, const Answered& answered) {
   return ExitCode::done;
 }
 
+ExitCode view_worker_buried(const Session& session, const Answered& answered) {
+  session.output.note("worker " + printable(text_at(answered.document, "name")) + " is buried: " +
+                      counted(number_at(answered.document, "calls_ended"), "call") + " ended\n");
+  return ExitCode::done;
+}
+
 ExitCode view_workers(const Session& session, const Answered& answered) {
   const json::array& workers = list_at(answered.document, "workers");
   if (session.output.quiet()) {
@@ -164,6 +178,7 @@ ExitCode view_workers(const Session& session, const Answered& answered) {
   };
   add("workers", worker_row,
       Table({"WORKER", "STATE", "CALLS", "SLOTS", "POOL", "CONNECTED", "ACCESS"}));
+  add("awaited", awaited_row, Table({"OUT OF REACH", "CALLS", "REPEATED", "IF IT IS DEAD"}));
   add("pools", pool_row,
       Table({"POOL", "STATE", "WORKERS", "CALLS", "SLOTS", "STARTED", "STEP TYPES"}));
   add("backlogs", backlog_row, Table({"BACKLOG", "JOBS", "OLDEST", "WAITS FOR"}));

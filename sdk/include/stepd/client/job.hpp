@@ -115,6 +115,8 @@ class Step {
   Step& heartbeat(std::chrono::microseconds span) {
     return set("heartbeat", detail::json_of(span));
   }
+  /// How long a call may go on without stepd or its database.
+  Step& outage(std::chrono::microseconds span) { return set("outage", detail::json_of(span)); }
   /// How long one call of its compensation may take.
   Step& compensate_timeout(std::chrono::microseconds span) {
     return set("compensate_timeout", detail::json_of(span));

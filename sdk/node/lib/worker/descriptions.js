@@ -10,6 +10,7 @@ function descriptionsOf(entries) {
     ...described(step),
     ...definitionsOf(step),
     heartbeat_ms: step.heartbeatMs,
+    outage_ms: step.outageMs,
     ...step.workflow && { workflow: true, source: digestOf(step.execute.toString()) },
   }]));
 }

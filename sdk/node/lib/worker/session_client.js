@@ -2,6 +2,7 @@
 // Keeps one session at a time in touch with stepd: it connects, resumes, renews the lease and says
 // `bye`. When a session ends, the client begins the next one, unless it is retired.
 
+const fs = require("node:fs");
 const { stringify } = require("../json.js");
 const { parseWithoutData } = require("./call_line.js");
 const { now } = require("./cells.js");
@@ -15,6 +16,16 @@ const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 2000;
 // Both sides keep each message until a ping covers it, so a busy worker pings more often.
 const TRAFFIC_PER_PING = 1 << 19;
+
+/** Lets a stepd on this machine see the end of this process. Only Linux has these files. */
+function ownProcess() {
+  try {
+    return { pid: process.pid, pid_namespace: fs.readlinkSync("/proc/self/ns/pid"),
+      boot_id: fs.readFileSync("/proc/sys/kernel/random/boot_id", "ascii").trim() };
+  } catch {
+    return undefined;
+  }
+}
 
 class SessionClient {
   /** Its session only finishes its calls, and another client offers the free slots. */
@@ -68,7 +79,7 @@ class SessionClient {
       hello: () => stringify({
         type: "hello", protocol: 1, keeps_calls: true, call_leases: true, ...this.#settings.hello,
         age_ms: Math.round(now() - this.#link.startedAt), draining: this.isRetired || undefined,
-        session: this.session?.id, received: this.session?.received,
+        session: this.session?.id, received: this.session?.received, process: ownProcess(),
         ...this.session?.claims() ?? { last_call: this.#link.lastCall || undefined },
       }).slice(0, -1) + `,"steps":${this.#settings.steps}}`,
       received: (frame) => this.#receive(frame),

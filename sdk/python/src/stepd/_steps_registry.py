@@ -227,6 +227,7 @@ class Step(Generic[_P, _R]):
             description["args_schema"] = without_own_defaults(description["args_schema"])
         else:
             description.pop("heartbeat_ms", None)
+            description.pop("outage_ms", None)
             for kind in description.keys() & {"queue", "limit"}:
                 del description[kind]
                 warn_once(f"the {kind} of {self._type} is not in force, because a step server "
@@ -399,6 +400,7 @@ class Registry:
              queue: str | Mapping[str, Any] | None = None, priority: int | None = None,
              runs_on: str | None = None, tags: Mapping[str, Any] | None = None,
              expected_errors: Sequence[str] | None = None, delay: Duration | None = None,
+             outage: float | None = None,
              ) -> Callable[[Callable[_P, _R]], Step[_P, _R]]:
         """Decorates a function as the step `step_type`, such as "shop.charge".
 
@@ -409,7 +411,8 @@ class Registry:
         leaves no effect when it fails; {"method": ["GET"]} limits that to values of one argument.
 
         In a worker, a call is stopped after `heartbeat` seconds without `call.heartbeat()`, and
-        such a step has no default timeout. A step server ignores the option.
+        such a step has no default timeout. A call goes on for at most `outage` seconds without
+        stepd, so a shorter time replaces a dead worker sooner. A step server ignores both options.
 
         Each job of the step gets `queue`, `priority`, `runs_on`, `tags`, `expected_errors` and
         `delay`. `limit` has the fields of a limit on its calls, and `queue` may have those of a
@@ -423,6 +426,7 @@ class Registry:
                     "read_only": None if read_only is False else read_only,
                     "timeout_ms": None if timeout is None else round(timeout * 1000),
                     "heartbeat_ms": None if heartbeat is None else round(heartbeat * 1000),
+                    "outage_ms": None if outage is None else round(outage * 1000),
                     "args_schema": args_schema, "output_schema": output_schema,
                     "limit": literal(limit),
                     "injected": [injected] if isinstance(injected, str) else injected}

@@ -39,7 +39,7 @@ class Enqueued:
 def _task_of(job: Json) -> tuple[str | None, Any]:
     steps = job.get("steps") or [{"step": job.get("workflow"), "args": job.get("args", {})}]
     if len(steps) == 1 and "finally" not in job and steps[0].keys() <= {
-            "id", "step", "args", "retry", "timeout", "heartbeat", "runs_on"}:
+            "id", "step", "args", "retry", "timeout", "heartbeat", "outage", "runs_on"}:
         with suppress(ValueError):
             return steps[0].get("step"), unescaped(steps[0].get("args", {}))
     return None, None

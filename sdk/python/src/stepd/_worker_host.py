@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import os
 import random
 from collections.abc import Collection
 from typing import TYPE_CHECKING
@@ -22,6 +23,16 @@ _WELCOME_SECONDS = 10
 _PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.1, 2.0
 _PING_AFTER_BYTES = 1 << 20  # Both sides keep their messages until a ping acknowledges them.
 _log = logging.getLogger("stepd.worker")
+
+
+def _own_process() -> Json | None:
+    """Lets a stepd on this machine see the end of this process. Only Linux has these files."""
+    try:
+        with open("/proc/sys/kernel/random/boot_id", encoding="ascii") as file:
+            return {"pid": os.getpid(), "pid_namespace": os.readlink("/proc/self/ns/pid"),
+                    "boot_id": file.read().strip()}
+    except OSError:
+        return None
 
 
 class HostConnection:
@@ -164,7 +175,8 @@ class HostConnection:
     def _say_hello(self) -> None:
         worker = self._worker
         hello = worker.hello | {"age_ms": round((now() - worker.started) * 1000),
-                                "last_call": self.last_call, "draining": self.is_draining}
+                                "last_call": self.last_call, "draining": self.is_draining,
+                                "process": _own_process()}
         if self.session:
             with worker.link.lock:  # No call ends between these readings.
                 worker.collect()

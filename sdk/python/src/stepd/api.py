@@ -1982,6 +1982,9 @@ class StepType(TypedDict):
     timeout: MaybeSpan
     heartbeat: MaybeSpan
     compensate_timeout: MaybeSpan
+    # Only if the type states it: a call outlasts at most so long an outage, within its timeout and
+    # `worker_outage`.
+    outage: NotRequired[str]
     # Only for a type of this host that sends requests: how long a service may work on one.
     request_timeout: NotRequired[str]
     probe: bool
@@ -2132,6 +2135,15 @@ class Burial(TypedDict):
     jobs_freed: int
 
 
+class Workers_awaited(TypedDict):
+    # `unknown` stands for the workers whose host has ended, if no host knows their names.
+    name: str
+    calls: int
+    since: Time
+    # The last of the calls counts as lost then.
+    until: Time
+
+
 class Workers_workers_plugin(TypedDict):
     file: str
     name: str
@@ -2234,6 +2246,8 @@ class Workers_backlogs(TypedDict):
 
 
 class Workers(TypedDict):
+    # The workers that are out of reach while they have calls, by name. Their jobs wait.
+    awaited: NotRequired[list[Workers_awaited]]
     # By name. The figures of other hosts' workers are a few seconds old.
     workers: list[Workers_workers]
     # The names of the drained workers, whether or not they are connected.
@@ -2250,6 +2264,11 @@ class WorkerDrain(TypedDict):
     # The calls that it still has.
     calls: int
     changed: bool
+
+
+class WorkerBurial(TypedDict):
+    name: str
+    calls_ended: int
 
 
 class StrandedSteps_problems(TypedDict):
