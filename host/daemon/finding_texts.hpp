@@ -149,11 +149,11 @@ inline constexpr FindingText worker_resting{
     "repair or drain it; its next success ends this; its failed jobs are in: stepctl worker list"};
 inline constexpr FindingText worker_awaited{
     "worker_awaited", warning,
-    "worker {worker} is out of reach, and its calls ({calls}) are repeated by {until}",
+    "worker {worker} is out of reach, and its calls ({calls}) wait until {until}",
     "if it is dead, end the wait: stepctl worker bury {worker}"};
 inline constexpr FindingText unknown_workers_awaited{
     "unknown_workers_awaited", warning,
-    "workers have not returned since their host ended, and their calls ({calls}) are repeated by "
+    "workers have not returned since their host ended, and their calls ({calls}) wait until "
     "{until}",
     "if all workers that stepctl worker list lacks are dead, end the wait: stepctl worker bury "
     "unknown"};

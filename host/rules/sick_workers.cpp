@@ -112,8 +112,8 @@ bool may_end_avoidance(const JobState& job, StepIndex step, TimePoint now) {
     return false;
   }
   const Duration waited = now - state.ready_since;
-  const auto deadline = deadline_of(job);
-  if (deadline > state.ready_since && waited >= (*deadline - state.ready_since) / 4) return true;
+  const Duration left = deadline_of(job).value_or(state.ready_since) - state.ready_since;
+  if (left > Duration{} && waited >= left / 4) return true;
   return state.ran_on->avoids == Avoidance::failed && waited >= avoidance_max &&
          !has_few_attempts(job, step);
 }

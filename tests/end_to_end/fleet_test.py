@@ -65,10 +65,14 @@ def _(daemon):
     daemon.start()
     busy = join(daemon, name="busy", slots=1)
     called(daemon, busy)
+    gone = join(daemon, name="gone", slots=1)
+    first = called(daemon, gone, retry={"attempts_max": 4})
     free = join(daemon, name="free", slots=1)
-    first = called(daemon, free)
+    gone.answer(first, **BAD_DISK)
+    second = free.take("call")
+    gone.leave()
 
-    free.answer(first, **BAD_DISK)
+    free.answer(second, **BAD_DISK)
     complete(daemon, free, free.take("call"))
 
     require("avoidance_ended" in [each["type"] for each in daemon.journal(first["job"])], "early")

@@ -2,9 +2,11 @@
 #include <thread>
 
 #include "host/api/json_body.hpp"
+#include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/workers/worker_figures.hpp"
 #include "host/rules/rules.hpp"
+#include "host/text/json_cursor.hpp"
 #include "host/text/utf8.hpp"
 
 /// An operator says that a worker is dead, so its calls need not wait for their leases (U25).

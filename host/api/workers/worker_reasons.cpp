@@ -37,15 +37,17 @@ engine::Reason WorkerReasons::of_call(engine::Reason reason, const engine::JobSt
       found == calls_->end() ? running_worker(workers_, job, step) : found->second.worker;
   if (!name.empty() && name != workers::unknown_worker) reason.message += " on worker " + name;
   if (found == calls_->end()) return reason;
-  reason.message += is_on_worker ? "; its worker is out of reach, and may still be running it"
-                                 : "; its host has ended, and its request may still be open";
-  reason.message += ", so the call counts as lost only when its lease ends";
+  if (is_on_worker) {
+    reason.message += "; its worker is out of reach, and may still be running it. Unless you bury ";
+    reason.message +=
+        name == workers::unknown_worker ? "all workers that have not returned" : "that worker";
+    reason.message += " as dead,";
+    reason.hints = {{"bury_worker", name}};
+  } else {
+    reason.message += "; its host has ended, and its request may still be open, so";
+  }
+  reason.message += " the call counts as lost only when its lease ends";
   reason.until = found->second.until;
-  if (!is_on_worker) return reason;
-  reason.message += name == workers::unknown_worker
-                        ? ". If all workers that have not returned to a host are dead, bury them"
-                        : ". If the worker is dead, bury it";
-  reason.hints = {{"bury_worker", name}};
   return reason;
 }
 

@@ -125,8 +125,8 @@ void downgrade(const Config& config, bool is_dry_run) {
   const std::size_t jobs = config.store.url.empty() ? downgrade_sqlite(config, is_dry_run)
                                                     : downgrade_postgres(config, is_dry_run);
   std::cout << previous_stepd() << " can read all definitions and jobs (" << jobs << ").\n";
-  std::cout
-      << "It refuses new jobs that state idempotency, and its stepctl has no backup --every.\n";
+  std::cout << "It refuses new jobs that state idempotency or outage, and its stepctl has no "
+               "backup --every.\n";
   print_newer_plugins(config.state_dir);
   if (is_dry_run) {
     std::cout << "Nothing was changed. To go back, stop all hosts and run stepd --downgrade.\n";

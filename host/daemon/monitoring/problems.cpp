@@ -200,11 +200,11 @@ std::vector<http::Finding> Problems::awaited_workers() const {
   for (const http::AwaitedWorker& worker : http::awaited_workers(at_.workers.silent_calls())) {
     if (worker.since > lately) continue;
     const bool is_unknown = worker.name == workers::unknown_worker;
-    findings.push_back(finding_of(
-        "plugins", is_unknown ? found::unknown_workers_awaited : found::worker_awaited,
-        {{"worker", worker.name},
-         {"calls", std::to_string(worker.calls)},
-         {"until", text::to_text(std::chrono::ceil<std::chrono::seconds>(worker.until))}}));
+    findings.push_back(
+        finding_of("plugins", is_unknown ? found::unknown_workers_awaited : found::worker_awaited,
+                   {{"worker", worker.name},
+                    {"calls", std::to_string(worker.calls)},
+                    {"until", text::to_text(worker.until).substr(11, 8) + " UTC"}}));
   }
   return findings;
 }
