@@ -238,11 +238,12 @@ struct UnusedRecords {
 struct Expiry {
   TimePoint succeeded_before{};
   TimePoint unsuccessful_before{};
-  TimePoint events_before{};    // that nobody took, or that stand in a journal
-  TimePoint messages_before{};  // whose letters have ended: the body goes, the id stays
-  TimePoint letters_before{};   // that died before this
-  TimePoint keys_before{};      // keys of jobs that settled before this and are gone; ids of
-                                // messages and names of instances that ended
+  TimePoint events_before{};          // that nobody took, or that stand in a journal
+  TimePoint messages_before{};        // whose letters have ended: the body goes, the id stays
+  TimePoint letters_before{};         // that died before this
+  TimePoint keys_before{};            // keys of jobs that settled before this and are gone; ids of
+                                      // messages and names of instances that ended
+  TimePoint generated_keys_before{};  // This holds instead for generated keys, if it is later.
   /// If this is given, `Store::expire` sets it. It is valid only if that call has removed
   /// something.
   UnusedRecords* unused = nullptr;

@@ -39,6 +39,10 @@ std::string reason_of(const JobState& job) {
   return {};
 }
 
+void write_defaults(JsonWriter& json, engine::Defaults defaults) {
+  if (defaults != engine::Defaults::unstated) json.member("defaults", engine::name_of(defaults));
+}
+
 std::optional<engine::TimePoint> due_of(const StepState& step) {
   if (const auto* retrying = std::get_if<engine::Retrying>(&step.condition)) {
     return retrying->due.at;
@@ -347,6 +351,7 @@ void write_reasons(JsonWriter& json, std::string_view name,
     json.member("code", reason.code);
     json.member("message", with_commands(reason.message, reason.hints));
     write_time(json, "until", reason.until);
+    if (reason.gives_up_at) write_time(json, "gives_up_at", reason.gives_up_at);
     if (reason.child) write_job_id(json, "child", reason.child);
     if (!reason.path.empty()) json.member("path", reason.path);
     if (!reason.path.empty()) json.member("phase", engine::name_of(reason.phase));
@@ -397,6 +402,7 @@ std::string job_json(const JobState& job, engine::JobWord state, const JobKin& k
   json.member("past_pivot", job.ending ? job.ending->past_pivot : job.past_pivot);
   json.member("priority", job.priority);
   json.member("pin", engine::name_of(definition.pin));
+  write_defaults(json, definition.defaults);
   write_workflow(json, definition.workflow);
   write_admission(json, job);
   if (definition.first_id != engine::JobId{}) {
@@ -480,6 +486,7 @@ void write_step_type(JsonWriter& json, const engine::StepType& type, Detail deta
   json.member_or_null("title", type.title);
   json.member("plugin", type.plugin);
   if (type.is_function) json.member("workflow_function", true);
+  write_defaults(json, type.defaults);
   if (type.elsewhere) json.member("elsewhere", true);
   if (type.is_of_workers()) json.member("workers", type.pool == engine::PoolState::serving);
   if (detail == Detail::whole) {

@@ -59,16 +59,24 @@ fs::path default_file(const fs::path& state_dir) {
   return {};
 }
 
-void read_retry(TomlReader& at, engine::RetryPolicy& policy, bool may_be_unlimited) {
-  if (may_be_unlimited) {
-    policy.attempts_max = at.count_or_unlimited("attempts_max").value_or(policy.attempts_max);
-  } else if (const auto count = at.number("attempts_max", {1, 1'000'000})) {
-    policy.attempts_max = static_cast<std::uint32_t>(*count);
-  }
+void read_backoff(TomlReader& at, engine::RetryPolicy& policy) {
   policy.initial = at.span("initial").value_or(policy.initial);
   policy.max = at.span("max").value_or(policy.max);
   policy.multiplier = at.fraction("multiplier", 1, 1000).value_or(policy.multiplier);
   policy.jitter = at.fraction("jitter", 0, 1).value_or(policy.jitter);
+}
+
+void read_retry(TomlReader& at, engine::RetryPolicy& policy) {
+  policy.attempts_max = at.count_or_unlimited("attempts_max").value_or(policy.attempts_max);
+  read_backoff(at, policy);
+}
+
+void read_saga_retry(TomlReader& at, engine::PolicyDefaults& policies) {
+  if (const auto count = at.number("attempts_max", {1, 1'000'000})) {
+    policies.saga.attempts_max = static_cast<std::uint32_t>(*count);
+    policies.has_stated_saga_attempts = true;
+  }
+  read_backoff(at, policies.saga);
 }
 
 void read_retention(TomlReader& at, storage::RetentionPeriods& retention) {
@@ -191,10 +199,10 @@ void read_all(TomlReader& at, Config& config, const fs::path& base) {
   at.table("retention", [&](TomlReader& table) { read_retention(table, config.retention); });
   at.table("limits", [&](TomlReader& table) { read_limits(table, config.limits); });
   at.table("retry", [&](TomlReader& retry) {
-    retry.table("plain", [&](TomlReader& table) { read_retry(table, config.retry.plain, true); });
-    retry.table("saga", [&](TomlReader& table) { read_retry(table, config.retry.saga, false); });
+    retry.table("plain", [&](TomlReader& table) { read_retry(table, config.retry.plain); });
+    retry.table("saga", [&](TomlReader& table) { read_saga_retry(table, config.retry); });
     retry.table("compensate",
-                [&](TomlReader& table) { read_retry(table, config.retry.compensate, true); });
+                [&](TomlReader& table) { read_retry(table, config.retry.compensate); });
   });
   read_doors(at, config, base);
   at.table("egress", [&](TomlReader& table) { read_egress(table, config); });
@@ -243,11 +251,14 @@ void complete(LoadedConfig& loaded, const Surroundings& at) {
   check_secrets(loaded);
 }
 
-std::string retry_table(std::string_view name, const engine::RetryPolicy& policy) {
+/// The text may be used as a configuration, so it must not state what depends on `defaults` (A15).
+std::string retry_table(std::string_view name, const engine::RetryPolicy& policy,
+                        bool states_attempts = true) {
   const auto attempts =
       policy.attempts_max == 0 ? in_quotes("unlimited") : std::to_string(policy.attempts_max);
   std::string text = "\n[retry." + std::string(name) + "]\n";
-  text += "attempts_max = " + attempts + "\n";
+  text += states_attempts ? "attempts_max = " + attempts + "\n"
+                          : "# attempts_max = " + attempts + ", or 20 under defaults \"1.4\"\n";
   text += "initial = " + in_quotes(http::to_text(policy.initial)) + "\n";
   text += "max = " + in_quotes(http::to_text(policy.max)) + "\n";
   text += "multiplier = " + decimal(policy.multiplier) + "\n";
@@ -417,7 +428,7 @@ std::string to_toml(const Config& config) {
   text += process_tables(config);
   for (const auto& [type, budget] : config.budgets) text += budget_table(type, budget);
   text += retry_table("plain", config.retry.plain);
-  text += retry_table("saga", config.retry.saga);
+  text += retry_table("saga", config.retry.saga, config.retry.has_stated_saga_attempts);
   text += retry_table("compensate", config.retry.compensate);
   text += door_tables(config);
   text += egress_tables(config);

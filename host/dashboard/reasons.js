@@ -1,7 +1,7 @@
 // Why a job is where it is: the language's sentence for the reason's code if it has one, with what
 // the step itself tells, and else the daemon's own sentence.
 
-import { stepCommand } from "./commands.js";
+import { line, stepCommand } from "./commands.js";
 import { definitionLink } from "./definitions.js";
 import { make } from "./dom.js";
 import { hostLink } from "./hosts.js";
@@ -22,6 +22,13 @@ function gateLink({ next }) {
     return [" → ", make("a", { href: "/workers" }, say("nav.workers"))];
   const [, kind, name] = / \/v1\/(queue|limit|schedule)s\/([^?:]+)/.exec(next?.[0]) ?? [];
   return kind && [" → ", definitionLink(kind, name)];
+}
+
+/** When a retrying step gives up, and the command that ends the wait of all such steps. */
+function endOfRetries({ gives_up_at: end }) {
+  return end && make("div", { class: "quiet" }, say("retries.end"), " ", distance(end), " · ",
+    say("retries.now"), " ",
+    make("code", { class: "typed" }, line(["job", "retry"], { "--retrying": true })));
 }
 
 function sentence(reason, job, step) {
@@ -49,7 +56,7 @@ export function reasonsList(why, job) {
     return make("li", {}, reason.step &&
       make("b", { title: reason.path }, shortPath(reason.path ?? reason.step), " "),
       sentence(reason, job, step), reason.until && [" (", distance(reason.until), ")"],
-      gateLink(reason),
+      gateLink(reason), endOfRetries(reason),
       reason.code === "parked" && !reason.child && step?.error &&
         make("div", { class: "error" }, folded(errorText(step.error))),
       reason.child && [" ", make("a", { href: `/jobs/${reason.child}` }, say("flow.open"))],

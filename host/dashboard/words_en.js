@@ -75,6 +75,8 @@ export default {
   "job.children_counts": "{started} started, {settled} settled, {unsuccessful} unsuccessful",
   "job.journal": ["Journal, {n} entry", "Journal, {n} entries"], "job.more_journal": "Load more",
   "job.calls_cut": "Only the calls in the loaded part of the journal are drawn.",
+  "retries.end": "If it keeps failing, it gives up",
+  "retries.now": "Once the cause is fixed, end the wait of all retrying jobs:",
   "flow.true": "condition true", "flow.false": "condition false", "flow.open": "open that job",
   "flow.items": "iterations: {finished} of {total} finished", "job.outermost": "outermost job",
   "flow.repeats": "iterations: {finished} finished", "flow.open_body": "open its body",

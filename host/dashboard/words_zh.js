@@ -56,6 +56,7 @@ export default {
   "job.children_counts": "已启动 {started} 个，已结束 {settled} 个，未成功 {unsuccessful} 个",
   "job.journal": "执行日志，{n} 条",
   "job.more_journal": "继续读取", "job.calls_cut": "仅绘制已读取日志中的调用。", "step.effect": "副作用：{effect}",
+  "retries.end": "若持续失败，放弃时间：", "retries.now": "排除原因后，可结束所有重试中任务的等待：",
   "flow.true": "条件为真", "flow.false": "条件为假", "flow.open": "打开该任务", "job.outermost": "最外层任务",
   "flow.items": "迭代：已完成 {finished} 次，共 {total} 次", "flow.repeats": "迭代：已完成 {finished} 次",
   "flow.page": "第 {first} 至 {last} 次迭代，共 {n} 次", "flow.previous": "上一页", "flow.last": "最后一页",

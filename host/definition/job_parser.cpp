@@ -20,17 +20,18 @@
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_place.hpp"
 #include "host/text/spelling.hpp"
+#include "host/text/without_fields.hpp"
 #include "host/text/zoned_time.hpp"
 
 namespace stepd::engine {
 namespace {
 
-constexpr FieldNames<20> job_members{
-    "name",        "key",         "on_settled",      "args",
-    "output",      "deadline",    "steps",           "priority",
-    "pin",         "transaction", "workflow",        "tags",
-    "expressions", "queue",       "run_at",          "delay",
-    "finally",     "runs_on",     "expected_errors", "idempotency"};
+constexpr FieldNames<21> job_members{"name",        "key",         "on_settled",      "args",
+                                     "output",      "deadline",    "steps",           "priority",
+                                     "pin",         "transaction", "workflow",        "tags",
+                                     "expressions", "queue",       "run_at",          "delay",
+                                     "finally",     "runs_on",     "expected_errors", "idempotency",
+                                     "defaults"};
 constexpr std::array<std::string_view, 2> transaction_members{"database", "check_after"};
 constexpr std::array<std::string_view, 5> retry_members{"attempts_max", "initial", "max",
                                                         "multiplier", "jitter"};
@@ -101,6 +102,8 @@ bool JobReader::take_of_job(std::string_view name, const Sent& sent) {
     job.runs_on = runs_on(sent);
   } else if (name == "expected_errors") {
     job.expected_errors = error_codes(sent);
+  } else if (name == "defaults") {
+    job.defaults = defaults(sent);
   } else if (name == "transaction") {
     job.transaction = transaction(sent);
   } else if (name == "tags") {
@@ -365,6 +368,18 @@ Pin JobReader::pin(const Sent& sent) {
   return pin.value_or(Pin::compatible);
 }
 
+Defaults JobReader::defaults(const Sent& sent) {
+  const bool is_text = sent.kind() == Kind::string;
+  const auto defaults = is_text ? parse_defaults(text::unquoted(sent.text)) : std::nullopt;
+  if (defaults) return *defaults;
+  refuse(sent.place, is_text ? "not_allowed" : "wrong_type",
+         is_text
+             ? "names defaults that this stepd does not know; use " + std::string(known_defaults)
+             : "must be a string, in YAML too: write " + std::string(known_defaults) +
+                   " with its quotes");
+  return Defaults::unstated;
+}
+
 void JobReader::queue(const Sent& sent) {
   if (!expect(sent, Kind::string, "a string: the name of a queue")) return;
   std::string name = text::unquoted(sent.text);
@@ -408,7 +423,7 @@ text::Problem problem_of(const text::JsonFault& fault) {
 }
 
 /// A repeated key finds its job even if these fields differ (J3).
-constexpr FieldNames<2> fields_beside_content{"on_settled", "idempotency"};
+constexpr FieldNames<3> fields_beside_content{"on_settled", "idempotency", "defaults"};
 
 bool is_beside_content(std::string_view quoted_name) {
   return std::ranges::any_of(fields_beside_content, [quoted_name](std::string_view name) {
@@ -426,17 +441,7 @@ bool has_only_content(std::string_view job) {
 
 std::string content_of(std::string_view job) {
   if (has_only_content(job)) return text::canonical(job);
-  std::string content = "{";
-  text::JsonCursor cursor(job);
-  cursor.open();
-  while (cursor.more()) {
-    const std::string_view key = cursor.key();
-    const std::string_view value = cursor.take();
-    if (is_beside_content(key)) continue;
-    if (content.size() > 1) content += ',';
-    content.append(key).append(":").append(value);
-  }
-  return text::canonical(content + "}");
+  return text::canonical(text::without_fields(job, is_beside_content));
 }
 
 template <class Read>

@@ -8,16 +8,30 @@
 
 namespace stepd::engine {
 
+bool is_subject_to_defaults(const StepType& type, const StepDefinition& step) {
+  return (type.kind == StepKind::saga || step.compensation) && type.hears.empty();
+}
+
+bool outlasts_outages(const StepType& type, const StepDefinition& step, const JobDefinition& job) {
+  return std::max(type.defaults, job.defaults) >= Defaults::release_1_4 &&
+         is_subject_to_defaults(type, step);
+}
+
 StepTypeSnapshot snapshot_of(const StepType& type, const StepDefinition& step,
-                             const PolicyDefaults& defaults, Pin pin) {
+                             const PolicyDefaults& defaults, const JobDefinition& job) {
   // Of both the attempts have an end: then the way back begins, or the letter is dead.
   const bool is_saga = type.kind == StepKind::saga || type.message_saga || step.compensation;
+  RetryPolicy of_host = is_saga ? defaults.saga : defaults.plain;
+  if (outlasts_outages(type, step, job) && !defaults.has_stated_saga_attempts) {
+    constexpr std::uint32_t attempts_for_an_hour = 20;
+    of_host.attempts_max = attempts_for_an_hour;
+  }
   StepTypeSnapshot snapshot{
       .version = type.version,
       .kind = step.compensation || type.is_function ? StepKind::saga : type.kind,
       .offers_probe = type.offers_probe,
       .not_repeatable = type.not_repeatable,
-      .retry = merged(is_saga ? defaults.saga : defaults.plain, type.retry, step.retry),
+      .retry = merged(of_host, type.retry, step.retry),
       .compensate_retry = merged(defaults.compensate, type.compensate_retry, step.compensate_retry),
       .timeout = step.timeout.value_or(type.timeout),
       .heartbeat = step.heartbeat.value_or(type.heartbeat),
@@ -36,11 +50,11 @@ StepTypeSnapshot snapshot_of(const StepType& type, const StepDefinition& step,
     // Asked for while the type was not known to be a saga's; at submit it would have been refused,
     // and the policy of a saga step always ends (A3).
     snapshot.retry.attempts_max =
-        defaults.saga.ends() ? defaults.saga.attempts_max : PolicyDefaults{}.saga.attempts_max;
+        of_host.ends() ? of_host.attempts_max : PolicyDefaults{}.saga.attempts_max;
   }
   // A remote call is one request, during which its server cannot send a heartbeat (A5).
   if (plugin_id_of(type) == "remote") snapshot.heartbeat = {};
-  if (pin == Pin::exact) snapshot.build = type.pinned_as();
+  if (job.pin == Pin::exact) snapshot.build = type.pinned_as();
   return snapshot;
 }
 
@@ -92,7 +106,7 @@ void renew_snapshots(JobDefinition& job, const Catalogue& catalogue,
     if (!type) continue;
     const std::uint32_t written_for = step.snapshot ? step.snapshot->version : type->version;
     if (written_for < type->accepts_from || written_for > type->version) continue;
-    step.snapshot = snapshot_of(*type, step, defaults, job.pin);
+    step.snapshot = snapshot_of(*type, step, defaults, job);
     step.snapshot->version = written_for;
   }
   job.has_stable_keys = may_run_functions(job);

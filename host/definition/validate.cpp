@@ -401,7 +401,7 @@ void Judge::type(StepDefinition& step, const text::Place& place) {
                       ", a message saga, which cannot be a step of a job: publish the message that "
                       "starts it");
   }
-  step.snapshot = snapshot_of(*type, step, defaults_, job_.pin);
+  step.snapshot = snapshot_of(*type, step, defaults_, job_);
   const bool is_saga = type->kind == StepKind::saga || step.compensation;
   if (is_saga && !merged(defaults_.saga, type->retry, step.retry).ends()) {
     const text::Place retry = place.at("retry");

@@ -16,10 +16,10 @@
 namespace stepd::engine {
 namespace {
 
-constexpr std::array<std::string_view, 15> workflow_members{
-    "kind", "name",  "version", "description", "args_schema",
-    "tags", "steps", "output",  "deadline",    "priority",
-    "pin",  "queue", "finally", "runs_on",     "expected_errors"};
+constexpr std::array<std::string_view, 16> workflow_members{
+    "kind",    "name",    "version",         "description", "args_schema", "tags",
+    "steps",   "output",  "deadline",        "priority",    "pin",         "queue",
+    "finally", "runs_on", "expected_errors", "defaults"};
 
 /// Of two tags with one name, that in `more` counts.
 text::JsonText merged_tags(const text::JsonText& tags, const text::JsonText& more) {
@@ -160,6 +160,7 @@ void JobReader::run_by_name(const Sent& job) {
   if (!own.deadline) own.deadline = workflow->deadline;
   if (!job.member("priority")) own.priority = workflow->priority;
   if (!job.member("pin")) own.pin = workflow->pin;
+  own.defaults = std::max(own.defaults, workflow->defaults);
   if (own.runs_on.empty()) own.runs_on = workflow->runs_on;
   if (!job.member("expected_errors")) own.expected_errors = std::move(workflow->expected_errors);
   if (workflow->admission && !job.member("queue")) {

@@ -111,7 +111,7 @@ void Engine::State::prefer_subscriber(JobDefinition& definition,
   if (loaded == nullptr || loaded->subscribes_to(message_type)) return;
   for (const EarlierBuild& build : catalogue->earlier_builds(step.type)) {
     if (!build.loaded_elsewhere || !build.type.subscribes_to(message_type)) continue;
-    step.snapshot = snapshot_of(build.type, step, settings.defaults, definition.pin);
+    step.snapshot = snapshot_of(build.type, step, settings.defaults, definition);
     return;
   }
 }

@@ -32,7 +32,7 @@ void build_fields(A& archive, typename A::template Field<StepType> type,
   auto& [name, version, accepts_from, kind, offers_probe, not_repeatable, retry, compensate_retry,
          timeout, heartbeat, compensate_timeout, args_schema, output_schema, title, description,
          plugin, module, message_saga, hears, elsewhere, read_only, pool, workers, is_function,
-         connector, declared, outage] = type;
+         connector, declared, outage, defaults] = type;
   archive(name, version, accepts_from, kind, retry, compensate_retry, timeout, heartbeat);
   archive(compensate_timeout, title, description, plugin, module);
   archive.flags(offers_probe, not_repeatable, message_saga);
@@ -53,6 +53,7 @@ std::string encode_build(const StepType& type, bool is_loaded, bool withdrawn) {
   writer.flags(type.is_of_workers(), type.pool == PoolState::serving, type.is_function);
   writer(type.workers.labels, type.workers.unlabelled);
   writer(type.workers.members, type.outage);
+  writer(std::string(name_of(type.defaults)));
   return writer.take();
 }
 
@@ -78,6 +79,9 @@ void decode_build(std::string_view bytes, Catalogue& catalogue) {
   if (reader.has_more()) reader(build.type.workers.labels, build.type.workers.unlabelled);
   if (reader.has_more()) reader(build.type.workers.members);
   if (reader.has_more()) reader(build.type.outage);
+  std::string defaults;
+  if (reader.has_more()) reader(defaults);
+  build.type.defaults = parse_defaults(defaults).value_or(Defaults::unstated);
   if (is_of_workers) build.type.pool = is_serving ? PoolState::serving : PoolState::vacant;
   build.type.args_schema = checked_schema(reader, std::move(parts.args_schema));
   build.type.output_schema = checked_schema(reader, std::move(parts.output_schema));

@@ -11,6 +11,26 @@
 namespace stepd::engine {
 namespace {
 
+/// A job's `defaults` is stored as a last entry of `expected_errors` that begins with this byte,
+/// which no JSON string can have. Release 1.3 takes it for an error that never occurs, and runs the
+/// job with the policies in its snapshots. So `defaults` needs no format of its own.
+constexpr char defaults_mark = '\xff';
+
+std::vector<std::string> expected_errors_and_defaults(const JobDefinition& job) {
+  std::vector<std::string> entries = job.expected_errors;
+  entries.push_back(defaults_mark + std::string(name_of(job.defaults)));
+  return entries;
+}
+
+void take_defaults(JobDefinition& job, const codec::Reader& reader) {
+  std::vector<std::string>& entries = job.expected_errors;
+  if (entries.empty() || !entries.back().starts_with(defaults_mark)) return;
+  const auto defaults = parse_defaults(std::string_view(entries.back()).substr(1));
+  if (!defaults) reader.refuse("it states defaults that this stepd does not know");
+  job.defaults = *defaults;
+  entries.pop_back();
+}
+
 /// What step and job rules take for granted of a definition, because `validate` saw to it.
 void check_predecessors(const JobDefinition& definition, const codec::Reader& reader) {
   for (const StepDefinition& step : definition.steps) {
@@ -78,6 +98,7 @@ std::uint64_t lowest_version_for(const JobDefinition& job) {
   if (states_outage(job)) return 22;
   if (function_instance_of(job) != nullptr) return 21;
   if (job.first_id != JobId{} || !job.expected_errors.empty()) return 19;
+  if (job.defaults != Defaults::unstated) return 19;
   if (job.origin && job.origin->resumption) return 18;
   if (!job.runs_on.empty() || std::ranges::any_of(job.steps, step_has_runs_on)) return 18;
   if (job.has_stable_keys || (job.origin && job.origin->operations)) return 17;
@@ -129,7 +150,11 @@ std::string encode(const JobDefinition& definition) {
   writer.since(12, definition.dtm, definition.is_own);
   writer.since(17, definition.has_stable_keys);
   writer.since(18, definition.runs_on);
-  writer.since(19, definition.first_id, definition.expected_errors);
+  if (definition.defaults == Defaults::unstated) {
+    writer.since(19, definition.first_id, definition.expected_errors);
+  } else {
+    writer.since(19, definition.first_id, expected_errors_and_defaults(definition));
+  }
   return writer.take();
 }
 
@@ -153,6 +178,7 @@ JobDefinition decode_definition(std::string_view bytes) {
   reader.since(17, definition.has_stable_keys);
   reader.since(18, definition.runs_on);
   reader.since(19, definition.first_id, definition.expected_errors);
+  take_defaults(definition, reader);
   reader.end();
   check_predecessors(definition, reader);
   return definition;

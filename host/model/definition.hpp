@@ -184,6 +184,7 @@ struct JobDefinition {
   // the outermost job is the first itself.
   JobId first_id{};
   std::vector<std::string> expected_errors{};  // These first causes ask for no attention (P16).
+  Defaults defaults = Defaults::unstated;      // A body has at least those of the job around it.
   friend bool operator==(const JobDefinition&, const JobDefinition&) = default;
 };
 
@@ -202,6 +203,8 @@ struct PolicyDefaults {
   RetryPolicy plain{};
   RetryPolicy saga{.attempts_max = 5};
   RetryPolicy compensate{};
+  // The operator has stated `saga.attempts_max`, so it also holds under `defaults` (A15).
+  bool has_stated_saga_attempts = false;
 };
 
 /// The step that stands for the application's transaction; absent: it belongs to none.

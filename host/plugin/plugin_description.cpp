@@ -279,6 +279,14 @@ std::optional<engine::Connector> connector_of(const stepd_step& step, const std:
       .has_barrier = (step.request_flags & STEPD_REQUESTS_BARRIER) != 0};
 }
 
+engine::Defaults defaults_of(const stepd_step& step, const std::string& name) {
+  if (!STEPD_HAS(&step, defaults) || step.defaults.len == 0) return engine::Defaults::unstated;
+  const std::string stated = text_of(step.defaults, name + "'s defaults", name_bytes_max);
+  if (const auto defaults = engine::parse_defaults(stated)) return *defaults;
+  throw Unfit(name + " states the defaults " + in_quotes(stated) +
+              ", which this stepd does not know: use " + std::string(engine::known_defaults));
+}
+
 StepModule step_of(const stepd_step* step, std::size_t index) {
   const std::string place = "its step number " + std::to_string(index + 1);
   if (step == nullptr) throw Unfit(place + " is NULL");
@@ -312,6 +320,7 @@ StepModule step_of(const stepd_step* step, std::size_t index) {
   type.read_only = read_only_of(*step, name);
   type.connector = connector_of(*step, name);
   if (STEPD_HAS(step, outage_ms)) type.outage = span_of(step->outage_ms, name + "'s outage_ms");
+  type.defaults = defaults_of(*step, name);
   take_messages(*step, name, module);
   type.is_function = STEPD_HAS(step, is_workflow) && step->is_workflow != 0;
   if (type.is_function && (type.kind != engine::StepKind::plain || type.offers_probe ||

@@ -237,6 +237,13 @@ void HostSession::take_welcome(const Message& welcome) {
   if (welcome.json_unless_null("labels").empty()) {
     return give_up("the server does not confirm the worker's labels; upgrade it to stepd 1.2");
   }
+  const auto states_defaults = [](const auto& entry) {
+    return entry.second->type.defaults != engine::Defaults::unstated;
+  };
+  if (std::ranges::any_of(shared_.offer.steps, states_defaults) &&
+      welcome.json_unless_null("features").find(R"("defaults")") == std::string_view::npos) {
+    return give_up("the server does not know the plugin's defaults; upgrade it to stepd 1.4");
+  }
   has_call_leases_ = welcome.flag("call_leases");
   if (welcome.flag("resumed")) {
     outbox_.acknowledge(welcome.required("received"));

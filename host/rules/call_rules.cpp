@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <string>
 
+#include "host/definition/step_snapshot.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
 #include "host/model/notice.hpp"
@@ -415,16 +416,26 @@ class CallEnd {
   }
 
   /// The step keeps failing and is retried without end, although its job cannot be cancelled (C4)
-  /// or keeps other jobs from starting (K8), or reads a broker or an outbox (O5).
+  /// or keeps other jobs from starting (K8), or reads a broker or an outbox (O5). Or it is a saga
+  /// step that is halfway through a long retry (A15).
   [[nodiscard]] bool is_stuck(const StepMoved& entry) const {
     if (!std::holds_alternative<Retrying>(entry.to) || cleans_up(*job_.definition)) return false;
     const RetryPolicy& policy = policy_of(type_, step_.phase);
-    if (policy.ends()) return entry.attempts >= policy.attempts_max;
+    if (policy.ends()) {
+      return entry.attempts >= policy.attempts_max ||
+             (entry.attempts >= rules_.attention_after && is_in_long_retry());
+    }
     const bool stalls_source =
         reads_source(*job_.definition) && outcome_.error.code != "database_busy";
     return entry.attempts >= rules_.attention_after &&
            (stalls_source || job_.past_pivot || schedule_held_by(*job_.definition) ||
             queue_held_by(job_));
+  }
+
+  [[nodiscard]] bool is_in_long_retry() const {
+    const StepDefinition& step = job_.definition->steps[index_];
+    const StepType* type = rules_.catalogue.find(step.type);
+    return type != nullptr && outlasts_outages(*type, step, *job_.definition);
   }
 
   /// Whatever attempts it has left.

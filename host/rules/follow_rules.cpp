@@ -36,8 +36,8 @@ void complete_snapshots(Entries& entries, const JobState& job, const Rulebook& r
     const bool is_ahead =
         std::holds_alternative<Pending>(condition) || job.progress.active.contains(step);
     if (!type || !is_ahead) continue;
-    entries.push_back(SnapshotCompleted{
-        step, snapshot_of(*type, definition, rules.defaults, job.definition->pin)});
+    entries.push_back(
+        SnapshotCompleted{step, snapshot_of(*type, definition, rules.defaults, *job.definition)});
   }
 }
 

@@ -34,8 +34,7 @@ void adopt_compensation(Entries& entries, const JobState& job, StepIndex step,
   SnapshotCompleted entry{.step = step, .snapshot = known_snapshot(job, step)};
   entry.snapshot.kind = StepKind::saga;
   if (!definition.flow) {
-    const StepTypeSnapshot today =
-        snapshot_of(build, definition, rules.defaults, job.definition->pin);
+    const StepTypeSnapshot today = snapshot_of(build, definition, rules.defaults, *job.definition);
     entry.snapshot.compensate_retry = today.compensate_retry;
     entry.snapshot.compensate_timeout = today.compensate_timeout;
     if (entry.snapshot.read_only != today.read_only) entry.snapshot.read_only.reset();

@@ -24,6 +24,7 @@
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/text/json_cursor.hpp"
+#include "host/text/span.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -214,7 +215,7 @@ class StepReason {
                schedule && state_.attention) {
       message += ". Schedule " + *schedule + " starts no other job until this one has settled";
     }
-    return reason("retrying", std::move(message), retrying.due.at);
+    return of_retry(std::move(message), policy, retrying.due.at);
   }
   Reason operator()(const Suspended& suspended) const {
     const Wait& wait = suspended.wait;
@@ -303,6 +304,31 @@ class StepReason {
   Reason operator()(const Left&) const { return nothing(); }
 
  private:
+  [[nodiscard]] Reason of_retry(std::string message, const RetryPolicy& policy,
+                                TimePoint next) const {
+    Reason found = reason("retrying", std::move(message), next);
+    found.gives_up_at = end_of_attempts(policy, next);
+    return found;
+  }
+
+  /// Returns when the last attempt starts if the calls take no time, or else the job's deadline if
+  /// that is earlier. The result is absent for retries that are endless, or as good as that.
+  [[nodiscard]] std::optional<TimePoint> end_of_attempts(const RetryPolicy& policy,
+                                                         TimePoint next) const {
+    constexpr std::uint32_t attempts_counted_max = 10'000;
+    if (state_.phase != Phase::execute || !policy.ends() || is_retried_past_limit(job_, index_) ||
+        policy.attempts_max > attempts_counted_max) {
+      return std::nullopt;
+    }
+    Duration waits{};
+    for (std::uint32_t made = state_.attempts + 1; made < policy.attempts_max; ++made) {
+      waits += backoff(policy, made, {job_.id, index_});
+      if (waits > text::span_max) return std::nullopt;
+    }
+    const auto deadline = job_.deadline_passed ? std::nullopt : deadline_of(job_);
+    return std::min(next + waits, deadline.value_or(TimePoint::max()));
+  }
+
   [[nodiscard]] std::optional<Reason> of_workers(Obstacle found) const {
     std::string type = job_.definition->steps[index_].type;
     const StepType* loaded = catalogue_.find(type);

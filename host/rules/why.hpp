@@ -21,8 +21,9 @@ struct Reason {
   Hints hints{};
   std::optional<JobId> child{};  // the job below the step that the reason is about
   std::string path{};  // of the step in that job, if a verb on this job reaches it by that (B1)
-  Phase phase = Phase::execute;    // of that step
-  bool accepts_arguments = false;  // Its hint is a retry with `accept_arguments` (H3).
+  Phase phase = Phase::execute;            // of that step
+  bool accepts_arguments = false;          // Its hint is a retry with `accept_arguments` (H3).
+  std::optional<TimePoint> gives_up_at{};  // A step that keeps failing is abandoned then (O2).
   friend bool operator==(const Reason&, const Reason&) = default;
 };
 

@@ -476,6 +476,7 @@ std::size_t Committer::expire(bool is_alone) {
                                .messages_before = ago(kept.messages),
                                .letters_before = ago(kept.dead_letters),
                                .keys_before = ago(kept.keys),
+                               .generated_keys_before = ago(std::chrono::days(1)),
                                .unused = &unused};
   const auto removed = at_.store.expire(settings_.epoch, expiry, expiry_.limit());
   if (removed != 0 && unused.events + unused.dead_letters != 0) {

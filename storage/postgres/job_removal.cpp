@@ -4,6 +4,7 @@
 #include <string>
 
 #include "storage/job_streams.hpp"
+#include "storage/key_holder.hpp"
 #include "storage/storable.hpp"
 
 namespace stepd::storage::postgres {
@@ -143,7 +144,8 @@ void JobRemoval::remove(JobId id, TimePoint at) {
   if (job == nullptr) return;
   rows_removed_ += ties_.get(id).rows + static_cast<std::int64_t>(job->last_row) + 2;
   if (!job->key.empty()) {
-    settle_key_.add(job->tenant, job->key, id, job->head.word, job->head.settled_at.value_or(at));
+    settle_key_.add(job->tenant, job->key, id, job->head.word,
+                    key_time(job->key, job->head.settled_at.value_or(at)));
   }
   if (job->has_log) {
     rows_removed_ += log_rows(id);

@@ -3,6 +3,7 @@
 #include <future>
 #include <numeric>
 
+#include "storage/checksums.hpp"
 #include "storage/postgres/failures/lock_holders.hpp"
 #include "storage/postgres/membership.hpp"
 #include "storage/postgres/schema.hpp"
@@ -179,14 +180,24 @@ std::int64_t require_stopped_hosts(Connection& connection) {
   return connection.query("SELECT max(number) FROM commit_log").front().get<std::int64_t>(0);
 }
 
-void end_stopped_hosts(Connection& connection, std::int64_t last_commit) {
+void end_stopped_hosts(Connection& connection, std::int64_t last_commit,
+                       const std::vector<engine::StoredDefinition>& definitions) {
   CommitLog(connection).write_as_nobody([&](CommitLog::Transaction& transaction) {
     if (require_stopped_hosts(connection) != last_commit) {
       throw StoreError(StoreError::Kind::broken,
                        "PostgreSQL at " + describe(connection.url()) +
                            ": a host has run meanwhile. Keep all hosts stopped, and try again");
     }
-    if (connection.query("SELECT 1 FROM host").empty()) return transaction.discard();
+    if (definitions.empty() && connection.query("SELECT 1 FROM host").empty()) {
+      return transaction.discard();
+    }
+    for (const engine::StoredDefinition& row : definitions) {
+      transaction.connection().send(
+          "UPDATE definition SET content = $1, checksum = $2 "
+          "WHERE kind = $3 AND tenant = $4 AND short(name) = short($5) AND version = $6",
+          row.content, checksum_of(row), row.key.kind, row.key.tenant, row.key.name,
+          row.key.version);
+    }
     end_all_hosts(transaction);
   });
 }

@@ -2,7 +2,9 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
+#include "host/model/stored_definition.hpp"
 #include "storage/postgres/commit_log.hpp"
 
 namespace stepd::storage {
@@ -30,8 +32,10 @@ bool open_store(Connection& connection, const PostgresOptions& options);
 std::int64_t require_stopped_hosts(Connection& connection);
 
 /// Removes the killed hosts that are still on record and frees their jobs, as a migration does. It
-/// throws instead if a host has run since `require_stopped_hosts` returned `last_commit`.
-void end_stopped_hosts(Connection& connection, std::int64_t last_commit);
+/// throws instead if a host has run since `require_stopped_hosts` returned `last_commit`. The same
+/// transaction stores the content of `definitions`.
+void end_stopped_hosts(Connection& connection, std::int64_t last_commit,
+                       const std::vector<engine::StoredDefinition>& definitions);
 
 }  // namespace postgres
 }  // namespace stepd::storage

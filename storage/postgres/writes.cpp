@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "storage/expired_ids.hpp"
+#include "storage/key_holder.hpp"
 #include "storage/postgres/batch_writer.hpp"
 #include "storage/postgres/transaction.hpp"
 
@@ -51,7 +52,8 @@ constexpr std::string_view expire_events_sql = R"(
 
 constexpr std::string_view expire_keys_sql = R"(
   DELETE FROM job_key WHERE ctid = ANY(ARRAY(
-    SELECT ctid FROM job_key WHERE settled_at < $1 ORDER BY settled_at LIMIT $2)))";
+    SELECT ctid FROM job_key WHERE settled_at >= $1 AND settled_at < $2
+    ORDER BY settled_at LIMIT $3)))";
 
 constexpr std::string_view expire_dead_letters_sql = R"(
   DELETE FROM letter WHERE number = ANY(ARRAY(
@@ -128,7 +130,10 @@ class ExpiryPass final : public ErasureRows {
     remove(expire_events_sql, expiry.events_before, [&unused](const Row& row) {
       if (row.get<bool>(0)) ++unused.events;
     });
-    remove(expire_keys_sql, expiry.keys_before);
+    for (const auto& [from, before] : expired_keys(expiry)) {
+      if (left() == 0) break;
+      removed_ += buffer_.query(std::string(expire_keys_sql), from, before, left()).affected();
+    }
     unused.dead_letters = remove(expire_dead_letters_sql, expiry.letters_before);
     if (expiry.unused != nullptr) *expiry.unused = unused;
     drop_bodies(expiry.messages_before, candidates.messages);

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "storage/key_holder.hpp"
 #include "storage/sqlite/job_writer.hpp"
 #include "storage/storable.hpp"
 
@@ -33,8 +34,9 @@ void JobWriter::remove(JobId id, TimePoint at) {
     count(word_of(gone.integer(2)), -1);
     const auto settled_at = gone.maybe_integer(3);
     may_be_kept = has_kept_offset(settled_at) || gone.maybe_integer(4).has_value();
-    settle_key_.run(gone.integer(2), column(settled_time(settled_at).value_or(at)), gone.bytes(0),
-                    gone.bytes(1), id.value);
+    const auto key = gone.bytes(0);
+    settle_key_.run(gone.integer(2), column(key_time(key, settled_time(settled_at).value_or(at))),
+                    key, gone.bytes(1), id.value);
     types_.remove(id, {gone.bytes(5), gone.bytes(1), static_cast<std::int32_t>(gone.integer(6))});
     if (gone.integer(7) != 0) logs_.remove_all(id);
   }
@@ -86,9 +88,12 @@ std::size_t JobWriter::expire(const Expiry& expiry, std::size_t limit) {
   if (removed == limit || !has_room()) return removed;
   removed += letters_.expire(expiry, limit - removed);
   if (removed >= limit || !has_room()) return removed;
-  const std::uint64_t before = database_.rows_changed();
-  expire_keys_.run(column(expiry.keys_before), row_limit(limit - removed));
-  return removed + (database_.rows_changed() - before);
+  for (const ExpiredKeys& keys : expired_keys(expiry)) {
+    const std::uint64_t before = database_.rows_changed();
+    expire_keys_.run(column(keys.from), column(keys.before), row_limit(limit - removed));
+    removed += database_.rows_changed() - before;
+  }
+  return removed;
 }
 
 }  // namespace stepd::storage::sqlite

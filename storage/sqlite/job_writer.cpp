@@ -112,7 +112,7 @@ WHERE succeeded = )sql" +
 
 constexpr std::string_view expire_keys = R"sql(
 DELETE FROM job_key WHERE (key, tenant, job) IN (
-  SELECT key, tenant, job FROM job_key WHERE settled_at < ? LIMIT ?))sql";
+  SELECT key, tenant, job FROM job_key WHERE settled_at >= ? AND settled_at < ? LIMIT ?))sql";
 
 constexpr std::string_view add_count = "UPDATE word SET jobs = jobs + ? WHERE code = ?";
 

@@ -5,6 +5,7 @@
 #include <cerrno>
 #include <system_error>
 
+#include "storage/sqlite/definition_rows.hpp"
 #include "storage/sqlite/failure.hpp"
 #include "storage/sqlite/file_mark.hpp"
 #include "storage/sqlite/job_columns.hpp"
@@ -201,6 +202,17 @@ std::vector<std::string> examine_access_file(const fs::path& folder) {
   auto damage = LongRead(file, [] { return true; }).texts("PRAGMA integrity_check(5)");
   std::erase(damage, "ok");
   return damage;
+}
+
+void replace_definitions(const fs::path& folder,
+                         const std::vector<engine::StoredDefinition>& rows) {
+  if (rows.empty()) return;
+  Database jobs(sqlite_file(folder), Database::Access::write);
+  jobs.run("PRAGMA synchronous = FULL; BEGIN IMMEDIATE");
+  sqlite::DefinitionRows definitions(jobs);
+  const std::uint64_t revision = definitions.revision() + 1;
+  for (const engine::StoredDefinition& row : rows) definitions.write(row, revision);
+  jobs.run("COMMIT");
 }
 
 Examined examine_jobs(const fs::path& folder, const GoesOn& goes_on, bool is_deep) {

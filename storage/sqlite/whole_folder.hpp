@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "host/model/stored_definition.hpp"
 #include "host/model/time.hpp"
 #include "storage/sqlite/disk/commit_count.hpp"
 #include "storage/sqlite/disk/file_space.hpp"
@@ -48,6 +49,10 @@ struct FileFacts {
 
 /// Returns what is wrong with the file of the tokens and the audit log. A folder may have none.
 [[nodiscard]] std::vector<std::string> examine_access_file(const std::filesystem::path& folder);
+
+/// Replaces these rows in one transaction. The caller holds the folder's lock.
+void replace_definitions(const std::filesystem::path& folder,
+                         const std::vector<engine::StoredDefinition>& rows);
 
 struct Examined {
   std::vector<std::string> damage{};

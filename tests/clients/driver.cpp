@@ -167,6 +167,7 @@ class Application {
                                                      .token_file = text_at(command, "token_file"),
                                                      .timeout = timeout_of(command),
                                                      .ca_file = text_at(command, "ca_file")});
+    if (command.contains("defaults")) client_->defaults(text_at(command, "defaults"));
   }
 
   json::value wait(const std::string& id, const json::object& command) {

@@ -88,7 +88,7 @@ const commands = {
   connect(c) {
     client = new Client({
       server: c.server, tenant: c.tenant, tokenFile: c.token_file, caFile: c.ca_file,
-      timeout: c.timeout_ms ?? 60_000,
+      timeout: c.timeout_ms ?? 60_000, defaults: c.defaults,
     });
   },
   async open(c) {

@@ -134,7 +134,7 @@ class Application:
     def connect(self, c):
         self.client = stepd.Client(c.get("server"), timeout=c.get("timeout_ms", 60_000) / 1000,
                                    tenant=c.get("tenant"), token_file=c.get("token_file"),
-                                   ca_file=c.get("ca_file"))
+                                   ca_file=c.get("ca_file"), defaults=c.get("defaults"))
 
     def open(self, c):
         self.shop = open_shop(c["driver"], c["url"], c.get("autocommit", False))

@@ -55,6 +55,12 @@ def _(daemon: Daemon) -> None:
         page.click("#jobs .empty a")
         page.wait_for_rows("#jobs", 3)
 
+        page.visit(f"/jobs/{jobs[0]}")
+        page.wait_for_text("#why", "it gives up in")
+        require_in("job retry --retrying", page.text("#why"))
+        page.visit("/jobs?error=http_503&retrying=true")
+        page.wait_for_rows("#jobs", 3)
+
         partner.status = 200
         page.click("#jobs button", "Retry")
         page.wait_for_text("dialog", "--retrying")

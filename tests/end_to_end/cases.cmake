@@ -115,6 +115,7 @@ set(quick_on_postgres
   "D17: every kind of record"
   "D17: a job with a new feature"
   "D17: newer formats"
+  "D17 A15: defaults is removed"
   "D17: a missing or older store"
   "D18: a copy with a damaged record"
   "D18: a dump that was restored in part"

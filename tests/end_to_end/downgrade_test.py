@@ -122,6 +122,39 @@ def _(daemon):
     require("format 22" not in said, said)
 
 
+@case("D17 A15: defaults is removed from definitions and its programs are named", ("demo", "wait"))
+def _(daemon):
+    shutil.copy(daemon.build / "tests/readme_trip.so", daemon.place / "plugins")
+    daemon.start()
+    pay = step("pay", "demo.flaky", {"failures": 7}, compensate={"step": "demo.noop"},
+               retry={"initial": "1ms"})
+    job = {"name": "order", "defaults": "1.4",
+           "steps": [step("go", "wait.event", {"key": "go"}), pay]}
+    every_record.apply(daemon, job | {"kind": "workflow"},
+                       {"kind": "schedule", "name": "yearly", "cron": "0 0 1 1 *", "job": job},
+                       {"kind": "subscription", "name": "heard", "type": "shop.paid", "job": job})
+    waiting = submit(daemon, {"workflow": "order"})
+    wait_for_state(daemon, waiting, "waiting")
+    daemon.stop()
+    before = stores.dump(daemon)
+    named = ["workflow order@1", "schedule yearly", "subscription heard", "has submitted jobs",
+             "Replace the plugin trip 1.0.0", "without plugin.defaults"]
+
+    require_in([*named, "will be removed"], downgrade(daemon, "--dry-run"))
+    require(stores.dump(daemon) == before, "the dry run has changed the store")
+    require_in([*named, "was removed"], downgrade(daemon))
+
+    require("was removed" not in downgrade(daemon), "a definition still states defaults")
+    require_released_schema(daemon)
+    daemon.start()
+    daemon.stepctl("event", "send", "go")
+    wait_for_state(daemon, waiting, "succeeded")
+    for command in (("job", "submit", "--workflow", "order"), ("schedule", "run", "yearly")):
+        later = daemon.stepctl("-q", *command).stdout.strip()
+        daemon.stepctl("event", "send", "go")
+        wait_for_state(daemon, later, "compensated")
+
+
 @case("D17: newer formats are found in journals and checkpoints and subscriptions",
       ("demo", "wait"))
 def _(daemon):

@@ -153,6 +153,33 @@ STORE_TEST_CASE("J3: a key outlives its job and remembers how that ended") {
         std::vector<SubmitResult>{Committed{}});
 }
 
+STORE_TEST_CASE("A15: a generated key expires by its own period once its job is gone") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  const auto key_of = [](std::string text) {
+    return SubmitKey{.key = std::move(text), .content = content('a'), .kept_after_success = 48h};
+  };
+  const SubmitKey gone = key_of("auto~" + std::string(32, '1'));
+  const SubmitKey stored = key_of("auto~" + std::string(32, '2'));
+  const SubmitKey chosen = key_of("auto~42");
+  const auto is_taken = [&](const SubmitKey& key) {
+    return backend.reader().job_of_key("default", key, noon + 2h).has_value();
+  };
+  const auto done = settled(JobWord::succeeded);
+  submit(store, epoch, {keyed_job(1, gone), keyed_job(2, stored), keyed_job(3, chosen)});
+  change(store, epoch, {row(1, 2, done), row(2, 2, done), row(3, 2, done), removal(1), removal(3)});
+
+  CHECK(store.expire(epoch, {.keys_before = noon - 2h, .generated_keys_before = noon - 1h}, 9) ==
+        0);
+  CHECK(is_taken(gone));
+  CHECK(store.expire(epoch, {.keys_before = noon - 2h, .generated_keys_before = noon + 1h}, 9) ==
+        1);
+  CHECK_FALSE(is_taken(gone));
+  CHECK(is_taken(stored));
+  CHECK(is_taken(chosen));
+}
+
 STORE_TEST_CASE("the end of an older job leaves the key with the newer one") {
   TestType backend;
   Store& store = backend.store();

@@ -42,18 +42,17 @@ void print_jobs(const JobGroup& group, const GroupedJobs& jobs) {
   if (jobs.ids.size() > ids_max) std::cout << "    and " << jobs.ids.size() - ids_max << " more\n";
 }
 
-void print_definition(const NewerDefinition& definition) {
-  const engine::DefinitionKey& key = definition.key;
+void print_definition(const engine::DefinitionKey& key, std::string_view fact) {
   std::cout << "  " << engine::kind_name(key.kind) << " " << key.name;
   if (key.kind == engine::DefinitionKind::workflow) std::cout << "@" << key.version;
   if (!key.tenant.empty()) std::cout << " of tenant " << key.tenant;
-  std::cout << ": " << definition.feature << "\n";
+  std::cout << ": " << fact << "\n";
 }
 
 [[noreturn]] void refuse_newer(const NewerRecords& found) {
   std::cout << previous_stepd() << " cannot read these:\n";
   for (const auto& [group, jobs] : found.jobs) print_jobs(group, jobs);
-  for (const NewerDefinition& definition : found.definitions) print_definition(definition);
+  for (const auto& [key, feature] : found.definitions) print_definition(key, feature);
   std::string remedy = "With this stepd running, remove these features from your programs.";
   if (!found.definitions.empty()) {
     remedy += " Apply the definitions without them, and delete the listed versions of workflows.";
@@ -66,17 +65,17 @@ void print_definition(const NewerDefinition& definition) {
                            " lacks, and was not changed. " + remedy + " Then try again");
 }
 
-/// Returns the number of jobs. Throws unless the previous release can read all records.
-std::size_t require_old_records(storage::Reader& reader, const Config& config) {
-  const NewerRecords found = [&] {
+/// Throws unless the previous release can read all records, once they are stripped of `defaults`.
+NewerRecords require_old_records(storage::Reader& reader, const Config& config) {
+  NewerRecords found = [&] {
     ProgressBar progress(counted_jobs(reader));
     return find_newer_records(reader, config.limits, [&progress] { progress.advance(); });
   }();
   if (!found.empty()) refuse_newer(found);
-  return found.jobs_read;
+  return found;
 }
 
-std::size_t downgrade_sqlite(const Config& config, bool is_dry_run) {
+NewerRecords downgrade_sqlite(const Config& config, bool is_dry_run) {
   const std::filesystem::path& folder = config.state_dir;
   require_store_present(config);
   require_jobs(folder);
@@ -84,11 +83,15 @@ std::size_t downgrade_sqlite(const Config& config, bool is_dry_run) {
   if (!is_dry_run) lock.emplace(folder);
   require_previous_schema(storage::sqlite_file(folder).string(),
                           storage::file_facts(folder).schema_version, previous::sqlite_schema);
-  storage::SqliteReader reader(folder, 1);
-  return require_old_records(reader, config);
+  NewerRecords found = [&] {
+    storage::SqliteReader reader(folder, 1);
+    return require_old_records(reader, config);
+  }();
+  if (!is_dry_run) storage::replace_definitions(folder, found.stripped);
+  return found;
 }
 
-std::size_t downgrade_postgres(const Config& config, bool is_dry_run) {
+NewerRecords downgrade_postgres(const Config& config, bool is_dry_run) {
   namespace postgres = storage::postgres;
   const std::string place = "PostgreSQL at " + postgres::describe(config.store.url);
   postgres::require_usable(config.store.url);
@@ -99,9 +102,9 @@ std::size_t downgrade_postgres(const Config& config, bool is_dry_run) {
   require_previous_schema(place, store->version, previous::postgres_schema);
   const std::int64_t last_commit = is_dry_run ? 0 : postgres::require_stopped_hosts(connection);
   storage::PostgresReader reader(config.store.url);
-  const std::size_t jobs = require_old_records(reader, config);
-  if (!is_dry_run) postgres::end_stopped_hosts(connection, last_commit);
-  return jobs;
+  NewerRecords found = require_old_records(reader, config);
+  if (!is_dry_run) postgres::end_stopped_hosts(connection, last_commit, found.stripped);
+  return found;
 }
 
 /// Such a build does not bar the way, because another build of its plugin takes its calls.
@@ -112,21 +115,43 @@ void print_newer_plugins(const std::filesystem::path& state_dir) {
     const auto verdict =
         plugin::judge(build.file, plugin::bytes_in(build.module.file).value_or(""));
     const auto* note = std::get_if<plugin::PluginNote>(&verdict);
-    if (note == nullptr || note->abi_minor_needed <= previous::abi_minor) continue;
+    const bool is_newer = note != nullptr && note->abi_minor_needed > previous::abi_minor;
+    if (!is_newer && !build.states_defaults) continue;
     std::cout << "Replace the plugin " << build.id << " " << build.version << " ("
-              << build.file.string() << "): it needs ABI 1." << note->abi_minor_needed << ", and "
-              << previous_stepd() << " has 1." << previous::abi_minor << ".\n";
+              << build.file.string() << "): ";
+    if (is_newer) {
+      std::cout << "it needs ABI 1." << note->abi_minor_needed << ", and " << previous_stepd()
+                << " has 1." << previous::abi_minor << ".\n";
+    } else {
+      std::cout << "build it without plugin.defaults, which " << previous_stepd() << " refuses.\n";
+    }
+  }
+}
+
+/// The store has no record of the workers, so they cannot be named.
+void print_uses_of_defaults(const NewerRecords& found, bool is_dry_run) {
+  std::cout << previous_stepd()
+            << " refuses workers, clients and files that state defaults: remove it from them. "
+               "Accepted jobs keep their attempts.\n";
+  for (const std::string& submitter : found.submitters_with_defaults) {
+    std::cout << "  " << submitter << " has submitted jobs with defaults\n";
+  }
+  for (const engine::StoredDefinition& row : found.stripped) {
+    print_definition(row.key, is_dry_run ? "defaults will be removed from the stored copy"
+                                         : "defaults was removed from the stored copy");
   }
 }
 
 }  // namespace
 
 void downgrade(const Config& config, bool is_dry_run) {
-  const std::size_t jobs = config.store.url.empty() ? downgrade_sqlite(config, is_dry_run)
-                                                    : downgrade_postgres(config, is_dry_run);
-  std::cout << previous_stepd() << " can read all definitions and jobs (" << jobs << ").\n";
+  const NewerRecords found = config.store.url.empty() ? downgrade_sqlite(config, is_dry_run)
+                                                      : downgrade_postgres(config, is_dry_run);
+  std::cout << previous_stepd() << " can read all definitions and jobs (" << found.jobs_read
+            << ").\n";
   std::cout << "It refuses new jobs that state idempotency or outage, and its stepctl has no "
                "backup --every.\n";
+  print_uses_of_defaults(found, is_dry_run);
   print_newer_plugins(config.state_dir);
   if (is_dry_run) {
     std::cout << "Nothing was changed. To go back, stop all hosts and run stepd --downgrade.\n";

@@ -3,6 +3,7 @@
 #include <optional>
 #include <utility>
 
+#include "host/daemon/downgrade/stripped_definitions.hpp"
 #include "host/daemon/integrity/job_scan.hpp"
 #include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
@@ -54,12 +55,19 @@ std::string newer_in_checkpoints(storage::Reader& reader, const engine::JobState
   return {};
 }
 
-std::string newer_in_job(storage::Reader& reader, const engine::LoadedJob& job) try {
+std::string newer_in_job(storage::Reader& reader, const engine::LoadedJob& job,
+                         std::set<std::string>& submitters_with_defaults) try {
   std::string found = newer_in_definition(job.definition);
   for (const engine::StoredRow& row : job.rows) {
     if (found.empty()) found = newer_format(row.entries, "journal", previous::entries_format);
   }
-  return found.empty() ? newer_in_checkpoints(reader, engine::fold(job)) : found;
+  if (!found.empty()) return found;
+  const engine::JobState state = engine::fold(job);
+  const engine::JobDefinition& definition = *state.definition;
+  if (definition.defaults != engine::Defaults::unstated && !definition.submitter.empty()) {
+    submitters_with_defaults.insert(definition.submitter);
+  }
+  return newer_in_checkpoints(reader, state);
 } catch (const engine::UnreadableRecord&) {
   return {};  // The formats are old, so the job is damaged.
 }
@@ -106,7 +114,7 @@ engine::LoadedJob outermost_job(storage::Reader& reader, engine::LoadedJob job) 
 
 void note_if_newer(storage::Reader& reader, engine::JobId id, NewerRecords& found) {
   auto loaded = reader.find(id);
-  std::string feature = loaded ? newer_in_job(reader, *loaded) : "";
+  std::string feature = loaded ? newer_in_job(reader, *loaded, found.submitters_with_defaults) : "";
   if (!loaded || feature.empty()) return;
   const engine::LoadedJob job = outermost_job(reader, *std::move(loaded));
   GroupedJobs& group = found.jobs[{std::move(feature), job.tenant, job.name}];
@@ -117,7 +125,8 @@ void note_if_newer(storage::Reader& reader, engine::JobId id, NewerRecords& foun
 
 NewerRecords find_newer_records(storage::Reader& reader, const engine::Limits& limits,
                                 const std::function<void()>& after_job) {
-  NewerRecords found{.definitions = newer_definitions(reader, limits)};
+  NewerRecords found{.definitions = newer_definitions(reader, limits),
+                     .stripped = stripped_definitions(reader)};
   found.jobs_read = read_each_job(reader, [&](engine::JobId id) {
     note_if_newer(reader, id, found);
     after_job();

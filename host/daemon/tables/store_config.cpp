@@ -202,6 +202,7 @@ std::string shared_settings_hash(const Config& config) {
   Config shared;
   shared.limits = config.limits;
   shared.retry = config.retry;
+  shared.retry.has_stated_saga_attempts = true;  // The hash then equals that of release 1.3.
   shared.worker_lease = config.worker_lease;
   shared.audit = config.audit;
   for (const DatabaseConfig& each : config.databases) {

@@ -387,6 +387,10 @@ typedef struct stepd_step {
   /* A call goes on for at most so long while stepd or its database is out of reach, and is repeated
    * only afterwards if its process has died. A host before 1.7 ignores this. */
   int64_t outage_ms; /* 0: not stated */
+
+  /* The release whose defaults it was written for, "1.4"; absent: those of 1.0. A plugin that
+   * states it needs the minor version 7, so that an older host refuses the plugin. */
+  stepd_str defaults;
 } stepd_step;
 
 /* The host as a whole, for init; it and what it hands out live as long as the process. Its

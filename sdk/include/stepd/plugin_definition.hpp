@@ -9,6 +9,7 @@
 #include <memory>
 #include <stepd/json_reader.hpp>
 #include <stepd/separate_compilation.hpp>
+#include <stepd/stated_defaults.hpp>
 #include <stepd/step.hpp>
 #include <stepd/step_definition.hpp>
 #include <stepd/text.hpp>
@@ -49,6 +50,10 @@ class Plugin {
   ~Plugin();
   Plugin(const Plugin&) = delete;
   Plugin& operator=(const Plugin&) = delete;
+
+  /// States the release whose defaults all its step types were written for. Under "1.4", a saga
+  /// step is retried for about an hour instead of 15 s. The plugin then needs stepd 1.4.
+  void defaults(std::string_view release) { defaults_ = detail::checked_defaults(release); }
 
   /// A step type from a function: `plugin.step<greet>("demo.greet")`.
   template <auto Function>
@@ -195,6 +200,7 @@ class Plugin {
 
   std::string id_;
   std::string version_;
+  std::string defaults_;
   std::vector<std::unique_ptr<detail::StepRecord>> records_;  // the ABI points into them
   std::vector<const stepd_step*> steps_;
   std::function<void(Plugin&, std::string_view)> configure_;
@@ -212,7 +218,11 @@ STEPD_INLINE Plugin::Plugin(std::string_view id, std::string_view version)
 
 STEPD_INLINE const stepd_plugin& Plugin::abi() {
   if (abi_.struct_size != 0) return abi_;
-  for (const auto& record : records_) steps_.push_back(&completed(*record));
+  for (const auto& record : records_) {
+    record->abi.defaults = borrowed(defaults_);
+    steps_.push_back(&completed(*record));
+  }
+  if (!defaults_.empty() && abi_.abi_minor_needed < 7) abi_.abi_minor_needed = 7;
   abi_.id = borrowed(id_);
   abi_.version = borrowed(version_);
   abi_.sdk = borrowed(built_with);

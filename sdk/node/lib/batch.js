@@ -17,13 +17,16 @@ const handles = require("./workflow/handles.js");
 const JOBS_MAX = 1000;
 const BYTES_MAX = 512 * 1024; // By default, nginx refuses a request of more than 1 MiB.
 
-/** @param {Jobs} jobs */
-async function* portionsOf(jobs) {
+/**
+ * @param {Transport} transport
+ * @param {Jobs} jobs
+ */
+async function* portionsOf(transport, jobs) {
   /** @type {Portion} */
   const portion = [];
   let size = 0;
   for await (const given of jobs) {
-    const job = withKey(given);
+    const job = withKey(given, transport);
     const line = encode(job);
     const bytes = Buffer.byteLength(line);
     if (portion.length === JOBS_MAX || (size > 0 && size + bytes > BYTES_MAX)) {
@@ -90,7 +93,9 @@ async function submitMany(transport, jobs) {
   /** @type {(Submitted | StepdError)[]} */
   const results = [];
   try {
-    for await (const portion of portionsOf(jobs)) await submitPortion(transport, portion, results);
+    for await (const portion of portionsOf(transport, jobs)) {
+      await submitPortion(transport, portion, results);
+    }
     for (const result of results) if (result instanceof StepdError) throw result;
   } catch (error) {
     // The list contains the error itself, so a logger must not enumerate it.

@@ -38,15 +38,19 @@ function isObject(value) {
 }
 
 /**
- * The job with a key, so that a repeated request makes no second job.
+ * The job with a key, so that a repeated request makes no second job, and with the client's
+ * `defaults`. Under those, a generated key has a mark that lets stepd forget it with the job.
  * @param {JobToSubmit} job
+ * @param {Transport} transport
  */
-function withKey(job) {
+function withKey(job, { defaults }) {
   if (!isObject(job)) throw new errors.Refused("a job must be an object", "not_a_job");
   if (job.idempotency !== undefined && (job.key ?? null) === null) {
     throw new errors.Refused("a job with idempotency needs a key of your own", "key_needed");
   }
-  return { ...job, key: job.key ?? newId() };
+  if (!defaults) return { ...job, key: job.key ?? newId() };
+  return { ...job, key: job.key ?? `auto~${newId().replaceAll("-", "")}`,
+    defaults: job.defaults ?? defaults };
 }
 
 /**
@@ -266,7 +270,7 @@ function noRow() {
  * @param {JobToSubmit} job
  */
 async function prepare(transport, name, job) {
-  const body = { ...withKey(job), transaction: { ...job.transaction, database: name } };
+  const body = { ...withKey(job, transport), transaction: { ...job.transaction, database: name } };
   await requestedChecks.get(transport);
   // A job left by an earlier run may be discarded while stepd answers, which frees its key.
   for (let attempt = 1; ; attempt++) {
@@ -308,7 +312,7 @@ class Transaction {
    */
   async run(job, callback) {
     if (!this.#loan.isPooled) await this.#loan.take();
-    const start = await this.#begin(withKey(job));
+    const start = await this.#begin(withKey(job, this.#transport));
     if (start.committed) return { job: start.id, repeated: true, confirmed: true };
     const { connection, provesCommit } = this.#database;
     const lost = await this.#rollingBack(start, async () => {

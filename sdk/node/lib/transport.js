@@ -238,6 +238,8 @@ class Backoff {
 class Transport {
   /** @type {StandIn | undefined} */
   static standIn;
+  /** @type {"1.4" | undefined} The client states this for its jobs. */
+  defaults;
   #address;
   #agent;
   #endpoint;

@@ -6,7 +6,7 @@ const os = require("node:os");
 const { isGeneratorFunction } = require("node:util/types");
 const { currentCall } = require("./current_call.js");
 const { StepdError } = require("./errors.js");
-const { checkOptions } = require("./options.js");
+const { checkOptions, knownDefaults } = require("./options.js");
 const {
   Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled,
 } = require("./outcomes.js");
@@ -82,6 +82,7 @@ function settingsOf(options, entries, pid) {
       turn_slots: entries.some(([, { step }]) => step.workflow) ? concurrency : 0 },
     steps: encode(descriptionsOf(entries)),
     definers: entries.filter(([, { step }]) => definitionsOf(step)).map(([type]) => type),
+    statesDefaults: entries.some(([, { defaults }]) => defaults),
     graceMs,
     delaysHandlers,
     exits,
@@ -122,8 +123,8 @@ class Worker extends Registry {
 
   /** @param {WorkerOptions & StepDefaults} [options] */
   constructor(options = {}) {
-    super();
-    this.#options = checked(options, [...OPTIONS, "timeoutMs", "retry"]);
+    super(knownDefaults(options?.defaults));
+    this.#options = checked(options, [...OPTIONS, "timeoutMs", "retry", "defaults"]);
     checkOptions("the retry policy of Worker", options.retry, RETRY_SETTINGS);
   }
 

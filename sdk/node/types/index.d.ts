@@ -28,6 +28,11 @@ export interface ClientOptions {
   caFile?: string;
   /** How long a request is repeated, with the same key, while stepd is down. Default: 30,000. */
   timeout?: number;
+  /**
+   * With "1.4", its jobs state these defaults, a generated key expires with its job, and `search`
+   * leaves out bodies and successful undos unless you ask for them. That needs stepd 1.4.
+   */
+  defaults?: "1.4";
 }
 
 export interface WaitOptions {

@@ -35,6 +35,12 @@ export interface Daemon {
  */
 export function startDaemon(options?: DaemonOptions): Promise<Daemon>;
 
+/** If the worker states `defaults`, the kits refuse values beyond these. Both default to 1 MiB. */
+export interface KitLimits {
+  args_bytes_max?: number;
+  output_bytes_max?: number;
+}
+
 export interface KitOptions {
   /** The values by name. A secret that is not listed has the value "secret:NAME". */
   secrets?: Record<string, string>;
@@ -43,6 +49,7 @@ export interface KitOptions {
   /** The functions' `flow.instance`. Unread events start no successor. */
   instance?: string;
   tenant?: string;
+  limits?: KitLimits;
 }
 
 /** It replaces a step's real code, and also its compensation. */
@@ -126,6 +133,7 @@ export interface TaskKitOptions {
   /** The kit reads `stepd_outbox` with this. Default: the connection that has written the row. */
   outbox?: Connection;
   tenant?: string;
+  limits?: KitLimits;
 }
 
 /** A job with its fields. `args` are those of its task. */

@@ -50,7 +50,13 @@ export interface WorkerOptions extends Omit<ClientOptions, "tenant" | "timeout">
 }
 
 /** A step's own settings go first. A step with `heartbeatMs` gets no default timeout. */
-export type StepDefaults = Pick<StepDefinition<unknown, unknown>, "timeoutMs" | "retry">;
+export type StepDefaults = Pick<StepDefinition<unknown, unknown>, "timeoutMs" | "retry"> & {
+  /**
+   * With "1.4", a saga step is retried for about an hour instead of 15 s, and the test kits apply
+   * stepd's size limits. That needs stepd 1.4.
+   */
+  defaults?: "1.4";
+};
 
 /** It opens what the steps share, and may return the function that closes it. */
 export type Lifespan = () => void | (() => unknown) | Promise<void | (() => unknown)>;

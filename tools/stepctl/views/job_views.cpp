@@ -147,6 +147,7 @@ void print_head(const Session& session, const json::object& job, std::optional<I
   add_line(table, "origin", origin_text(job));
   add_kin(session, table, job);
   if (text_at(job, "pin") != "compatible") add_line(table, "pin", text_at(job, "pin"));
+  add_line(table, "defaults", text_at(job, "defaults"));
   if (number_at(job, "priority") != 0) add_line(table, "priority", text_at(job, "priority"));
   add_line(table, "submitted", moment(job, "created_at", now));
   add_admission(table, job, now);
@@ -422,6 +423,7 @@ std::string reasons_text(const Session& session, const json::object& answer,
     auto [message, command] = explanation_of(reason);
     const std::optional<Instant> until = parse_instant(text_at(reason, "until"));
     if (until) message += " (" + relative_text(*until, now) + ")";
+    const std::optional<Instant> end = parse_instant(text_at(reason, "gives_up_at"));
     table.add({{"  " + (step.empty() ? "job" : step), Tone::strong}, {std::move(message)}});
     std::vector<std::string> commands = commands_by_path(text_at(answer, "id"), reason);
     // The next reason says which body it is, so the list of child jobs would add nothing.
@@ -434,6 +436,11 @@ std::string reasons_text(const Session& session, const json::object& answer,
       commands = {commands.front() + " --accept-arguments"};
     }
     for (const std::string& each : commands) table.add({{" "}, {"-> " + session.command(each)}});
+    if (!end) continue;
+    table.add({{" "},
+               {"if it keeps failing, it gives up " + relative_text(*end, now) +
+                "; once the cause is fixed, end the wait of all retrying jobs"}});
+    table.add({{" "}, {"-> " + session.command("job retry --retrying")}});
   }
   if (true_at(answer, "resumable")) {
     const bool latest = true_at(answer, "resumable_with_latest");

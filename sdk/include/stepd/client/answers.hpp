@@ -133,13 +133,16 @@ struct VerbAnswer {
 
 namespace detail {
 
-/// The job with a key, so that a repeat makes no second one.
-[[nodiscard]] inline boost::json::object with_key(boost::json::object job) {
+/// The job with a key, so that a repeat makes no second one, and with the client's `defaults`.
+/// Under those, a generated key has a mark that lets stepd forget it together with the job.
+[[nodiscard]] inline boost::json::object with_key(boost::json::object job,
+                                                  const std::string& defaults) {
+  if (!defaults.empty()) job.emplace("defaults", defaults);
   if (job.contains("key")) return job;
   if (job.contains("idempotency")) {
     throw Refused(Refusal::own("key_needed", "a job with idempotency needs a key of your own"));
   }
-  job["key"] = random_id();
+  job["key"] = (defaults.empty() ? "" : "auto~") + random_id();
   return job;
 }
 

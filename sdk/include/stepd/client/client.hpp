@@ -11,6 +11,7 @@
 #include <stepd/client/job.hpp>
 #include <stepd/client/transaction.hpp>
 #include <stepd/client/watching.hpp>
+#include <stepd/stated_defaults.hpp>
 #include <string>
 #include <utility>
 #include <vector>
@@ -77,9 +78,15 @@ class Client {
       : requests_(connected(server.empty() ? detail::usual_server() : detail::server_at(server),
                             settings)) {}
 
+  /// States the release whose defaults its jobs were written for, as `Plugin::defaults` does. Call
+  /// it before any other method. Throws std::invalid_argument for a value other than "1.4".
+  void defaults(std::string_view release) {
+    requests_->state_defaults(stepd::detail::checked_defaults(release));
+  }
+
   /// Submits a job, which is on disk when this returns. One without a key gets a random one.
   Submitted submit(const Job& job) {
-    const boost::json::object keyed = detail::with_key(job.json());
+    const boost::json::object keyed = detail::with_key(job.json(), requests_->defaults());
     const std::string key = detail::text_at(keyed, "key");
     return detail::submitted_in(requests_->post("/v1/jobs", keyed, key), key);
   }

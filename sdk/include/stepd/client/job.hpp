@@ -200,6 +200,8 @@ class Job {
   }
   /// Which build of a plugin it runs on: "compatible", "exact" or "latest".
   Job& pin(std::string_view pin) { return set("pin", detail::json_of(pin)); }
+  /// The release whose defaults it was written for, "1.4". An `Outbox` has no client to state it.
+  Job& defaults(std::string_view release) { return set("defaults", detail::json_of(release)); }
   /// When the key's last job has settled without success, run it anew instead of returning it.
   Job& rerun_unsuccessful() { return set("on_settled", "rerun_unsuccessful"); }
   /// With "key", the steps' idempotency keys derive from the job's key, which must never name other

@@ -182,7 +182,7 @@ class Transaction {
                      "use prepare(), write_row() and submit() in it"));
   }
   constexpr int attempts_max = 3;
-  const Job keyed(with_key(job.json()));
+  const Job keyed(with_key(job.json(), requests.defaults()));
   for (int attempt = 1;; ++attempt) {
     PreparedJob start = prepared(requests, database.name(), keyed);
     if (start.committed()) return {start.id(), true, true};

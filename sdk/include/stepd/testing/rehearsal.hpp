@@ -24,6 +24,7 @@
 #include <stepd/testing/rehearsed_call.hpp>
 #include <stepd/testing/rehearsed_host.hpp>
 #include <stepd/testing/rehearsed_message.hpp>
+#include <stepd/testing/under_defaults.hpp>
 #include <stepd/text.hpp>
 #include <string>
 #include <string_view>
@@ -55,6 +56,10 @@ class Rehearsal {
   /// A step type as the ABI describes it; crashes by fencing.
   explicit Rehearsal(const stepd_step& step) : step_(&step) {
     if (step.retry != nullptr) surroundings.attempts_max = step.retry->attempts_max;
+    if (surroundings.attempts_max == 0 && step.kind == STEPD_KIND_SAGA &&
+        detail::states_defaults(step)) {
+      surroundings.attempts_max = detail::saga_attempts_under_defaults;
+    }
   }
 
   /// A step function or a step class alone.
@@ -274,10 +279,14 @@ class Rehearsal {
     if (callback == nullptr) {
       throw std::logic_error(std::string(text_of(step_->type)) + " has no callback for this phase");
     }
+    const bool has_limits = detail::states_defaults(*step_);
+    const std::string_view type = text_of(step_->type);
+    if (has_limits) detail::check_arguments_size(arguments.size(), type, surroundings);
     RehearsedCall one(RehearsedHost::table(),
                       {*step_, surroundings, record, observed, crash, crash_by_, letter}, phase,
                       arguments);
     auto ending = one.run(callback);
+    if (has_limits) detail::check_output_size(one.output_bytes(), type, surroundings);
     note(phase, ending);
     if (phase == Phase::execute && only_reads(*step_, arguments)) record.effect_possible = false;
     return ending;

@@ -78,6 +78,9 @@ class RehearsedCall final : public stepd_context {
     return std::move(ending_);
   }
 
+  /// Returns the size of the last output that the step has set, also if that was refused.
+  [[nodiscard]] std::size_t output_bytes() const { return output_bytes_; }
+
  private:
   friend class RehearsedHost;
 
@@ -211,6 +214,7 @@ class RehearsedCall final : public stepd_context {
   [[nodiscard]] stepd_status take_output(stepd_str json) {
     constexpr std::size_t depth_max = 100;  // as a host's
     output_refused_ = true;
+    output_bytes_ = json.len;
     if (json.len > stage_.surroundings.text_max) return STEPD_TOO_BIG;
     try {
       static_cast<void>(detail::value_of(detail::JsonView(text_of(json), depth_max), {}));
@@ -417,6 +421,7 @@ class RehearsedCall final : public stepd_context {
   stepd_call facts_{};
   Ending ending_;
   bool output_refused_ = false;
+  std::size_t output_bytes_ = 0;
   std::vector<StartedJob> spawned_;
   std::vector<std::string> to_undo_;
   std::optional<std::string> checkpoint_;

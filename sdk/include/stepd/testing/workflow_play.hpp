@@ -36,6 +36,9 @@ class WorkflowPlay final {
   [[nodiscard]] bool play(const stepd_step& function, const JsonText& arguments) {
     Body& root = bodies_.emplace_back();
     root.asked.args = arguments;
+    if (script_->states_defaults) {
+      check_arguments_size(arguments.text().size(), text_of(function.type), script_->surroundings);
+    }
     root.started = now_;
     begin_function(root, function);
     if (!run_to_end()) return false;
@@ -164,8 +167,26 @@ class WorkflowPlay final {
     return true;
   }
 
+  /// The limit applies to the job of a submit and to each of its steps separately.
+  void check_arguments(const Body& body) const {
+    const auto check = [&](const std::string& json) {
+      check_arguments_size(json.size(), body.name, script_->surroundings);
+    };
+    if (body.asked.step != submit_type) return check(body.asked.args.text());
+    const auto check_field = [&](const boost::json::value& owner) {
+      const auto* args = owner.is_object() ? owner.get_object().if_contains("args") : nullptr;
+      if (args != nullptr) check(text_of_value(*args));
+    };
+    const boost::json::value job = body.asked.args.value();
+    check_field(job);
+    const auto* steps = job.as_object().if_contains("steps");
+    if (steps == nullptr || !steps->is_array()) return;
+    for (const boost::json::value& step : steps->get_array()) check_field(step);
+  }
+
   void begin(Body& body) {
     const AskedOperation& asked = body.asked;
+    if (script_->states_defaults) check_arguments(body);
     body.started = now_;
     if (asked.within) {
       agenda_.emplace(Due(now_ + *asked.within, body.path), [this, &body] { time_out(body); });
@@ -354,6 +375,10 @@ class WorkflowPlay final {
   }
 
   void end(Body& body, const Ending& ending, testing::Time at) {
+    if (script_->states_defaults && ending.output) {
+      check_output_size(ending.output->size(), body.name.empty() ? "the function" : body.name,
+                        script_->surroundings);
+    }
     body.stage = Stage::ended;
     body.ending = ending;
     if (!body.has_succeeded()) roll_back(body);

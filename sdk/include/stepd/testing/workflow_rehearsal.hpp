@@ -179,6 +179,7 @@ class WorkflowRehearsal {
     if (before_each_run_) before_each_run_();
     detail::WorkflowScript script = script_;
     script.surroundings = surroundings;
+    script.states_defaults = detail::states_defaults(*function_);
     if (surroundings.outermost_job_id.empty())
       script.surroundings.outermost_job_id = surroundings.job_id;
     if (surroundings.job_id == Surroundings{}.job_id) {

@@ -56,6 +56,7 @@ struct WorkflowScript {
   std::string instance{};
   std::string run_suffix{};  // It gives the steps of this run their own idempotency keys.
   std::vector<std::string> undisturbed_names{};  // The failing operation was chosen from these.
+  bool states_defaults = false;
 
   [[nodiscard]] const stepd_step* find(std::string_view type) const {
     for (std::uint32_t index = 0; index < plugin->step_count; ++index) {
@@ -99,7 +100,8 @@ class StepPlay final {
         arguments_(with_secrets(script, asked)),
         type_(script.find(asked.step)),
         retry_(asked.retry) {
-    constexpr std::uint32_t attempts_of_saga_step = 5;
+    const std::uint32_t attempts_of_saga_step =
+        script.states_defaults ? saga_attempts_under_defaults : 5;
     if (const auto stub = script.stubs.find(asked.type()); stub != script.stubs.end()) {
       stub_ = &stub->second;
     } else if (type_ == nullptr) {

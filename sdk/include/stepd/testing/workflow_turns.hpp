@@ -121,6 +121,9 @@ struct TakenTurn {
   call.surroundings.step_id = turn.step;
   call.surroundings.tenant = turn.tenant;
   call.surroundings.execute_key = turn.idempotency_key;
+  if (states_defaults(function)) {  // WorkflowPlay checks the sizes, against the test's limits.
+    call.surroundings.args_bytes_max = call.surroundings.text_max = std::string::npos;
+  }
   call.record.turn = json_text_of(turn.workflow);
   const ClockShift shift(repeat * shift_seconds);
   testing::Ending ending = call.execute(turn.args);

@@ -208,6 +208,7 @@ class FunctionRun {
       const state = this.#children.some(FunctionRun.#isInDoubt) ? "in_doubt" : "failed";
       return this.#onEnd({ state, error: recorded(end.error) }, end.error);
     }
+    this.#world.limits.checkOutput(end.output, this.exported.step_type);
     await this.#stop();
     // An operation whose result the function has not had counts as open, and is discarded.
     for (const child of [...this.#succeeded].reverse()) {

@@ -34,7 +34,7 @@ function entryOf(workflow) {
  */
 async function simulate(workflow, given, setup) {
   const { entry, run } = entryOf(workflow);
-  const world = new World(setup);
+  const world = new World(setup, entry.defaults);
   const [type, startedAt] = [workflow.stepType, world.time];
   world.learn(workflow);
   /** @type {Pick<Report, "succeeded" | "output" | "error"> | undefined} */
@@ -76,7 +76,7 @@ class WorkflowKit {
     if (worker !== undefined && !(worker instanceof Registry)) {
       throw new TypeError("WorkflowKit takes a Worker, and then its options");
     }
-    checkOptions("WorkflowKit", options, ["secrets", "now", "tenant", "instance"]);
+    checkOptions("WorkflowKit", options, ["secrets", "now", "tenant", "instance", "limits"]);
     this.#setup = { ...options, worker, stubs: new Map(), delays: new Map(), events: [] };
   }
 

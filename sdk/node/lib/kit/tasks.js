@@ -12,6 +12,7 @@ const { JsonLines, Transport, encode } = require("../transport.js");
 const { Step, Workflow } = require("../workflow/handles.js");
 const { canonical } = require("../workflow/values.js");
 const { WorkflowKit } = require("./index.js");
+const { Limits } = require("./limits.js");
 const { StepRun } = require("./step_run.js");
 const { World } = require("./world.js");
 
@@ -56,11 +57,11 @@ class TaskKit {
    */
   constructor(worker, options = {}) {
     if (!(worker instanceof Registry)) throw new TypeError("TaskKit takes a Worker");
-    checkOptions("TaskKit", options, ["outbox", "tenant"]);
+    checkOptions("TaskKit", options, ["outbox", "tenant", "limits"]);
     if (Transport.standIn) throw new TypeError("another TaskKit is active: close it first");
     this.#worker = worker;
     this.#options = options;
-    this.workflows = new WorkflowKit(worker, { tenant: options.tenant });
+    this.workflows = new WorkflowKit(worker, { tenant: options.tenant, limits: options.limits });
     Transport.standIn = { kit: this, answer: this.#answer.bind(this),
       wroteOutbox: (id, row) => this.#outboxRows.set(id, row) };
   }
@@ -116,7 +117,7 @@ class TaskKit {
       throw run.error;
     }
     const world = new World(
-      { tenant: this.#options.tenant, stubs: new Map(), delays: new Map(), events: [] });
+      { ...this.#options, stubs: new Map(), delays: new Map(), events: [] }, entry.defaults);
     world.checkpoints = this.checkpoints;
     const request = { ...fields,
       last_attempt: lastAttempt ?? (fields.attempt ?? 1) === entry.step.retry?.attemptsMax };
@@ -136,6 +137,8 @@ class TaskKit {
 
   /** @type {(job: any, id?: string) => object} */
   #enqueue(job, id = randomUUID()) {
+    const hasDefaults = Registry.entries(this.#worker).some(([, { defaults }]) => defaults);
+    new Limits(this.#options.limits, hasDefaults).checkJob(job);
     const earlier = this.#keys.get(job.key);
     if (earlier && canonical("job", earlier.job) !== canonical("job", job)) {
       throw new KeyTaken(`the key ${job.key} names another job`, "key_taken", { job: earlier.id });

@@ -9,6 +9,7 @@ const { whyUnreadable } = require("../worker/arguments.js");
 const { Step } = require("../workflow/handles.js");
 const { SUBMIT } = require("../workflow/operations.js");
 const { canonical, millisecondsOf, pathOf, putAt, timeText } = require("../workflow/values.js");
+const { Limits } = require("./limits.js");
 const { exactCopyOf } = require("./replays.js");
 
 /**
@@ -59,9 +60,14 @@ class World {
   /** @type {Listener[]} */
   #listeners = [];
 
-  /** @param {Setup} setup */
-  constructor(setup) {
+  /**
+   * @param {Setup} setup
+   * @param {string} [defaults] The function or task under test states this for its operations too.
+   */
+  constructor(setup, defaults) {
     this.setup = setup;
+    this.defaults = defaults;
+    this.limits = new Limits(setup.limits, defaults);
     this.tenant = setup.tenant ?? "default";
     this.time = setup.now?.getTime() ?? Date.now();
     this.#events = setup.events.map(({ key, data, afterMs, id = randomUUID() }) => (
@@ -123,7 +129,7 @@ class World {
     const compensate = real?.step.compensate || real?.step.workflow ? () => {} : undefined;
     const { retry, readOnly } = real?.step ?? {};
     const step = { compensate, retry, readOnly, ...stub };
-    return { step, hooks: [], hasHandle: real?.hasHandle };
+    return { step, hooks: [], hasHandle: real?.hasHandle, defaults: real?.defaults };
   }
 
   /**
@@ -187,6 +193,7 @@ class World {
    * @param {string} name
    */
   argsOf({ step: { argsSchema } }, { args, secrets = {} }, name) {
+    this.limits.checkArguments(args, name);
     const copy = exactCopyOf(args);
     for (const [pointer, secret] of Object.entries(secrets)) {
       putAt(copy, pathOf(pointer), this.setup.secrets?.[secret] ?? `secret:${secret}`);
@@ -198,6 +205,7 @@ class World {
 
   /** @param {Report["submitted"][number]} job */
   submit(job) {
+    this.limits.checkJob(job);
     const { submitted } = this.report;
     let index = job.key ? submitted.findIndex(({ key }) => key === job.key) : -1;
     if (index < 0) index = submitted.push(job) - 1;

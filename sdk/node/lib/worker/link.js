@@ -16,6 +16,7 @@ const { SuspensionDetector } = require("./suspension.js");
  *   keeps_stuck_calls?: boolean }} hello
  * @property {string} steps The description, as JSON.
  * @property {string[]} [definers] These step types define a limit or a queue.
+ * @property {boolean} [statesDefaults]
  * @property {number} graceMs
  * @property {boolean} delaysHandlers
  * @property {boolean} exits

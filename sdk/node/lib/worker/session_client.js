@@ -174,6 +174,10 @@ class SessionClient {
       return this.#refused({ code: "bad_hello",
         message: "it does not confirm the worker's labels: upgrade it to stepd 1.2" });
     }
+    if (this.#settings.statesDefaults && !welcome.features?.includes("defaults")) {
+      return this.#refused({ code: "bad_hello",
+        message: "it does not know the worker's defaults: upgrade it to stepd 1.4" });
+    }
     log(`connected to stepd at ${endpoint.server} as ${hello.name}`
       + (welcome.resumed ? ", and resumed the session" : ""));
     for (const warning of welcome.warnings ?? []) log(warning);

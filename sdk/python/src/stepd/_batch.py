@@ -19,7 +19,7 @@ _Portion = list[tuple[str, bytes]]
 def submit_many(transport: Caller, jobs: Iterable[Mapping[str, Any]]) -> list[Submitted]:
     results: list[Submitted | errors.Error] = []
     try:
-        for portion in _portions(jobs):
+        for portion in _portions(with_key(job, transport.defaults) for job in jobs):
             _submit_portion(transport, portion, results)
         for result in results:
             if isinstance(result, errors.Error):
@@ -35,7 +35,7 @@ def submit_many(transport: Caller, jobs: Iterable[Mapping[str, Any]]) -> list[Su
 def _portions(jobs: Iterable[Mapping[str, Any]]) -> Iterator[_Portion]:
     portion: _Portion = []
     size = 0
-    for job in map(with_key, jobs):
+    for job in jobs:
         line = encode_job(job)
         if portion and (len(portion) == _JOBS_MAX or size + len(line) > _BYTES_MAX):
             yield portion

@@ -36,9 +36,13 @@ class Sent:
 class Capture:
     """What the application has sent, by id and in order."""
 
-    def __init__(self, run: Callable[[str], _Json | None] = lambda job_id: None) -> None:
-        """`run` runs the job with this id and returns it as settled, or returns None."""
-        self._run = run
+    def __init__(self, run: Callable[[str], _Json | None] = lambda job_id: None,
+                 check: Callable[[_Json], None] = lambda job: None) -> None:
+        """`run` runs the job with this id and returns it as settled, or returns None.
+
+        `check` raises an error for a job that stepd would refuse.
+        """
+        self._run, self._check = run, check
         self.jobs: dict[str, Sent] = {}
         self.messages: dict[str, Sent] = {}
         self.checkpoints: list[Any] = []
@@ -48,6 +52,7 @@ class Capture:
 
     def add_job(self, job: _Json, job_id: str | None = None) -> _Json:
         """Returns stepd's response to a submit."""
+        self._check(job)
         # A prepared job's id must begin with the time (RFC 9562, section 5.7).
         job_id = job_id or str(new_id())
         first_id, first = self._keys.get(job.get("key", ""), (job_id, job))

@@ -14,6 +14,7 @@ from ._flow_errors import OperationError, StepFailed, StepInDoubt, WorkflowChang
 from ._flow_function import Workflow
 from ._flow_kit_calls import Caller, Stub
 from ._flow_simulation import START_MS, Simulation, WaitsForEver, take_turn
+from ._kit_limits import Limits
 from ._step_job import checked_arguments
 from ._steps_outcomes import Outcome
 from ._steps_registry import Registry, Step
@@ -76,11 +77,16 @@ class WorkflowKit:
     Every method raises WorkflowBug, or the exception itself, for a bug. A clock or a random number
     is a bug. `secrets` has the values of `flow.secret`; the default is "secret:NAME".
     `instance` is the functions' `flow.instance`. Unread events start no successor.
+
+    If the worker states `defaults`, arguments and outputs beyond stepd's limits are bugs too.
+    `limits` may have other values for `args_bytes_max` and `output_bytes_max`.
     """
 
     def __init__(self, worker: Registry, *, secrets: Mapping[str, str] | None = None,
-                 key_prefix: str | None = None, instance: str | None = None) -> None:
+                 key_prefix: str | None = None, instance: str | None = None,
+                 limits: Mapping[str, int] | None = None) -> None:
         self._worker = worker
+        self._limits = Limits(limits, worker)
         self._instance = instance
         self._key_prefix = key_prefix
         self._secrets = dict(secrets or {})
@@ -105,7 +111,7 @@ class WorkflowKit:
             **args: _P.kwargs) -> WorkflowRun[_R]:
         """Runs the function to its end, and rolls it back if it fails."""
         data = checked_arguments(function, values, args)
-        return self._run(function, data, self._simulation(None))
+        return self._run(function, data, self._simulation(function))
 
     def fail_each(self, function: Workflow[_P, _R], /, *values: _P.args,
                   **args: _P.kwargs) -> list[WorkflowRun[_R]]:
@@ -114,13 +120,13 @@ class WorkflowKit:
         It leaves out submits, and waits without which the function would never end.
         """
         data, runs = checked_arguments(function, values, args), []
-        self._run(function, data, plain := self._simulation(None))
+        self._run(function, data, plain := self._simulation(function))
         paths = [body.path for body in plain.bodies]
         for body in plain.bodies:
             if body.target == SUBMIT or re.search("(^|/)deferred ", body.path):
                 continue
             try:
-                runs.append(self._run(function, data, self._simulation(body.path, paths)))
+                runs.append(self._run(function, data, self._simulation(function, body.path, paths)))
             except WaitsForEver:
                 if body.target not in WAITS:
                     raise
@@ -151,10 +157,12 @@ class WorkflowKit:
         finally:
             replay.close()
 
-    def _simulation(self, failing: str | None, plain_paths: Sequence[str] = ()) -> Simulation:
+    def _simulation(self, root: Step[Any, Any], failing: str | None = None,
+                    plain_paths: Sequence[str] = ()) -> Simulation:
         # A counter would repeat in another process, and tests often seed `random`.
         key_prefix = self._key_prefix or f"test-{os.urandom(8).hex()}"
-        caller = Caller(self._worker, self._stubs, self._secrets, key_prefix)
+        caller = Caller(self._worker, self._stubs, self._secrets, key_prefix,
+                        root._type in self._worker._defaults_of, self._limits)
         return Simulation(caller, self._events, failing, plain_paths, self._instance)
 
     def _run(self, function: Workflow[Any, Any], args: Json,

@@ -13,13 +13,13 @@ from . import errors
 from ._flow_arguments import SUBMIT, seconds_of, with_secrets
 from ._flow_errors import WorkflowBug
 from ._flow_function import Workflow
+from ._kit_limits import Limits
 from ._steps_call import Call, Channel, already_saved, call_of
 from ._steps_outcomes import Outcome, Refused
 from ._steps_registry import Registry, answer_for_error
 from ._transport import Json
 from ._values import literal
 
-SAGA_ATTEMPTS_MAX = 5
 _ATTEMPTS_MAX = 1000
 _CALLS_MAX = 10_000
 
@@ -92,12 +92,18 @@ class Caller:
     secrets: Mapping[str, str]
     #: Each run of a kit is other work, so its steps get other idempotency keys.
     key_prefix: str
+    #: The function or task under test states `defaults`, which its operations inherit.
+    has_defaults: bool
+    limits: Limits
     messages: list[Json] = field(default_factory=list)
     submitted: list[Json] = field(default_factory=list)
     checkpoints: list[Any] = field(default_factory=list)
     chunks: list[Any] = field(default_factory=list)
     #: The idempotency key of the step, and the name, of each job of `call.save`.
     saved_jobs: set[tuple[str, str]] = field(default_factory=set)
+
+    def saga_attempts_max(self, step_type: str) -> int:
+        return 20 if self.has_defaults or step_type in self.registry._defaults_of else 5
 
     def arguments(self, request: Json) -> Any:
         return with_secrets(request["args"], request.get("secrets", {}),
@@ -106,6 +112,8 @@ class Caller:
     def call(self, question: Json) -> Any:
         target, args, phase = question["step_type"], question["args"], question["phase"]
         stub, step = self.stubs.get(target), self.registry._steps.get(target)
+        if target != SUBMIT:
+            self.limits.check_arguments(args, question["step"])
         if stub:
             given = stub.function if phase == "execute" else stub.compensate
             if given and step:
@@ -133,7 +141,9 @@ class Caller:
                               f'add kit.stub("{target}", ...)')
         if phase != "execute":
             return None
-        return literal(checked(self.registry, call_of(question), {"output": result})["output"])
+        output = literal(checked(self.registry, call_of(question), {"output": result})["output"])
+        self.limits.check_output(output, question["step"])
+        return output
 
     def submit_from_step(self, question: Json, job: Json) -> None:
         try:
@@ -142,6 +152,10 @@ class Caller:
             raise WorkflowBug(f"{question['step']}: call.submit would park: {error}") from None
 
     def _submit(self, job: Json) -> int:
+        try:
+            self.limits.check_job(job)
+        except errors.Refused as error:
+            raise WorkflowBug(f"in a submitted job, {error}") from None
         for number, other in enumerate(self.submitted if job.get("key") else (), 1):
             if other.get("key") == job["key"]:
                 if other != job:

@@ -12,7 +12,7 @@ from typing import Any
 
 from ._flow_errors import WorkflowBug, WorkflowChanged
 from ._flow_function import Workflow
-from ._flow_kit_calls import SAGA_ATTEMPTS_MAX, Attempts, Caller, checked, milliseconds
+from ._flow_kit_calls import Attempts, Caller, checked, milliseconds
 from ._flow_kit_keys import Keys, unstable_keys
 from ._flow_operation import PERMANENT
 from ._flow_replay import Replay
@@ -308,7 +308,7 @@ class Simulation:
         return Attempts(self.caller, request, {
             "phase": phase, "step": body.path, "output": body.output, "execute_key": key,
             "idempotency_key": key if is_execute else f"{key}/compensate",
-        }, SAGA_ATTEMPTS_MAX if is_limited else None)
+        }, self.caller.saga_attempts_max(body.target) if is_limited else None)
 
 
 def _require_success(body: Body, result: Json) -> None:
@@ -329,6 +329,7 @@ class Function:
         self._request = {"step_type": workflow._type, "job": "test", "step": body.path or "test",
                          "tenant": "default", "idempotency_key": f"test/{body.path}",
                          "args": simulation.caller.arguments(body.request)}
+        simulation.caller.limits.check_arguments(self._request["args"], body.path or body.target)
         self._started_at_ms = simulation.now_ms
         self._patches: list[str] = []
         self._bodies: dict[Body, int] = {}
@@ -367,6 +368,7 @@ class Function:
         untaken = [self.numbered[number] for number in answer["workflow"].get("discard", ())
                    if number < len(self.numbered)]
         if answer["outcome"] == "succeeded":
+            self._simulation.caller.limits.check_output(answer["output"], self._workflow._type)
             self._discard_open()
             for body in untaken:
                 if not body.is_discarded:

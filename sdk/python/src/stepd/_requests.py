@@ -10,6 +10,7 @@ from urllib.parse import quote, urlencode
 
 from . import errors
 from ._credential_file import open_token_file
+from ._defaults import Defaults, require_known_defaults
 from ._flow_function import Workflow
 from ._ids import new_id
 from ._search import JobSearch, Summaries
@@ -93,9 +94,12 @@ def transport_for(server: str | None, *, token: str | None, ca_file: str | None,
 class Requests(JobSearch[Summaries], Generic[Answer, Summaries]):
     def __init__(self, server: str | None = None, *, tenant: str | None = None,
                  token: str | None = None, token_file: str | os.PathLike[str] | None = None,
-                 ca_file: str | None = None, timeout: float = 30) -> None:
+                 ca_file: str | None = None, timeout: float = 30,
+                 defaults: Defaults | None = None) -> None:
+        require_known_defaults(defaults)
         self._transport = transport_for(server, tenant=tenant, token=token, token_file=token_file,
                                         ca_file=ca_file, timeout=timeout)
+        self._transport.defaults = defaults
 
     @abstractmethod
     def _call(self, method: str, path: str, body: Any, key: str | None) -> Answer: ...
@@ -106,6 +110,8 @@ class Requests(JobSearch[Summaries], Generic[Answer, Summaries]):
     def _search(self, filters: Json) -> Summaries:
         tags = [f"{tag}={value}" for tag, value in (filters.pop("tags") or {}).items()]
         filters |= {"tag": tags, "retrying": True if filters["retrying"] else None, "limit": 200}
+        if self._transport.defaults and not filters["body"]:
+            filters |= {"body": False, "successful_undo": bool(filters["successful_undo"])}
         return self._pages({name: _query_value(value) for name, value in _present(filters).items()})
 
     def send_event(self, key: str, data: Any = None, *, job: str | None = None,
@@ -145,7 +151,7 @@ class Requests(JobSearch[Summaries], Generic[Answer, Summaries]):
         `overlap`.
         """
         if isinstance(job, Mapping):
-            job = as_sent(job, has_start_time=True)
+            job = as_sent(job, self._transport.defaults, has_start_time=True)
         document = _present({"kind": "schedule", "name": name, "job": job, "zone": zone, **fields,
                              "every" if isinstance(when, timedelta) else "cron": when})
         return self._call("POST", "/v1/definitions:apply", {"documents": [document]}, name)

@@ -1,6 +1,7 @@
 """Tests tasks, and the code that enqueues them, without a daemon. `stepd.testing` exports these."""
 
 import uuid
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -55,14 +56,16 @@ class TaskKit:
 
     It learns whether an outbox's row was rolled back from the connection that has written it. If
     that is closed by then, asynchronous or another thread's, pass another one as `outbox`.
+    `limits` is as for `WorkflowKit`.
     """
 
-    def __init__(self, worker: Registry, *, outbox: Any = None) -> None:
+    def __init__(self, worker: Registry, *, outbox: Any = None,
+                 limits: Mapping[str, int] | None = None) -> None:
         #: It runs the workflow functions, and has their events. Its stubs also replace tasks.
-        self.workflows = WorkflowKit(worker)
+        self.workflows = WorkflowKit(worker, limits=limits)
         self._worker = worker
         self._outbox = None if outbox is None else database_of(outbox)
-        self._capture = Capture(self._settle)
+        self._capture = Capture(self._settle, self.workflows._limits.check_job)
         self._settled: dict[str, Json] = {}
 
     def __enter__(self) -> Self:
@@ -142,7 +145,7 @@ class TaskKit:
     def _run(self, task: Step[Any, Any], args: Json, given: Json) -> Any:
         if task._type not in self._worker._steps:
             raise ValueError(f"the kit's worker has no step {task._type}: include its steps")
-        simulation = self.workflows._simulation(None)
+        simulation = self.workflows._simulation(task)
         caller, key = simulation.caller, simulation.caller.key_prefix
         try:
             if isinstance(task, Workflow):

@@ -202,6 +202,10 @@ class HostConnection:
                 if self._worker.hello.get("labels") and not message.get("labels"):
                     return self._take_error({"code": "bad_hello", "message": (
                         "it does not confirm the worker's labels: upgrade it to stepd 1.2")})
+                if "defaults" not in (message.get("features") or ()) and any(
+                        "defaults" in step for step in self._worker.hello["steps"].values()):
+                    return self._take_error({"code": "bad_hello", "message": (
+                        "it does not know the worker's defaults: upgrade it to stepd 1.4")})
                 self._take_welcome(message)
             elif not (session := self.session) or not self.is_connected:
                 continue

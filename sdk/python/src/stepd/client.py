@@ -30,6 +30,9 @@ class Client(Requests[Json, Iterator[Json]]):
 
     A job is a dict in stepd's job format, or {"workflow": NAME, "args": {...}}.
 
+    With `defaults="1.4"`, its jobs state these defaults, a generated key expires with its job, and
+    `search` leaves out bodies and successful undos unless you ask for them. That needs stepd 1.4.
+
     The operator's actions, from `cancel` to `undo`, take `reason`, `actor` and `request_id`. An
     action takes effect once for each `request_id`, which is random by default.
     """
@@ -51,7 +54,7 @@ class Client(Requests[Json, Iterator[Json]]):
         unknown type waits too, which is logged as a warning.
         """
         began = time.monotonic()
-        body = with_key(job)
+        body = with_key(job, self._transport.defaults)
         hold = hold_of_run(body, timeout)
         found = Job(self._transport.call("POST", f"/v1/jobs?wait={duration(hold)}",
                                          encode_job(body), key=body["key"], hold=hold))
@@ -64,7 +67,7 @@ class Client(Requests[Json, Iterator[Json]]):
 
     def submit(self, job: Mapping[str, Any]) -> Submitted:
         """Returns once the job is on disk. A job without a key gets a random one."""
-        body = with_key(job)
+        body = with_key(job, self._transport.defaults)
         answer = self._transport.call("POST", "/v1/jobs", encode_job(body), key=body["key"])
         return Submitted(answer["id"], body["key"], answer["existing"], answer["warnings"])
 

@@ -27,14 +27,17 @@ PREPARED_SECONDS_MAX = 24 * 3600
 _DUPLICATE_KEY_CODES = ("23505", "1062", "1555", "2067")  # PostgreSQL, MySQL and two of SQLite
 
 
-def with_key(job: Mapping[str, Any]) -> dict[str, Any]:
-    """The job with a key, so that a repeated request makes no second job."""
-    sent = as_sent(job)
+def with_key(job: Mapping[str, Any], defaults: str | None = None) -> dict[str, Any]:
+    """The job with a key, so that a repeated request makes no second job.
+
+    Under `defaults`, a generated key has a mark that lets stepd forget it together with the job.
+    """
+    sent = as_sent(job, defaults)
     if sent.get("key") is not None:
         return sent
     if "idempotency" in sent:
         raise errors.Refused("a job with idempotency needs a key of your own", "key_needed")
-    return sent | {"key": new_id().hex}
+    return sent | {"key": ("auto~" if defaults else "") + new_id().hex}
 
 
 def warn_of_unknown_types(answer: Mapping[str, Any]) -> None:
@@ -91,7 +94,7 @@ class PreparedJob:
     """
 
     def __init__(self, transport: Caller, database: str, job: Mapping[str, Any]) -> None:
-        body = with_key(job)
+        body = with_key(job, transport.defaults)
         body["transaction"] = {**body.get("transaction", {}), "database": database}
         # A job left by an earlier run may be discarded while stepd answers, which frees its key.
         for _ in range(ATTEMPTS_MAX):
@@ -304,7 +307,7 @@ def transact(transport: Caller, connection: Any, name: str, job: Mapping[str, An
             raise errors.DatabaseFailed(
                 "the connection is already in a transaction: commit or roll back first, or use "
                 "prepare(), write_row() and submit()", "transaction_open")
-    job = with_key(job)
+    job = with_key(job, transport.defaults)
     attempts_left = ATTEMPTS_MAX
     while not (start := _prepare(transport, name, job)).committed:
         attempts_left -= 1

@@ -1,0 +1,58 @@
+"use strict";
+// Lets the test kits refuse the arguments and outputs that are too large for stepd.
+
+const { Refused } = require("../errors.js");
+const { checkOptions } = require("../options.js");
+const { encode } = require("../transport.js");
+const { WorkflowBug } = require("../workflow/errors.js");
+
+const DAEMON_LIMITS = { args_bytes_max: 1 << 20, output_bytes_max: 1 << 20 };
+
+/** The limits hold under `defaults`, or if the test has stated any. */
+class Limits {
+  #bytes;
+
+  /**
+   * @param {import("../../types/testing.js").KitLimits | undefined} stated
+   * @param {unknown} defaults
+   */
+  constructor(stated, defaults) {
+    checkOptions("limits", stated, Object.keys(DAEMON_LIMITS));
+    for (const [name, value] of Object.entries(stated ?? {})) {
+      if (!(value >= 1)) throw new TypeError(`limits.${name} must be a positive number of bytes`);
+    }
+    this.#bytes = stated || defaults ? { ...DAEMON_LIMITS, ...stated } : undefined;
+  }
+
+  /** @type {(args: unknown, owner: string) => void} */
+  checkArguments(args, owner) {
+    const excess = this.#excess(args, "args_bytes_max");
+    if (excess) throw new WorkflowBug(`the arguments of ${owner} have ${excess}`);
+  }
+
+  /** @type {(output: unknown, owner: string) => void} */
+  checkOutput(output, owner) {
+    const excess = this.#excess(output, "output_bytes_max");
+    if (excess) throw new WorkflowBug(`the output of ${owner} has ${excess}`);
+  }
+
+  /** @param {any} job It throws the error that a client gets from stepd. */
+  checkJob(job) {
+    for (const { args, step, workflow = "the job" } of [job, ...job.steps ?? []]) {
+      const excess = this.#excess(args, "args_bytes_max");
+      if (!excess) continue;
+      throw new Refused(`the arguments of ${step ?? workflow} have ${excess}`, "too_large");
+    }
+  }
+
+  /** @type {(value: unknown, setting: keyof typeof DAEMON_LIMITS) => string | undefined} */
+  #excess(value, setting) {
+    if (!this.#bytes) return undefined;
+    const [size, limit] = [Buffer.byteLength(encode(value ?? null)), this.#bytes[setting]];
+    if (size <= limit) return undefined;
+    return `${size} bytes, but stepd's ${setting} is ${limit}: put large data into job.files and `
+      + "pass its path, or raise the setting in [limits] and in the kit's limits";
+  }
+}
+
+module.exports = { Limits };

@@ -1,0 +1,44 @@
+"""Lets the test kits refuse the arguments and outputs that are too large for stepd."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from . import errors
+from ._flow_errors import WorkflowBug
+from ._steps_registry import Registry
+from ._transport import encode
+
+_DAEMON_LIMITS = {"args_bytes_max": 1 << 20, "output_bytes_max": 1 << 20}
+
+
+class Limits:
+    """The limits hold if the worker states `defaults`, or if the test has stated any."""
+
+    def __init__(self, stated: Mapping[str, int] | None, worker: Registry) -> None:
+        for name, value in (stated or {}).items():
+            if name not in _DAEMON_LIMITS or not isinstance(value, int) or value < 1:
+                raise ValueError(f"limits has {name}={value!r}: give a positive number of bytes "
+                                 f"for {' or '.join(_DAEMON_LIMITS)}")
+        self._stated, self._worker = dict(stated or {}), worker
+
+    def check_arguments(self, args: Any, owner: str) -> None:
+        if excess := self._excess(args, "args_bytes_max"):
+            raise WorkflowBug(f"the arguments of {owner} have {excess}")
+
+    def check_output(self, output: Any, owner: str) -> None:
+        if excess := self._excess(output, "output_bytes_max"):
+            raise WorkflowBug(f"the output of {owner} has {excess}")
+
+    def check_job(self, job: Mapping[str, Any]) -> None:
+        """Raises the error that a client gets from stepd."""
+        for owner in (job, *job.get("steps", ())):
+            if excess := self._excess(owner.get("args"), "args_bytes_max"):
+                name = owner.get("step") or owner.get("workflow") or "the job"
+                raise errors.Refused(f"the arguments of {name} have {excess}", "too_large")
+
+    def _excess(self, value: Any, setting: str) -> str | None:
+        limit = self._stated.get(setting, _DAEMON_LIMITS[setting])
+        if not (self._stated or self._worker._defaults_of) or (size := len(encode(value))) <= limit:
+            return None
+        return (f"{size} bytes, but stepd's {setting} is {limit}: put large data into job.files "
+                "and pass its path, or raise the setting in [limits] and in the kit's limits")

@@ -1,0 +1,63 @@
+// A worker with the `defaults` in $DEFAULTS. With `check`, it checks the client and the kits.
+import assert from "node:assert/strict";
+import { Client } from "stepd";
+import { TaskKit, WorkflowKit } from "stepd/testing";
+import { Retry, Worker } from "stepd/worker";
+
+const defaults = process.env.DEFAULTS || undefined;
+const MIB = 1 << 20;
+export const worker = new Worker({ defaults });
+
+const pay = worker.define("shop.pay", {
+  execute(_, call) {
+    throw new Retry("down", `attempt ${call.attempt}`);
+  },
+  compensate() {},
+});
+const repeat = worker.define("shop.repeat", ({ text, times }) => text.repeat(times));
+const order = worker.workflow("shop.order", (flow) => flow.run(pay, {}));
+worker.workflow("shop.relay", (flow) => flow.run("demo.flaky", { failures: 99 },
+  { retry: { initialMs: 1 }, compensate: { step: "demo.noop" } }));
+const grow = worker.workflow("shop.grow", async (flow, { sent = 0, times = 0, returned = 0 }) => {
+  await flow.run(repeat, { text: "x".repeat(sent), times });
+  return "x".repeat(returned);
+});
+
+async function checkKits() {
+  const kit = new WorkflowKit(worker);
+  const isRefused = (running, pattern) => (defaults ? assert.rejects(running, pattern) : running);
+  assert.match((await kit.run(order)).error.message, defaults ? /attempt 20/ : /attempt 5/);
+  for (const [sizes, setting] of [[{ sent: MIB }, "args_bytes_max"],
+    [{ sent: 1, times: MIB }, "output_bytes_max"], [{ returned: MIB }, "output_bytes_max"]]) {
+    await isRefused(kit.run(grow, sizes), new RegExp(`${setting}.*job.files`));
+    const roomy = new WorkflowKit(worker, { limits: { [setting]: 2 * MIB } });
+    assert.ok((await roomy.run(grow, sizes)).succeeded);
+  }
+  const [tasks, large] = [new TaskKit(worker), { text: "x".repeat(MIB), times: 0 }];
+  await isRefused(tasks.run(repeat, large), /args_bytes_max/);
+  await isRefused(new Client().start(repeat, large), /args_bytes_max/);
+  tasks.close();
+  for (const Kind of [Worker, Client]) assert.throws(() => new Kind({ defaults: 1.4 }), /use "1.4"/);
+}
+
+async function checkClient() {
+  const client = new Client({ defaults });
+  const job = await client.run(grow.job({}));
+  await client.wait((await client.undo(job.id)).job);
+  async function names(filter) {
+    const found = [];
+    for await (const { name } of client.search({ since: job.created_at, ...filter })) {
+      found.push(name);
+    }
+    return found;
+  }
+  assert.equal((await names({})).join() === "shop.grow", Boolean(defaults));
+  assert.notDeepEqual(await names({ body: true }), []);
+  assert.notDeepEqual(await names({ successfulUndo: true }), []);
+  const [many] = await client.submitMany([grow.job({})]);
+  assert.equal(many.key.startsWith("auto~"), Boolean(defaults));
+  await client.schedule("yearly", "0 0 1 1 *", order.job());
+  client.close();
+}
+
+if (process.argv[2] === "check") await checkKits().then(checkClient);

@@ -1,0 +1,96 @@
+"""A worker with the `defaults` in $DEFAULTS. As a program, it checks the client and the kits."""
+
+import contextvars
+import os
+from collections.abc import Callable
+
+import stepd
+from stepd.steps import Retry
+from stepd.testing import TaskKit, WorkflowKit
+
+DEFAULTS = os.environ["DEFAULTS"] or None
+MIB = 1 << 20
+imported = contextvars.ContextVar("imported", default=False)
+imported.set(True)
+worker = stepd.Worker(defaults=DEFAULTS)
+
+
+@worker.step("shop.pay")
+def pay(call: stepd.Call) -> None:
+    raise Retry("down", f"attempt {call.attempt}")
+
+
+@pay.compensate
+def refund() -> None:
+    pass
+
+
+@worker.step("shop.repeat")
+def repeat(text: str, times: int) -> str:
+    return text * times
+
+
+@worker.step("shop.shares_context")
+def shares_context() -> bool:
+    return imported.get()
+
+
+@worker.workflow("shop.order")
+async def order(flow: stepd.Flow) -> None:
+    await flow.run(pay)
+
+
+@worker.workflow("shop.relay")
+async def relay(flow: stepd.Flow) -> None:
+    await flow.options(retry={"initial": "1ms"}, compensate=flow.compensation("demo.noop")).run(
+        "demo.flaky", failures=99)
+
+
+@worker.workflow("shop.grow")
+async def grow(flow: stepd.Flow, sent: int, times: int, returned: int) -> str:
+    await flow.run(repeat, "x" * sent, times)
+    return "x" * returned
+
+
+def error_of(action: Callable[[], object]) -> str:
+    try:
+        action()
+    except (stepd.WorkflowBug, stepd.Refused, ValueError) as error:
+        return str(error)
+    return ""
+
+
+def check_kits() -> None:
+    kit = WorkflowKit(worker)
+    assert kit.run(order).error.message == f"attempt {20 if DEFAULTS else 5}"
+    for sizes, setting in (((MIB, 0, 0), "args_bytes_max"), ((1, MIB, 0), "output_bytes_max"),
+                           ((0, 0, MIB), "output_bytes_max")):
+        error = error_of(lambda: kit.run(grow, *sizes))
+        assert (setting in error and "job.files" in error) if DEFAULTS else not error, error
+        assert WorkflowKit(worker, limits={setting: 2 * MIB}).run(grow, *sizes).succeeded
+    with TaskKit(worker) as tasks:
+        for action in (lambda: tasks.run(repeat, "x" * MIB, 0),
+                       lambda: stepd.Client().start(repeat, "x" * MIB, 0)):
+            assert ("args_bytes_max" in error_of(action)) == bool(DEFAULTS)
+    assert "args_bytes_max" in error_of(lambda: WorkflowKit(worker, limits={"args": 1}))
+    for kind in (stepd.Worker, stepd.Client, stepd.AsyncClient):
+        assert 'use "1.4"' in error_of(lambda: kind(defaults=1.4))
+
+
+def check_client() -> None:
+    client = stepd.Client(defaults=DEFAULTS)
+    job = client.run(grow.job(1, 1, 1))
+    client.wait(client.undo(job.id)["job"])
+    names = [found["name"] for found in client.search(since=job["created_at"])]
+    assert (names == ["shop.grow"]) == bool(DEFAULTS), names
+    assert list(client.search(since=job["created_at"], body=True))
+    assert list(client.search(since=job["created_at"], successful_undo=True))
+    assert client.run(shares_context.job()).output == (not DEFAULTS)
+    many, = client.submit_many([shares_context.job()])
+    assert many.key.startswith("auto~") == bool(DEFAULTS)
+    client.schedule("yearly", "0 0 1 1 *", order.job())
+
+
+if __name__ == "__main__":
+    check_kits()
+    check_client()
