@@ -73,9 +73,9 @@ def check_node(tree: Path, files: list[str]) -> str:
     tsc = [str(programs / "tsc"), "--noEmit", "--strict", "--allowJs", "--checkJs",
            "--skipLibCheck", "--target", "es2022", "--module", "preserve", "--pretty", "false",
            "--typeRoots", str(NODE_MODULES / "@types")]
-    # A recipe imports the installed package, so its own test compiles it.
-    errors = findings(tree, tsc, [name for name in files
-                                  if not is_test(name) and not name.startswith("docs/recipes/")])
+    # A recipe or a template imports the installed package, so its own test compiles or runs it.
+    errors = findings(tree, tsc, [name for name in files if not is_test(name)
+                                  and not name.startswith(("docs/recipes/", "sdk/template/"))])
     # tsc also reports on the old files that new ones import.
     for error in re.split(r"(?m)^(?=\S)", errors):
         place = re.match(r"(.+?)\(\d+,\d+\): ", error)

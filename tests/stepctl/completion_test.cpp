@@ -72,7 +72,7 @@ TEST_CASE("the command tree holds every command of the command line") {
         "add\ntoken "
         "list\ntoken revoke\naudit "
         "list\naudit verify\nerase\nbackup\nconfig reload\ndoctor\nhealth live\nhealth "
-        "ready\ndev\ncompletion\n");
+        "ready\ninit\ndev\ncompletion\n");
 }
 
 TEST_CASE("bash completes commands and flags and values") {
@@ -80,7 +80,7 @@ TEST_CASE("bash completes commands and flags and values") {
       offered("stepctl ") ==
       "job event message saga tenant quota database broker connection subscription apply workflow "
       "queue limit schedule webhook plugin step status host worker top dashboard token audit erase "
-      "backup config doctor health dev completion\n");
+      "backup config doctor health init dev completion\n");
   CHECK(offered("stepctl plugin s") == "show sign\n");
   CHECK(offered("stepctl plugin sign a.so --k") == "--key\n");
   CHECK(offered("stepctl job re") == "resume retry resolve rerun reschedule\n");

@@ -13,12 +13,16 @@ stepd_use_pch(stepd_stepctl plain)
 stepd_group_sources(stepd_stepctl 30)
 stepd_optimise_lightly(stepd_stepctl)
 
-# What `plugin new` writes is part of the program.
+# What `plugin new` and `init` write is part of the program.
 set(template_folder ${PROJECT_SOURCE_DIR}/sdk/template)
-foreach(kind plain saga)
+set(plain_names ../CMakeLists.txt README.md my_plugin.hpp my_plugin.cpp my_plugin_test.cpp)
+set(saga_names ${plain_names})
+set(python_names README.md app.py test_app.py)
+set(node_names README.md package.json app.mjs app.test.mjs)
+foreach(kind plain saga python node)
   set(${kind}_files)
-  foreach(file CMakeLists.txt ${kind}/README.md ${kind}/my_plugin.hpp ${kind}/my_plugin.cpp
-      ${kind}/my_plugin_test.cpp)
+  foreach(file ${${kind}_names})
+    cmake_path(SET file NORMALIZE ${kind}/${file})
     cmake_path(GET file FILENAME name)
     file(READ ${template_folder}/${file} text)
     string(APPEND ${kind}_files "\n      {\"${name}\", R\"template(${text})template\"},")

@@ -122,6 +122,9 @@ ExitCode run_command(const Invocation& invocation, Output& output) {
   if (const auto* plugin = std::get_if<NewPlugin>(&invocation.command)) {
     return write_project(*plugin, json, output);
   }
+  if (const auto* application = std::get_if<NewApplication>(&invocation.command)) {
+    return write_project(*application, json, output);
+  }
   if (const auto* dev = std::get_if<RunDev>(&invocation.command)) return develop(*dev, output);
   return ask_daemon(invocation, output);
 }

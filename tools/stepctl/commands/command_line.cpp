@@ -362,6 +362,9 @@ void Parser::add_workshop(CLI::App* plugin, CLI::App* step) {
   add_work_here<ValidatePlugin>(plugin);
   add_work_here<RunStep>(step);
   add_work_here<BenchStep>(step);
+  const CommandWords init_words = words_for(NewApplication{});
+  CLI::App* init = command(&root, init_words.name, init_words.description, init_words.examples);
+  add_options(init, stands_for(init, NewApplication{}));
   const CommandWords dev_words = words_for(RunDev{});
   CLI::App* dev = command(&root, dev_words.name, dev_words.description, dev_words.examples);
   add_options(dev, stands_for(dev, RunDev{}));

@@ -136,6 +136,10 @@ struct NewPlugin {
   std::string name;
   bool saga = false;
 };
+struct NewApplication {
+  std::string name;
+  std::string language = "python";
+};
 // Texts of what needs no daemon are JSON, @FILE or - for stdin.
 struct RunStep {
   std::string file;
@@ -212,11 +216,12 @@ struct WaitForBuild {
 struct WriteCompletion {
   std::string shell;
 };
-using Command = std::variant<Ask, ApplyFiles, SubmitJobs, PlanJob, TestJob, ListJobs, ExportJobs,
-                             ImportJobs, ShowJob, WatchJob, ShowLogs, DebugJob, ListChildren,
-                             ActOnJob, WatchStepTypes, ShowPlugin, MakeKeys, SignPlugin,
-                             LockPlugins, DeployPlugin, NewPlugin, WorkHere, RunDev, WriteBackup,
-                             EraseData, DrainHost, DrainWorker, WaitForBuild, WriteCompletion>;
+using Command =
+    std::variant<Ask, ApplyFiles, SubmitJobs, PlanJob, TestJob, ListJobs, ExportJobs, ImportJobs,
+                 ShowJob, WatchJob, ShowLogs, DebugJob, ListChildren, ActOnJob, WatchStepTypes,
+                 ShowPlugin, MakeKeys, SignPlugin, LockPlugins, DeployPlugin, NewPlugin,
+                 NewApplication, WorkHere, RunDev, WriteBackup, EraseData, DrainHost, DrainWorker,
+                 WaitForBuild, WriteCompletion>;
 
 struct Invocation {
   Global global;

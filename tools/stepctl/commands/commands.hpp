@@ -47,6 +47,7 @@ struct Session {
 [[nodiscard]] ExitCode run(const Session& session, const ListChildren& command);
 [[nodiscard]] ExitCode run(const Session& session, const WorkHere& command);
 [[nodiscard]] ExitCode run(const Session& session, const NewPlugin& command);
+[[nodiscard]] ExitCode run(const Session& session, const NewApplication& command);
 [[nodiscard]] ExitCode run(const Session& session, const RunDev& command);
 [[nodiscard]] ExitCode run(const Session& session, const WriteBackup& command);
 [[nodiscard]] ExitCode run(const Session& session, const DrainHost& command);

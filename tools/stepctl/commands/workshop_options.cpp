@@ -29,6 +29,12 @@ CommandWords words_for(const NewPlugin&) {
           "  stepctl plugin new shop --saga\n"};
 }
 
+CommandWords words_for(const NewApplication&) {
+  return {"init", "Create a Python or Node.js project with a saga and its unit test",
+          "  stepctl init shop\n"
+          "  stepctl init shop --language node\n"};
+}
+
 CommandWords words_for(const ValidatePlugin&) {
   return {"validate",
           "Validate a plugin file without a daemon. Calls each step many times with example "
@@ -88,6 +94,17 @@ void add_options(CLI::App* app, NewPlugin& plugin) {
       ->required()
       ->type_name("");
   app->add_flag("--saga", plugin.saga, "Generate a saga step, which has a compensation");
+}
+
+void add_options(CLI::App* app, NewApplication& application) {
+  app->add_option("NAME", application.name,
+                  "The name of the project's folder, and the prefix of its step types")
+      ->required()
+      ->type_name("");
+  app->add_option("--language", application.language,
+                  "python (default) or node; for C++, see: stepctl plugin new")
+      ->type_name("LANGUAGE")
+      ->check(CLI::IsMember({"python", "node"}));
 }
 
 void add_options(CLI::App* app, RunStep& run) {

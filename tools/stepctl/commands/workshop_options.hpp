@@ -15,6 +15,7 @@ struct CommandWords {
   const char* examples;
 };
 [[nodiscard]] CommandWords words_for(const NewPlugin&);
+[[nodiscard]] CommandWords words_for(const NewApplication&);
 [[nodiscard]] CommandWords words_for(const ValidatePlugin&);
 [[nodiscard]] CommandWords words_for(const RunStep&);
 [[nodiscard]] CommandWords words_for(const BenchStep&);
@@ -22,6 +23,7 @@ struct CommandWords {
 
 /// The options of what needs no daemon, read into the work.
 void add_options(CLI::App* app, NewPlugin& plugin);
+void add_options(CLI::App* app, NewApplication& application);
 void add_options(CLI::App* app, RunStep& run);
 void add_options(CLI::App* app, DebugJob& debug);
 void add_options(CLI::App* app, ValidatePlugin& validate);
