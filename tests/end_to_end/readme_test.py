@@ -68,6 +68,8 @@ def readme_saga(daemon: Daemon) -> None:
     with dev(daemon, start.removesuffix(" &")) as (_, printed):
         printed("stepd is running")
         require_output(text, run_commands(daemon, text, lines))
+        require(daemon.get("/v1/step-types/trip.book")["retry"]["attempts_max"] == 20,
+                "the plugin's defaults do not count")
 
 
 @case("the transfer of the bank's page succeeds", ("bank",), BANK)

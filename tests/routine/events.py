@@ -3,6 +3,7 @@
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 
 from case import SETTLED, require, shown, wait_for, wait_for_state
 
@@ -31,7 +32,7 @@ class Event:
         else:
             self.over.wait()
 
-    def later_status(self):
+    def later_status(self, _run):
         """Returns a status with which the requests after the chosen one fail, or None."""
 
     def happen(self, runs):
@@ -140,16 +141,39 @@ class Outage(Event):
         self.met.append(run)
         return 503
 
-    def later_status(self):
+    def later_status(self, _run):
         return None if self.over.is_set() else 503
 
     def happen(self, runs):
         wait_for("the jobs are listed as retrying",
                  lambda: {run.job for run in runs} <= self.jobs("--retrying"), interval=0.1)
+        for run in runs:
+            for reason in self.daemon.get(f"/v1/jobs/{run.job}/why")["reasons"]:
+                end = reason.get("gives_up_at")
+                require(not end or datetime.fromisoformat(end).timestamp() > time.time() + 120,
+                        f"the recipe would not outlast an outage of two minutes: {reason}")
 
     def play(self, runs):
         super().play(runs)
         require(not {run.job for run in runs} & self.jobs("--retrying"), "a settled job retries")
+
+
+class LongOutage(Event):
+    """The partner answers 503 to as many attempts as the default backoff makes in two minutes.
+
+    These start after 0, 1, 3, 7, 15, 31, 63 and, with the least jitter, 102 s.
+    """
+
+    ATTEMPTS = 8
+    #: It shortens only the waits, and leaves the number of attempts to the recipe.
+    CONFIG = '\n[retry.plain]\ninitial = "2ms"\n[retry.saga]\ninitial = "2ms"\n'
+
+    def meet(self, run, _connection):
+        self.met.append(run)
+        return 503
+
+    def later_status(self, run):
+        return 503 if run.requests < run.at + self.ATTEMPTS else None
 
 
 class Resume(Event):
@@ -203,6 +227,18 @@ class Cancel(Event):
         run.history.append(f"CANCEL ({run.cancel_status})")
         if connection:
             run.take_time(connection)
+
+
+def outlast_long_outage(recipe, partner, story):
+    """The daemon must have `LongOutage.CONFIG`. The outage begins at each request in turn."""
+    nothing, outage = Nothing(recipe), LongOutage(recipe)
+    plain = story(recipe, partner, nothing)
+    nothing.play([plain])
+    runs = [story(recipe, partner, outage, at) for at in outage.places(plain)]
+    outage.play(runs)
+    for run in runs:
+        require(run.requests >= plain.requests + outage.ATTEMPTS,
+                f"a step has given up in the outage at request {run.at}: {run.history}")
 
 
 def go_through_routine(recipe, partner, *stories):

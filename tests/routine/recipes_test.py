@@ -19,7 +19,9 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "manual"))
 from case import CASES, SETTLED, case, main, require, wait_for  # noqa: E402
 from deployment import Deployment  # noqa: E402
-from events import Cancel, Hang, Outage, Restart, go_through_routine  # noqa: E402
+from events import (  # noqa: E402
+    Cancel, Hang, LongOutage, Outage, Restart, go_through_routine, outlast_long_outage,
+)
 from examples import TREE, install_node_package, shell, wait_for_plugin, with_openai  # noqa: E402
 from function_stories import ApprovedAgent, ModelHandler, RejectedAgent, Subscription  # noqa: E402
 from model_pipeline import two_workers  # noqa: E402
@@ -384,6 +386,39 @@ def _(daemon):
     run_photo_recipe(daemon, Deployment)
 
 
+def with_short_backoff(daemon, name):
+    recipe = Deployment(daemon, name)
+    with (recipe.place / "stepd.toml").open("a", encoding="utf-8") as config:
+        config.write(LongOutage.CONFIG)
+    return recipe
+
+
+@case("A15: the trip-booking recipe outlasts an outage of two minutes", ("http", "wait"))
+def _(daemon):
+    recipe = with_short_backoff(daemon, "trip-booking")
+    recipe.start_stepd(1, "--config stepd.toml")
+    recipe.run("Start", 2)
+    with OrdinaryPartner() as partner:
+        outlast_long_outage(recipe, partner, Trip)
+
+
+@case("A15: the order-fulfilment recipe outlasts an outage of two minutes", ("remote", "wait"))
+def _(daemon):
+    recipe = with_short_backoff(daemon, "order-fulfilment")
+    (recipe.place / "build").symlink_to(daemon.build / "tests/manual")
+    with OrdinaryPartner() as partner:
+        recipe.edit("stepd.toml", "http://127.0.0.1:8091", partner.url)
+        recipe.start_stepd(1)
+        recipe.run("Start", 2)
+        outlast_long_outage(recipe, partner, InvoicedOrder)
+        recipe.run("As a function")
+        with recipe.worker(recipe.block("As a function", 1)[0]):
+            outlast_long_outage(recipe, partner, InvoicedOrder)
+        recipe.run("As a function", 4)
+        wait_for_plugin(daemon, "fulfil")
+        outlast_long_outage(recipe, partner, InvoicedOrder)
+
+
 class MailSession(socketserver.StreamRequestHandler):
     """An SMTP server, whose requests are the recipient and the text."""
 
@@ -440,7 +475,7 @@ def _(daemon):
     recipe.run("Build the plugin", 1)
     with OrdinaryPartner(MailSession) as partner:
         recipe.edit("stepd.toml", "2525", str(partner.server_port))
-        recipe.edit("send_mail.json", '"30s"', '"1s"')
+        recipe.edit("send_mail.json", '"30s"', '"1s", "multiplier": 8')
         recipe.start_stepd(1)
         recipe.run("Start", 2)
         go_through_routine(recipe, partner, SignUp)
@@ -451,7 +486,7 @@ def _(daemon):
     recipe = Deployment(daemon, "sign-up", [("sign_up.py", '"expired"', '"too late"')])
     with OrdinaryPartner(MailSession) as partner:
         recipe.edit("stepd.toml", "2525", str(partner.server_port))
-        recipe.edit("send_mail.json", '"30s"', '"1s"')
+        recipe.edit("send_mail.json", '"30s"', '"1s", "multiplier": 8')
         recipe.start_stepd(1)
         recipe.run("Start", 2)
         with recipe.worker(recipe.block("In Python", 0)[0], "sign_up."):
@@ -626,7 +661,7 @@ def run_billing_recipe(daemon, set_up, options="", command=None):
         ("billing.py", "timeout=90", "timeout=100"), NEW_ARGUMENT])
     # On a busy machine, a call that outlasts an absence could reach the recipe's timeouts of 30 s.
     recipe.edit("billing.py", "timeout=30", "timeout=90")
-    recipe.edit("billing.py", "Worker()", f"Worker(timeout=120, {options})")
+    recipe.edit("billing.py", "Worker(", f"Worker(timeout=120, {options}")
     with recipe, OrdinaryPartner() as partner:
         recipe.start_stepd(1)
         with recipe.worker(command or recipe.block("Start", 2)[0], "billing."):
@@ -645,7 +680,7 @@ def _(daemon):
 
 @case("C3 U15: long calls inside a Python web server go through the routine", ("wait",))
 def _(daemon):
-    run_billing_recipe(daemon, LongCallsInWebServer, "exits=False",
+    run_billing_recipe(daemon, LongCallsInWebServer, "exits=False, ",
                        "python3 -m uvicorn web_server:app --port")
 
 

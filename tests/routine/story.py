@@ -50,7 +50,7 @@ class Run(Customer):
         if self.at is not None and number >= self.at:
             wait_for("the job is known", lambda: self.job)
             status = (self.event.meet(self, connection) if number == self.at
-                      else self.event.later_status())
+                      else self.event.later_status(self))
         if number == (self.at or 1) and (seconds_left := end - time.monotonic()) > 0:
             self.take_time(connection, seconds_left)
         with self._lock:

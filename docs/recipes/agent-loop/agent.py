@@ -14,11 +14,11 @@ TOOLS: Any = [{"type": "function", "function": {"name": "send_mail", "parameters
 MAIL_URL = os.environ["OPENAI_BASE_URL"] + "/mail"  # The example's server also stands in for mail.
 LINES_SHOWN, ROUNDS_MAX, HISTORY_BYTES_MAX = 30, 5, 200_000
 
-worker = Worker()
+worker = Worker(defaults="1.4")
 model = openai.AsyncOpenAI(max_retries=0)  # stepd does the retries.
 
 
-@worker.step("support.answer", timeout=120, retry={"attempts_max": 8})
+@worker.step("support.answer", timeout=120, retry={"attempts_max": 20})
 async def answer(call: Call, messages: list[Any], line: int) -> dict[str, Any]:
     try:
         async with model.chat.completions.stream(

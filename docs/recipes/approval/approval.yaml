@@ -1,5 +1,6 @@
 kind: workflow
 name: approval
+defaults: "1.4"
 args_schema:
   type: object
   required: [chat, expense]

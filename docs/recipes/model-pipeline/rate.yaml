@@ -1,5 +1,6 @@
 kind: workflow
 name: rate
+defaults: "1.4"
 args_schema: {type: object, required: [review]}
 steps:
   - id: local

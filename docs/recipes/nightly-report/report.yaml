@@ -1,10 +1,10 @@
 kind: workflow
 name: report
+defaults: "1.4"
 args_schema: {type: object, required: [name, from, to]}
 steps:
   - id: write
     step: program.run
-    retry: {attempts_max: 5}
     args: {command: report, input: {$ref: /args}, output_format: text}
 ---
 kind: schedule

@@ -1,5 +1,6 @@
 kind: workflow
 name: stay
+defaults: "1.4"
 args_schema: {type: object, required: [guest, patience]}
 steps:
   - id: reserve

@@ -1,5 +1,6 @@
 kind: workflow
 name: export
+defaults: "1.4"
 args_schema: {type: object, required: [api]}
 steps:
   - id: pages

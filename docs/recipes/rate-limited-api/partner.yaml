@@ -10,6 +10,7 @@ per_key:
 ---
 kind: workflow
 name: sync
+defaults: "1.4"
 args_schema: {type: object, required: [api, ids]}
 steps:
   - id: fetch

@@ -4,17 +4,16 @@ per_key: {key: args.account, concurrency: 1}
 ---
 kind: workflow
 name: deposit
+defaults: "1.4"
 args_schema: {type: object, required: [api, account, cents]}
 queue: accounts
 steps:
   - id: read
     step: http.request
-    retry: {attempts_max: 10}
     args: {method: GET, url: {$text: "${args.api}/${url_encode(args.account)}"}}
   - id: write
     pivot: true
     step: http.request
-    retry: {attempts_max: 10}
     args:
       method: PUT
       url: {$text: "${args.api}/${url_encode(args.account)}"}

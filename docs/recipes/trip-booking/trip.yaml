@@ -1,5 +1,6 @@
 kind: workflow
 name: trip
+defaults: "1.4"
 args_schema: {type: object, required: [api, traveller, starts]}
 steps:
   - id: book

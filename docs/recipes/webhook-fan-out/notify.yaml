@@ -1,5 +1,6 @@
 kind: workflow
 name: notify
+defaults: "1.4"
 args_schema: {type: object, required: [urls, event]}
 steps:
   - id: send
@@ -8,7 +9,7 @@ steps:
     parallel: 20
     step: http.request
     args: {method: POST, url: {$ref: /url}, json: {$ref: /args/event}}
-    retry: {attempts_max: 3, initial: 200ms}
+    retry: {attempts_max: 3, initial: 200ms}  # short for this demo; {attempts_max: 20} lasts an hour
     output: {url: {$ref: /url}}
     catch:
       in_doubt: true  # the handler only takes a note, so a request that may have arrived is fine
