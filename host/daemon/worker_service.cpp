@@ -25,6 +25,7 @@ WorkerService::WorkerService(const Config& config, cluster::Member* member,
       plugins_{host_.catalogue(), host_.plugins()},
       merged_(plugins_.catalogue),
       functions_(host_, member != nullptr),
+      return_time_(config.worker_lease / 2),
       hub_(local, surroundings, settings_of(config)) {}
 
 workers::Settings WorkerService::settings_of(const Config& config) {
@@ -104,7 +105,7 @@ std::string WorkerService::take_report(bool everything) {
 
 void WorkerService::take_in_report(std::string_view report) {
   WorkerReports::News news = reports_.read(report);
-  for (engine::SessionLeft& left : news.left) host_.tell_engine(std::move(left));
+  for (engine::SessionLeft& left : news.left) hub_.note_left(std::move(left));
   if (!news.buried.empty()) hub_.bury(std::move(news.buried));
 }
 

@@ -42,6 +42,7 @@ class WorkerService final : public workers::Workers {
   void follow_drains() override;
   [[nodiscard]] workers::SilentCalls silent_calls() override;
   void bury(std::vector<engine::CallId> calls) override;
+  [[nodiscard]] engine::Duration return_time() const override { return return_time_; }
 
   /// These two carry WorkerReports between the hosts of a shared store.
   [[nodiscard]] std::string take_report(bool everything);
@@ -65,6 +66,7 @@ class WorkerService final : public workers::Workers {
 
   FunctionRegistry functions_;
   WorkerReports reports_;
+  const engine::Duration return_time_;
   workers::WorkerHub hub_;
 
   std::mutex drains_mutex_;  // It guards the next, and keeps the readings in their order.

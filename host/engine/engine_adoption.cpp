@@ -92,7 +92,8 @@ void Engine::State::inherit_calls(ActiveJob& active, const Due& passed_on) {
 /// A worker does not name a call that it is about to kill, so the session's lease still applies.
 void Engine::State::on(SessionLeft& event) {
   left_sessions.add(event, now.steady, settings.worker_outage + 2 * settings.worker_lease);
-  for (const auto& [time, call] : std::multimap(inherited_calls)) {
+  decltype(inherited_calls) earlier;
+  for (const auto& [time, call] : inherited_calls) {
     CallTrack* track = calls.find(call);
     auto* detached = track ? std::get_if<DetachedCall>(&track->state) : nullptr;
     const ActiveJob* active = find(call.job);
@@ -100,8 +101,9 @@ void Engine::State::on(SessionLeft& event) {
     const auto lacked = left_sessions.lacked_since(call, active->state().steps[track->step]);
     if (!lacked || detached->until <= *lacked + settings.worker_lease) continue;
     detached->until = *lacked + settings.worker_lease;
-    inherited_calls.emplace(*detached->until, call);
+    earlier.emplace(*detached->until, call);
   }
+  inherited_calls.merge(earlier);
 }
 
 void Engine::State::on(CallsBuried& event) {

@@ -70,6 +70,9 @@ struct Session {
   bool awaits_token = false;  // Its token has ended, and it has not resumed with another (U1).
   bool is_drained = false;    // An operator has drained the worker's name (U22).
   std::optional<engine::SteadyPoint> died_at{};  // Its process was found to have ended then (U15).
+  /// Its worker has begun a session on another host then, and has named these calls there (U24).
+  std::optional<engine::SteadyPoint> left_at{};
+  std::vector<engine::CallId> named_elsewhere{};
   std::uint64_t serial = 0;  // The sessions of a host are numbered in the order of their beginning.
   std::uint32_t share = 0;   // See `engine::PoolSlots::roster`.
   engine::WorkerKey key{};

@@ -228,6 +228,7 @@ void SessionTable::resume(Session& session, const Connection& connection, const 
   session.receipts.rewind();
   session.hello.process = hello.process;
   session.died_at.reset();
+  session.left_at.reset();
   if (session.id != hello.session) session.hello.left = hello.left;
   if (session.connection != nullptr) close(*session.connection);
 }
@@ -490,6 +491,15 @@ void SessionTable::bury(const std::set<engine::CallId>& calls) {
   }
 }
 
+void SessionTable::note_left(const engine::SessionLeft& left) {
+  if (left.run != digest_of_arguments(id_prefix_)) return;
+  for (auto& [id, session] : sessions_) {
+    if (session.share != left.share || session.hello.pool != left.pool) continue;
+    if (!session.left_at) session.left_at = now_.steady;
+    std::ranges::copy(left.named, std::back_inserter(session.named_elsewhere));
+  }
+}
+
 void SessionTable::check_times() {
   if (settings_.host_state() == HostState::without_lease) unanswered_at_ = now_.steady;
   for (auto next = ungreeted_.begin(); next != ungreeted_.end();) {
@@ -565,6 +575,8 @@ engine::SteadyPoint SessionTable::lease_end(const Call& call) const {
   engine::SteadyPoint end =
       session.renewed_at + std::max(settings_.lease, call.request->worker_lease);
   if (session.died_at) end = std::min(end, *session.died_at + settings_.lease);
+  if (session.left_at && std::ranges::count(session.named_elsewhere, call.request->id) == 0)
+    end = std::min(end, *session.left_at + settings_.lease);
   const bool follows_outage = now_.steady - unanswered_at_ < settings_.lease;
   return session.hello.has_call_leases && follows_outage
              ? std::max(end, unanswered_at_ + settings_.lease)

@@ -42,6 +42,8 @@ class SessionTable {
   void follow_workers(const std::set<engine::JobId>& jobs);
   /// Reports those of these calls as lost whose sessions are out of reach (U25).
   void bury(const std::set<engine::CallId>& calls);
+  /// Shortens the wait for the calls that a worker has not named on its new host (U24).
+  void note_left(const engine::SessionLeft& left);
   /// Only the workers of these names are drained from now on (U22).
   void set_drained(std::set<std::string> names);
   /// Applies all time limits.

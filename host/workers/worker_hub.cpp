@@ -190,6 +190,11 @@ void WorkerHub::bury(std::vector<engine::CallId> calls) {
   at_.host.tell_engine(engine::CallsBuried{std::move(calls)});
 }
 
+void WorkerHub::note_left(engine::SessionLeft left) {
+  change([&] { sessions_.note_left(left); });
+  at_.host.tell_engine(std::move(left));
+}
+
 SilentCalls WorkerHub::silent_calls() {
   SilentCalls silent;
   change([&] { silent = sessions_.silent_calls(); });

@@ -31,6 +31,8 @@ class WorkerHub final : public runtime::AttemptRunner {
   void release_jobs(engine::JobsWanted wanted);
   /// See Workers, but this and `silent_calls` cover only this host.
   void bury(std::vector<engine::CallId> calls);
+  /// A worker has begun a new session on another host (U24).
+  void note_left(engine::SessionLeft left);
   /// The engine has ended with every result on disk.
   void acknowledge_all();
   /// Tells the workers that the host has stopped, and closes their connections.

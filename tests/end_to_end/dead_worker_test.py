@@ -116,7 +116,9 @@ def _(daemon: Daemon) -> None:
     require(lease_end(daemon, call) > killed_at + WHOLE_LEASE, "an old end still counts")
 
     require_in("worker bury unknown", printed(daemon, "job", "why", call["job"]))
-    daemon.stepctl("worker", "bury", "unknown")
+    wait_for("healthy workers have had time to return",
+             lambda: "try again in" not in refusal(daemon, "unknown"))
+    require(time.time() > killed_at + LEASE / 2, "the calls of returning workers were buried")
     require(outcomes(daemon, call) == ["lost"], outcomes(daemon, call))
 
 
@@ -170,6 +172,21 @@ def _(daemon: Daemon) -> None:
         complete(second, one, running)
         require(outcomes(second, unreceived) == ["lost", "succeeded"], outcomes(second, unreceived))
         require(outcomes(second, running) == ["succeeded"], outcomes(second, running))
+
+
+@case("U24: a call that its worker does not name on another host is soon repeated", (), CONFIG)
+def _(daemon: Daemon) -> None:
+    with Cluster(daemon, 2) as cluster:
+        first, second = cluster.start()
+        worker = worker_on(first, "box")
+        unreceived = called(first, worker)
+        worker.cut()
+        require(lease_end(first, unreceived) > time.time() + WHOLE_LEASE / 2, "a short lease")
+
+        return_to(second, worker, 0)
+
+        complete(second, worker, worker.take("call"))
+        require(outcomes(second, unreceived) == ["lost", "succeeded"], outcomes(second, unreceived))
 
 
 @case("U24: an ended session gives up only the calls above the worker's last one", (), CONFIG)

@@ -138,7 +138,7 @@ def _(daemon):
     daemon.stop()
     before = stores.dump(daemon)
     named = ["workflow order@1", "schedule yearly", "subscription heard", "has submitted jobs",
-             "Replace the plugin trip 1.0.0", "without plugin.defaults"]
+             "cannot load the plugin trip 1.0.0, because it states plugin.defaults. Replace"]
 
     require_in([*named, "will be removed"], downgrade(daemon, "--dry-run"))
     require(stores.dump(daemon) == before, "the dry run has changed the store")
@@ -238,7 +238,7 @@ def _(daemon):
 
     said = downgrade(daemon)
 
-    require("Replace the plugin" not in said, said)
+    require("cannot load the plugin" not in said, said)
 
 
 if __name__ == "__main__":

@@ -317,6 +317,14 @@ bool path_leads_to(storage::Reader& reader, const engine::JobState& job, const B
          place->step == blocker.reason.step;
 }
 
+/// A body does not know the deadline of its job, or the timeout of a block around it.
+engine::TimePoint end_of(const engine::JobState& job, const Blocker& blocker) {
+  constexpr engine::TimePoint never = engine::TimePoint::max();
+  const bool can_roll_back = !job.past_pivot && !job.deadline_passed && !job.backward;
+  return std::min(can_roll_back ? engine::deadline_of(job).value_or(never) : never,
+                  blocker.timeout ? blocker.timeout->until.value_or(never) : never);
+}
+
 }  // namespace
 
 std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& job,
@@ -342,6 +350,7 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
     if (const auto& awaited = found->permit) cause = with_semaphore(cause, *awaited, scope, tenant);
     const std::string id = engine::to_text(cause.child.value_or(job.id));
     cause.step = reason.step;
+    if (cause.gives_up_at) cause.gives_up_at = std::min(*cause.gives_up_at, end_of(job, *found));
     if (has_path) cause.path = found->path;
     cause.message.insert(0, found->place.append(" (job ").append(id).append("): "));
     reasons.push_back(std::move(cause));

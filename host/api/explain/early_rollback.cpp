@@ -69,7 +69,8 @@ std::optional<engine::Reason> early_rollback_of(const Scope& scope, const engine
       .code = "few_attempts",
       .message = type +
                  " had only five attempts, because neither its program nor the job stated "
-                 "defaults; with defaults \"1.4\", a saga step is retried for about an hour"};
+                 "defaults when the job was first accepted; with defaults \"1.4\", the saga steps "
+                 "of new jobs are retried for about an hour"};
 }
 
 }  // namespace stepd::http

@@ -7,6 +7,7 @@
 #include "host/api/workers/worker_figures.hpp"
 #include "host/rules/rules.hpp"
 #include "host/text/json_cursor.hpp"
+#include "host/text/span.hpp"
 #include "host/text/utf8.hpp"
 
 /// An operator says that a worker is dead, so its calls need not wait for their leases (U25).
@@ -24,6 +25,16 @@ void require_disconnected(const std::vector<workers::WorkerLine>& lines, const s
   refuse(409, "worker_connected",
          "worker " + text::in_quotes(name) +
              " is connected, and its calls may still run: drain it and stop it instead");
+}
+
+/// After a restart, the calls of healthy workers have no name either until these have returned.
+void require_time_to_return(const Scope& scope, engine::TimePoint silent_since) {
+  const auto left = silent_since + scope.settings.workers->return_time() - scope.host.now().wall;
+  if (left <= engine::Duration{}) return;
+  refuse(409, "not_possible",
+         "a host has only just ended, and healthy workers may still return with their calls: try "
+         "again in " +
+             text::to_text(std::chrono::ceil<std::chrono::seconds>(left)));
 }
 
 [[noreturn]] void refuse_without_calls(const std::string& name, const workers::SilentCalls& calls) {
@@ -75,6 +86,7 @@ Answer bury_worker(const Scope& scope, Request& request) {
   require_disconnected(listed_workers(scope), name,
                        calls.empty() ? engine::TimePoint::max() : silent_since);
   if (calls.empty()) refuse_without_calls(name, silent);
+  if (name == workers::unknown_worker) require_time_to_return(scope, silent_since);
   scope.settings.workers->bury(calls);
   scope.settings.note("worker buried by request worker=" + text::in_quotes(name) +
                       " actor=" + text::in_quotes(actor));

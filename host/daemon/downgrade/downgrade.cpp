@@ -107,23 +107,27 @@ NewerRecords downgrade_postgres(const Config& config, bool is_dry_run) {
   return found;
 }
 
+/// Returns why the previous release cannot load the build, or an empty text.
+std::string fault_of_build(const plugin::ModuleRecord& build) {
+  if (build.states_defaults) return "it states plugin.defaults";
+  const auto verdict = plugin::judge(build.file, plugin::bytes_in(build.module.file).value_or(""));
+  const auto* note = std::get_if<plugin::PluginNote>(&verdict);
+  if (note == nullptr || note->abi_minor_needed <= previous::abi_minor) return {};
+  return "it needs ABI 1." + std::to_string(note->abi_minor_needed);
+}
+
 /// Such a build does not bar the way, because another build of its plugin takes its calls.
 void print_newer_plugins(const std::filesystem::path& state_dir) {
   if (!std::filesystem::is_directory(state_dir / "modules")) return;
   for (const auto& build : plugin::records_in(plugin::ModuleFolder(state_dir / "modules"))) {
-    if (!build.took_jobs()) continue;
-    const auto verdict =
-        plugin::judge(build.file, plugin::bytes_in(build.module.file).value_or(""));
-    const auto* note = std::get_if<plugin::PluginNote>(&verdict);
-    const bool is_newer = note != nullptr && note->abi_minor_needed > previous::abi_minor;
-    if (!is_newer && !build.states_defaults) continue;
-    std::cout << "Replace the plugin " << build.id << " " << build.version << " ("
-              << build.file.string() << "): ";
-    if (is_newer) {
-      std::cout << "it needs ABI 1." << note->abi_minor_needed << ", and " << previous_stepd()
-                << " has 1." << previous::abi_minor << ".\n";
+    const std::string fault = fault_of_build(build);
+    if (fault.empty()) continue;
+    std::cout << previous_stepd() << " cannot load the plugin " << build.id << " " << build.version
+              << ", because " << fault << ". ";
+    if (build.took_jobs()) {
+      std::cout << "Replace " << build.file.string() << " with a new version that avoids this.\n";
     } else {
-      std::cout << "build it without plugin.defaults, which " << previous_stepd() << " refuses.\n";
+      std::cout << "It is only retained; let the jobs settle that are pinned to it.\n";
     }
   }
 }

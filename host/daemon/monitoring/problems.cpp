@@ -193,9 +193,8 @@ std::vector<http::Finding> Problems::troubled_workers() const {
   return findings;
 }
 
-/// A worker that returns within half of its lease has only met a restart.
 std::vector<http::Finding> Problems::awaited_workers() const {
-  const engine::TimePoint lately = at_.host.now().wall - at_.config.snapshot()->worker_lease / 2;
+  const engine::TimePoint lately = at_.host.now().wall - at_.workers.return_time();
   std::vector<http::Finding> findings;
   for (const http::AwaitedWorker& worker : http::awaited_workers(at_.workers.silent_calls())) {
     if (worker.since > lately) continue;

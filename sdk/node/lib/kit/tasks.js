@@ -140,7 +140,9 @@ class TaskKit {
     const hasDefaults = Registry.entries(this.#worker).some(([, { defaults }]) => defaults);
     new Limits(this.#options.limits, hasDefaults).checkJob(job);
     const earlier = this.#keys.get(job.key);
-    if (earlier && canonical("job", earlier.job) !== canonical("job", job)) {
+    /** @param {object} each */
+    const content = (each) => canonical("job", { ...each, defaults: null, idempotency: null });
+    if (earlier && content(earlier.job) !== content(job)) {
       throw new KeyTaken(`the key ${job.key} names another job`, "key_taken", { job: earlier.id });
     }
     if (!earlier) this.#jobs.push(enqueuedOf(job));

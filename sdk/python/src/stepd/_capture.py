@@ -56,7 +56,8 @@ class Capture:
         # A prepared job's id must begin with the time (RFC 9562, section 5.7).
         job_id = job_id or str(new_id())
         first_id, first = self._keys.get(job.get("key", ""), (job_id, job))
-        if first != job:
+        beside_content = {"defaults": None, "idempotency": None}
+        if first | beside_content != job | beside_content:
             raise errors.KeyTaken(f"the key {job['key']} names another job", "key_taken",
                                   job=first_id)
         answer = {"id": first_id, "state": "queued", "existing": first_id != job_id, "warnings": []}
