@@ -108,6 +108,13 @@ def _(daemon: Daemon) -> None:
     checkout = submit(daemon, {"steps": [slow], "deadline": "500ms"} | STATED)
     require_in("deadline", wait_for_state(daemon, checkout, "compensated", "failed")["reason"])
 
+    loop = {"id": "each", "for_each": "[1]", "steps": [slow]}
+    nested = submit(daemon, {"steps": [loop], "deadline": "15m"} | STATED)
+    end, = wait_for("the body is retrying", lambda: [
+        each["gives_up_at"] for each in daemon.get(f"/v1/jobs/{nested}/why")["reasons"]
+        if each.get("gives_up_at")])
+    require(800 < datetime.fromisoformat(end).timestamp() - time.time() <= 900, end)
+
 
 @case("A15: the client of each language states its defaults and marks its keys")
 def _(daemon: Daemon) -> None:
