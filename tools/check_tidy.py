@@ -23,7 +23,7 @@ from new_code import BASE, SKIPPED, NewCode
 TREE = Path(__file__).resolve().parents[1]
 # The newest version is used, because Debian 12's default cannot read the ranges of libstdc++ 12.
 TIDY = max(map(str, Path("/usr/bin").glob("clang-tidy-[0-9][0-9]")), default="clang-tidy")
-SDK_FLAGS = ["-std=c++20", f"-I{TREE}", f"-I{TREE}/sdk/include",
+SDK_FLAGS = ["-std=c++20", f"-I{TREE}", f"-I{TREE}/sdk/include", '-DSHOP_STATEMENTS=""',
              "-isystem/usr/include/postgresql", "-isystem/usr/include/mariadb",
              "-isystem/usr/include/libmongoc-1.0", "-isystem/usr/include/libbson-1.0"]
 NEEDS_PROTOC = TREE / "tools/bench/connectors/grpc.cpp"
