@@ -28,13 +28,15 @@ std::string whole_request_of(const engine::Hint& hint) {
   const auto is_needed = [](const operations::Member& member) {
     return member.required && member.place != operations::Member::Place::path;
   };
-  if (values.empty() || std::ranges::none_of(asked.members, is_needed)) return request;
+  const bool has_needed = std::ranges::any_of(asked.members, is_needed);
+  if ((has_needed ? values : hint.values).empty()) return request;
   request += ' ';
   JsonWriter body(request);
   body.begin_object();
   auto value = values.begin();
   for (const operations::Member& field : asked.members) {
     if (is_needed(field) && value != values.end()) body.member(field.name, *value++);
+    if (!has_needed && std::ranges::count(values, field.name) != 0) body.member(field.name, true);
   }
   body.end_object();
   return request;

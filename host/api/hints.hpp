@@ -10,7 +10,8 @@ namespace stepd::http {
 class JsonWriter;
 
 /// The message, and behind it the requests that its hints come to. In their place `stepctl` shows
-/// its commands.
+/// its commands. If an operation has no required field, a hint's `values` name the fields that it
+/// sets to true.
 [[nodiscard]] std::string with_commands(std::string message, const engine::Hints& hints);
 
 /// The request that each hint stands for: "GET /v1/jobs/…".

@@ -345,7 +345,7 @@ void JobReader::check_idempotency(const Sent& job) {
   if (parsed_.rerun_unsuccessful) {
     refuse(job.member("on_settled").place, "not_allowed",
            R"(cannot be combined with "idempotency": "key", because a new run needs new )"
-           "idempotency keys; remove it, and rerun the job instead");
+           "idempotency keys; remove it, and rerun the job from its failure instead");
   }
 }
 

@@ -96,9 +96,10 @@ class Deriving {
   Made rerun() {
     if (old_.enclosure) {  // its parent has handled or compensated it (F7)
       const std::string outermost = to_text(old_.enclosure->outermost);
-      return refuse(
-          "runs a part of job " + outermost + " and cannot be rerun alone; rerun that job",
-          {{"rerun_job", outermost}});
+      return refuse("runs a part of job " + outermost +
+                        " and cannot be rerun alone; rerun that job from its failure (job rerun "
+                        "--failed) or from a step (--from)",
+                    {{"show_why", outermost}});
     }
     made_.derivation.newest_rerun_seen = verb_.newest_rerun_seen;
     if (verb_.replacement) use_replacement();
@@ -122,7 +123,8 @@ class Deriving {
     }
     if (from && from == transaction) {
       return refuse(
-          "cannot be rerun from its transaction, which is committed once; rerun the whole job");
+          "cannot be rerun from its transaction, which is committed once; rerun the whole job, "
+          "which repeats its effects");
     }
     link_to_message();
     const JobId first = old_.first_id != JobId{} ? old_.first_id : job_.id;
@@ -407,7 +409,7 @@ class Deriving {
                   (undone ? "was undone"
                           : "did not succeed (it is " +
                                 std::string(name_of(job_.steps[step].condition)) + ")") +
-                  "; rerun from that step, or rerun the whole job");
+                  "; rerun from that step, or rerun the whole job, which repeats its effects");
   }
 
   const JobState& job_;

@@ -75,12 +75,7 @@ class VerbRules {
       return refuse("job " + to_text(job_.id) + " " + std::string(why));
     }
     if (is_about_transaction(job_, verb_)) return asked_of_transaction(job_, verb_);
-    if (job_.settled) {
-      return refuse("job " + to_text(job_.id) + " has settled (" +
-                        std::string(name_of(*job_.settled)) +
-                        ") and can no longer change; you can create a new job from it",
-                    {{"rerun_job", to_text(job_.id)}, {"undo_job", to_text(job_.id)}});
-    }
+    if (job_.settled) return refuse_settled(*job_.settled);
     switch (verb_.kind) {
       case Verb::Kind::cancel:
         return cancel();
@@ -470,6 +465,22 @@ class VerbRules {
 
   [[nodiscard]] std::string until_settled() const {
     return may_turn_back(job_) ? "wait until it settles, or cancel it" : "wait until it settles";
+  }
+  /// Whoever tries to retry or resume a failed job must not be led to a whole rerun.
+  [[nodiscard]] Decision refuse_settled(SettledState state) const {
+    const std::string id = to_text(job_.id);
+    const std::string fact =
+        "job " + id + " has settled (" + std::string(name_of(state)) + ") and can no longer change";
+    const JobDefinition& definition = *job_.definition;
+    if (definition.enclosure)
+      return refuse(fact, {{"show_why", to_text(definition.enclosure->outermost)}});
+    const bool has_failed = state == SettledState::failed || state == SettledState::compensated;
+    if (has_failed && !undone_job(definition)) {
+      return refuse(fact + "; a new job can continue where it failed",
+                    {{"rerun_job", id, {"failed"}}});
+    }
+    return refuse(fact + "; a new job can repeat or undo its effects",
+                  {{"rerun_job", id}, {"undo_job", id}});
   }
   [[nodiscard]] Hints see() const { return {{"show_job", to_text(job_.id)}}; }
   [[nodiscard]] Decision refuse(std::string message) const {

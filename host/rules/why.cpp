@@ -564,13 +564,18 @@ std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
     add_notices(reasons, job);
     add_hidden_effect(reasons, job);
     if (failed_after_commit(job)) {
+      const bool is_cancelled = job.settled == SettledState::cancelled;
+      Hint rerun{"rerun_job", to_text(job.id)};
+      if (!is_cancelled) rerun.values = {"failed"};
       reasons.push_back(
           {"",
            "failed_after_commit",
-           "the application's transaction was committed, but the job did not succeed; "
-           "fix the cause and rerun the job, or delete it",
+           "the application's transaction was committed, but the job did not succeed; " +
+               std::string(is_cancelled
+                               ? "delete it, or rerun it, which repeats its effects"
+                               : "delete it, or fix the cause and rerun it from its failure"),
            {},
-           {{"rerun_job", to_text(job.id)}}});
+           {rerun}});
     }
     return reasons;
   }

@@ -73,7 +73,7 @@ engine::Verdict verdict_of(const engine::Derivation& asked, const storage::Under
                     origin +
                         " cannot be rerun from a step: what it would keep is undone, or being "
                         "undone, by job " +
-                        other + "; rerun the whole job");
+                        other + "; rerun the whole job, which repeats its effects");
     case Why::relied_on:
       return refuse(engine::Refused::Why::wrong_state,
                     origin + " is not undone while job " + other +
@@ -106,7 +106,7 @@ engine::Verdict verdict_of(const engine::Derivation& asked, const storage::Under
                     origin + " cannot be rerun from a step: what it would keep ran in job " +
                         other +
                         ", which has been removed, so whether it was undone is not known; rerun "
-                        "the whole job");
+                        "the whole job, which repeats its effects");
   }
   return engine::Accepted{};
 }

@@ -124,9 +124,10 @@ void commit_statements(Session& session) {
 
 [[nodiscard]] SqlResults earlier_results(const OnceTable::Row& row, const std::string& database) {
   if (row.state != "done") {
-    throw stepd::Refused{"compensated_before",
-                         "this step was undone on the database " + database +
-                             " before this call of it came: rerun the job to have it done"};
+    throw stepd::Refused{
+        "compensated_before",
+        "this step was undone on the database " + database +
+            " before this call of it came: to have it done, use job rerun --failed"};
   }
   // The output is written last, so a row without one was committed by a statement of the job.
   if (!row.output) throw transaction_ended("/statements: ");
@@ -244,7 +245,7 @@ auto answered(stepd::Context& context, const std::string& database, Work work) {
   } catch (const files::FileError& error) {
     const std::string message = std::string{"/file: "} + error.what();
     if (!error.is_disk_full) throw stepd::Retry{"file_error", message, {}, true};
-    throw stepd::Refused{"disk_full", message + ": make room, and resume the job"};
+    throw stepd::Refused{"disk_full", message + ": make room, then use job rerun --failed"};
   }
 }
 

@@ -154,7 +154,8 @@ struct Finished {
   return log;
 } catch (const files::FileError& error) {
   if (!error.is_disk_full) throw stepd::Retry{"file_error", error.what(), {}, true};
-  throw stepd::Refused{"disk_full", std::string{error.what()} + ": make room, and resume the job"};
+  throw stepd::Refused{"disk_full",
+                       std::string{error.what()} + ": make room, then use job rerun --failed"};
 }
 
 [[nodiscard]] Finished run_for(stepd::Context& context, const Commands& commands,

@@ -89,9 +89,9 @@ std::optional<Refused> objection_of_other_runs(const Scope& scope, const engine:
   // The commit refuses a job that has a rerun, or recognises a repeated request.
   if (!scope.host.reader().derived(job.id, 1).empty()) return std::nullopt;
   if (newest != job.id) {
-    return not_resumable(
-        job.id, "job " + engine::to_text(newest) +
-                    " has taken over its key or message; resume that job if it has failed");
+    return not_resumable(job.id, "job " + engine::to_text(newest) +
+                                     " has taken over its key or message; if it has failed, resume "
+                                     "that job (job rerun --failed)");
   }
   if (!may_be_behind_earlier_run(scope.host.reader(), job)) return std::nullopt;
   return not_resumable(job.id,
@@ -235,8 +235,9 @@ std::variant<flow::ResumePlan, Refused> resume_plan_of(const Scope& scope,
     return *std::move(refused);
   if (auto refused = objection_of_other_runs(scope, loaded, job)) return *std::move(refused);
   if (const auto parent = failed_parent_of(scope.host.reader(), *job.definition)) {
-    return not_resumable(id, "it is a part of job " + engine::to_text(*parent) +
-                                 ", which has rolled back too; resume that job");
+    return not_resumable(id,
+                         "it is a part of job " + engine::to_text(*parent) +
+                             ", which has rolled back too; resume that job (job rerun --failed)");
   }
   if (latest != nullptr && latest->transaction &&
       latest->steps.size() != job.definition->steps.size()) {
@@ -255,9 +256,10 @@ std::variant<flow::ResumePlan, Refused> resume_plan_of(const Scope& scope,
   try {
     flow::ResumePlan plan = flow::plan_resume(context, {.job = std::move(job)}, latest);
     if (plan.report.changed.empty()) return plan;
-    return not_resumable(id, "the work of step " + text::in_quotes(plan.report.changed) +
-                                 " stands or may stand, but the latest version changes, moves or "
-                                 "removes that step; restore it, or rerun the whole job");
+    return not_resumable(
+        id, "the work of step " + text::in_quotes(plan.report.changed) +
+                " stands or may stand, but the latest version changes, moves or "
+                "removes that step; restore it, or rerun the whole job, which repeats its effects");
   } catch (const flow::RerunRefused& refused) {
     return not_resumable(id, refused.what());
   }

@@ -200,7 +200,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the latest jobs of the schedule {{ $labels.schedule }} have failed: stepctl status"
-          description: "A schedule's latest job has failed. Run `stepctl schedule show NAME`; fix the cause and rerun the job."
+          description: "A schedule's latest job has failed. Run `stepctl schedule show NAME`; fix the cause and run `stepctl job rerun ID --failed`."
           manual: "docs/guides/schedules.md#failed-jobs"
       # The second part sees the first refusal, with which a series begins.
       - alert: StepdWebhookRefuses

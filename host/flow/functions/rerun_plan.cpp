@@ -303,9 +303,9 @@ class RerunPlan {
     const bool is_compensable = effects_of(reader_, body).has_compensable;
     if (past_[number].is_discarded ||
         (is_compensable && (is_rolled_back(body) || reader_.undo_of(body.id)))) {
-      throw RerunRefused(
-          named(number) +
-          " comes before it and was undone; rerun from that operation, or rerun the whole job");
+      throw RerunRefused(named(number) +
+                         " comes before it and was undone; rerun from that operation, or rerun the "
+                         "whole job, which repeats its effects");
     }
     if (!is_compensable) return;
     relies_on_.push_back(body.id);

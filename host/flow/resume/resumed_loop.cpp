@@ -170,7 +170,7 @@ class LoopResume {
     const auto loaded = context_.reader.find(line->job);
     if (loaded) return work_below(context_.reader, work_, step_, engine::fold(*loaded));
     throw RerunRefused("a body of " + text::in_quotes(path_) +
-                       " has been removed; rerun the whole job");
+                       " has been removed; rerun the whole job, which repeats its effects");
   }
 
   [[nodiscard]] WorkEffects effects_of(const Child& body) const {

@@ -66,7 +66,9 @@ Body body_in(std::string_view text) {
   if (trouble || !parser.done()) return {};
   const json::value fields = parser.release();
   for (const auto& field : fields.get_object()) {
-    body.arguments += " " + shell_word(text_at(fields.get_object(), field.key()));
+    body.arguments += field.value().is_bool()
+                          ? " --" + shell_word(field.key())
+                          : " " + shell_word(text_at(fields.get_object(), field.key()));
   }
   return body;
 }
