@@ -186,7 +186,8 @@ Command parse_command_line(int argc, const char* const* argv) {
   app.add_option("--config", config_file, "The configuration file");
   add_store_options(app, to);
   add_errands(app, run);
-  app.add_option("--workers", to.workers, "Maximum number of concurrent calls (default: 64)")
+  app.add_option("--call-slots,--workers", to.workers,
+                 "Maximum number of concurrent calls of plugins and step servers (default: 64)")
       ->check(CLI::Range(std::size_t{1}, workers_max));
   app.add_option("--log-level", to.log_level, "debug, info, warn, error or off (default: info)")
       ->check(CLI::IsMember({"debug", "info", "warn", "error", "off"}));

@@ -175,11 +175,16 @@ void take_in_process(Config& config, const std::vector<std::string>& ids) {
   }
 }
 
+void read_call_slots(TomlReader& at, Config& config) {
+  const auto slots = at.number("call_slots", {1, workers_max});
+  const auto workers = at.number("workers", {1, workers_max});
+  if (slots && workers) at.note("workers", "is another name for call_slots: keep only one of them");
+  if (const auto given = slots ? slots : workers) config.workers = static_cast<std::size_t>(*given);
+}
+
 void read_all(TomlReader& at, Config& config, const fs::path& base) {
   read_places(at, config, base);
-  if (const auto workers = at.number("workers", {1, workers_max})) {
-    config.workers = static_cast<std::size_t>(*workers);
-  }
+  read_call_slots(at, config);
   if (const auto level = at.text("log_level")) {
     config.log_level = *level;
     if (!is_log_level(*level)) at.note("log_level", "must be debug, info, warn, error or off");

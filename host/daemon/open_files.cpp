@@ -72,7 +72,7 @@ std::string too_few_files(std::uint64_t allowed, std::uint64_t needed) {
   if (needed <= allowed) return {};
   return "stepd may open " + std::to_string(allowed) + " files and needs up to " +
          std::to_string(needed) +
-         ": raise the hard limit (LimitNOFILE= in the unit, or ulimit -Hn), or lower workers or "
+         ": raise the hard limit (LimitNOFILE= in the unit, or ulimit -Hn), or lower call_slots or "
          "connections_max";
 }
 
