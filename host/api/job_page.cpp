@@ -10,6 +10,7 @@
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/permit_reason.hpp"
 #include "host/api/hosts/host_reasons.hpp"
+#include "host/api/labels/error_class.hpp"
 #include "host/api/search/retrying_steps.hpp"
 #include "host/flow/flow_residue.hpp"
 #include "host/model/codec.hpp"
@@ -125,7 +126,15 @@ bool has_fitting_definition(storage::Reader& reader, const JobQuery& query, engi
   if (!query.needs_definition()) return true;
   try {
     const auto loaded = reader.find(id);
-    return loaded && query.fits(engine::decode_definition(loaded->definition));
+    if (!loaded) return false;
+    const engine::JobDefinition job = engine::decode_definition(loaded->definition);
+    if (query.fits(job)) return true;
+    // No definition has the steps of a function, but the one that is being retried is known (R10).
+    const auto has_type = [&query](const ListedError& error) {
+      return error.step_type == query.step_type;
+    };
+    return query.retrying && JobQuery{.workflow_version = query.workflow_version}.fits(job) &&
+           find_retrying_step(reader, *loaded, has_type);
   } catch (const engine::UnreadableRecord&) {
     return false;
   }
@@ -159,11 +168,16 @@ void add_jobs(std::vector<ListedJob>& jobs, std::size_t limit, storage::Reader& 
   reader.read_each(lines.size(), read, [&] { return jobs.size() == limit; });
 }
 
+bool has_wanted_class(const JobQuery& query, const ListedError& error) {
+  return query.error_class.empty() || error_class(error.code, error.message) == query.error_class;
+}
+
 std::optional<ListedError> matching_retry(storage::Reader& reader, const JobQuery& query,
                                           engine::JobId id) {
   const auto loaded = reader.find(id);
   if (!loaded) return std::nullopt;
   return find_retrying_step(reader, *loaded, [&query](const ListedError& error) {
+    if (!has_wanted_class(query, error)) return false;
     return std::ranges::all_of(query.retry_tags, [&error](const std::string& tag) {
       return tag == engine::tag_text(engine::error_tag, error.code) ||
              tag == engine::tag_text(engine::failed_step_tag, error.step_type) ||
@@ -209,18 +223,22 @@ JobPage page_of(runtime::Host& host, JobQuery query, PageAsked asked) {
   const auto named = std::ranges::count_if(words, is_told_late);
   const bool tells_apart = named > 0 && named < std::ssize(told_late);
   if (tells_apart) std::ranges::copy(told_late, std::back_inserter(query.filter.words));
+  const bool needs_error = !query.error_class.empty();
   const bool sifts = tells_apart || query.needs_definition() || !query.prefix.empty() ||
-                     query.unsettled_at || query.retrying || query.has_rerun.has_value();
+                     needs_error || query.unsettled_at || query.retrying ||
+                     query.has_rerun.has_value();
   std::size_t trees_read = 0;
   const auto list = [&](const storage::JobLine& line) -> std::optional<ListedJob> {
     if (!fits_definition_and_reruns(host.reader(), query, line)) return std::nullopt;
     ListedJob job{.line = line};
     if (query.retrying) job.error = matching_retry(host.reader(), query, line.id);
     const bool is_selected = !query.retrying || job.error;
-    const bool looks = (asked.explained && has_explanation(line.head)) ||
-                       (tells_apart && is_told_late(line.head.word));
-    if (is_selected && looks) look_at(host, job, asked.explained);
-    if (query.retrying) ++trees_read;
+    const bool explains = asked.explained || needs_error;
+    const bool looks =
+        (explains && has_explanation(line.head)) || (tells_apart && is_told_late(line.head.word));
+    if (is_selected && looks) look_at(host, job, explains);
+    if (query.retrying || needs_error) ++trees_read;
+    if (!has_wanted_class(query, job.error.value_or(ListedError{}))) return std::nullopt;
     const bool fits = !tells_apart || std::ranges::count(words, job.line.head.word) > 0;
     return is_selected && fits ? std::optional(std::move(job)) : std::nullopt;
   };
@@ -267,6 +285,16 @@ JobPage page_of_all_tenants(const Scope& scope, JobQuery query, PageAsked asked)
     all.jobs[at] = std::move(job);
   });
   return all;
+}
+
+std::optional<ListedJob> explained_job(runtime::Host& host, engine::JobId id) {
+  const auto loaded = engine::unless_damaged(host.reader().find(id));
+  if (!loaded) return std::nullopt;
+  ListedJob job;
+  job.line.id = id;
+  job.line.head = loaded->head;
+  if (has_explanation(job.line.head)) look_at(host, job, true);
+  return job;
 }
 
 }  // namespace stepd::http

@@ -17,7 +17,8 @@ struct ListedError {
   std::string message{};
   std::string step{};  // empty: the job as a whole, as when its deadline has passed
   std::string step_type{};
-  std::string connection{};  // It is set only for a retrying step.
+  std::string connection{};            // It is set only for a retrying step.
+  std::optional<std::string> place{};  // It comes with the summary, and names the step for people.
 };
 
 /// A job of a list, as it stands.
@@ -29,6 +30,8 @@ struct ListedJob {
   std::optional<ListedError> error{};
   std::optional<storage::RerunLine> rerun{};  // see Reruns::replacing
   std::optional<std::vector<std::pair<std::string, std::string>>> tags{};
+  text::JsonText summary{};  // It is empty unless it was asked for (R13).
+  std::string instance{};    // It comes with the summary.
 };
 struct JobPage {
   std::vector<ListedJob> jobs;
@@ -48,5 +51,8 @@ struct PageAsked {
 
 /// The same across all tenants that the caller may see; the filter's tenant is ignored.
 [[nodiscard]] JobPage page_of_all_tenants(const Scope& scope, JobQuery query, PageAsked asked);
+
+/// Returns the job as an explained page would list it, or nothing if it is gone.
+[[nodiscard]] std::optional<ListedJob> explained_job(runtime::Host& host, engine::JobId id);
 
 }  // namespace stepd::http

@@ -2,6 +2,7 @@
 #include "host/api/explain/early_rollback.hpp"
 #include "host/api/hosts/host_reasons.hpp"
 #include "host/api/job_page.hpp"
+#include "host/api/labels/argument_summary.hpp"
 #include "host/api/render.hpp"
 #include "host/api/reruns/prepared_reruns.hpp"
 #include "host/api/routes.hpp"
@@ -66,10 +67,28 @@ void add_reruns(std::vector<ListedJob>& jobs, storage::Survey& survey) {
   for (ListedJob& job : jobs) job.rerun = reruns.replacing(job.line.id);
 }
 
-/// A job that cannot be read is listed without its tags.
-void add_tags(ListedJob& job, storage::Reader& reader) try {
-  const auto loaded = reader.find(job.line.id);
-  if (loaded) job.tags = engine::named_tags(engine::decode_definition(loaded->definition));
+/// What a list reads from each job's definition on request.
+struct LineDetails {
+  bool tags = false;
+  bool summary = false;
+};
+
+/// A job that cannot be read is listed without these details.
+void add_details(ListedJob& job, runtime::Host& host, LineDetails wanted) try {
+  const auto loaded = host.reader().find(job.line.id);
+  if (!loaded) return;
+  const engine::JobDefinition definition = engine::decode_definition(loaded->definition);
+  if (wanted.tags) job.tags = engine::named_tags(definition);
+  if (!wanted.summary) return;
+  job.summary = argument_summary(definition, *host.catalogue());
+  const std::optional<engine::MessageLink>& link = definition.message;
+  if (link && (link->instance || link->is_function_instance)) job.instance = link->correlation;
+  if (!job.error) return;
+  // The user has not chosen the id of a task's or function's only step.
+  const engine::StepDefinition& first = definition.steps.front();
+  const bool is_named_by_type = definition.steps.size() == 1 && first.type == definition.name;
+  job.error->place = is_named_by_type ? job.error->step_type : job.error->step;
+  if (job.error->place == definition.name) job.error->place->clear();
 } catch (const engine::UnreadableRecord&) {
   return;
 } catch (const storage::StoreError& error) {
@@ -153,10 +172,12 @@ Answer list_jobs(const Scope& scope, Request& request) {
                                                     : page_of(scope.host, query, asked);
   if (cut_to(limit, jobs)) next = jobs.back().line.id;
   add_reruns(jobs, *scope.settings.survey);
-  if (request.query.truth("with_tags").value_or(false)) {
-    storage::Reader& reader = scope.host.reader();
-    reader.read_each(jobs.size(),
-                     [&reader, &all = jobs](std::size_t at) { add_tags(all[at], reader); });
+  const LineDetails wanted{.tags = request.query.truth("with_tags").value_or(false),
+                           .summary = request.query.truth("with_summary").value_or(false)};
+  if (wanted.tags || wanted.summary) {
+    scope.host.reader().read_each(jobs.size(), [&, &all = jobs](std::size_t at) {
+      add_details(all[at], scope.host, wanted);
+    });
   }
   Reply reply;
   JsonWriter json(reply.body);
@@ -260,6 +281,8 @@ Answer show_why(const Scope& scope, Request& request) {
   json.begin_object();
   json.member("id", engine::to_text(job.id));
   json.member("state", engine::name_of(engine::word_of(job, loaded.head)));
+  if (const auto& around = job.definition->enclosure)
+    write_job_id(json, "part_of", around->outermost);
   std::vector<engine::Reason> reasons = why_with_bodies(scope, job, loaded.mail);
   if (storage::Hosts* hosts = scope.host.hosts()) {
     const HostReasons of_hosts(*hosts, job);

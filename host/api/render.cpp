@@ -5,6 +5,7 @@
 #include <cstdio>
 
 #include "host/api/hints.hpp"
+#include "host/api/labels/error_class.hpp"
 #include "host/api/search/dtm_secrets.hpp"
 #include "host/definition/step_snapshot.hpp"
 #include "host/definition/validate.hpp"
@@ -18,6 +19,7 @@
 #include "host/rules/label_rules.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/text/utf8.hpp"
+#include "storage/key_holder.hpp"
 
 namespace stepd::http {
 namespace {
@@ -293,10 +295,13 @@ void write_listed_error(JsonWriter& json, const std::optional<ListedError>& erro
   if (!error) return json.null();
   json.begin_object();
   json.member_or_null("code", error->code);
+  if (const auto name = error_class(error->code, error->message); !name.empty())
+    json.member("class", name);
   json.member("message", text::readable(error->message, message_bytes_max));
   json.member("truncated", error->message.size() > message_bytes_max);
   json.member_or_null("step", error->step);
   json.member_or_null("step_type", error->step_type);
+  if (error->place) json.member("place", *error->place);
   json.end_object();
 }
 
@@ -449,6 +454,11 @@ void write_line(JsonWriter& json, const ListedJob& job) {
   write_time(json, "settled_at", line.head.settled_at);
   json.member("body", line.is_body);
   if (job.tags) write_tags(json, *job.tags);
+  if (!job.summary.empty()) {
+    json.member("summary", job.summary);
+    json.member_or_null("instance", job.instance);
+    json.member("generated_key", storage::is_generated_key(line.key));
+  }
   json.key("rerun");
   if (job.rerun) {
     json.begin_object();

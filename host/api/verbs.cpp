@@ -9,6 +9,7 @@
 #include "host/api/posting.hpp"
 #include "host/api/quotas/quota_checks.hpp"
 #include "host/api/reruns/prepared_reruns.hpp"
+#include "host/api/reruns/repeated_effects.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/verb_body.hpp"
 #include "host/api/verbs_of_jobs.hpp"
@@ -245,7 +246,11 @@ Answer act_on_job(const Scope& scope, Request& request, const Verb& verb) {
   json.member("accepted", true);
   json.member("changed", changed);
   if (made != engine::JobId{}) json.member("job", engine::to_text(made));
-  if (verb.kind == Verb::Kind::rerun) json.member("new_keys", has_new_keys(scope, made));
+  if (verb.kind == Verb::Kind::rerun) {
+    const bool new_keys = has_new_keys(scope, made);
+    json.member("new_keys", new_keys);
+    if (new_keys) write_repeated_effects(json, scope.host.reader(), job, verb.step);
+  }
   if (verb.from_failure) warn_about_resume(json, scope, made);
   json.end_object();
   return reply;

@@ -1,11 +1,13 @@
 #include <algorithm>
 #include <boost/json.hpp>
+#include <map>
 #include <set>
 #include <span>
 #include <utility>
 
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/job_page.hpp"
+#include "host/api/labels/error_class.hpp"
 #include "host/api/quotas/quota_checks.hpp"
 #include "host/api/reruns/prepared_reruns.hpp"
 #include "host/api/routes.hpp"
@@ -45,7 +47,7 @@ Verb verb_of(const Scope& scope, const JsonBody& body) {
   body.check(body_schema_of(name), of_bulk);
   if (body.member("failed") == "true" && body.member("even_if_rerun") == "true") {
     invalid("not_allowed", "/even_if_rerun",
-            "cannot be combined with failed: a job is resumed once, so resume its rerun");
+            "cannot be combined with failed: a job is resumed once, so use failed on its rerun");
   }
   return verb_in(scope, body, engine::parse_verb(name).value());
 }
@@ -150,6 +152,36 @@ void write_left_out(JsonWriter& json, const Matches& matches) {
   json.member("bodies", matches.bodies);
   json.member("already_rerun", matches.already_rerun);
   json.end_object();
+}
+
+/// Groups the newest of the jobs by their state and listed error, the largest group first (R15).
+void write_causes(JsonWriter& json, runtime::Host& host, std::vector<JobId> jobs) {
+  constexpr std::size_t examined_max = 200;
+  using Cause = std::tuple<std::string_view, std::string, std::string>;
+  std::ranges::sort(jobs, std::ranges::greater{});
+  std::vector<std::optional<ListedJob>> listed(std::min(jobs.size(), examined_max));
+  host.reader().read_each(listed.size(),
+                          [&](std::size_t at) { listed[at] = explained_job(host, jobs[at]); });
+  std::map<Cause, std::size_t> counts;
+  for (const std::optional<ListedJob>& job : listed) {
+    if (!job) continue;
+    const ListedError error = job->error.value_or(ListedError{});
+    ++counts[{engine::name_of(job->line.head.word), code_with_class(error.code, error.message),
+              error.step_type}];
+  }
+  std::vector<std::pair<Cause, std::size_t>> causes(counts.begin(), counts.end());
+  std::ranges::stable_sort(causes, std::ranges::greater{}, &std::pair<Cause, std::size_t>::second);
+  json.key("causes");
+  json.begin_array();
+  for (const auto& [cause, count] : causes) {
+    json.begin_object();
+    json.member("state", std::get<0>(cause));
+    json.member_or_null("error", std::get<1>(cause));
+    json.member_or_null("step_type", std::get<2>(cause));
+    json.member("jobs", count);
+    json.end_object();
+  }
+  json.end_array();
 }
 
 /// Of several runs of one key the latest alone is run again, or the work would be done for each.
@@ -359,6 +391,7 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
   matches.already_rerun += asking.already_rerun();
   json.member("matched", jobs.size() - asking.already_rerun());
   write_left_out(json, matches);
+  if (!expected) write_causes(json, scope.host, jobs);
   json.member("accepted", asking.accepted());
   json.member("refused", asking.refused());
   json.member("left", asking.left());

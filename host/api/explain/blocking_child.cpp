@@ -10,6 +10,7 @@
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/permit_reason.hpp"
 #include "host/api/hosts/host_reasons.hpp"
+#include "host/api/labels/operation_label.hpp"
 #include "host/api/plugins/start_reason.hpp"
 #include "host/api/quotas/quota_usage.hpp"
 #include "host/api/workers/worker_reasons.hpp"
@@ -34,6 +35,7 @@ constexpr std::size_t bodies_read_max = 200;
 constexpr std::size_t iterations_read_max = 50;
 constexpr std::size_t children_listed_max = 1000;
 constexpr std::size_t semaphores_read_max = 20;
+constexpr std::size_t other_waits_max = 9;
 
 enum class Urgency : std::uint8_t { normal, failing, parked };
 
@@ -75,7 +77,21 @@ struct Blocker {
   std::optional<engine::Permit> permit{};  // that it waits for
   std::string path{};  // from the job that was searched; empty: the reason is of no step in a body
   std::optional<Reason> timeout{};  // This is the first to expire of the bodies on the way (G4).
+  std::shared_ptr<const engine::JobDefinition>
+      body{};                          // `inside` has searched this; its job shares it.
+  std::vector<Blocker> other_waits{};  // The same function waits for these events or times too.
 };
+
+bool is_waiting_operation(const Blocker& blocker) {
+  return blocker.body && is_wait(*blocker.body) && urgency_of(blocker.reason) == Urgency::normal;
+}
+
+/// Puts a place and a path in front of those of the blocker and its other waits.
+void place_below(Blocker& blocker, const std::string& place, const std::string& path = {}) {
+  blocker.place.insert(0, place);
+  if (!blocker.path.empty()) blocker.path.insert(0, path);
+  for (Blocker& other : blocker.other_waits) place_below(other, place, path);
+}
 
 void keep_more_urgent(std::optional<Blocker>& best, std::optional<Blocker> other) {
   if (other && (!best || urgency_of(other->reason) > urgency_of(best->reason))) {
@@ -121,7 +137,7 @@ class BlockerSearch {
         if (branch.repeats()) name.append("iteration ").append(std::to_string(index));
         if (!branch.racers.empty()) name += text::in_quotes(branch.body_at(index).job->name);
         if (!is_handler && !branch.is_loop()) name += "body";
-        found->place.insert(0, name);
+        place_below(*found, name);
         keep_more_urgent(best, std::move(found));
       }
       if (best && urgency_of(best->reason) == Urgency::parked) break;
@@ -137,7 +153,7 @@ class BlockerSearch {
     const std::string key = engine::name_of_undo(body_key(engine::branch_in(job, step), 0));
     const auto child = unsettled_child(job.id, {.step = step, .key = key}, false);
     auto found = child ? inside(*child, job.definition->steps[step].id) : std::nullopt;
-    if (found) found->place.insert(0, "compensation");
+    if (found) place_below(*found, "compensation");
     return found;
   }
 
@@ -156,8 +172,16 @@ class BlockerSearch {
       const std::string path = path_of_iteration(job.definition->steps[step].id, branch, index);
       std::optional<Blocker> found = child ? inside(*child, path) : std::nullopt;
       if (!found) continue;
-      const std::string name = text::in_quotes(flow::operation_name(line->operation));
-      found->place.insert(0, (is_undo ? "undo of operation " : "operation ") + name);
+      std::string name(flow::operation_name(line->operation));
+      // The label of a wait says all that the id of its only step would.
+      if (found->body && is_wait(*found->body)) {
+        name = operation_label(name, *found->body);
+        found->place.clear();
+      }
+      place_below(*found, (is_undo ? "undo of operation " : "operation ") + text::in_quotes(name));
+      if (best && is_waiting_operation(*best) && is_waiting_operation(*found)) {
+        if (best->other_waits.size() < other_waits_max) best->other_waits.push_back(*found);
+      }
       keep_more_urgent(best, std::move(found));
     }
     if (best && held) {
@@ -188,6 +212,7 @@ class BlockerSearch {
       const std::string& code = found->reason.code;
       if (!found->permit && code != "delayed" && code != "quarantined") continue;
       found->path.clear();
+      found->other_waits.clear();
       found->place.insert(0, text::in_quotes(child.key)).insert(0, "child ");
       return found;
     }
@@ -278,8 +303,7 @@ class BlockerSearch {
       std::string place = reason.step.empty() ? "" : ", step " + reason.step;
       std::optional<Blocker> found = below(job, reason);
       if (found) {
-        found->place.insert(0, place.append(", "));
-        if (!found->path.empty()) found->path.insert(0, body_path + ".");
+        place_below(*found, place.append(", "), body_path + ".");
       } else {
         reason = worker_reasons_.completed(std::move(reason), job);
         reason.child = id;
@@ -295,6 +319,7 @@ class BlockerSearch {
     if (best && timeout && (!best->timeout || timeout->until < best->timeout->until)) {
       best->timeout = std::move(timeout);
     }
+    if (best) best->body = job.definition;
     return best;
   }
 
@@ -325,6 +350,20 @@ engine::TimePoint end_of(const engine::JobState& job, const Blocker& blocker) {
                   blocker.timeout ? blocker.timeout->until.value_or(never) : never);
 }
 
+/// Turns what was found below a step into a reason of that step.
+Reason reason_of_blocker(const Scope& scope, const engine::JobState& job, const std::string& step,
+                         const Blocker& found) {
+  Reason cause = found.permit
+                     ? with_semaphore(found.reason, *found.permit, scope, job.definition->tenant)
+                     : found.reason;
+  const std::string id = engine::to_text(cause.child.value_or(job.id));
+  cause.step = step;
+  if (cause.gives_up_at) cause.gives_up_at = std::min(*cause.gives_up_at, end_of(job, found));
+  if (path_leads_to(scope.host.reader(), job, found)) cause.path = found.path;
+  cause.message.insert(0, found.place + " (job " + id + "): ");
+  return cause;
+}
+
 }  // namespace
 
 std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& job,
@@ -345,15 +384,10 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
     std::optional<Blocker> found = search.below(job, reason);
     if (search.take_incomplete()) reasons.back().message += "; not all child jobs were searched";
     if (!found || (job.paused && found->reason.code == "paused")) continue;
-    Reason& cause = found->reason;
-    const bool has_path = path_leads_to(scope.host.reader(), job, *found);
-    if (const auto& awaited = found->permit) cause = with_semaphore(cause, *awaited, scope, tenant);
-    const std::string id = engine::to_text(cause.child.value_or(job.id));
-    cause.step = reason.step;
-    if (cause.gives_up_at) cause.gives_up_at = std::min(*cause.gives_up_at, end_of(job, *found));
-    if (has_path) cause.path = found->path;
-    cause.message.insert(0, found->place.append(" (job ").append(id).append("): "));
-    reasons.push_back(std::move(cause));
+    reasons.push_back(reason_of_blocker(scope, job, reason.step, *found));
+    for (const Blocker& other : found->other_waits) {
+      reasons.push_back(reason_of_blocker(scope, job, reason.step, other));
+    }
     if (!found->timeout) continue;
     found->timeout->step = reason.step;
     reasons.push_back(*std::move(found->timeout));

@@ -9,9 +9,11 @@
 #include <vector>
 
 #include "host/api/explain/blocking_child.hpp"
+#include "host/api/labels/operation_label.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/flow/flow_residue.hpp"
+#include "host/flow/functions/function_record.hpp"
 #include "host/flow/functions/kept_history.hpp"
 #include "host/flow/states.hpp"
 #include "host/model/damage.hpp"
@@ -58,6 +60,7 @@ class TreeWriter {
  public:
   TreeWriter(const Scope& scope, const Query& query, JsonWriter& json)
       : reader_(scope.host.reader()),
+        catalogue_(scope.host.catalogue()),
         progress_(scope.settings.progress),
         output_bytes_max_(scope.settings.limits.output_bytes_max),
         json_(json),
@@ -247,6 +250,11 @@ class TreeWriter {
       json_.member("timed_out", true);
     }
     write_operation(json_, *child);
+    if (!child->operation.empty()) {
+      write_operation_label(json_, flow::operation_name(child->operation), body->state,
+                            *catalogue_);
+      if (child->discarded && is_wait(definition)) json_.member("lost", true);
+    }
     json_.key("step_paths");
     json_.begin_array();
     for (engine::StepIndex index = 0; index < definition.steps.size(); ++index) {
@@ -289,6 +297,7 @@ class TreeWriter {
   }
 
   storage::Reader& reader_;
+  const std::shared_ptr<const engine::Catalogue> catalogue_;  // The host shares it.
   const runtime::ProgressBoard* progress_;
   const std::size_t output_bytes_max_;
   JsonWriter& json_;

@@ -9,6 +9,7 @@
 #include <set>
 
 #include "host/api/job_page.hpp"
+#include "host/api/labels/error_class.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/search/retrying_steps.hpp"
@@ -36,7 +37,7 @@ bool is_summarized(const JobQuery& query) {
   const engine::TimePoint minute{std::chrono::minutes(unsettled_minute(query))};
   return query.unsettled_at.value_or(minute) == minute && query.filter.name.empty() &&
          query.filter.key.empty() && query.prefix.empty() && !query.needs_definition() &&
-         (!query.has_rerun.has_value() || !query.tags.empty()) &&
+         query.error_class.empty() && (!query.has_rerun.has_value() || !query.tags.empty()) &&
          std::ranges::all_of(query.tags, storage::is_failure_tag);
 }
 
@@ -119,6 +120,7 @@ struct FailureGroup {
   std::uint64_t jobs = 0;
   std::map<std::string, std::uint64_t> jobs_by_connection{};
   std::map<std::string, std::uint64_t> jobs_by_workflow{};
+  bool is_lower_bound = false;
 
   void add(const std::vector<std::string>& tags, std::uint64_t count) {
     jobs += count;
@@ -159,11 +161,12 @@ std::vector<FailureGroup> failure_groups(
 
 /// Returns the distinct pairs of `error` and `failed_step` among the job's retrying steps, each
 /// with its tags `failed_connection` and the job's tag `workflow` (R10).
-auto retry_causes(storage::Reader& reader, engine::JobId id) {
+auto retry_causes(storage::Reader& reader, engine::JobId id, bool by_class) {
   std::map<std::vector<std::string>, std::set<std::string>> causes;
-  const auto add = [&causes](const ListedError& error) {
+  const auto add = [&causes, by_class](const ListedError& error) {
+    const std::string code = by_class ? code_with_class(error.code, error.message) : error.code;
     auto& connections =
-        causes[std::vector{engine::tag_text(engine::error_tag, error.code),
+        causes[std::vector{engine::tag_text(engine::error_tag, code),
                            engine::tag_text(engine::failed_step_tag, error.step_type)}];
     if (!error.connection.empty()) {
       connections.insert(engine::tag_text(engine::failed_connection_tag, error.connection));
@@ -179,6 +182,55 @@ auto retry_causes(storage::Reader& reader, engine::JobId id) {
     }
   }
   return causes;
+}
+
+/// Splits a group of exceptions by the classes of its newest jobs, since no tag has the class. The
+/// whole group stays unless the parts have all of its jobs (R14).
+std::vector<FailureGroup> class_groups(const Scope& scope, const Request& request, JobQuery query,
+                                       const FailureGroup& whole, std::size_t read_max) {
+  query.tags = {engine::tag_text(engine::error_tag, whole.error),
+                engine::tag_text(engine::failed_step_tag, whole.step_type)};
+  const PageAsked asked{.limit = read_max, .explained = true};
+  const JobPage page = asks_for_all_tenants(request) ? page_of_all_tenants(scope, query, asked)
+                                                     : page_of(scope.host, query, asked);
+  std::map<std::string, FailureGroup> by_code;
+  std::uint64_t classified = 0;
+  for (const ListedJob& job : page.jobs) {
+    if (!job.error || error_class(job.error->code, job.error->message).empty()) continue;
+    const std::string code = code_with_class(job.error->code, job.error->message);
+    ++by_code.try_emplace(code, FailureGroup{code, whole.step_type}).first->second.jobs;
+    ++classified;
+  }
+  std::vector<FailureGroup> groups;
+  if (classified < whole.jobs) groups.push_back(whole);
+  for (auto& [code, group] : by_code) {
+    group.is_lower_bound = page.jobs.size() < whole.jobs;
+    // A workflow that has all of the whole group's jobs also has all of this part's.
+    for (const auto& [name, jobs] : whole.jobs_by_workflow) {
+      if (jobs == whole.jobs) group.jobs_by_workflow[name] = group.jobs;
+    }
+    groups.push_back(std::move(group));
+  }
+  return groups;
+}
+
+std::vector<FailureGroup> split_by_class(const Scope& scope, const Request& request,
+                                         const JobQuery& query, std::vector<FailureGroup> groups) {
+  constexpr std::size_t read_per_group_max = 200;
+  constexpr std::size_t groups_split_max = 5;
+  std::vector<FailureGroup> split;
+  std::size_t groups_split = 0;
+  for (FailureGroup& group : groups) {
+    if (group.error != exception_code || ++groups_split > groups_split_max) {
+      split.push_back(std::move(group));
+      continue;
+    }
+    const std::size_t read_max = std::min<std::uint64_t>(group.jobs, read_per_group_max);
+    std::ranges::move(class_groups(scope, request, query, group, read_max),
+                      std::back_inserter(split));
+  }
+  std::ranges::stable_sort(split, std::ranges::greater{}, &FailureGroup::jobs);
+  return split;
 }
 
 void write_shares(JsonWriter& json, std::string_view field,
@@ -255,8 +307,9 @@ Answer list_failures(const Scope& scope, Request& request) {
   const auto add = [&jobs_by_tags](const JobKind& kind, const JobGroup& group) {
     if (!kind.failure_tags.empty()) jobs_by_tags[kind.failure_tags] += group.jobs;
   };
+  const bool by_class = request.query.truth("by_class").value_or(false);
   const auto add_retrying = [&](const storage::JobLine& job) {
-    for (const auto& [pair, further] : retry_causes(scope.host.reader(), job.id)) {
+    for (const auto& [pair, further] : retry_causes(scope.host.reader(), job.id, by_class)) {
       std::vector<std::string> tags = pair;
       tags.insert(tags.end(), further.begin(), further.end());
       ++jobs_by_tags[tags];
@@ -269,6 +322,7 @@ Answer list_failures(const Scope& scope, Request& request) {
   const Coverage coverage = is_of_retries ? visit_listed(scope, request, query, add_retrying)
                                           : visit_selected(scope, request, query, true, add);
   std::vector<FailureGroup> groups = failure_groups(jobs_by_tags);
+  if (by_class && !is_of_retries) groups = split_by_class(scope, request, query, std::move(groups));
   const bool more = cut_to(request.query.limit(), groups);
   Reply reply;
   JsonWriter json(reply.body);
@@ -280,6 +334,7 @@ Answer list_failures(const Scope& scope, Request& request) {
     json.member_or_null("error", group.error);
     json.member("step_type", group.step_type);
     json.member("jobs", group.jobs);
+    if (group.is_lower_bound) json.member("at_least", true);
     write_shares(json, "connections", group.jobs_by_connection);
     write_shares(json, "workflows", group.jobs_by_workflow);
     json.end_object();

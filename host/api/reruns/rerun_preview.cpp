@@ -6,6 +6,7 @@
 
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/reruns/prepared_reruns.hpp"
+#include "host/api/reruns/repeated_effects.hpp"
 #include "host/api/routes.hpp"
 #include "host/flow/functions/rerun_plan.hpp"
 #include "host/http/json_writer.hpp"
@@ -48,7 +49,7 @@ std::optional<std::string> objection_to_start(storage::Reader& reader, const Job
   for (const engine::JobId source : made.derivation.relies_on) {
     if (reader.find(source) && !reader.undo_of(source)) continue;
     return "what the rerun would keep ran in job " + engine::to_text(source) +
-           ", which has been undone or removed; rerun the whole job";
+           ", which has been undone or removed; rerun the whole job, which repeats its effects";
   }
   return std::nullopt;
 }
@@ -123,6 +124,8 @@ Answer show_rerun_plan(const Scope& scope, Request& request) {
   if (refusal && !loaded.imported_at) json.member("already_rerun", true);
   if (!refusal && from)
     refusal = objection_to_start(scope.host.reader(), engine::fold(loaded), *from);
+  if (from && request.query.truth("with_repeats").value_or(false))
+    write_repeated_effects(json, scope.host.reader(), loaded, *from);
   if (!refusal && !from) {
     const JobState job = engine::fold(loaded);
     const bool uses_latest = request.query.truth("latest").value_or(false);

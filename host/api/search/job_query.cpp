@@ -5,6 +5,7 @@
 #include <functional>
 #include <iterator>
 
+#include "host/api/labels/error_class.hpp"
 #include "host/api/render_access.hpp"
 #include "host/http/text.hpp"
 #include "host/model/flow.hpp"
@@ -75,6 +76,14 @@ void add_notice(JobQuery& query, const SearchTerms& terms, const std::string& co
   terms.reject("notice", "is " + text::in_quotes(code) + ", not one of " + codes);
 }
 
+void add_error_code(JobQuery& query, const SearchTerms& terms, const std::string& code) {
+  const bool has_class = code.starts_with(exception_class_prefix);
+  query.tags.push_back(engine::tag_text(engine::error_tag, has_class ? exception_code : code));
+  if (!has_class) return;
+  query.error_class = code.substr(exception_class_prefix.size());
+  if (query.error_class.empty()) terms.reject("error", "lacks a class, as in exception:KeyError");
+}
+
 void add_retrying(JobQuery& query, const SearchTerms& terms) {
   if (terms.retrying == false) terms.reject("retrying", "can only be true: omit it for all jobs");
   query.retrying = true;
@@ -94,9 +103,7 @@ void add_terms(JobQuery& query, const SearchTerms& terms, engine::TimePoint now)
   if (bad != query.tags.end()) {
     terms.reject("tag", "is " + text::in_quotes(*bad) + ", not NAME=VALUE such as account=A-1");
   }
-  if (const auto code = terms.one("error")) {
-    query.tags.push_back(engine::tag_text(engine::error_tag, *code));
-  }
+  if (const auto code = terms.one("error")) add_error_code(query, terms, *code);
   if (terms.retrying.has_value()) add_retrying(query, terms);
   if (const auto code = terms.one("notice")) add_notice(query, terms, *code);
   if (const auto workflow = terms.one("workflow")) add_workflow(query, terms, *workflow);

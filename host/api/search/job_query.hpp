@@ -24,6 +24,7 @@ struct JobQuery {
   /// With `retrying`, the failure tags are here, and describe that step (R10).
   std::vector<std::string> retry_tags{};
   std::optional<bool> has_rerun{};  // A resume is a rerun too.
+  std::string error_class{};        // The job's listed error is an exception of this class (R14).
 
   /// No index tells whether a job matches.
   [[nodiscard]] bool needs_definition() const {

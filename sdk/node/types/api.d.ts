@@ -18,8 +18,8 @@ export interface JobFilter {
   /** Only jobs submitted before then, in the same forms */
   until?: string | Date;
   /**
-   * Only jobs in which a step failed permanently or was parked with this error code. For retrying
-   * jobs: the last error
+   * Only jobs in which a step failed permanently or was parked with this error code, or with an
+   * exception as in exception:KeyError. For retrying jobs: the last error
    */
   error?: string;
   /** Only jobs with this notice, also in a body; in_doubt selects all codes that end with it */
@@ -54,6 +54,10 @@ export interface JobFilter {
   allTenants?: boolean;
   /** Add each job's tags. This reads every job of the page. */
   withTags?: boolean;
+  /**
+   * Add each job's `summary`, `instance` and `generated_key`. This reads every job of the page.
+   */
+  withSummary?: boolean;
 }
 
 export type AuditPage = {
@@ -496,6 +500,11 @@ export type Failures = {
     /** The code. Null: any error; a step type has this group if it has failed without a code. */
     error: string | null;
     step_type: string;
+    /**
+     * Only if true: `jobs` is a lower bound, because only the newest jobs were read for their
+     * class.
+     */
+    at_least?: boolean;
     /** The group's jobs by their tag `failed_connection`. Absent if none has it. */
     connections?: Record<string, number>;
     /** The group's jobs by their workflow. Absent if none has one. */
@@ -890,6 +899,12 @@ export type JobLine = {
    */
   error: {
     code: string | null;
+    /**
+     * Only with `with_summary`: the step's name for people. It is empty if the job's name says it.
+     */
+    place?: string;
+    /** Only for the code `exception`: the class with which the message begins. */
+    class?: string;
     /** Cut after 500 bytes. */
     message: string;
     truncated: boolean;
@@ -900,6 +915,15 @@ export type JobLine = {
   settled_at: MaybeTime;
   /** Whether it runs or undoes a body of another job. */
   body: boolean;
+  /**
+   * Only with `with_summary`, like the next two: up to three short top-level fields of the
+   * arguments, for people. Which fields it has may change.
+   */
+  summary?: Record<string, unknown>;
+  /** The name of a function's instance, or the correlation id of a message saga. */
+  instance?: string | null;
+  /** Whether the key has the mark of one that a client has generated. */
+  generated_key?: boolean;
   /** Only with `with_tags`. */
   tags?: Record<string, string>;
   /**
@@ -1117,6 +1141,17 @@ export type ManyAnswers = {
      */
     already_rerun: number;
   };
+  /**
+   * Only without `expect`: the newest 200 matches by their state and error, the largest group
+   * first.
+   */
+  causes?: Array<{
+    state: JobWord;
+    /** The code, as in `declined` or `exception:KeyError`. */
+    error: string | null;
+    step_type: string | null;
+    jobs: number;
+  }>;
   /** False: the jobs were only counted. */
   carried_out: boolean;
   jobs: Array<{
@@ -1404,6 +1439,13 @@ export type RerunPlan = {
    * Why the rerun would be refused. The lists are then absent, as they are with `from` or `whole`.
    */
   refusal: string | null;
+  /**
+   * Only with `with_repeats`: up to eight steps whose effects stand or may stand, and which run
+   * again. They are named for people.
+   */
+  repeats?: Array<string>;
+  /** There may be more such steps than `repeats` has. */
+  repeats_more?: boolean;
   /** The refusal is due to an earlier rerun, so a bulk resume leaves the job out. */
   already_rerun?: boolean;
   /** Steps, iterations and operations that keep their results, named for people: `send[0..2]`. */
@@ -2251,6 +2293,17 @@ export type TreeBody = {
   path: string;
   iteration: number | null;
   handler: boolean;
+  /** Only for an operation: its name for people, such as `event add` or `shop.charge`. */
+  label?: string;
+  /**
+   * Only for an operation: up to three short fields of its arguments, or of the event that it has
+   * got.
+   */
+  summary?: Record<string, unknown>;
+  /**
+   * Only if true: the operation is a wait that its function has discarded, as the loser of a race.
+   */
+  lost?: boolean;
   /** Only for an operation of a workflow function: its name, such as `shop.charge#1`. */
   operation?: string;
   /** Only in a race: its id. */
@@ -2281,6 +2334,13 @@ export type VerbAnswer = {
   accepted: true;
   /** False: the job was already in the requested state. */
   changed?: boolean;
+  /**
+   * Only with `new_keys`: up to eight steps whose effects stand or may stand, and which run again.
+   * They are named for people.
+   */
+  repeats?: Array<string>;
+  /** There may be more such steps than `repeats` has. */
+  repeats_more?: boolean;
   /**
    * Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that the
    * earlier run had.
@@ -2349,6 +2409,8 @@ export type WebhookPage = {
 export type Why = {
   id: JobId;
   state: JobWord;
+  /** Only for an operation or another body: its outermost job. */
+  part_of?: JobId;
   /**
    * Only if true: a rerun with `failed` can continue the job. A loop of over 300 bodies is not
    * examined.

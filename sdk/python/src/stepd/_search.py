@@ -35,6 +35,7 @@ class JobSearch(ABC, Generic[Summaries]):
         successful_undo: bool | None = None,
         all_tenants: bool | None = None,
         with_tags: bool | None = None,
+        with_summary: bool | None = None,
     ) -> Summaries:
         """Yields a `stepd.api.JobLine` for each matching job, newest first.
 
@@ -48,8 +49,8 @@ class JobSearch(ABC, Generic[Summaries]):
         - `since`: Only jobs submitted since then: a duration back from now such as 2d, a date, or a
           time with its zone
         - `until`: Only jobs submitted before then, in the same forms
-        - `error`: Only jobs in which a step failed permanently or was parked with this error code.
-          For retrying jobs: the last error
+        - `error`: Only jobs in which a step failed permanently or was parked with this error code,
+          or with an exception as in exception:KeyError. For retrying jobs: the last error
         - `notice`: Only jobs with this notice, also in a body; in_doubt selects all codes that end
           with it
         - `workflow`: Only jobs of this workflow, as NAME or NAME@VERSION
@@ -68,6 +69,8 @@ class JobSearch(ABC, Generic[Summaries]):
           is stored. `false`: only the others.
         - `all_tenants`: Include all tenants that the caller may see
         - `with_tags`: Add each job's tags. This reads every job of the page.
+        - `with_summary`: Add each job's `summary`, `instance` and `generated_key`. This reads every
+          job of the page.
         """
         return self._search({
             "state": state,
@@ -90,4 +93,5 @@ class JobSearch(ABC, Generic[Summaries]):
             "successful_undo": successful_undo,
             "all_tenants": all_tenants,
             "with_tags": with_tags,
+            "with_summary": with_summary,
         })

@@ -45,6 +45,11 @@ class VerbAnswer(TypedDict):
     accepted: Literal[True]
     # False: the job was already in the requested state.
     changed: NotRequired[bool]
+    # Only with `new_keys`: up to eight steps whose effects stand or may stand, and which run again.
+    # They are named for people.
+    repeats: NotRequired[list[str]]
+    # There may be more such steps than `repeats` has.
+    repeats_more: NotRequired[bool]
     # Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that the
     # earlier run had.
     new_keys: NotRequired[bool]
@@ -595,14 +600,15 @@ class JobTest(TypedDict):
     warnings: list[Remark]
 
 
-class JobLine_error(TypedDict):
-    code: str | None
-    # Cut after 500 bytes.
-    message: str
-    truncated: bool
-    # The step's id; null if the job's deadline has passed.
-    step: str | None
-    step_type: str | None
+JobLine_error = TypedDict("JobLine_error", {
+    "code": str | None,
+    "place": NotRequired[str],
+    "class": NotRequired[str],
+    "message": str,
+    "truncated": bool,
+    "step": str | None,
+    "step_type": str | None,
+})
 
 
 class JobLine_rerun(TypedDict):
@@ -636,6 +642,13 @@ class JobLine(TypedDict):
     settled_at: MaybeTime
     # Whether it runs or undoes a body of another job.
     body: bool
+    # Only with `with_summary`, like the next two: up to three short top-level fields of the
+    # arguments, for people. Which fields it has may change.
+    summary: NotRequired[dict[str, Any]]
+    # The name of a function's instance, or the correlation id of a message saga.
+    instance: NotRequired[str | None]
+    # Whether the key has the mark of one that a client has generated.
+    generated_key: NotRequired[bool]
     # Only with `with_tags`.
     tags: NotRequired[dict[str, str]]
     # The newest of its reruns, and of theirs, that has succeeded, is unsettled or has been removed.
@@ -918,6 +931,13 @@ class TreeBody(TypedDict):
     path: str
     iteration: int | None
     handler: bool
+    # Only for an operation: its name for people, such as `event add` or `shop.charge`.
+    label: NotRequired[str]
+    # Only for an operation: up to three short fields of its arguments, or of the event that it has
+    # got.
+    summary: NotRequired[dict[str, Any]]
+    # Only if true: the operation is a wait that its function has discarded, as the loser of a race.
+    lost: NotRequired[bool]
     # Only for an operation of a workflow function: its name, such as `shop.charge#1`.
     operation: NotRequired[str]
     # Only in a race: its id.
@@ -1007,6 +1027,8 @@ class Why_holder(TypedDict):
 class Why(TypedDict):
     id: JobId
     state: JobWord
+    # Only for an operation or another body: its outermost job.
+    part_of: NotRequired[JobId]
     # Only if true: a rerun with `failed` can continue the job. A loop of over 300 bodies is not
     # examined.
     resumable: NotRequired[bool]
@@ -1022,6 +1044,11 @@ class RerunPlan(TypedDict):
     id: JobId
     # Why the rerun would be refused. The lists are then absent, as they are with `from` or `whole`.
     refusal: str | None
+    # Only with `with_repeats`: up to eight steps whose effects stand or may stand, and which run
+    # again. They are named for people.
+    repeats: NotRequired[list[str]]
+    # There may be more such steps than `repeats` has.
+    repeats_more: NotRequired[bool]
     # The refusal is due to an earlier rerun, so a bulk resume leaves the job out.
     already_rerun: NotRequired[bool]
     # Steps, iterations and operations that keep their results, named for people: `send[0..2]`.
@@ -1061,6 +1088,14 @@ class ManyAnswers_left_out(TypedDict):
     already_rerun: int
 
 
+class ManyAnswers_causes(TypedDict):
+    state: JobWord
+    # The code, as in `declined` or `exception:KeyError`.
+    error: str | None
+    step_type: str | None
+    jobs: int
+
+
 class ManyAnswers_jobs(TypedDict):
     id: JobId
     accepted: bool
@@ -1082,6 +1117,9 @@ class ManyAnswers(TypedDict):
     matched: int
     # Jobs that meet the filter but are not part of `matched`.
     left_out: ManyAnswers_left_out
+    # Only without `expect`: the newest 200 matches by their state and error, the largest group
+    # first.
+    causes: NotRequired[list[ManyAnswers_causes]]
     # False: the jobs were only counted.
     carried_out: bool
     jobs: list[ManyAnswers_jobs]
@@ -1183,6 +1221,8 @@ class Failures_failures(TypedDict):
     # The code. Null: any error; a step type has this group if it has failed without a code.
     error: str | None
     step_type: str
+    # Only if true: `jobs` is a lower bound, because only the newest jobs were read for their class.
+    at_least: NotRequired[bool]
     # The group's jobs by their tag `failed_connection`. Absent if none has it.
     connections: NotRequired[dict[str, int]]
     # The group's jobs by their workflow. Absent if none has one.
