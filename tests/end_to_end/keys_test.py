@@ -27,7 +27,7 @@ def _(daemon):
     first = failed.stdout.split()[0]
     again = daemon.stepctl("job", "submit", "-", "--wait", check=False, given=sent)
     require(failed.returncode == 1 and again.returncode == 1, "a job that failed is no trouble")
-    require_in([f"its key names job {first}", f"to run it again: stepctl job rerun {first}",
+    require_in([f"its key names job {first}", f"failed: stepctl job rerun {first} --failed",
                 '"on_settled": "rerun_unsuccessful"'], again.stderr)
 
     by_key = ("-q", "job", "rerun", "--key", "order-42", "--yes", "--request-id")

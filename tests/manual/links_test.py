@@ -65,7 +65,7 @@ def _(daemon):
         for line in COMMAND.findall(text):
             command = ()
             for word in re.findall(r"(?<!\S)[a-z][a-z-]*(?!\S)", line):
-                commands = help_of(command).partition("ubcommands:")[2]
+                commands = re.split(r"Everyday:|Subcommands:|\Z", help_of(command), maxsplit=1)[1]
                 if re.search(rf"(?m)^  {re.escape(word)}\s", commands):
                     command += (word,)
                 elif commands and command and re.fullmatch(r"[a-z]+", word):

@@ -57,7 +57,8 @@ TEST_CASE("the command tree holds every command of the command line") {
         "job message\njob value\n"
         "event send\nevent list\nmessage publish\nmessage list\nmessage show\nmessage reply\n"
         "message dead\nmessage replay\nmessage replay-all\nmessage discard\nsaga list\n"
-        "saga show\nsaga send\ntenant list\nquota list\ndatabase list\n"
+        "saga show\nsaga send\ninstance list\ninstance show\ninstance send\ntenant list\nquota "
+        "list\ndatabase list\n"
         "database test\ndatabase tidy\ndatabase table\nbroker list\nconnection list\n"
         "subscription list\nsubscription add\n"
         "subscription delete\napply\nworkflow list\nworkflow show\nworkflow delete\n"
@@ -78,7 +79,8 @@ TEST_CASE("the command tree holds every command of the command line") {
 TEST_CASE("bash completes commands and flags and values") {
   CHECK(
       offered("stepctl ") ==
-      "job event message saga tenant quota database broker connection subscription apply workflow "
+      "job event message saga instance tenant quota database broker connection subscription apply "
+      "workflow "
       "queue limit schedule webhook plugin step status host worker top dashboard token audit erase "
       "backup config doctor health init dev completion\n");
   CHECK(offered("stepctl plugin s") == "show sign\n");

@@ -52,9 +52,12 @@ def option_rows(text: str) -> list[list[str]]:
 
 def helps_below(stepctl: Path, words: list[str]) -> Iterator[tuple[str, str]]:
     text = help_of(stepctl, words)
+    if " ".join(["Usage: stepctl", *words]) not in text:
+        return  # An alias has the help of the command that it stands for.
     yield " ".join(words), text
-    for name in re.findall(r"(?m)^  (\S+)", section(text, "Subcommands")):
-        yield from helps_below(stepctl, [*words, name])
+    for title in re.findall(r"(?m)^(?!Examples|Positionals|Options)(\S.*):$", text):
+        for name in re.findall(r"(?m)^  (\S+)", section(text, re.escape(title))):
+            yield from helps_below(stepctl, [*words, name])
 
 
 def commands_page(table: Table, stepctl: Path) -> str:

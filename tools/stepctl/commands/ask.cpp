@@ -14,6 +14,7 @@
 #include "tools/stepctl/views/config_views.hpp"
 #include "tools/stepctl/views/definition_lists.hpp"
 #include "tools/stepctl/views/quota_views.hpp"
+#include "tools/stepctl/views/submitted_jobs.hpp"
 #include "tools/stepctl/views/value_views.hpp"
 #include "tools/stepctl/views/views.hpp"
 
@@ -162,6 +163,13 @@ void count_failures_once(Asked& asked) {
   }
 }
 
+Answer answer_to(const Session& session, const Asked& asked) {
+  const std::string& id = asked.operation->id;
+  if (id == "show_value" || id == "show_reply") return await_value(session.client, asked);
+  return id == "list_failures" ? send_with_extra(session, asked, "by_class")
+                               : send(session.client, asked);
+}
+
 }  // namespace
 
 /// An operation that has no view is answered with its JSON.
@@ -170,15 +178,20 @@ ExitCode run(const Session& session, const Ask& command) {
   read_files(session, asked);
   sign(asked);
   if (asked.operation->id == "list_failures") count_failures_once(asked);
-  const bool awaits = asked.operation->id == "show_value" || asked.operation->id == "show_reply";
-  const Answer answer = awaits ? await_value(session.client, asked) : send(session.client, asked);
+  const bool hides_bodies =
+      counts_jobs(asked) && !command.with_bodies && leave_out_bodies(session, asked);
+  const Answer answer = answer_to(session, asked);
   const std::optional<json::object> document = parse_object(answer.body);
   if (!answer.is_good() && asked.operation->id == "backfill_schedule") {
     return refuse_backfill(session, answer);
   }
   if (!answer.is_good() || !document) return refuse(session, answer);
   const View view = view_of(asked.operation->id);
-  if (!session.json && view != nullptr) return view(session, {asked, answer, *document});
+  if (!session.json && view != nullptr) {
+    const ExitCode code = view(session, {asked, answer, *document});
+    if (hides_bodies) note_hidden_bodies(session, asked);
+    return code;
+  }
   session.output.print(indented(answer.body));
   const bool is_partial = asked.operation->id == "replay_letters" &&
                           number_at(*document, "refused") + number_at(*document, "left") > 0;

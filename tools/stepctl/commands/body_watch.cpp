@@ -40,21 +40,23 @@ Answer read_with_functions(const Client& client, std::string target) {
 
 }  // namespace
 
-Answer read_tree(const Client& client, const json::object& job,
+Answer read_tree(const Session& session, const json::object& job,
                  const std::vector<std::string>& from) {
   std::string target = "/v1/jobs/" + encoded(text_at(job, "id")) + "/tree";
+  constexpr std::size_t operations_for_person = 100;
   char separator = '?';
   if (std::ranges::any_of(list_at(job, "steps"), [](const json::value& step) {
         return step.is_object() && is_function(step.get_object());
       })) {
     target.append(1, std::exchange(separator, '&'))
         .append("limit=")
-        .append(std::to_string(watched_iterations));
+        .append(std::to_string(session.is_read_by_person() ? operations_for_person
+                                                           : watched_iterations));
   }
   for (const std::string& path : from) {
     target.append(1, std::exchange(separator, '&')).append("from=").append(encoded(path));
   }
-  return read_with_functions(client, std::move(target));
+  return read_with_functions(session.client, std::move(target));
 }
 
 json::object BodyWatch::read() {

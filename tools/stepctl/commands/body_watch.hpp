@@ -10,12 +10,13 @@
 
 #include "tools/stepctl/client/client.hpp"
 #include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/commands/commands.hpp"
 
 namespace stepd::stepctl {
 
 /// Reads the job's tree once, with pages that begin at `from`. Functions get longer pages than
-/// loops.
-[[nodiscard]] Answer read_tree(const Client& client, const json::object& job,
+/// loops, above all for a person, who does not see the waits that have lost a race.
+[[nodiscard]] Answer read_tree(const Session& session, const json::object& job,
                                const std::vector<std::string>& from);
 
 /// Polls the bodies of a job, which its event stream does not cover. The page of each outermost

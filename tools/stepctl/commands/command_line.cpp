@@ -9,6 +9,7 @@
 #include "host/text/spelling.hpp"
 #include "host/version/version.hpp"
 #include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/commands/grouped_help.hpp"
 #include "tools/stepctl/commands/operation_options.hpp"
 #include "tools/stepctl/commands/plugin_options.hpp"
 #include "tools/stepctl/commands/top_options.hpp"
@@ -24,6 +25,11 @@ CLI::App* command(CLI::App* parent, const std::string& name, const std::string& 
   CLI::App* app = parent->add_subcommand(name, description);
   app->footer("Examples:\n" + examples + "\nFlags for every command: stepctl --help");
   return app;
+}
+
+void add_with_bodies(CLI::App* app, bool& with_bodies) {
+  app->add_flag("--with-bodies", with_bodies,
+                "At a terminal: include operations and other bodies, as in a pipe");
 }
 
 /// The parser and where it puts what it reads. It stays where it is made: the parser points into
@@ -110,6 +116,9 @@ Parser::Parser(std::span<char* const> arguments) {
   }
   add_what_asks_nothing();
   add_worker_wait();
+  group("saga")->alias("instance");
+  group_help(root);
+  group_help(*group("job"));
 }
 
 void Parser::add_globals() {
@@ -142,7 +151,7 @@ CLI::App* Parser::group(const std::string& name) {
       {"limit", "Inspect, pause and delete limits on calls of steps; `apply` stores them"},
       {"schedule", "Inspect, pause, run, backfill and delete schedules; `apply` stores them"},
       {"webhook", "Inspect and delete inbound webhooks; `apply` stores them"},
-      {"saga", "Inspect message sagas and the instances of functions, and send to them"},
+      {"saga", "Inspect the instances of functions and message sagas, and send to them"},
       {"subscription", "Manage message subscriptions"},
       {"database", "List and test application databases"},
       {"broker", "List message brokers"},
@@ -197,7 +206,9 @@ void Parser::add(const operations::Operation& operation, std::span<char* const> 
   } else if (operation.method != "GET" && operation.path.starts_with("/v1/jobs/{id}")) {
     add_options(app, stands_for(app, ActOnJob{Asked(operation)}));
   } else {
-    add_options(app, stands_for(app, Ask{Asked(operation)}).asked);
+    Ask& ask = stands_for(app, Ask{Asked(operation)});
+    add_options(app, ask.asked);
+    if (counts_jobs(ask.asked)) add_with_bodies(app, ask.with_bodies);
   }
 }
 
@@ -206,10 +217,14 @@ void Parser::add_flags_of(CLI::App* app, SubmitJobs& submit) {
       ->type_name("");
   add_options(app, submit.workflow,
               "Run this stored workflow, NAME or NAME@VERSION, or this workflow function");
+  app->add_option("--step", submit.step_type,
+                  "Run this task or step type, in the queue of its name if there is one")
+      ->type_name("STEP_TYPE");
   add_options(app, submit.wait, "Wait until the jobs settle; exit 0 only if all succeeded");
-  app->add_option("--key", key,
-                  "Idempotency key: resubmitting returns the same job, even if it failed (see: "
-                  "stepctl job rerun; or \"on_settled\": \"rerun_unsuccessful\" in the job)")
+  app->add_option(
+         "--key", key,
+         "Idempotency key: resubmitting returns the same job, even if it failed (see: "
+         "stepctl job rerun --failed; or \"on_settled\": \"rerun_unsuccessful\" in the job)")
       ->type_name("KEY");
   app->add_option("--idempotency", submit.idempotency,
                   "With key, the steps keep their idempotency keys if the job is submitted again "
@@ -242,6 +257,7 @@ void Parser::add_flags_of(CLI::App* app, TestJob& test) {
 void Parser::add_flags_of(CLI::App* app, ListJobs& list) {
   add_options(app, list.asked);
   app->add_flag("--all", list.all, "List all matching jobs, without a limit");
+  add_with_bodies(app, list.with_bodies);
 }
 
 void Parser::add_flags_of(CLI::App* app, ImportJobs& jobs) {
@@ -388,6 +404,7 @@ std::vector<std::string> words_at(const CLI::App* app, bool flags) {
   if (!flags) {
     for (const CLI::App* child : app->get_subcommands([](const CLI::App*) { return true; })) {
       words.push_back(child->get_name());
+      words.insert(words.end(), child->get_aliases().begin(), child->get_aliases().end());
     }
     return words;
   }

@@ -25,7 +25,12 @@ struct Global {
 /// An operation as it stands in the table, with nothing that is stepctl's own.
 struct Ask {
   Asked asked;
+  bool with_bodies = false;  // Only `job count` and `job history` have this flag.
 };
+
+[[nodiscard]] inline bool counts_jobs(const Asked& asked) {
+  return asked.operation->id == "count_jobs" || asked.operation->id == "show_job_history";
+}
 
 /// --workflow and --args.
 struct WorkflowChoice {
@@ -76,10 +81,12 @@ struct SubmitJobs {
   Waiting wait{};
   WorkflowChoice workflow{};
   StartChoice start{};
+  std::string step_type{};  // It is empty unless --step is given.
 };
 struct ListJobs {
   Asked asked{operations::operation("list_jobs")};
   bool all = false;
+  bool with_bodies = false;
 };
 struct ExportJobs {
   Asked asked{operations::operation("export_jobs")};

@@ -66,6 +66,9 @@ void add_options(CommandTree& tree, const CLI::App* app) {
       add_options(tree, part);  // an option group: its options are the command's
     } else {
       tree.children.push_back(tree_of(part));
+      for (const std::string& alias : part->get_aliases()) {
+        tree.children.emplace_back(tree_of(part)).name = alias;
+      }
     }
   }
 }

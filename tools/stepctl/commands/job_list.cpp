@@ -3,6 +3,7 @@
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/terminal/table.hpp"
+#include "tools/stepctl/views/submitted_jobs.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -44,6 +45,12 @@ std::string rerun_of(const json::object& job) {
   return state.empty() && !rerun.empty() ? "removed" : state;
 }
 
+Cell state_cell(const json::object& job) {
+  const std::string state = text_at(job, "state");
+  return true_at(job, "attention") ? Cell{state + " !", Tone::bad}
+                                   : Cell{state, tone_of_state(state)};
+}
+
 void print_table(const Session& session, const json::array& jobs, std::optional<Instant> now,
                  bool with_tenants) {
   const bool ranked = std::ranges::any_of(jobs, [](const json::value& job) {
@@ -65,23 +72,67 @@ void print_table(const Session& session, const json::array& jobs, std::optional<
   for (const json::value& entry : jobs) {
     if (!entry.is_object()) continue;
     const json::object& job = entry.get_object();
-    const std::string state = text_at(job, "state");
-    const bool attention = true_at(job, "attention");
     std::vector<Cell> cells{
-        {text_at(job, "id")},
-        {state + (attention ? " !" : ""), attention ? Tone::bad : tone_of_state(state)},
-        {text_at(job, "name")},
-        {text_at(job, "key")},
-        {age_of(job, now), Tone::dim},
-        {took_of(job)},
-        {next_of(job, now)},
-        {cut(text_at(job, "waits_for"), reason_shown_max, true)}};
+        {text_at(job, "id")},          state_cell(job),
+        {text_at(job, "name")},        {text_at(job, "key")},
+        {age_of(job, now), Tone::dim}, {took_of(job)},
+        {next_of(job, now)},           {cut(text_at(job, "waits_for"), reason_shown_max, true)}};
     if (has_errors) cells.push_back({cut(error_text_of(job), reason_shown_max, true)});
     if (has_reruns) cells.insert(cells.begin() + 4, Cell{rerun_of(job)});
     if (ranked) cells.insert(cells.begin() + 2, {std::to_string(number_at(job, "priority"))});
     if (with_tenants) cells.insert(cells.begin() + 1, {text_at(job, "tenant")});
     table.add(std::move(cells));
   }
+  session.output.print(table.text(session.output.out()));
+}
+
+std::string name_with_instance(const json::object& job) {
+  const std::string instance = text_at(job, "instance");
+  return text_at(job, "name") + (instance.empty() ? "" : " " + instance) +
+         (true_at(job, "body") ? " (body)" : "");
+}
+
+std::string error_or_wait(const json::object& job, std::optional<Instant> now) {
+  const std::string step = text_at(object_at(job, "error"), "place");
+  const std::string error = without_exception_code(error_text(job));
+  const std::string next = next_of(job, now);
+  return (error.empty() ? text_at(job, "waits_for") : (step.empty() ? "" : step + ": ") + error) +
+         (next.empty() ? "" : " (due " + next + ")");
+}
+
+/// The table for a terminal has the arguments, and only the columns that some job fills.
+void print_summaries(const Session& session, const json::array& jobs, std::optional<Instant> now,
+                     bool with_tenants) {
+  constexpr std::size_t summary_shown_max = 48;
+  std::vector<std::string> headings{"ID",        "TENANT",    "STATE",        "PRIORITY",
+                                    "NAME",      "ARGUMENTS", "KEY",          "RERUN",
+                                    "SUBMITTED", "TOOK",      "ERROR OR WAIT"};
+  std::vector<std::vector<Cell>> rows;
+  for (const json::value& entry : jobs) {
+    if (!entry.is_object()) continue;
+    const json::object& job = entry.get_object();
+    rows.push_back({{text_at(job, "id")},
+                    {with_tenants ? text_at(job, "tenant") : ""},
+                    state_cell(job),
+                    {number_at(job, "priority") == 0 ? "" : text_at(job, "priority")},
+                    {name_with_instance(job)},
+                    {cut(summary_text(job), summary_shown_max, true)},
+                    {true_at(job, "generated_key") ? "" : text_at(job, "key")},
+                    {rerun_of(job)},
+                    {age_of(job, now), Tone::dim},
+                    {took_of(job)},
+                    {cut(error_or_wait(job, now), 2 * reason_shown_max, true)}});
+  }
+  for (auto column = std::ssize(headings) - 1; column > 0; --column) {
+    const auto is_empty = [column](const auto& row) {
+      return (row.begin() + column)->text.empty();
+    };
+    if (!std::ranges::all_of(rows, is_empty)) continue;
+    headings.erase(headings.begin() + column);
+    for (std::vector<Cell>& row : rows) row.erase(row.begin() + column);
+  }
+  Table table(headings);
+  for (std::vector<Cell>& row : rows) table.add(std::move(row));
   session.output.print(table.text(session.output.out()));
 }
 
@@ -117,7 +168,8 @@ void print(const Session& session, const ListJobs& command, const Pages& pages) 
     }
     return;
   }
-  print_table(session, pages.jobs, pages.at, !command.asked.text("all_tenants").empty());
+  const auto print_jobs = session.is_read_by_person() ? print_summaries : print_table;
+  print_jobs(session, pages.jobs, pages.at, !command.asked.text("all_tenants").empty());
   if (!pages.next.empty()) {
     session.output.note("there are more: --all, --limit N, or --before " + pages.next + "\n");
   }
@@ -127,6 +179,7 @@ void print(const Session& session, const ListJobs& command, const Pages& pages) 
 
 ExitCode run(const Session& session, const ListJobs& command) {
   Asked asked = command.asked;
+  const bool hides_bodies = !command.with_bodies && leave_out_bodies(session, asked);
   Pages pages;
   pages.next = asked.text("before");
   const std::string wanted = asked.text("limit");
@@ -135,7 +188,7 @@ ExitCode run(const Session& session, const ListJobs& command) {
     const std::uint64_t limit = command.all ? page_jobs_max : std::min(left, page_jobs_max);
     asked.set("limit", std::to_string(limit));
     if (!pages.next.empty()) asked.set("before", pages.next);
-    const Answer answer = send(session.client, asked);
+    const Answer answer = send_with_extra(session, asked, "with_summary");
     std::optional<json::object> page = parse_object(answer.body);
     if (!answer.is_good() || !page) return refuse(session, answer);
     const json::array& jobs = list_at(*page, "jobs");
@@ -147,6 +200,7 @@ ExitCode run(const Session& session, const ListJobs& command) {
     pages.at = answer.at;
   } while (!pages.next.empty() && (command.all || left > 0));
   print(session, command, pages);
+  if (hides_bodies) note_hidden_bodies(session, command.asked);
   return ExitCode::done;
 }
 

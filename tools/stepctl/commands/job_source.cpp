@@ -48,6 +48,17 @@ JobSource named_job(const WorkflowChoice& workflow, Output& output) {
   return {.job = {job + "}", 1}};
 }
 
+JobSource step_job(const json::object& type, const WorkflowChoice& choice, Output& output) {
+  const std::string name = text_at(type, "type");
+  const std::string id =
+      true_at(type, "workflow_function") ? name.substr(name.rfind('.') + 1) : "task";
+  const std::string args = choice.args.empty() ? "{}" : arguments_of(choice, output);
+  return {.job = {R"({"name":)" + text::in_quotes(name) + R"(,"steps":[{"id":)" +
+                      text::in_quotes(id) + R"(,"step":)" + text::in_quotes(name) + R"(,"args":)" +
+                      args + "}]}",
+                  1}};
+}
+
 JobSource draft_job(const std::string& file, const WorkflowChoice& workflow, Output& output) {
   if (file.empty()) return named_job(workflow, output);
   JobInput input(file, output);

@@ -19,6 +19,10 @@ struct JobSource {
 /// The job that runs a stored workflow.
 [[nodiscard]] JobSource named_job(const WorkflowChoice& workflow, Output& output);
 
+/// Returns the job that a package would make from this step type, which the daemon has described.
+[[nodiscard]] JobSource step_job(const json::object& type, const WorkflowChoice& choice,
+                                 Output& output);
+
 /// What `job plan` and `job test` send: the file's job or workflow, or without a file `named_job`.
 [[nodiscard]] JobSource draft_job(const std::string& file, const WorkflowChoice& workflow,
                                   Output& output);

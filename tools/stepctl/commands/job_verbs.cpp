@@ -12,6 +12,47 @@
 namespace stepd::stepctl {
 namespace {
 
+constexpr const char* resume_advice =
+    "to continue a failed job and keep its finished work, use rerun --failed instead\n";
+
+void note_repeats(const Session& session, const json::object& told) {
+  const std::string effects = repeated_effects(told);
+  if (effects.empty() && told.contains("repeats")) {
+    return session.output.note(
+        "the rerun has new idempotency keys; it redoes no standing effect\n");
+  }
+  session.output.note(
+      "the rerun has new idempotency keys, so the steps that run again repeat their effects" +
+      (effects.empty() ? "" : ": " + effects) + "\n" + resume_advice);
+}
+
+/// Names the effects of one job as an example for those of a bulk rerun.
+void note_repeats_of(const Session& session, const std::string& job) {
+  const Answer plan =
+      session.client.get("/v1/jobs/" + encoded(job) + "/rerun-plan?whole=true&with_repeats=true");
+  const std::string effects = repeated_effects(parse_object(plan.body).value_or(json::object()));
+  if (!effects.empty()) session.output.note("for example, of job " + job + ": " + effects + "\n");
+}
+
+/// Shows on stderr which jobs a bulk verb is about to reach (R15).
+void note_causes(const Session& session, const json::object& count) {
+  Table table({"JOBS", "STATE", "STEP TYPE", "ERROR"});
+  std::int64_t examined = 0;
+  for (const json::value& entry : list_at(count, "causes")) {
+    if (!entry.is_object()) continue;
+    const json::object& cause = entry.get_object();
+    examined += number_at(cause, "jobs");
+    table.add({{text_at(cause, "jobs")},
+               {text_at(cause, "state")},
+               {text_at(cause, "step_type")},
+               {text_at(cause, "error")}});
+  }
+  if (examined == 0) return;
+  const bool is_part = examined < number_at(count, "matched");
+  session.output.note((is_part ? "the newest " + counted(examined, "job") + ":\n" : "") +
+                      table.text(session.output.err()));
+}
+
 /// The job that a rerun or an undo has made.
 ExitCode tell_new_job(const Session& session, const ActOnJob& command, const Answer& answer,
                       const std::string& made) {
@@ -51,10 +92,7 @@ ExitCode act_on_one(const Session& session, const ActOnJob& command) {
   if (!answer.is_good()) return refuse(session, answer);
   const std::optional<json::object> told = parse_object(answer.body);
   const std::string made = told ? text_at(*told, "job") : "";
-  if (told && true_at(*told, "new_keys")) {
-    session.output.note(
-        "the rerun has new idempotency keys, so the steps that run again repeat their effects\n");
-  }
+  if (told && true_at(*told, "new_keys")) note_repeats(session, *told);
   if (told && told->contains("warnings")) session.output.say(rerun_warnings(*told));
   if (!made.empty()) return tell_new_job(session, command, answer, made);
   const std::string state = told ? text_at(*told, "state") : "";
@@ -93,7 +131,8 @@ void tell_left_out(const Session& session, const json::object& left_out, bool re
   }
 }
 
-ExitCode tell_many(const Session& session, const std::string& verb, const Answer& answer) {
+ExitCode tell_many(const Session& session, const ActOnJob& command, const Answer& answer) {
+  const std::string verb = command.verb();
   const std::optional<json::object> told = parse_object(answer.body);
   if (!told) return refuse(session, answer);
   const std::int64_t refused = number_at(*told, "refused");
@@ -103,12 +142,12 @@ ExitCode tell_many(const Session& session, const std::string& verb, const Answer
     session.output.print(indented(answer.body));
     return code;
   }
-  std::int64_t with_new_keys = 0;
+  std::vector<std::string> with_new_keys;
   for (const json::value& entry : list_at(*told, "jobs")) {
     if (!entry.is_object()) continue;
     const json::object& job = entry.get_object();
     const std::string made = text_at(job, "job");
-    if (true_at(job, "new_keys")) ++with_new_keys;
+    if (true_at(job, "new_keys")) with_new_keys.push_back(text_at(job, "id"));
     if (!true_at(job, "accepted")) {
       session.output.say(error_line(with_commands(text_at(job, "detail")), session.output.err()));
     } else if (!made.empty()) {
@@ -121,9 +160,10 @@ ExitCode tell_many(const Session& session, const std::string& verb, const Answer
   if (refused > 0) sum += ", " + counted(refused, "job") + " refused";
   if (left > 0) sum += ", " + counted(left, "job") + " not processed; repeat the command";
   session.output.note(sum + "\n");
-  if (with_new_keys > 0) {
+  if (!with_new_keys.empty()) {
     session.output.note("new idempotency keys repeat the effects of " +
-                        counted(with_new_keys, "job") + "\n");
+                        counted(std::ssize(with_new_keys), "job") + "\n");
+    if (command.asked.text("from").empty()) note_repeats_of(session, with_new_keys.front());
   }
   return code;
 }
@@ -165,11 +205,14 @@ ExitCode act_on_many(const Session& session, const ActOnJob& command) {
     session.output.note("no such jobs\n");
     return ExitCode::done;
   }
+  if (session.is_read_by_person()) note_causes(session, *counted_jobs);
+  if (command.verb() == "rerun" && !command.resumes() && !session.json)
+    session.output.note(std::string("a rerun repeats effects; ") + resume_advice);
   if (matched > 0 && !is_confirmed(session, command, matched)) return ExitCode::refused;
   many.set("expect", std::to_string(matched));
   const Answer answer = send(session.client, many, command.asked);
   if (!answer.is_good()) return refuse(session, answer);
-  return tell_many(session, command.verb(), answer);
+  return tell_many(session, command, answer);
 }
 
 }  // namespace

@@ -181,7 +181,7 @@ void add_options(CLI::App* app, StartChoice& start) {
 void add_options(CLI::App* app, WorkflowChoice& workflow, const std::string& help) {
   app->add_option("--workflow", workflow.name, help)->type_name("NAME");
   app->add_option("--args", workflow.args,
-                  "The workflow's arguments: a YAML or JSON file, - for stdin, or a JSON object")
+                  "The arguments: a YAML or JSON file, - for stdin, or a JSON object")
       ->type_name("FILE");
 }
 
@@ -192,6 +192,11 @@ void add_draft_options(CLI::App* app, std::string& file, WorkflowChoice& workflo
 }
 
 std::string job_source_trouble(const Command& command) {
+  const auto* submit = std::get_if<SubmitJobs>(&command);
+  if (submit != nullptr && !submit->step_type.empty()) {
+    const bool is_alone = submit->file.empty() && submit->workflow.name.empty();
+    return is_alone ? "" : "give only one of FILE, --workflow and --step";
+  }
   const auto trouble_of = [](const auto& each) -> std::string {
     if constexpr (requires { each.workflow.args; }) {
       if (each.file.empty() && each.workflow.name.empty())
@@ -202,10 +207,9 @@ std::string job_source_trouble(const Command& command) {
     }
     return {};
   };
-  const auto* submit = std::get_if<SubmitJobs>(&command);
   if (submit != nullptr && !submit->file.empty()) {
     if (!submit->workflow.name.empty()) return "give FILE or --workflow, not both";
-    if (!submit->workflow.args.empty()) return "--args requires --workflow";
+    if (!submit->workflow.args.empty()) return "--args requires --workflow or --step";
   }
   return std::visit(trouble_of, command);
 }

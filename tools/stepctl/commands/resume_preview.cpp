@@ -5,6 +5,7 @@
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
 #include "tools/stepctl/terminal/table.hpp"
+#include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -57,6 +58,12 @@ std::string rerun_warnings(const json::object& answer) {
     text += "warning: " + printable(text_at(warning.get_object(), "message")) + "\n";
   }
   return text;
+}
+
+std::string repeated_effects(const json::object& answer) {
+  std::string named = printable(comma_list(list_at(answer, "repeats")));
+  if (!true_at(answer, "repeats_more")) return named;
+  return named.empty() ? "its steps" : named + " and more";
 }
 
 ExitCode preview_resume(const Session& session, const ActOnJob& command) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 
 namespace stepd::stepctl {
@@ -9,5 +10,8 @@ namespace stepd::stepctl {
 
 /// Returns a line for each warning of a resume or its preview.
 [[nodiscard]] std::string rerun_warnings(const boost::json::object& answer);
+
+/// Joins the `repeats` of a rerun or its plan. The text is empty if no effect stands.
+[[nodiscard]] std::string repeated_effects(const json::object& answer);
 
 }  // namespace stepd::stepctl

@@ -37,7 +37,8 @@ void note_existing(const Session& session, const std::string& id, const std::str
 
 /// A key names one job for good, also one that failed.
 void note_ways_on(const Session& session, const std::string& rerun) {
-  session.output.note("  to run it again: " + rerun +
+  session.output.note("  to continue where it failed: " + rerun + " --failed\n" +
+                      "  to repeat all its effects: " + rerun +
                       R"(, or submit it with "on_settled": "rerun_unsuccessful")" + "\n");
 }
 
@@ -334,9 +335,22 @@ ExitCode submit_from(const Session& session, const SubmitJobs& command, std::ist
   return submit_many(session, command, reader, std::move(begun), bytes_total);
 }
 
+/// A job may name an unknown type and wait for it, but here that is more likely a typing error. A
+/// task's own queue has its name (U19).
+ExitCode submit_step(const Session& session, SubmitJobs command) {
+  const std::string name = encoded(command.step_type);
+  const Answer answer = session.client.get_patiently("/v1/step-types/" + name);
+  const std::optional<json::object> type = parse_object(answer.body);
+  if (!answer.is_good() || !type) return refuse(session, answer);
+  if (command.start.queue.empty() && session.client.get("/v1/queues/" + name).is_good())
+    command.start.queue = command.step_type;
+  return submit_one(session, command, step_job(*type, command.workflow, session.output));
+}
+
 }  // namespace
 
 ExitCode run(const Session& session, const SubmitJobs& command) {
+  if (!command.step_type.empty()) return submit_step(session, command);
   if (command.file.empty()) {
     return submit_one(session, command, named_job(command.workflow, session.output));
   }

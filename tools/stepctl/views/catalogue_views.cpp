@@ -226,6 +226,10 @@ ExitCode view_step_type(const Session& session, const Answered& answered) {
   print_schema(session, type, "args_schema", "ARGS");
   print_schema(session, type, "output_schema", "OUTPUT");
   print_example(session, type);
+  const std::string name = printable(text_at(type, "type"));
+  session.output.note(
+      "\nstart it:      " + session.command("job submit --step " + name + " --args JSON") +
+      "\nlist its jobs: " + session.command("job list --with-bodies --step " + name) + "\n");
   return ExitCode::done;
 }
 

@@ -98,7 +98,9 @@ ExitCode view_failures(const Session& session, const Answered& answered) {
     const std::string cause = (code.empty() ? "(any)" : code) +
                               shares_text(" at ", object_at(group, "connections")) +
                               shares_text(" in ", object_at(group, "workflows"));
-    table.add({{text_at(group, "jobs")}, {text_at(group, "step_type")}, {cause}});
+    table.add({{text_at(group, "jobs") + (true_at(group, "at_least") ? "+" : "")},
+               {text_at(group, "step_type")},
+               {cause}});
   }
   session.output.print(table.text(session.output.out()));
   if (true_at(answered.document, "more")) session.output.note("there are more: --limit N\n");

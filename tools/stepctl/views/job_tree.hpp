@@ -28,8 +28,15 @@ struct TreeLine {
   std::int64_t hidden = 0;             // of a remark: the iterations from `path` on
   bool are_kept = false;               // A rerun has kept them, so they have no bodies in this job.
 };
+/// A person gets the labels of operations, and no waits that have lost a race (R16).
+enum class TreeReader : std::uint8_t { program, person };
+
 /// Each step is followed by the steps of its bodies.
-[[nodiscard]] std::vector<TreeLine> tree_lines(const json::object& job, const json::object& tree);
+[[nodiscard]] std::vector<TreeLine> tree_lines(const json::object& job, const json::object& tree,
+                                               TreeReader reader = TreeReader::program);
+
+/// Returns how many waits in the tree have lost a race.
+[[nodiscard]] std::int64_t count_lost_waits(const json::object& tree);
 
 /// Merges the journals of a job and its bodies into one, without the calls of stepd.flow and
 /// the successful turns of workflow functions. A row that is given again is ignored.

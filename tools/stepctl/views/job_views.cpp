@@ -88,7 +88,11 @@ void add_kin(const Session& session, Table& table, const json::object& job) {
     add_line(table, "saga", text_at(message, "subscriber") + " " + text_at(message, "correlation"));
   }
   const json::object& children = object_at(job, "children");
-  if (children.empty()) return;
+  // The children of a function are its operations, which are listed as its steps.
+  const json::array& steps = list_at(job, "steps");
+  const bool are_operations =
+      steps.size() == 1 && steps[0].is_object() && is_function(steps[0].get_object());
+  if (children.empty() || (are_operations && session.is_read_by_person())) return;
   const std::int64_t unsuccessful = number_at(children, "unsuccessful");
   add_line(table, "children",
            text_at(children, "started") + ", " + text_at(children, "settled") + " settled" +
@@ -216,7 +220,8 @@ std::vector<Cell> step_cells(const TreeLine& line, const json::object& step,
 void print_steps(const Session& session, const json::object& job, const json::object& tree,
                  std::optional<Instant> now) {
   Table table({"STEP", "TYPE", "STATE", "EFFECT", "ATTEMPTS", "ERROR OR OUTPUT"});
-  for (const TreeLine& line : tree_lines(job, tree)) {
+  const TreeReader reader = session.is_read_by_person() ? TreeReader::person : TreeReader::program;
+  for (const TreeLine& line : tree_lines(job, tree, reader)) {
     if (line.step != nullptr) {
       table.add(step_cells(line, *line.step, now));
       continue;
@@ -230,6 +235,10 @@ void print_steps(const Session& session, const json::object& job, const json::ob
          {line.are_kept ? "see the origin" : "--from " + in_shell_quotes(line.path), Tone::dim}});
   }
   session.output.print("\n" + table.text(session.output.out()));
+  if (const std::int64_t lost = count_lost_waits(tree); lost > 0 && reader == TreeReader::person) {
+    session.output.note("not shown: " + counted(lost, "wait") + " that lost a race (see: " +
+                        session.command("job children " + text_at(job, "id")) + ")\n");
+  }
   if (true_at(tree, "truncated")) {
     session.output.note("not all bodies are shown; name one with --from, or see: " +
                         session.command("job children " + text_at(job, "id")) + "\n");
@@ -390,7 +399,7 @@ ExitCode show_json(const Session& session, const ShowJob& command, const json::o
                    const std::string& body) {
   std::string text = body;
   if (!command.from.empty()) {
-    const Answer tree = read_tree(session.client, job, command.from);
+    const Answer tree = read_tree(session, job, command.from);
     if (!tree.is_good()) return refuse(session, tree);
     text.insert(text.rfind('}'), ",\"tree\":" + tree.body);
   }
@@ -450,6 +459,10 @@ std::string reasons_text(const Session& session, const json::object& answer,
     const std::string resume = "job rerun " + text_at(answer, "id") + " --failed";
     table.add({{" "}, {"-> " + session.command(latest ? resume + " --latest" : resume)}});
   }
+  if (const std::string whole = text_at(answer, "part_of"); !whole.empty()) {
+    table.add({{"  job", Tone::strong}, {"it is only a part of job " + whole}});
+    table.add({{" "}, {"-> " + session.command("job why " + whole)}});
+  }
   Screen without_edge = session.output.out();
   without_edge.columns = 0;
   return table.text(without_edge);
@@ -466,7 +479,7 @@ ExitCode run(const Session& session, const ShowJob& command) {
   }
   json::object tree;  // It stays empty with an older daemon.
   if (has_bodies(*job) || !command.from.empty()) {
-    const Answer bodies = read_tree(session.client, *job, command.from);
+    const Answer bodies = read_tree(session, *job, command.from);
     if (!bodies.is_good() && !command.from.empty()) return refuse(session, bodies);
     if (bodies.is_good()) tree = parse_object(bodies.body).value_or(json::object{});
   }

@@ -24,6 +24,33 @@ std::string line(std::string_view name, const std::string& text, const Screen& s
   return paint(name, Tone::dim, screen) + std::string(name_width - name.size(), ' ') + text + "\n";
 }
 
+std::int64_t sum_of_counts(const json::object& counts) {
+  std::int64_t sum = 0;
+  for (const auto& count : counts) sum += number_at(counts, count.key());
+  return sum;
+}
+
+/// The status counts bodies as jobs, so for a person the submitted jobs are counted apart (B3).
+std::string job_lines(const Session& session, const json::object& status) {
+  const Screen& screen = session.output.out();
+  const json::object& all = object_at(status, "jobs");
+  const auto count =
+      session.is_read_by_person()
+          ? parse_object(
+                session.client.get("/v1/jobs:count?all_tenants=true&body=false&quick=true").body)
+          : std::nullopt;
+  if (!count || !count->contains("states") || number_at(*count, "total") >= sum_of_counts(all))
+    return line("jobs", jobs_text(all, screen), screen);
+  const bool is_complete = true_at(*count, "complete");
+  const std::string rest = is_complete ? "without operations and other bodies"
+                                       : "of the newest jobs; the others are being counted";
+  return line("jobs", jobs_text(object_at(*count, "states"), screen), screen) +
+         line("",
+              paint(rest + " (see: stepctl job count --with-bodies --all-tenants)", Tone::dim,
+                    screen),
+              screen);
+}
+
 /// How many there are: the daemon may give the number or the list.
 std::string count_text(const json::object& status, std::string_view name) {
   const json::value* value = member(status, name);
@@ -168,7 +195,7 @@ ExitCode view_status(const Session& session, const Answered& answered) {
     text += line("trouble", paint("none", Tone::good, screen), screen);
   }
   text += problems + retention_line(status, screen) + host_lines(status, screen);
-  text += line("jobs", jobs_text(object_at(status, "jobs"), screen), screen);
+  text += job_lines(session, status);
   if (const std::int64_t wanted = number_at(status, "attention"); wanted > 0) {
     text +=
         line("attention",

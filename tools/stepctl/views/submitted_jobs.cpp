@@ -1,0 +1,48 @@
+#include "tools/stepctl/views/submitted_jobs.hpp"
+
+namespace stepd::stepctl {
+
+bool leave_out_bodies(const Session& session, Asked& asked) {
+  if (!session.is_read_by_person() || !asked.text("body").empty()) return false;
+  asked.set("body", "false");
+  return true;
+}
+
+void note_hidden_bodies(const Session& session, const Asked& asked) {
+  Asked bodies(operations::operation("list_jobs"));
+  bodies.given = asked.given;
+  bodies.set("body", "true");
+  bodies.set("limit", "1");
+  // A filter by time bounds the number of jobs that the daemon examines (R2).
+  if (bodies.text("since").empty()) bodies.set("since", "1971-01-01");
+  const auto page = parse_object(send(session.client, bodies).body);
+  if (!page || list_at(*page, "jobs").empty()) return;
+  session.output.note(
+      "operations and other bodies of jobs are left out; to see them, add --with-bodies\n");
+}
+
+Answer send_with_extra(const Session& session, const Asked& asked, const std::string& parameter) {
+  if (!session.is_read_by_person()) return send(session.client, asked);
+  Asked extended = asked;
+  extended.set(parameter, "true");
+  const Answer answer = send(session.client, extended);
+  return answer.status == 400 ? send(session.client, asked) : answer;
+}
+
+std::string summary_text(const json::object& holder) {
+  const json::object& summary = object_at(holder, "summary");
+  std::string text;
+  for (const auto& field : summary) {
+    text.append(text.empty() ? "" : " ").append(field.key()).append("=");
+    text += text_at(summary, field.key());
+  }
+  return text;
+}
+
+std::string without_exception_code(const std::string& error) {
+  constexpr std::string_view code = "exception:";
+  const std::size_t rest = error.find_first_not_of(' ', code.size());
+  return error.starts_with(code) && rest != std::string::npos ? error.substr(rest) : error;
+}
+
+}  // namespace stepd::stepctl
