@@ -6,12 +6,12 @@ import { countText } from "./job_filter.js";
 import { jobNameLink, jobReason } from "./jobs.js";
 import { number, say } from "./language.js";
 import { dataTable, emptyNote } from "./tables.js";
-import { clamped } from "./texts.js";
+import { clamped, codeOf, codeText, stepTypeLink } from "./texts.js";
 
 /**
- * @typedef {{error: ?string, step_type: string, jobs: number,
+ * @typedef {{error: ?string, step_type: string, jobs: number, at_least?: boolean,
  *   connections?: Record<string, number>, workflows?: Record<string, number>}} Group
- * @typedef {{failures: Group[], more: boolean, complete: boolean}} Failures
+ * @typedef {{failures: Group[], more: boolean, complete: boolean, filter?: object}} Failures
  * @typedef {{since: string, until: string}} Period
  * @typedef {{id: string, tenant: string, waits_for: ?string,
  *   error: ?{code: ?string, step_type: ?string}}} JobLine
@@ -26,10 +26,11 @@ function failedIn({ since, until }) {
   return { state: FAILED_STATES, since, until, successful_undo: false, has_rerun: false };
 }
 
-/** @param {Period} period */
-export function readFailures(period) {
-  return readChosen("/v1/jobs:failures",
-    { ...failedIn(period), body: false, quick: true, limit: 20 });
+/** The answer gets the `filter` that lists its jobs. @param {Period} period */
+export async function readFailures(period, limit = 20) {
+  const filter = failedIn(period);
+  return { filter, ...await readChosen("/v1/jobs:failures",
+    { ...filter, body: false, by_class: true, quick: true, limit }) };
 }
 
 /** @param {Group} group @param {Record<string, any>} filter @param {any} content */
@@ -52,6 +53,11 @@ function shareLinks(group, kind, filter) {
   return shares.length > 0 && [links, shares.length > SHARES_MAX && ", …"];
 }
 
+/** @param {?string} type */
+function typeCell(type) {
+  return type && (showsAllTenants() ? make("code", {}, type) : stepTypeLink(type));
+}
+
 /**
  * Returns the columns that say where a cause occurs: the workflow, and the step with its partner.
  * @param {{group?: Group, job?: any}[]} rows @param {object} filter
@@ -61,21 +67,22 @@ function placeColumns(rows, filter) {
   return [rows.some(({ group }) => group?.workflows) &&
     ["workflow", "name", ({ group }) => group && shareLinks(group, "workflows", filter)],
   ["step_type", "name", ({ group, job }) => [
-    make("code", {}, group?.step_type ?? job.error?.step_type ?? job.needs),
+    typeCell(group?.step_type ?? job.error?.step_type ?? job.needs),
     group?.connections && [" → ", shareLinks(group, "connections", filter)]]]];
 }
 
 /** @param {Group} group @param {Failures} answer */
-function jobCount({ jobs }, answer) {
-  return say("jobs.count", { n: jobs, count: countText(jobs, answer) });
+function jobCount({ jobs, at_least: isLowerBound }, { complete }) {
+  const count = countText(jobs, { complete: complete && !isLowerBound });
+  return say("jobs.count", { n: jobs, count });
 }
 
 /** @param {Failures} answer @param {object} filter */
-function groupsTable(answer, filter) {
+export function groupsTable(answer, filter) {
   const rows = answer.failures.map((group) => ({ group }));
   return [dataTable({ rows, idOf: ({ group }) => `${group.error} ${group.step_type}`, columns: [
     ["error", "name", ({ group }) => clamped(groupLink(group, filter,
-      make("code", {}, group.error ?? say("failures.no_code"))))],
+      make("code", {}, group.error ? codeText(group.error) : say("failures.no_code"))))],
     ...placeColumns(rows, filter),
     ["jobs", "when count", ({ group }) => groupLink(group, filter, jobCount(group, answer))],
     ["", "share spare", ({ group }) => make("meter",
@@ -83,11 +90,11 @@ function groupsTable(answer, filter) {
   answer.more && make("p", { class: "quiet" }, say("failures.more", { n: rows.length }))];
 }
 
-/** @param {Failures} answer @param {Period} period */
-export function failuresSection(answer, period) {
+/** @param {Failures} answer */
+export function failuresSection(answer) {
   return make("section", { id: "failures" },
     make("h2", {}, say("failures.title"), make("small", {}, say("failures.about"))),
-    answer.failures.length > 0 ? groupsTable(answer, failedIn(period))
+    answer.failures.length > 0 ? groupsTable(answer, answer.filter ?? {})
       : emptyNote(say(answer.complete ? "failures.none" : "history.counting")));
 }
 
@@ -105,7 +112,7 @@ export function retryingSection(answer) {
 export function attentionTable(answer, jobs) {
   /** @param {JobLine} job */
   const causeOf = ({ error, waits_for: reason }) =>
-    (error ? `${error.code} ${error.step_type}` : String(reason));
+    (error ? `${codeOf(error)} ${error.step_type}` : String(reason));
   const newest = new Map([...jobs].reverse().map((job) => [causeOf(job), job]));
   const grouped = answer.failures.map((group) => {
     const cause = `${group.error} ${group.step_type}`;
@@ -120,7 +127,7 @@ export function attentionTable(answer, jobs) {
       group && groupLink(group, { attention: true }, jobCount(group, answer))],
     ...placeColumns(rows, { attention: true }),
     ["why", "wide", ({ group, job }) =>
-      (job ? jobReason(job) : make("code", { class: "code" }, group.error))],
+      (job ? jobReason(job) : make("code", { class: "code" }, codeText(group.error ?? "")))],
     ["newest", "name", ({ job }) => job && clamped(jobNameLink(job),
       showsAllTenants() && make("span", { class: "quiet" }, ` ${job.tenant}`))]] });
 }

@@ -19,7 +19,7 @@ import { isSettled, JOB_VERBS, PREPARED_VERBS } from "./verbs.js";
 const ROWS_AT_ONCE = 1000;
 const STEPS_AT_ONCE = 200;
 const ITERATIONS_AT_ONCE = 10;
-const OPERATIONS_AT_ONCE = 50;
+const OPERATIONS_AT_ONCE = 200;
 const PAGES_MAX = 30; // that are asked for unprompted
 const FROM_NOW_ON = Number.MAX_SAFE_INTEGER;
 
@@ -44,8 +44,8 @@ class Journal {
 function verbs(job, page) {
   const offered = job.state === "prepared" ? { ...PREPARED_VERBS, ...JOB_VERBS } : JOB_VERBS;
   return make("div", { class: "verbs", id: "verbs" }, resumeButton(job, page),
-    Object.entries(offered).map(([verb, { obstacle }]) => verbButton("verb", verb, obstacle(job),
-      () => askAboutJob(verb, job, page))));
+    Object.entries(offered).filter(([, { applies }]) => applies(job)).map(([verb]) =>
+      verbButton("verb", verb, null, () => askAboutJob(verb, job, page))));
 }
 
 /** The step that a person is most likely to have come for. */
@@ -137,13 +137,14 @@ export function job({ subject, query, redraw, look, go }) {
         readReruns(found, state.chosen), logs.load(),
         found.children && kin.load(found),
         stepsWithBodies(found).length > 0 ? readTree(found, pages, state) : null]);
-      return { found: { ...found, reruns }, why, logged, children, tree };
+      return { found: { ...found, reruns, reasons: why.reasons }, why, logged, children, tree };
     },
     draw: ({ found, why, logged, children, tree }) => [
       make("section", { id: "job" }, make("h1", {}, found.name || found.id, " ",
+        found.tags.instance && [make("span", {}, found.tags.instance), " "],
         stateMark(found.state),
         found.settles_as && make("small", { class: "quiet" }, " ", say("job.in_finally"))),
-      startedBy(origin.message, found), reasonsList(why, found), verbs(found, page),
+      startedBy(origin.message, found), reasonsList(why, found, tree), verbs(found, page),
       resumeRefusal(found)),
       stepsTable(found, journal.rows, state, page, tree),
       journal.next !== null && make("p", { class: "verbs" }, say("job.calls_cut"),

@@ -4,7 +4,7 @@ import { showsAllTenants } from "./access.js";
 import { make } from "./dom.js";
 import { apiFilter, countText, matchesOf, statesAmong } from "./job_filter.js";
 import { say } from "./language.js";
-import { OPEN_STATES } from "./marks.js";
+import { ACTIVE_STATES, OPEN_STATES } from "./marks.js";
 import { dropDown } from "./tables.js";
 import { askAboutMany, verbButton } from "./verb_dialog.js";
 import { isSettled, statesFor } from "./verbs.js";
@@ -35,20 +35,31 @@ const FITS = {
   delete: isSettled,
 };
 
+/** @param {Job} job */
+function isRetrying(job) {
+  return ACTIVE_STATES.includes(job.state) && Boolean(job.error);
+}
+
+/** @param {Job} job */
+function hasFailed(job) {
+  return FITS.rerun_failed(job) && Boolean(job.error);
+}
+
 /**
- * Returns the repair that most of the jobs need, if any does. An action that repeats or removes
- * work is never the main one. A retry is the main action only if it would cut no healthy job's wait
- * short.
- * @param {Job[]} jobs @param {Job[]} unseen
+ * Returns the repair that fits more than half of the troubled jobs, if there is one (R15). It cuts
+ * no healthy job's wait short. A resume calls failed steps again, so it is the main action only for
+ * jobs that were chosen by hand, by their state or by their cause.
+ * @param {Job[]} jobs @param {Job[]} unseen @param {?Filter} filter It is null for selected rows.
  */
-function mainVerb(jobs, unseen) {
-  const mayRetry = [...jobs, ...unseen].filter(FITS.retry).every(isStuck);
-  const needs = Object.entries({
-    resume: jobs.filter(FITS.resume).length,
-    retry: mayRetry ? jobs.filter(isStuck).length : 0,
-    rerun_failed: jobs.filter((job) => FITS.rerun_failed(job) && job.error).length });
-  const [[verb, n]] = needs.sort((one, other) => other[1] - one[1]);
-  return n > 0 ? verb : null;
+function mainVerb(jobs, unseen, filter) {
+  const troubled = jobs.filter((job) => isStuck(job) || FITS.resume(job) || hasFailed(job));
+  const fitsMost = (/** @type {(job: Job) => boolean} */ fits) =>
+    troubled.filter(fits).length * 2 > troubled.length;
+  if (fitsMost(FITS.resume)) return "resume";
+  if (fitsMost(isStuck) && [...jobs, ...unseen].filter(FITS.retry).every(isStuck)) return "retry";
+  if (fitsMost(isRetrying) && filter) return "retry_failing";
+  const areChosen = !filter || filter.error || filter.state.length > 0;
+  return areChosen && fitsMost(hasFailed) ? "rerun_failed" : null;
 }
 
 /**
@@ -66,12 +77,12 @@ function unseenJobs({ isWhole, count }, filter) {
 function actionButtons(list, filter, ticks) {
   const [jobs, unseen] =
     ticks.rows.length > 0 ? [ticks.rows, []] : [list.jobs, unseenJobs(list, filter)];
-  const main = mainVerb(jobs, unseen);
+  const main = mainVerb(jobs, unseen, ticks.rows.length > 0 ? null : filter);
   /** @param {string} verb */
   const button = (verb) => {
-    const own = verb === "resume" ? { ...filter, state: ["paused"] } : filter;
-    const made = verbButton("verb", verb, null,
-      () => askAboutMany("jobs", verb, apiFilter(own), ticks));
+    const own = { resume: { state: ["paused"] }, retry_failing: { retrying: "true" } }[verb];
+    const made = verbButton("verb", verb, null, () => askAboutMany("jobs",
+      verb === "retry_failing" ? "retry" : verb, apiFilter({ ...filter, ...own }), ticks));
     if (verb === main) made.classList.toggle("confirm", !made.disabled);
     else made.append(make("small", { class: "quiet" }, say(`hint.${verb}`)));
     return made;

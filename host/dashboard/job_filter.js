@@ -85,6 +85,6 @@ export function stateChips(filter, count) {
   return make("div", { class: "chips", id: "states" },
     chip("all", say("filter.all"), {}, filter?.state.length === 0 && !filter.attention,
       count.total),
-    chip("attention", say("filter.attention"), { attention: true },
-      filter?.attention === "true", count.attention), COUNTED.map(stateChip));
+    (filter !== null || count.attention > 0) && chip("attention", say("filter.attention"),
+      { attention: true }, filter?.attention === "true", count.attention), COUNTED.map(stateChip));
 }

@@ -4,14 +4,18 @@ import { make } from "./dom.js";
 import { groupFans } from "./fans.js";
 import { valueBlock } from "./job_facts.js";
 import { flowOutline, typeLabel } from "./job_flow.js";
+import { operationCount, seriesOf } from "./job_operations.js";
 import { joinTree } from "./job_tree.js";
 import { number, say, word } from "./language.js";
 import { stateMark, toneOf } from "./marks.js";
 import { railsBelow, railsOf, railsPicture, widthOf } from "./rails.js";
 import { dataTable } from "./tables.js";
-import { clamped, errorLine, errorText, folded, shortPath } from "./texts.js";
 import {
-  axisPicture, barsPicture, lengthOf, outcomeOfCall, scaleOf, timelineLegend, toneOfCall,
+  clamped, errorLine, errorText, folded, shortPath, stepTypeLink, summaryLine,
+} from "./texts.js";
+import { scaleOf } from "./time_scale.js";
+import {
+  axisPicture, barsPicture, lengthOf, outcomeOfCall, timelineLegend, toneOfCall,
 } from "./timeline.js";
 import { distance, moment, span } from "./times.js";
 import { askAboutStep, verbButton } from "./verb_dialog.js";
@@ -30,9 +34,10 @@ const URGENCY = [
 function operationRerun(job, { operation, path }, page) {
   const [, id] = /^([^[]+)\[\d+\]$/.exec(path) ?? [];
   if (!operation || operation.startsWith("deferred ") || !isSettled(job) || job.body_of ||
-    job.origin?.kind === "undo" || !job.steps.some((step) => step.id === id)) return null;
+    job.origin?.kind === "undo" || !job.steps.some((step) => step.id === id) ||
+    !STEP_VERBS.rerun.applies(job, { id: path })) return null;
   return make("div", { class: "verbs" },
-    verbButton("step_verb", "rerun", STEP_VERBS.rerun.obstacle(job, { id: path }),
+    verbButton("step_verb", "rerun", null,
       () => askAboutStep("rerun", job, { id: path }, page, `${operation} (${path})`)));
 }
 
@@ -42,21 +47,23 @@ function stepVerbs(outermost, shown, page) {
   if (shown.inBody && isSettled(job)) return operationRerun(outermost, shown, page);
   const name = shown.operation && `${shown.operation} (${shown.path})`;
   return make("div", { class: "verbs" }, Object.entries(STEP_VERBS)
-    .filter(([verb]) => (verb === "rerun") === isSettled(job))
-    .map(([verb, { obstacle }]) => verbButton("step_verb", verb, obstacle(job, step),
+    .filter(([verb, { applies }]) => (verb === "rerun") === isSettled(job) && applies(job, step))
+    .map(([verb]) => verbButton("step_verb", verb, null,
       () => askAboutStep(verb, job, step, page, name))));
 }
 
 function factsOf(step) {
   const version = step.version === null ? "" : `@${step.version}`;
-  return [step.flow ? typeLabel(step) : `${step.type}${version}`,
+  const others = [step.label && `${step.operation} (${step.path})`,
     step.workflow_function && say("function.kind"), word("phase", step.phase),
     say("step.effect", { effect: word("effect", step.effect) }),
     step.workflow_function &&
       say("function.operations", { n: step.entry?.iterations?.started ?? 0 }),
     !step.hasBodies && say("step.calls", { n: step.calls, attempts: number(step.attempts) }),
     step.worker && say("step.worker", { name: step.worker }),
-    step.waits_for && say("step.waits_for", { key: step.waits_for })].filter(Boolean).join(" · ");
+    step.waits_for && say("step.waits_for", { key: step.waits_for })].filter(Boolean);
+  return [step.flow ? typeLabel(step) : [stepTypeLink(step.type), version],
+    others.map((fact) => ` · ${fact}`)];
 }
 
 function callsTable({ ownCalls: calls, workflow_function: isFunction }, scale) {
@@ -102,12 +109,22 @@ function details(step, { job, page, scale }) {
 }
 
 /** A step of a handler is marked, because it may have the path of a step of the body. */
-function nameOf({ path, inHandler, operation, compensates, hasWon, timed_out: timedOut }) {
+function nameOf(step) {
+  const { path, inHandler, operation, compensates, hasWon, timed_out: timedOut } = step;
   const parts = shortPath(path).split(/(?=\.)/).map((part) => [make("wbr"), part]);
   const quiet = (content) => make("span", { class: "quiet" }, " ", content);
+  if (step.label) {
+    return [step.label, summaryLine(step.summary), step.lost && quiet(say("race.loser")),
+      step.output?.timed_out === true && quiet(word("outcome", "timed_out"))];
+  }
   if (operation) return [operation, quiet(parts), hasWon && quiet(say("race.winner"))];
   return [parts, inHandler && quiet("catch"), compensates && quiet(say("legend.compensate")),
     timedOut && quiet(word("outcome", "timed_out"))];
+}
+
+/** A label that stepd has made already says what type the operation has. */
+function typeBeside(step) {
+  return step.label && step.label !== step.operation ? "" : typeLabel(step);
 }
 
 /** `graph` is the cell of the rails. */
@@ -121,8 +138,10 @@ function stepLine(step, graph, given, style = "") {
   return make("tr", { class: `row ${style} ${isChosen ? "chosen" : ""}`, "data-id": step.id },
     graph, make("td", { class: "name" }, make("button", { class: "plain",
       "aria-expanded": String(isChosen),
-      onclick: () => choose(isChosen ? "" : step.id) }, nameOf(step))),
-    make("td", { class: "type" }, typeLabel(step)),
+      onclick: () => choose(isChosen ? "" : step.id) }, nameOf(step)),
+    step.label && !isChosen && TROUBLED.includes(step.shownState) &&
+      make("div", { class: "clamped error" }, errorText(step.error))),
+    make("td", { class: "type" }, typeBeside(step)),
     make("td", { class: "now" }, stateMark(step.shownState),
       make("span", { class: "quiet" }, attempts,
         step.compensated_in_doubt && ` ${say("step.in_doubt")}`)),
@@ -173,6 +192,23 @@ function pager(step, { turn, pageSize }, depth) {
   button("flow.last", started - pageSize, next !== null));
 }
 
+/** Waits that have lost a race appear only on request, and a long series is one group. */
+function innerLines(step, below, given, depth) {
+  const id = `${step.id}/lost`;
+  const isOpen = given.opened.has(id);
+  const lost = step.bodies.filter((body) => body.lost);
+  const shown = step.bodies.filter((body) =>
+    !body.lost || isOpen || body.steps.some((each) => each.id === given.chosen));
+  return [lost.length > 0 && make("tr", { class: indented(depth), "data-id": id }, below(),
+    make("td", { class: "name", colspan: 5 }, make("button", { class: "plain fold quiet",
+      "aria-expanded": String(isOpen), onclick: () => given.toggle(id) },
+    say("race.losers", { n: lost.length })))),
+  seriesOf(shown).map(({ id: first, label, bodies }) => (label
+    ? groupLines({ id: first, label, members: bodies.map((body) => body.steps[0]) }, below(), below,
+      given, depth)
+    : bodyLines(bodies[0], below, given, depth)))];
+}
+
 /** The step's line, its control flow, its details if it is chosen, and its bodies. */
 function stepLines(step, graph, below, given, style, depth = 0) {
   const under = (id, content) => content && make("tr",
@@ -182,7 +218,7 @@ function stepLines(step, graph, below, given, style, depth = 0) {
   return [stepLine(step, graph, given, style),
     under("flow", (depth === 0 || isChosen) && flowOutline(step)),
     under("details", isChosen && details(step, given)),
-    step.bodies.map((body) => bodyLines(body, below, given, depth + 1)),
+    innerLines(step, below, given, depth + 1),
     under("pager", step.entry && pager(step, given, depth + 1))];
 }
 
@@ -195,28 +231,35 @@ function mostUrgent(steps) {
   return steps.reduce((found, step) => (urgencyOf(step) < urgencyOf(found) ? step : found));
 }
 
-/** A closed group still shows the members that have trouble. */
-function groupLines({ id, members }, graph, below, given) {
+/**
+ * A closed group still shows the members that have trouble. A series of operations has a `label`
+ * and a `depth`, and also shows those that are under way.
+ */
+function groupLines({ id, label, members }, graph, below, given, depth = 0) {
   const { calls, scale, opened, chosen } = given;
   const isOpen = opened.has(id);
-  const types = new Set(members.map(typeLabel));
-  const states = [...new Set(members.map((step) => step.state))].map((state) => make("div", {},
-    stateMark(state, `${number(members.filter((step) => step.state === state).length)} ` +
+  const types = new Set(members.map(typeBeside));
+  const states = [...new Set(members.map((step) => step.shownState))].map((state) => make("div", {},
+    stateMark(state, `${number(members.filter((step) => step.shownState === state).length)} ` +
       word("state", state))));
-  const troubled = members.filter((step) => TROUBLED.includes(step.state)).slice(0, TROUBLED_SHOWN);
+  const troubled = [...members.filter((step) => TROUBLED.includes(step.shownState)),
+    ...members.filter((step) => label && ["running", "waiting"].includes(step.shownState))]
+    .slice(0, TROUBLED_SHOWN);
   const shown = members.filter((step, place) =>
     step.id === chosen || troubled.includes(step) || (isOpen && place < given.shown));
-  return [make("tr", { class: "row group", "data-id": `${id}/group` }, graph,
+  return [make("tr", { class: `row group ${label ? indented(depth) : ""}`,
+    "data-id": `${id}/group` }, graph,
     make("td", { class: "name" }, make("button", { class: "plain fold",
       "aria-expanded": String(isOpen), onclick: () => given.toggle(id),
       title: say("job.steps", { n: members.length }) },
-    `${id} … ${members.at(-1).id}`)),
+    label ? `${label} × ${number(members.length)}` : `${id} … ${members.at(-1).id}`)),
     make("td", { class: "type" },
-      types.size === 1 ? typeLabel(members[0]) : say("host.types", { n: types.size })),
+      types.size === 1 ? typeBeside(members[0]) : say("host.types", { n: types.size })),
     make("td", { class: "now" }, states),
     make("td", { class: "n spare" }, lengthOf(members, calls, scale)),
     make("td", { class: "time" }, barsPicture(members, calls, scale))),
-  shown.map((step) => stepLines(step, below(), below, given, "member"))];
+  shown.map((step) => stepLines(step, below(), below, given,
+    label ? indented(depth + 1) : "member", depth))];
 }
 
 function hasParkedBody(step) {
@@ -254,8 +297,10 @@ export function stepsTable(job, rows, state, page, tree) {
   const isCut = nodes.length < all.length ||
     nodes.some(({ id, members }) => state.opened.has(id) && members.length > state.shown);
   const head = (key, style) => make("th", { scope: "col", class: style }, say(`column.${key}`));
+  const operations = operationCount(job.steps);
   return make("section", { id: "steps" },
-    make("div", { class: "heading" }, make("h2", {}, say("job.steps", { n: job.steps.length })),
+    make("div", { class: "heading" }, make("h2", {}, operations
+      ? say("function.operations", { n: operations }) : say("job.steps", { n: steps.length })),
       calls.size > 0 && zoomChoice(scale.zooms, state.zoom)),
     make("table", { class: "steps" }, make("thead", {}, make("tr", {},
       width > 0 && make("td", { class: "graph", width }), head("step"), head("type", "type"),

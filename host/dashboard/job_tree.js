@@ -6,7 +6,7 @@ import { callsIn } from "./timeline.js";
  * @typedef {{job: any, rows: any[]}} Run
  * @typedef {{path: string, iteration: ?number, handler: boolean, step_paths: string[], run: Run,
  *   undo?: Run, operation?: string, compensation?: boolean, racer?: string,
- *   timed_out?: boolean}} Body
+ *   timed_out?: boolean, label?: string, summary?: object, lost?: boolean}} Body
  * @typedef {{job: string, step: string, path: string, bodies: Body[], from?: number,
  *   next?: ?number, iterations?: {started: number}, winner?: ?string}} Entry A step with bodies.
  * @typedef {{steps: Entry[], truncated: boolean}} Tree
@@ -46,7 +46,7 @@ function isShown(step, call) {
 /** @param {any} step */
 function stateOf(step) {
   if (step.state === "abandoned" && step.error?.code === "not_needed") return "cancelled";
-  return step.hasBodies && step.state === "suspended" ? "waiting" : step.state;
+  return (step.hasBodies || step.label) && step.state === "suspended" ? "waiting" : step.state;
 }
 
 /** The steps of the job that run bodies. @param {{steps: any[]}} job */
@@ -97,6 +97,7 @@ export function joinTree(job, rows, tree) {
   function joinBody(body, above, winner) {
     const name = body.operation ?? body.racer;
     const hasWon = body.racer !== undefined && body.racer === winner;
+    const { label, summary, lost } = body;
     const mark = body.handler ? `${above}catch:` : above;
     const latest = (body.undo ?? body.run).job;
     /** @type {Owner} */
@@ -106,7 +107,7 @@ export function joinTree(job, rows, tree) {
       place: (step, index) => ({ id: mark + body.step_paths[index], path: body.step_paths[index],
         inHandler: body.handler, inBody: { job: latest, step }, compensates: body.compensation,
         timed_out: body.timed_out,
-        ...(latest.steps.length === 1 && { operation: name, hasWon }) }) };
+        ...(latest.steps.length === 1 && { operation: name, hasWon, label, summary, lost }) }) };
     return { ...body, id: `${mark}${body.path}/body`, state: latest.state, operation: name,
       hasWon, steps: joinSteps(latest.steps, owner, mark) };
   }

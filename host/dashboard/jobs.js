@@ -10,7 +10,7 @@ import { stateMark } from "./marks.js";
 import {
   allTenantsLink, dataTable, emptyNote, PAGE_ROWS, pageLinks, tenantColumn, Ticks,
 } from "./tables.js";
-import { clamped, errorLine, shortPath } from "./texts.js";
+import { clamped, errorLine, shortPath, summaryLine } from "./texts.js";
 import { distance, moment, span } from "./times.js";
 
 function duration(job) {
@@ -24,14 +24,16 @@ function submitTime({ created_at: time }) {
 }
 
 export function jobNameLink(job) {
-  return make("a", { href: ofTenant(job.tenant, `/jobs/${job.id}`) }, job.name || job.id);
+  return make("a", { href: ofTenant(job.tenant, `/jobs/${job.id}`) }, job.name || job.id,
+    job.instance && [" ", make("b", {}, job.instance)]);
 }
 
 /** Its error, or else what it waits for. */
 export function jobReason({ error, waits_for: sentence, waits_code: code, needs }) {
   if (error) {
-    return clamped(error.step &&
-      make("span", { class: "quiet", title: error.step }, `${shortPath(error.step)} `),
+    const place = error.place ?? error.step;
+    return clamped(place &&
+      make("span", { class: "quiet", title: error.step }, `${shortPath(place)} `),
     errorLine(error), error.truncated && "…");
   }
   return sentence && clamped(knows(`waits.${code}`)
@@ -46,11 +48,21 @@ function rerunMark({ tenant, rerun }) {
       say("list.rerun", { state: word("state", rerun.state) })));
 }
 
-/** @param {{tenant: string, name: string, tags?: Object<string, string>}} job */
-function tagLinks({ tenant, name, tags = {} }) {
-  return clamped(Object.entries(tags).map((pair) => pair.join("="))
-    .filter((tag) => tag !== `workflow=${name}`)
-    .map((tag) => [make("a", { href: ofTenant(tenant, "/jobs", { tag }) }, tag), " "]));
+/**
+ * Returns what tells a job from others of its name, without the tags that only repeat that name.
+ * @param {{tenant: string, name: string, key: ?string, generated_key?: boolean, instance?: ?string,
+ *   summary?: Record<string, unknown>, tags?: Object<string, string>}} job
+ */
+function particulars({ tenant, name, key, generated_key: isGenerated, instance, summary, tags }) {
+  const values = summaryLine(summary);
+  const links = Object.entries(tags ?? {}).map((pair) => pair.join("="))
+    .filter((tag) => ![`workflow=${name}`, `queue=${name}`, `instance=${instance}`].includes(tag))
+    .map((tag) =>
+      [make("a", { class: "spare", href: ofTenant(tenant, "/jobs", { tag }) }, tag), " "]);
+  const ownKey = key && !isGenerated &&
+    [make("span", { class: "quiet" }, say("job.key")), ` ${key} `];
+  return [values.length > 0 && clamped(values),
+    (ownKey || links.length > 0) && clamped(ownKey || null, links)].filter(Boolean);
 }
 
 export function jobsTable(rows, filter, ticks) {
@@ -61,8 +73,8 @@ export function jobsTable(rows, filter, ticks) {
       job.body && make("small", { class: "quiet" }, ` ${say("list.body")}`)),
     job.name && make("div", { class: "id quiet nowrap spare" }, job.id)]],
     tenantColumn("/jobs", filter),
-    rows.some((job) => job.key) && ["key", "key", (job) => job.key && clamped(job.key)],
-    rows.some((job) => job.tags) && ["tags", "key spare", tagLinks], ["why", "wide", jobReason],
+    rows.some((job) => particulars(job).length > 0) && ["arguments", "arguments", particulars],
+    ["why", "wide", jobReason],
     ["took", "when", duration], ["submitted", "when", submitTime]] });
 }
 
@@ -87,8 +99,8 @@ export function jobs(page) {
   const ticks = new Ticks(page, (job) => job.id);
   const load = async () => {
     const [found, count] = await Promise.all([
-      readChosen("/v1/jobs",
-        { ...apiFilter(filter), before: query.get("before"), limit: PAGE_ROWS, with_tags: true }),
+      readChosen("/v1/jobs", { ...apiFilter(filter), before: query.get("before"), limit: PAGE_ROWS,
+        with_tags: true, with_summary: true }),
       readCount(filter)]);
     return { ...found, count, isWhole: found.next === null && !query.has("before") };
   };

@@ -19,6 +19,7 @@ import { sagas } from "./sagas.js";
 import { schedules } from "./schedules.js";
 import { search } from "./search.js";
 import { limits, queues } from "./semaphores.js";
+import { stepTypes } from "./step_types.js";
 import { subscriptions } from "./subscriptions.js";
 import { tokens } from "./tokens.js";
 import { webhooks } from "./webhooks.js";
@@ -46,6 +47,7 @@ const GROUPS = [
       needsOneTenant: always }]],
   ["definitions", [
     { path: "/workflows", word: "workflows", view: workflows, needsOneTenant: always },
+    { path: "/step-types", word: "step_types", view: stepTypes, needsOneTenant: always },
     { path: "/schedules", word: "schedules", view: schedules, needsOneTenant: always },
     { path: "/webhooks", word: "webhooks", view: webhooks, needsOneTenant: always },
     { path: "/queues", word: "queues", view: queues, needsOneTenant: always },

@@ -1,8 +1,7 @@
 // The first page: what needs attention, jobs over time, their failures, and what the calls do.
 
 import {
-  address, ALL_TENANTS, hasAllTenants, ofTenant, read, readChosen, readTenants, showsAllTenants,
-  tenant,
+  address, hasAllTenants, ofTenant, read, readChosen, readTenants, showsAllTenants, tenant,
 } from "./access.js";
 import { mayManageLimits } from "./definitions.js";
 import { findingCell } from "./doctor.js";
@@ -12,9 +11,9 @@ import { historySection, RANGES } from "./history.js";
 import { hostLink } from "./hosts.js";
 import { stateChips } from "./job_filter.js";
 import { number, say, word } from "./language.js";
-import { OPEN_STATES, shape } from "./marks.js";
+import { shape } from "./marks.js";
 import { isHourOld, note, noteHour, rates } from "./rates.js";
-import { folded } from "./texts.js";
+import { folded, stepTypeLink } from "./texts.js";
 import { bytes, distance, moment, span } from "./times.js";
 
 /** A session that is limited to some tenants cannot read the status, which lists these. */
@@ -51,8 +50,9 @@ async function readNeeds() {
   const tenants = await readTenants();
   if (sumOf(tenants, "attention") === 0) return { tenants };
   const [{ jobs }, groups] = await Promise.all([
-    readChosen("/v1/jobs", { attention: true, body: false, limit: 50 }),
-    readChosen("/v1/jobs:failures", { attention: true, body: false, quick: true, limit: 10 })]);
+    readChosen("/v1/jobs", { attention: true, body: false, with_summary: true, limit: 50 }),
+    readChosen("/v1/jobs:failures",
+      { attention: true, body: false, by_class: true, quick: true, limit: 10 })]);
   return { tenants, jobs, groups };
 }
 
@@ -65,7 +65,7 @@ async function readHistory(range) {
 async function load(range) {
   const [count, retrying, ...parts] = await Promise.all([
     readChosen("/v1/jobs:count", { body: false, quick: true }),
-    readChosen("/v1/jobs:failures", { retrying: true, quick: true, limit: 10 }),
+    readChosen("/v1/jobs:failures", { retrying: true, by_class: true, quick: true, limit: 10 }),
     readNeeds(), readDaemon(), readHistory(range)]);
   return Object.assign({ count, retrying }, ...parts);
 }
@@ -129,24 +129,19 @@ function problem({ kind: code, severity, message: fact, remedy, values }) {
       say(n > 1 ? "need.problem_jobs" : "need.problem_job", { n })));
 }
 
-/** Calls are counted for all tenants together. */
-function jobsWithStep(type, tenants) {
-  return ofTenant(tenants.length > 1 ? ALL_TENANTS : tenant(), "/jobs",
-    { step: type, state: [...OPEN_STATES, "failed", "compensated"] });
-}
-
 /**
  * Step types of which half the calls, and at least three, fail: a plain step is retried for ever
  * and parks nothing. A type is left out once none of its jobs is retrying or remains failed.
  */
-function failingTypes({ tenants, retrying, failures }) {
+function failingTypes({ retrying, failures }) {
   const { types, past } = rates();
   const isUnrepaired = ({ type }) => [retrying, failures].some((answer) =>
     answer.more || answer.failures.some((group) => group.step_type === type));
   return types.filter(({ hour }) => hour.failed >= 3 && hour.failed * 2 >= hour.calls)
     .filter(isUnrepaired)
     .map(({ type, hour }) => finding("wait", [
-      make("a", { href: jobsWithStep(type, tenants) }, say("need.failing", { type })), " ",
+      make("a", { href: address("/step-types", { name: type }) }, say("need.failing", { type })),
+      " ",
       make("span", { class: "quiet" }, say("need.failing_calls",
         { n: hour.calls, failed: number(hour.failed), span: span(past) }))]));
 }
@@ -201,15 +196,14 @@ function amount(value) {
   return value === 0 ? make("span", { class: "quiet" }, "0") : number(value);
 }
 
-function rateRow(type, tenants) {
+function rateRow(type) {
   const { hour } = type;
   const share = hour.failed > 0 ? Math.max(Math.round((hour.failed / hour.calls) * 100), 1) : 0;
   const length = (value) => (value === null ? ""
     : make("span", { class: type.isOld && "quiet" }, span(value)));
   const perSecond = type.rate >= 10 ? Math.round(type.rate) : Math.round(type.rate * 100) / 100;
   return make("tr", { "data-id": type.type },
-    make("td", {}, type.type ? make("a", { href: jobsWithStep(type.type, tenants),
-      title: say("rates.jobs") }, type.type) : say("rates.others")),
+    make("td", {}, type.type ? stepTypeLink(type.type) : say("rates.others")),
     make("td", { class: "n" }, amount(hour.calls)),
     make("td", { class: "n spare" }, courseOf(hour.course)),
     make("td", { class: share > 0 ? "n bad" : "n" }, share > 0 ? `${number(share)} %` : ""),
@@ -222,8 +216,9 @@ function rateRow(type, tenants) {
     make("td", { class: "n spare" }, type.memory === null ? "" : bytes(type.memory)));
 }
 
-function calls({ tenants }) {
-  const { types, window, past } = rates();
+/** @param {ReturnType<typeof rates>["types"]} types */
+export function callFigures(types) {
+  const { window, past } = rates();
   const used = types.filter((type) => type.callsEver + type.running + type.waiting > 0)
     .sort((one, other) => other.hour.calls - one.hour.calls || other.callsEver - one.callsEver);
   const head = (key, own = "n") => make("th", { class: own, scope: "col" }, say(`rates.${key}`));
@@ -236,7 +231,7 @@ function calls({ tenants }) {
           head("failed"), head("rate"), head("p50"), head("p99", "n spare"),
           head("waited", "n spare"), head("running"), head("waiting", "n spare"),
           head("memory", "n spare"))),
-        make("tbody", {}, used.map((type) => rateRow(type, tenants)))));
+        make("tbody", {}, used.map(rateRow))));
 }
 
 function facts(status) {
@@ -265,7 +260,7 @@ export function overview({ query, redraw }) {
     load: () => load(range),
     draw: (given) => [make("h1", {}, say("nav.status")), needs(given),
       retryingSection(given.retrying), counts(given),
-      historySection(given.history, range, table), failuresSection(given.failures, given.history),
-      given.status && [calls(given), facts(given.status)]],
+      historySection(given.history, range, table), failuresSection(given.failures),
+      given.status && [callFigures(rates().types), facts(given.status)]],
   };
 }

@@ -18,10 +18,11 @@ constexpr std::string_view rules_of_the_page =
 
 bool is_view(std::string_view path) {
   constexpr auto views = std::to_array<std::string_view>(
-      {"/",       "/jobs",          "/search",      "/messages",  "/dead-letters",
-       "/sagas",  "/subscriptions", "/workflows",   "/schedules", "/queues",
-       "/limits", "/doctor",        "/connections", "/plugins",   "/workers",
-       "/hosts",  "/audit",         "/tokens",      "/webhooks",  "/quotas"});
+      {"/",          "/jobs",          "/search",      "/messages",  "/dead-letters",
+       "/sagas",     "/subscriptions", "/workflows",   "/schedules", "/queues",
+       "/limits",    "/doctor",        "/connections", "/plugins",   "/workers",
+       "/hosts",     "/audit",         "/tokens",      "/webhooks",  "/quotas",
+       "/step-types"});
   if (std::ranges::find(views, path) != views.end()) return true;
   constexpr std::string_view job = "/jobs/";
   return path.size() > job.size() && path.starts_with(job) &&

@@ -5,6 +5,7 @@ import { make } from "./dom.js";
 import { number, say } from "./language.js";
 import { stateMark } from "./marks.js";
 import { note, rates } from "./rates.js";
+import { stepTypeLink } from "./texts.js";
 
 const ORDER = ["refused", "withdrawn", "loaded", "replaced"];
 
@@ -24,7 +25,7 @@ export async function readFunctions() {
 
 /** @param {string} type @param {Set<string>} functions */
 export function typeName(type, functions) {
-  return [make("code", {}, type),
+  return [stepTypeLink(type),
     functions.has(type) && make("span", { class: "quiet" }, ` (${say("function.kind")})`)];
 }
 

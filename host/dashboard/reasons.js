@@ -48,19 +48,43 @@ function sentence(reason, job, step) {
     condition: step?.condition?.if, reason: job.reason ? `（${job.reason}）` : "" }));
 }
 
+/**
+ * A reason about an operation of one step becomes a reason of that step, under the operation's
+ * label. The function's own wait for its operations then adds nothing.
+ */
+function byOperations(reasons, tree) {
+  const bodies = (tree?.steps ?? []).flatMap((step) => step.bodies)
+    .filter(({ label, run }) => label && run.job.steps.length === 1);
+  const told = reasons.map((reason) => {
+    const body = bodies.find(({ run }) => run.job.id === reason.child);
+    const [, message] = reason.message.split(`(job ${reason.child}): `);
+    return body && message ? { ...reason, message, child: undefined, label: body.label,
+      operation: body.run.job.steps[0] } : reason;
+  });
+  return told.filter(({ code, step, child }) => code !== "waiting_for_body" || child ||
+    !told.some((other) => other.label && other.step === step));
+}
+
 /** Each with the step that it is about and the time it holds until. */
-export function reasonsList(why, job) {
-  return make("ul", { class: "why", id: "why" }, why.reasons.map((reason) => {
-    const step = job.steps.find((each) => each.id === reason.step);
+export function reasonsList(why, job, tree) {
+  const reasons = byOperations(why.reasons, tree);
+  return make("ul", { class: "why", id: "why" }, reasons.map((reason) => {
+    const step = reason.operation ?? job.steps.find((each) => each.id === reason.step);
+    if (reason.label && step.type.startsWith("wait.") && step.state === "suspended") {
+      return make("li", {}, say("why.operation_waits"), " ", make("b", {}, reason.label),
+        reason.until && [" (", distance(reason.until), ")"]);
+    }
     const wantsEvent = reason.code === "waiting_for_event" && step?.waits_for;
     return make("li", {}, reason.step &&
-      make("b", { title: reason.path }, shortPath(reason.path ?? reason.step), " "),
+      make("b", { title: reason.path }, reason.label ?? shortPath(reason.path ?? reason.step), " "),
       sentence(reason, job, step), reason.until && [" (", distance(reason.until), ")"],
       gateLink(reason), endOfRetries(reason),
       reason.code === "parked" && !reason.child && step?.error &&
         make("div", { class: "error" }, folded(errorText(step.error))),
       reason.child && [" ", make("a", { href: `/jobs/${reason.child}` }, say("flow.open"))],
       wantsEvent && make("code", { class: "typed" }, stepCommand("event", job, step).line({})));
-  }), why.holder && make("li", { id: "holder", class: "quiet" }, say("hosts.holder"), " ",
+  }), why.part_of && make("li", { id: "part-of" }, say("job.part_of"), " ",
+    make("a", { href: `/jobs/${why.part_of}` }, say("flow.open"))),
+  why.holder && make("li", { id: "holder", class: "quiet" }, say("hosts.holder"), " ",
     hostLink(why.holder)));
 }

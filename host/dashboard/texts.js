@@ -1,16 +1,34 @@
 // Errors and other texts of any length, in a bounded space.
 
+import { address } from "./access.js";
 import { make } from "./dom.js";
+import { jsonText } from "./exact_json.js";
 import { say } from "./language.js";
 
-/** @typedef {{code: string, message?: string}} Failure */
+/** @typedef {{code: string, message?: string, class?: string}} Failure */
 
 const UNFOLDED_MAX = 240; // characters
 const SUMMARY_LENGTH = 160;
 
-/** @param {?Failure} [error] */
+const CLASS_PREFIX = "exception:";
+
+/**
+ * Returns the code as a filter takes it, with the class of an exception (R14).
+ * @param {{code: ?string, class?: string}} error
+ */
+export function codeOf(error) {
+  return error.class ? CLASS_PREFIX + error.class : error.code;
+}
+
+/** Of such a code, people need only the class. @param {string} code */
+export function codeText(code) {
+  return code.startsWith(CLASS_PREFIX) ? code.slice(CLASS_PREFIX.length) : code;
+}
+
+/** The message of an exception begins with its class. @param {?Failure} [error] */
 export function errorText(error) {
   if (!error) return "";
+  if (error.code === "exception" && error.message) return error.message;
   const saysMore = error.message && error.message !== error.code;
   return saysMore ? `${error.code}: ${error.message}` : error.code;
 }
@@ -32,8 +50,24 @@ export function clamped(...content) {
 
 /** @param {?Failure} [error] */
 export function errorLine(error) {
+  if (error?.class) {
+    return [make("code", { class: "code" }, error.class), error.message?.slice(error.class.length)];
+  }
+  if (error?.code === "exception") return errorText(error);
   return error && [error.code && make("code", { class: "code" }, error.code), " ",
     error.message !== error.code && error.message];
+}
+
+/** Shows the `summary` of a job or an operation. @param {Record<string, unknown>} [summary] */
+export function summaryLine(summary = {}) {
+  return Object.entries(summary).map(([name, value]) => [" ", make("span", { class: "argument" },
+    make("span", { class: "quiet" }, `${name}=`),
+    typeof value === "string" ? value : jsonText(value))]);
+}
+
+/** @param {string} type */
+export function stepTypeLink(type) {
+  return make("a", { href: address("/step-types", { name: type }) }, make("code", {}, type));
 }
 
 /**

@@ -1,4 +1,4 @@
-// When the calls of a job ran: a bar for each, on one linear scale for all steps.
+// When the calls of a job ran: a bar for each, on one scale for all steps.
 
 import { draw, make } from "./dom.js";
 import { say, word } from "./language.js";
@@ -7,10 +7,6 @@ import { span, spanOf } from "./times.js";
 const GOOD = ["succeeded", "suspended", "no_effect"];
 const NEUTRAL = ["cancelled", "interrupted", "not_started", "lost"];
 const WAITS = ["retrying", "suspended", "parked"];
-const TICKS_MAX = 5;
-const TICK_LENGTHS = [[1, 1, 2, 5, 10, 20, 50, 100, 200, 500], [1000, 1, 2, 5, 10, 15, 30],
-  [60_000, 1, 2, 5, 10, 15, 30], [3_600_000, 1, 2, 3, 6, 12], [86_400_000, 1, 2, 5, 10, 30, 100]]
-  .flatMap(([unit, ...counts]) => counts.map((count) => count * unit));
 
 /** By step, from the rows of the journal: [{call, phase, from, to, outcome, error, worker}]. */
 export function callsIn(rows) {
@@ -34,25 +30,6 @@ export function callsIn(rows) {
     }
   }
   return calls;
-}
-
-/**
- * From the submit to the job's end or to now; with `isZoomed`, from the first call to the last.
- * `at(time)` is 0 to 100, and `ticks` are milliseconds after `begin`.
- */
-export function scaleOf(job, calls, isZoomed) {
-  const all = [...calls.values()].flat().filter((call) => !call.isExtent);
-  const zooms = isZoomed && all.length > 0;
-  const now = job.settled_at ? Date.parse(job.settled_at) : Date.now();
-  const begin = all.reduce((first, call) => Math.min(first, call.from),
-    zooms ? Infinity : Date.parse(job.created_at));
-  const end = all.reduce((last, call) => Math.max(last, call.to ?? now),
-    Math.max(zooms ? 0 : now, begin + 1));
-  const length = end - begin;
-  const apart = TICK_LENGTHS.find((each) => length / each <= TICKS_MAX) ?? length / TICKS_MAX;
-  const ticks = Array.from({ length: Math.ceil(length / apart) }, (_, place) => place * apart);
-  return { at: (time) => ((time - begin) / length) * 100, begin, end, now, length, ticks,
-    zooms };
 }
 
 export function toneOfCall(call) {
@@ -117,20 +94,24 @@ export function barsPicture(steps, calls, scale) {
   extents, steps.map((step) => waitsOf(step, calls.get(step.id) ?? [], scale)), bars);
 }
 
-/** From the first call's start to the last call's end; empty if nothing was called. */
+/** From the first call to the end of the last or of its wait; empty if nothing was called. */
 export function lengthOf(steps, calls, scale) {
   const own = steps.flatMap((step) => calls.get(step.id) ?? []);
   if (own.length === 0) return "";
-  const length = own.reduce((last, call) => Math.max(last, call.to ?? scale.now), 0) -
+  const least = steps.some((step) => step.shownState === "waiting") ? scale.now : 0;
+  const length = own.reduce((last, call) => Math.max(last, call.to ?? scale.now), least) -
     own.reduce((first, call) => Math.min(first, call.from), Infinity);
   return length < 1 ? `< 1 ${say("unit.ms")}` : span(length);
 }
 
 export function axisPicture(scale) {
-  const labels = scale.ticks.filter((tick) => tick < scale.length * 0.9).map((tick) =>
+  const labels = scale.ticks.filter((tick) => scale.at(scale.begin + tick) < 90).map((tick) =>
     draw("text", { x: percent(scale.at(scale.begin + tick)), dx: 4, y: 16 },
       tick === 0 ? "0" : span(tick)));
-  return draw("svg", { class: "bars axis", "aria-hidden": "true" }, gridOf(scale), labels);
+  const cuts = scale.shortened.map(({ from, to }) => draw("rect", { class: "shortened", y: 20,
+    height: 4, x: percent(scale.at(from)), width: percent(scale.at(to) - scale.at(from)) },
+  draw("title", {}, span(to - from))));
+  return draw("svg", { class: "bars axis", "aria-hidden": "true" }, gridOf(scale), cuts, labels);
 }
 
 export function timelineLegend(scale, hasBodies) {
@@ -138,10 +119,14 @@ export function timelineLegend(scale, hasBodies) {
     draw("svg", { class: "swatch", "aria-hidden": "true" }, mark), say(`legend.${key}`));
   const bar = (key, style) =>
     entry(key, draw("rect", { class: `call ${style}`, x: 1, y: 1, width: 12, height: 8 }));
+  const isLinear = scale.shortened.length === 0;
+  const whole = scale.zooms ? "legend.of_calls" : "legend.of_job";
   return make("p", { class: "legend" }, bar("good", "good"), bar("bad", "bad"),
     bar("busy", "busy"), bar("quiet", "quiet"), bar("compensate", "good compensate"),
     entry("pause", draw("line", { class: "pause", x1: 0, x2: 14, y1: 5, y2: 5 })),
     hasBodies && entry("extent", draw("rect", { class: "extent", width: 14, height: 10 })),
+    !isLinear && entry("shortened",
+      draw("rect", { class: "shortened", y: 3, width: 14, height: 4 })),
     make("span", { class: "scale" },
-      say(scale.zooms ? "legend.of_calls" : "legend.of_job", { span: span(scale.length) })));
+      say(isLinear ? whole : "legend.in_all", { span: span(scale.length) })));
 }

@@ -1,8 +1,9 @@
 // Asks before anything is changed: what will happen, why, and how the same is typed. However often
 // it is confirmed, the request keeps one id and has its effect once.
 
-import { hasRole } from "./access.js";
-import { inOrder, make } from "./dom.js";
+import { address, hasRole, read } from "./access.js";
+import { causesOf, causesTable } from "./causes.js";
+import { fit, inOrder, make } from "./dom.js";
 import {
   definitionCommand, eachCommand, jobCommand, letterCommand, manyCommand, replayAllCommand,
   replayEachCommand, stepCommand,
@@ -15,7 +16,7 @@ export function verbButton(words, verb, obstacle, act) {
   const role = ["event", "check", "submit"].includes(verb) ? "submit" : "operate";
   const against = hasRole(role) ? obstacle : "no.role";
   return make("button", { "data-id": verb, disabled: against !== null,
-    title: against && (against.refusal ?? say(against)), onclick: act }, say(`${words}.${verb}`));
+    title: against && say(against), onclick: act }, say(`${words}.${verb}`));
 }
 
 function freshId() {
@@ -71,7 +72,8 @@ function faultText(fault) {
 /**
  * `asked`: {title, does, fields, choices, command, outcome, unsure}. `outcome(answer)` tells what
  * is to be read, or nothing where the page itself shows it. `unsure` is for a request that is not
- * safe to repeat. `reword(values)` gives `title` and `does` where they depend on the fields.
+ * safe to repeat. `reword(values)` gives `title`, `does` and `details` where they depend on the
+ * fields. `details` are elements that show what the action reaches.
  */
 export function ask(asked) {
   const id = asked.id ?? freshId();
@@ -80,6 +82,7 @@ export function ask(asked) {
   const confirm = make("button", { class: "confirm", type: "submit" }, asked.title);
   const heading = make("h2", {}, asked.title);
   const does = make("p", {}, asked.does);
+  const details = make("div", {}, asked.details);
   const fields = make("fieldset", {}, asked.fields.map((each) => field(each, asked.choices)));
   const dialog = make("dialog", {});
   const values = () => Object.fromEntries(
@@ -93,6 +96,7 @@ export function ask(asked) {
     heading.textContent = inOrder(words.title);
     confirm.textContent = inOrder(words.title);
     does.textContent = inOrder(words.does ?? "");
+    if (words.details) fit(details, make("div", {}, words.details));
   };
   const end = (text) => {
     fields.remove();
@@ -121,13 +125,14 @@ export function ask(asked) {
   };
   const close = make("button", { type: "button", onclick: () => dialog.close() },
     say("dialog.close"));
-  dialog.append(make("form", { onsubmit: submit, oninput: retype }, heading, does, fields,
+  dialog.append(make("form", { onsubmit: submit, oninput: retype }, heading, does, details, fields,
     make("p", { class: "same" }, say("dialog.same")), typed, told,
     make("div", { class: "verbs" }, confirm, close)));
   dialog.addEventListener("close", () => dialog.remove());
   document.body.append(dialog);
   retype();
   dialog.showModal();
+  (fields.querySelector("[name]") ?? confirm).focus(); // The details may begin with a link.
 }
 
 /** Goes to the job that was made; else what is shown is looked at anew. */
@@ -154,7 +159,18 @@ function acceptField(verb, steps) {
   return verb === "retry" && steps?.some(hasChange) ? ["accept_arguments"] : [];
 }
 
-export function askAboutJob(verb, job, page) {
+/** Names the standing effects that a rerun would repeat (R17). */
+async function repeatedEffects(job, query) {
+  const { repeats = [], repeats_more: hasMore } =
+    await read(address(`/v1/jobs/${job.id}/rerun-plan`, { ...query, with_repeats: true }));
+  const mayResume = job.reruns.resume && !job.reruns.resume.refusal;
+  return (repeats.length > 0 || hasMore) && make("div", { id: "repeats" },
+    make("p", { class: "warning" }, say("rerun.repeats")),
+    make("ul", {}, [...repeats, hasMore && "…"].map((each) => each && make("li", {}, each))),
+    mayResume && make("p", {}, say("rerun.or_resume")));
+}
+
+export async function askAboutJob(verb, job, page) {
   const mayUseLatest = verb === "rerun" && job.workflow && job.origin?.kind !== "undo" &&
     job.steps.at(-1)?.id !== "transaction";
   const fields = [...(mayUseLatest ? ["latest"] : []),
@@ -165,12 +181,14 @@ export function askAboutJob(verb, job, page) {
     return "";
   };
   ask({ title: say(`verb.${verb}`), does: say(`does.${verb}`), fields, outcome,
+    details: verb === "rerun" && await repeatedEffects(job, { whole: true }),
     command: jobCommand(verb, job) });
 }
 
-export function askAboutStep(verb, job, step, page, name = step.id) {
+export async function askAboutStep(verb, job, step, page, name = step.id) {
   ask({ title: `${say(`step_verb.${verb}`)}: ${name}`, does: say(`step_does.${verb}`),
     fields: [...acceptField(verb, [step]), ...STEP_VERBS[verb].fields], outcome: after(page),
+    details: verb === "rerun" && await repeatedEffects(job, { from: step.id }),
     choices: step.phase === "compensate" ? ["undone"] : ["done", "none"],
     command: stepCommand(verb, job, step) });
 }
@@ -233,10 +251,12 @@ function bulkWords(kind, verb, n) {
 /**
  * The words for the jobs or letters that a request without `expect` has counted.
  * @param {string} kind @param {string} verb
- * @param {{matched: number, left_out?: Object<string, number>}} count @param {object} filter
+ * @param {{matched: number, left_out?: Object<string, number>, causes?: any[]}} count
+ * @param {object} filter
  */
-function countedWords(kind, verb, { matched, left_out: leftOut = {} }, filter) {
-  const words = bulkWords(kind, verb, matched);
+function countedWords(kind, verb, { matched, left_out: leftOut = {}, causes = [] }, filter) {
+  const words = { ...bulkWords(kind, verb, matched),
+    details: causesTable(causes, matched, filter) };
   const notes = ["bodies", "already_rerun"].filter((why) => leftOut[why] > 0)
     .map((why) => say(`many.${why}`, { n: leftOut[why] }));
   if (matched === 0) return { ...words, does: [...notes, say("many.nothing")].join(" ") };
@@ -262,8 +282,8 @@ export async function askAboutMany(kind, verb, filter, ticks) {
     const commandOf = kind === "letters" ? letterCommand : jobCommand;
     const each = verb === "replay" ? replayEachCommand(ticks.rows)
       : eachCommand(ticks.rows.map((row) => commandOf(verb, row)));
-    ask(withCancelled({ ...bulkWords(kind, verb, ticks.rows.length), outcome, command: each },
-      each.skipped));
+    ask(withCancelled({ ...bulkWords(kind, verb, ticks.rows.length), outcome, command: each,
+      details: kind === "jobs" && causesTable(causesOf(ticks.rows), 0) }, each.skipped));
     return;
   }
   const id = freshId();

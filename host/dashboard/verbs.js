@@ -6,6 +6,7 @@ import { OPEN_STATES, SETTLED_STATES } from "./marks.js";
 const WAITS = ["retrying", "suspended", "parked"];
 const UNDER_WAY = ["ready", "running", "stopping", ...WAITS];
 const IN_CALL = ["running", "stopping"];
+const CALM_REASONS = ["waiting_for_body", "waiting_for_event", "suspended", "running", "ready"];
 
 export function isSettled(job) {
   return SETTLED_STATES.includes(job.state);
@@ -21,97 +22,82 @@ function isDelayed(job) {
   return new Date(job.run_at) > Date.now() && job.steps.every((step) => step.calls === 0);
 }
 
-/** The first reason that holds against it, by its key among the words; null: nothing does. */
-function against(...reasons) {
-  return reasons.find(([holds]) => holds)?.[1] ?? null;
+/** A retry of a job reaches the troubled steps in its bodies, but ends none of their waits. */
+function awaitsRetry(job, step) {
+  if (!step.workflow_function || step.state !== "suspended") return WAITS.includes(step.state);
+  return job.reasons.some(({ code }) => !CALM_REASONS.includes(code));
+}
+
+/** Whether the job can still be rolled back. */
+function mayRollBack(job) {
+  return !job.past_pivot && !job.settles_as;
+}
+
+/** Whether a new job can be made from this one. */
+function mayDerive(job) {
+  return isSettled(job) && !isInstance(job) && !job.imported_at;
 }
 
 /**
- * By name: `fields` are what the request has beside its id (with a `!` it is needed), and
- * `obstacle(job, step)` tells what keeps it from being asked: a key among the words, or a plan with
- * the daemon's `refusal`.
+ * By name: `fields` are what the request has beside its id (with a `!` it is needed), and a verb is
+ * offered only if `applies(job, step)`.
  */
 export const JOB_VERBS = {
   retry: {
     fields: ["reason"],
-    obstacle: (job) => against([isSettled(job), "no.settled"],
-      [!isDelayed(job) && !job.quarantine && !job.steps.some((step) => WAITS.includes(step.state)),
-        "no.nothing_waits"]),
+    applies: (job) => !isSettled(job) &&
+      (isDelayed(job) || job.quarantine || job.steps.some((step) => awaitsRetry(job, step))),
   },
-  pause: {
-    fields: ["reason"],
-    obstacle: (job) => against([isSettled(job), "no.settled"],
-      [job.state === "paused", "no.paused"]),
-  },
-  resume: {
-    fields: ["reason"],
-    obstacle: (job) => against([job.state !== "paused", "no.not_paused"]),
-  },
+  pause: { fields: ["reason"], applies: (job) => !isSettled(job) && job.state !== "paused" },
+  resume: { fields: ["reason"], applies: (job) => job.state === "paused" },
   cancel: {
     fields: ["reason"],
-    obstacle: (job) => against([isSettled(job), "no.settled"], [job.past_pivot, "no.past_pivot"],
-      [job.settles_as, "no.in_finally"], [job.state === "compensating", "no.turned_back"]),
+    applies: (job) => !isSettled(job) && mayRollBack(job) && job.state !== "compensating",
   },
-  priority: {
-    fields: ["priority!", "reason"],
-    obstacle: (job) => against([isSettled(job), "no.settled"]),
-  },
+  priority: { fields: ["priority!", "reason"], applies: (job) => !isSettled(job) },
   reschedule: {
     fields: ["run_at!", "reason"],
-    obstacle: (job) => against([isSettled(job), "no.settled"], [!isDelayed(job), "no.not_delayed"]),
+    applies: (job) => !isSettled(job) && isDelayed(job),
   },
-  rerun: {
-    fields: ["reason"],
-    obstacle: (job) => against([isInstance(job), "no.instance"], [!isSettled(job), "no.open"],
-      [job.imported_at, "no.imported"], [job.reruns.whole?.refusal, job.reruns.whole]),
-  },
+  rerun: { fields: ["reason"], applies: (job) => mayDerive(job) && !job.reruns.whole?.refusal },
   undo: {
     fields: ["reason"],
-    obstacle: (job) => against([isInstance(job), "no.instance"],
-      [job.state !== "succeeded", "no.not_succeeded"],
-      [job.undo?.state === "compensated", "no.undone"], [job.imported_at, "no.imported"]),
+    applies: (job) =>
+      mayDerive(job) && job.state === "succeeded" && job.undo?.state !== "compensated",
   },
-  delete: { fields: [], obstacle: (job) => against([!isSettled(job), "no.open"]) },
+  delete: { fields: [], applies: isSettled },
 };
 
 /** Of a job that waits for its transaction; others do not show them. */
 export const PREPARED_VERBS = {
-  check: { fields: [], obstacle: () => null },
-  submit: { fields: ["output"], obstacle: () => null },
+  check: { fields: [], applies: () => true },
+  submit: { fields: ["output"], applies: () => true },
 };
 
 export const STEP_VERBS = {
-  retry: {
-    fields: ["reason"],
-    obstacle: (job, step) => against([!WAITS.includes(step.state), "no.step_waits_not"]),
-  },
+  retry: { fields: ["reason"], applies: (job, step) => WAITS.includes(step.state) },
   skip: {
     fields: ["reason!", "output"],
-    obstacle: (job, step) => against([isInstance(job), "no.instance"],
-      [IN_CALL.includes(step.state), "no.in_call"],
-      [!UNDER_WAY.includes(step.state), "no.step_not_under_way"]),
+    applies: (job, step) =>
+      !isInstance(job) && UNDER_WAY.includes(step.state) && !IN_CALL.includes(step.state),
   },
   resolve: {
     fields: ["truth!", "reason!", "output"],
-    obstacle: (job, step) => against([isInstance(job), "no.instance"],
-      [step.state !== "parked", "no.step_not_parked"]),
+    applies: (job, step) => !isInstance(job) && step.state === "parked",
   },
   abandon: {
     fields: ["reason!"],
-    obstacle: (job, step) => against([!UNDER_WAY.includes(step.state), "no.step_not_under_way"],
-      [job.past_pivot, "no.past_pivot"], [job.settles_as, "no.in_finally"],
-      [step.phase === "compensate" && step.state === "parked", "no.given_up"]),
+    applies: (job, step) => UNDER_WAY.includes(step.state) && mayRollBack(job) &&
+      !(step.phase === "compensate" && step.state === "parked"),
   },
   event: {
     fields: ["event"],
-    obstacle: (job, step) =>
-      against([step.state !== "suspended" || !step.waits_for, "no.waits_for_no_event"]),
+    applies: (job, step) => step.state === "suspended" && Boolean(step.waits_for),
   },
   rerun: {
     fields: ["reason"],
-    obstacle: (job, step) => against([isInstance(job), "no.instance"], [!isSettled(job), "no.open"],
-      [job.imported_at, "no.imported"],
-      [job.reruns.step === step.id && job.reruns.from.refusal, job.reruns.from]),
+    applies: (job, step) =>
+      mayDerive(job) && !(job.reruns.step === step.id && job.reruns.from.refusal),
   },
 };
 

@@ -1,23 +1,24 @@
 // Workflows: the list, and one version with its definition and a form that starts it.
 
-import { address, change, hasRole, read, Refused } from "./access.js";
+import { address, read } from "./access.js";
+import { line } from "./commands.js";
 import { make } from "./dom.js";
-import { jsonText, verbatim } from "./exact_json.js";
+import { jsonText } from "./exact_json.js";
 import { stateChips } from "./job_filter.js";
 import { jobsTable } from "./jobs.js";
 import { number, say } from "./language.js";
+import { StartForm } from "./start_form.js";
 import { emptyNote } from "./tables.js";
 import { distance } from "./times.js";
 import { workflowGraph } from "./workflow_graph.js";
 
 /**
  * @typedef {{name: string, version: number, description: ?string, applied_at: string}} WorkflowLine
- * @typedef {{required?: string[]}} ArgumentsSchema
+ * @typedef {import("./start_form.js").ArgumentsSchema} ArgumentsSchema
  * @typedef {WorkflowLine & {versions: {version: number}[],
  *   definition: {args_schema?: ArgumentsSchema, finally?: import("./workflow_graph.js").Part,
  *   steps: import("./workflow_graph.js").SourceStep[]}}} Workflow
  * @typedef {{jobs: object[], count: import("./job_filter.js").Count}} Runs
- * @typedef {{key: string, error: string}} StartForm The key makes a second click start no new job.
  * @typedef {{query: URLSearchParams, go: (path: string) => void, redraw: () => void}} ViewContext
  */
 
@@ -30,48 +31,14 @@ function workflowLink(name, text) {
 function workflowList(all) {
   if (all.length === 0) return emptyNote(say("workflow.none"));
   /** @param {WorkflowLine} each */
-  const line = (each) => make("tr", { class: "row", "data-id": each.name },
+  const row = (each) => make("tr", { class: "row", "data-id": each.name },
     make("td", {}, workflowLink(each.name, each.name)), make("td", {}, String(each.version)),
     make("td", { class: "wide" }, each.description),
     make("td", { class: "when" }, distance(each.applied_at)));
   return make("table", { class: "list" },
     make("thead", {}, make("tr", {}, ["name", "latest", "description", "applied"].map((column) =>
       make("th", { scope: "col" }, say(`workflow.${column}`))))),
-    make("tbody", {}, all.map(line)));
-}
-
-/** @param {ArgumentsSchema} [schema] */
-function argumentsToFill(schema) {
-  return jsonText(Object.fromEntries((schema?.required ?? []).map((name) => [name, null])), 2);
-}
-
-function newJobKey() {
-  return `dashboard-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`;
-}
-
-/** @param {Workflow} workflow @param {StartForm} form @param {ViewContext} context */
-function startForm(workflow, form, { go, redraw }) {
-  /** @param {Event & {target: {elements: {args: HTMLTextAreaElement}}}} event */
-  const start = async (event) => {
-    event.preventDefault();
-    try {
-      const args = verbatim(event.target.elements.args.value);
-      const job = await change("POST", "/v1/jobs",
-        { workflow: `${workflow.name}@${workflow.version}`, args, key: form.key });
-      go(`/jobs/${job.id}`);
-    } catch (fault) {
-      if (!(fault instanceof Refused || fault instanceof SyntaxError)) throw fault;
-      form.error = fault.message;
-      redraw();
-    }
-  };
-  return make("form", { id: "start", onsubmit: start }, make("h2", {}, say("workflow.start")),
-    make("fieldset", { disabled: !hasRole("submit") },
-      make("label", {}, say("workflow.args"),
-        make("textarea", { name: "args", class: "typed", rows: 6, spellcheck: "false" },
-          argumentsToFill(workflow.definition.args_schema))),
-      make("p", { class: "bad", role: "alert", hidden: !form.error }, form.error),
-      make("button", {}, say("workflow.start"))));
+    make("tbody", {}, all.map(row)));
 }
 
 /** A workflow that another one calls runs as a body, so bodies count. @param {string} name */
@@ -83,7 +50,7 @@ function runsOf(name) {
 async function withRuns(workflow) {
   const filter = runsOf(workflow.name);
   const [{ jobs }, count] = await Promise.all([
-    read(address("/v1/jobs", { ...filter, limit: 5, with_tags: true })),
+    read(address("/v1/jobs", { ...filter, limit: 5, with_tags: true, with_summary: true })),
     read(address("/v1/jobs:count", { ...filter, since: "24h", quick: true }))]);
   return { ...workflow, jobs, count };
 }
@@ -102,22 +69,24 @@ function runsSection({ name, jobs, count }) {
       : [stateChips(filter, count), jobsTable(jobs, filter)]);
 }
 
-/** @param {Workflow & Runs} workflow @param {StartForm} form @param {ViewContext} context */
-function workflowPage(workflow, form, context) {
+/** @param {Workflow & Runs} workflow @param {StartForm} form */
+function workflowPage(workflow, form) {
   /** @param {{version: number}} each */
   const version = (each) => [" ", each.version === workflow.version
     ? make("b", {}, String(each.version))
     : workflowLink(`${workflow.name}@${each.version}`, String(each.version))];
   const { steps } = workflow.definition;
   const jobs = address("/jobs", { workflow: workflow.name, body: "any" });
-  return [make("h1", {}, `${workflow.name}@${workflow.version}`),
+  const chosen = `${workflow.name}@${workflow.version}`;
+  return [make("h1", {}, chosen),
     workflow.description && make("p", {}, workflow.description),
     make("p", { id: "versions" }, say("workflow.versions"), workflow.versions.map(version), " · ",
       make("a", { href: jobs }, say("nav.jobs"))),
     runsSection(workflow),
     make("section", { id: "graph" }, make("h2", {}, say("job.steps", { n: steps.length })),
       workflowGraph(steps, workflow.definition.finally)),
-    startForm(workflow, form, context),
+    form.draw(workflow.definition.args_schema, (args) => ({ workflow: chosen, args }),
+      line(["job", "submit"], { "--workflow": chosen, "--args": "JSON" })),
     make("details", { id: "definition" }, make("summary", {}, say("workflow.source")),
       make("pre", {}, jsonText(workflow.definition, 2)))];
 }
@@ -125,7 +94,7 @@ function workflowPage(workflow, form, context) {
 /** @param {ViewContext} context */
 export function workflows(context) {
   const name = context.query.get("name");
-  const form = { key: newJobKey(), error: "" };
+  const form = new StartForm(context);
   /** @type {?Workflow} The version must not change while its arguments are being typed. */
   let shown = null;
   const load = async () => {
@@ -138,7 +107,7 @@ export function workflows(context) {
     every: () => 5000,
     load,
     /** @param {Workflow & Runs & {workflows: WorkflowLine[]}} given */
-    draw: (given) => (name ? workflowPage(given, form, context)
+    draw: (given) => (name ? workflowPage(given, form)
       : [make("h1", {}, say("nav.workflows")), workflowList(given.workflows)]),
   };
 }

@@ -255,6 +255,7 @@ def choose_action(page, verb):
 
 def confirm(page, **fields):
     """Fills in what a verb asks for and confirms it, more than once."""
+    page.wait("document.querySelector('dialog')")
     for name, text in fields.items():
         page.write(f"dialog #field-{name}", text)
     page.value("""(() => {

@@ -39,9 +39,11 @@ def _(daemon):
         page = Page(browser)
         page.open(at(daemon, f"/jobs/{shop.job}"))
         page.wait_for_text("[data-id='order[3].order[3]']", "box#4")
+        page.click("#steps button", "1 wait that lost a race")
+        page.wait_for_text("[data-id='order[1]']", "cancelled")
         require(count("#steps .row.inner") == 19, page.text("#steps"))
         require_in("no longer fits its history", page.text("#why"))
-        require_in(["sleep#1 order[1]", "cancelled"], page.text("[data-id='order[1]']"))
+        require_in(["sleep#1", "lost the race"], page.text("[data-id='order[1]']"))
         require_in(["workflow function", "15 operations", "2 failed calls", "no such sku"],
                    page.text("[data-id='order/details']"))
         require("iteration" not in page.text("main") and count(".pager, #children") == 0,
@@ -60,7 +62,7 @@ def _(daemon):
         shop.begin(operation("approval", "wait.event", args={"key": "go"}))
         shop.wait_for_why('"go"')
         page.open(at(daemon, f"/jobs/{shop.job}"))
-        page.click("#steps .name button", "approval order[0]")
+        page.click("#steps .name button", "approval")
         page.click("[data-id='order[0]/details'] button", "Skip")
         page.wait_for_text("dialog", "Skip: approval (order[0])")
 

@@ -16,6 +16,9 @@ from browser import (  # noqa: E402
     Browser, Page, at, choose_action, confirm, look_at_all, require_calm, search_jobs,
 )
 
+ALL_ACTIONS = ["Retry", "Resume from failure", "Resume", "Pause", "Run again", "Cancel", "Undo",
+               "Delete"]
+
 
 def texts(page: Page, selector: str) -> list[str]:
     return page.value(f"[...document.querySelectorAll({json.dumps(selector)})]"
@@ -58,8 +61,7 @@ def _(daemon: Daemon) -> None:
     with Browser() as browser:
         page = Page(browser)
         page.open(at(daemon, "/jobs"))
-        require_actions(page, 6, ["Resume from failure"],
-                        ["Retry", "Resume", "Pause", "Run again", "Cancel", "Undo", "Delete"])
+        require_actions(page, 6, [], ALL_ACTIONS)
         search_jobs(page, "print inv error:declined account=A 1")
         require_chips(page, 1, "Name or key starts with print inv", "Error code declined",
                       "account=A 1")
@@ -88,11 +90,10 @@ def _(daemon: Daemon) -> None:
         require_actions(page, 1, [], ["Run again", "Undo", "Delete"])
         page.visit("/jobs?retrying=true")
         require_actions(page, 1, ["Retry"], ["Pause", "Cancel"])
-        page.visit("/jobs?state=waiting")  # A retry would also wake the job that sleeps.
-        require_actions(page, 2, [], ["Retry", "Pause", "Cancel"])
+        page.visit("/jobs?state=waiting")  # A plain retry would also wake the job that sleeps.
+        require_actions(page, 2, ["Retry the failing steps now"], ["Retry", "Pause", "Cancel"])
         page.visit(f"/jobs?before={asleep}")  # An action also covers the jobs of other pages.
-        require_actions(page, 3, ["Resume from failure"],
-                        ["Retry", "Resume", "Pause", "Run again", "Cancel", "Undo", "Delete"])
+        require_actions(page, 3, [], ALL_ACTIONS)
         page.visit("/jobs")
         page.click(f".row[data-id='{paused}'] .tick input")
         require_actions(page, 6, ["Resume"], ["Cancel"])

@@ -29,7 +29,8 @@ def _(daemon):
         page = Page(browser)
 
         page.open(at(daemon, f"/jobs/{jobs[0]}?step=end"))
-        page.wait("document.querySelector('[data-id=rerun]:disabled')?.title.includes('send')")
+        page.wait_for_text(".details", "0 calls")
+        require(page.text(".details .verbs") == "", "a rerun from that step would be refused")
         page.click("#verbs .confirm", "Resume from failure")
         require_in(["Kept: send[0].", "old keys: send[1].", "--failed"], page.text("dialog"))
         page.picture(daemon.build / "results" / "dashboard" / "resume.png")
