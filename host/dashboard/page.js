@@ -313,6 +313,7 @@ document.addEventListener("click", (event) => {
   const isPlain = !event.ctrlKey && !event.metaKey && !event.shiftKey && event.button === 0;
   if (!link || !isPlain) return;
   event.preventDefault();
+  link.closest("dialog")?.close(); // It would still act on the list that the link leaves.
   go(unprefixed(link.getAttribute("href")));
 });
 document.addEventListener("visibilitychange", () => {

@@ -36,6 +36,13 @@ def _(daemon: Daemon) -> None:
         (daemon.place / "outage").unlink()
         page.click(".toolbar .confirm", "Retry the failing steps now")
         page.wait_for_text("#causes", "3waitingConnectionErrorshop.charge1waitingKeyError")
+        page.click("#causes a", "KeyError")
+        page.wait_for_rows("#jobs", 1)
+        require(not page.value("document.querySelector('dialog')?.open ?? false"),
+                "the dialog still offers to retry all four")
+        page.visit("/jobs")
+        page.wait_for_text("#jobs", "shop.cart customer-7")
+        page.click(".toolbar .confirm", "Retry the failing steps now")
         page.click("dialog .confirm", "Retry: 4 jobs")
         wait_for("three orders have succeeded",
                  lambda: daemon.get("/v1/jobs:count?body=false")["states"]["succeeded"] == 3)

@@ -97,14 +97,13 @@ planted(PlantedBug::never_checks_back)
          "  if (job.past_pivot) return !is_caught_outside("),
     ),
     "host/rules/verb_rules.cpp": (
-        ("    if (job_.settled) {\n      return refuse(\"job \" + to_text(job_.id)", """\
+        ("    if (job_.settled) return refuse_settled(", """\
     if (planted(PlantedBug::runs_settled_again) && job_.settled &&
         verb_.kind == Verb::Kind::retry) {
       begin_again(0);
       return std::move(entries_);
     }
-    if (job_.settled) {
-      return refuse("job " + to_text(job_.id)"""),
+    if (job_.settled) return refuse_settled("""),
         ("    StepMoved entry = moved(job_, step, Skipped{});\n    entry.phase = Phase::execute;\n",
          """\
     StepMoved entry = moved(job_, step, Skipped{});

@@ -188,8 +188,8 @@ auto retry_causes(storage::Reader& reader, engine::JobId id, bool by_class) {
 /// whole group stays unless the parts have all of its jobs (R14).
 std::vector<FailureGroup> class_groups(const Scope& scope, const Request& request, JobQuery query,
                                        const FailureGroup& whole, std::size_t read_max) {
-  query.tags = {engine::tag_text(engine::error_tag, whole.error),
-                engine::tag_text(engine::failed_step_tag, whole.step_type)};
+  query.tags.push_back(engine::tag_text(engine::error_tag, whole.error));
+  query.tags.push_back(engine::tag_text(engine::failed_step_tag, whole.step_type));
   const PageAsked asked{.limit = read_max, .explained = true};
   const JobPage page = asks_for_all_tenants(request) ? page_of_all_tenants(scope, query, asked)
                                                      : page_of(scope.host, query, asked);
@@ -216,7 +216,7 @@ std::vector<FailureGroup> class_groups(const Scope& scope, const Request& reques
 
 std::vector<FailureGroup> split_by_class(const Scope& scope, const Request& request,
                                          const JobQuery& query, std::vector<FailureGroup> groups) {
-  constexpr std::size_t read_per_group_max = 200;
+  constexpr std::size_t read_per_group_max = 50;
   constexpr std::size_t groups_split_max = 5;
   std::vector<FailureGroup> split;
   std::size_t groups_split = 0;

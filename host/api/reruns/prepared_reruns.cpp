@@ -223,7 +223,8 @@ std::optional<Refused> objection_to_rerun(const JobState& job, const Verb& verb)
       job.settled == engine::SettledState::compensated)
     return std::nullopt;
   return not_resumable(job.id, "it has not failed (it is " + std::string(name_of(*job.settled)) +
-                                   "); rerun it from a step, or as a whole");
+                                   "); rerun it from a step, or as a whole, which repeats the "
+                                   "effects of the steps that run");
 }
 
 std::variant<flow::ResumePlan, Refused> resume_plan_of(const Scope& scope,

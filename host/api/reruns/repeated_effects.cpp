@@ -13,6 +13,7 @@
 #include "host/rules/derived_job.hpp"
 #include "host/rules/function_rules.hpp"
 #include "host/rules/rules.hpp"
+#include "host/rules/step_bodies.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::http {
@@ -37,7 +38,8 @@ struct EffectSearch {
     const bool has_children = job.steps[step].children.spawned_in_row != 0;
     const bool has_kept_work = flow::kept_operations(*job.definition, step) != nullptr ||
                                continued_step(*job.definition, step) != nullptr;
-    if (has_children ? has_kept_work : !flow::effects_in(reader, work, step).standing.empty()) {
+    const bool has_only_bodies = has_children && (definition.flow || is_function(job, step));
+    if (has_only_bodies ? has_kept_work : !flow::effects_in(reader, work, step).lasting().empty()) {
       const std::string path = work.path_of(step);
       add(definition.flow ? path : definition.type + " (" + path + ")");
     }
@@ -55,7 +57,10 @@ struct EffectSearch {
         if (is_cut || engine::is_name_of_undo(line.key)) continue;
         if (first_operation != 0 && flow::operation_of(line.key) < first_operation) continue;
         const auto loaded = engine::unless_damaged(reader.find(line.job));
-        if (!loaded) continue;
+        if (!loaded) {
+          add("perhaps the work of job " + engine::to_text(line.job) + ", whose record is gone");
+          continue;
+        }
         const flow::SettledWork child = work_below(reader, work, step, engine::fold(*loaded));
         if (is_cleanup(*child.job.definition)) continue;
         for (engine::StepIndex each = 0; each < child.job.steps.size(); ++each) search(child, each);

@@ -342,8 +342,12 @@ ExitCode submit_step(const Session& session, SubmitJobs command) {
   const Answer answer = session.client.get_patiently("/v1/step-types/" + name);
   const std::optional<json::object> type = parse_object(answer.body);
   if (!answer.is_good() || !type) return refuse(session, answer);
-  if (command.start.queue.empty() && session.client.get("/v1/queues/" + name).is_good())
-    command.start.queue = command.step_type;
+  if (command.start.queue.empty()) {
+    constexpr int not_found = 404;
+    const Answer queue = session.client.get_patiently("/v1/queues/" + name);
+    if (queue.is_good()) command.start.queue = command.step_type;
+    if (!queue.is_good() && queue.status != not_found) return refuse(session, queue);
+  }
   return submit_one(session, command, step_job(*type, command.workflow, session.output));
 }
 
