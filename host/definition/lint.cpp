@@ -54,6 +54,7 @@ class Linter {
       const StepDefinition& step = job_.steps[index];
       const bool is_before = transaction_of(job_) == index;  // the deadline begins after it (P10)
       if (is_before || !step.snapshot || step.snapshot->retry.ends()) continue;
+      if (step.snapshot->is_function) continue;  // Its operations have policies of their own.
       if (pivot_ && graph_.precedes(*pivot_, index)) continue;
       more += first != nullptr ? 1 : 0;
       if (first == nullptr) first = &step;

@@ -116,5 +116,17 @@ def _(daemon: Daemon) -> None:
     require_in("another name for call_slots", run_stepd(daemon, "--check-config").stderr)
 
 
+@case("A5: a function is submitted with a deadline and without a warning", PLUGINS)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    with open_shop(daemon):
+        said = daemon.stepctl("job", "submit", "--workflow", "shop.album", "--args",
+                              '{"images": 1}', "--deadline", "1s")
+
+        require("warning" not in said.stderr, said.stderr)
+        job = wait_for_state(daemon, said.stdout.split()[0], "compensated", "failed")
+        require_in("deadline", job["reason"])
+
+
 if __name__ == "__main__":
     sys.exit(main())

@@ -70,6 +70,7 @@ struct StartChoice {
   std::string queue{};  // empty: not given; likewise below
   std::string run_at{};
   std::string delay{};
+  std::string deadline{};
 };
 
 struct SubmitJobs {

@@ -176,6 +176,9 @@ void add_options(CLI::App* app, StartChoice& start) {
   app->add_option("--delay", start.delay, "Start the job after this duration, such as 2h")
       ->type_name("SPAN")
       ->excludes(run_at);
+  app->add_option("--deadline", start.deadline,
+                  "Roll the job back after this duration, such as 10s")
+      ->type_name("SPAN");
 }
 
 void add_options(CLI::App* app, WorkflowChoice& workflow, const std::string& help) {

@@ -64,6 +64,7 @@ std::vector<JobMember> members_given(const SubmitJobs& command) {
   add("queue", command.start.queue);
   add("run_at", command.start.run_at);
   add("delay", command.start.delay);
+  add("deadline", command.start.deadline);
   return members;
 }
 

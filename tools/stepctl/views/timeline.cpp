@@ -85,7 +85,7 @@ std::string outcome_text(const std::string& outcome) {
   if (outcome == "failed") return "failed permanently";
   if (outcome == "suspended") return "suspended itself";
   if (outcome == "effect_unknown") return "ended without knowing whether it took effect";
-  if (outcome == "lost") return "was lost with its host";
+  if (outcome == "lost") return "was lost";
   if (outcome == "no_effect") return "found that it took no effect";
   if (outcome == "not_started") return "was stopped before it began";
   if (outcome == "interrupted") return "was interrupted, because its process ended";
