@@ -1,6 +1,6 @@
 """A job whose workflow function has done a bit of everything, for the tests of its views."""
 
-from case import step, wait_for_state
+from case import step, wait_for, wait_for_state
 from functions_test import FUNCTION, Shop, operation
 
 MAILS = 10  # With the others, there are more operations than a loop's page has iterations.
@@ -16,6 +16,8 @@ def changed_order(daemon):
     shop.begin(operation("charge", "shop.mail", compensate=refund),
                operation("sleep#1", "wait.sleep", args={"time": "1h"}),
                job={"name": "order", "steps": [step("order", FUNCTION)]})
+    wait_for("the sleep's first call is over", lambda: daemon.get(
+        "/v1/jobs?step=wait.sleep&state=waiting")["jobs"])
     shop.serve("charge")
     shop.go_on(shop.turn((0, "succeeded")), discard=[1])
     shop.go_on(shop.turn((1, "cancelled")), operation("shop.hold#1"))

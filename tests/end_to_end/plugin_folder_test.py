@@ -235,8 +235,8 @@ def _(daemon):
         for link in re.findall(r"\]\(([^)#:\s]+)(?:#[^)]*)?\)", page.read_text(encoding="utf-8")):
             require((page.parent / link).exists(), f"{page} links to {link}, which is not there")
     sample = (pages / "examples/stepd.toml").read_text(encoding="utf-8")
-    require("#workers = 64" in sample and all(line.startswith("#") for line in
-                                              sample.splitlines()), f"the sample is {sample}")
+    require("#call_slots = 64" in sample and all(line.startswith("#") for line in
+                                                 sample.splitlines()), f"the sample is {sample}")
     installed = Daemon(prefix, daemon.place)
     installed.command = [str(prefix / "bin/stepd"), "--state-dir", str(installed.state),
                          *daemon.store_flags]

@@ -95,7 +95,8 @@ def _(daemon):
 
     line, = json_of(daemon, "job", "list", "--attention")["jobs"]
     require_in("committed", line["waits_for"])
-    require_in(f"-> stepctl job rerun {job}\n", daemon.stepctl("job", "show", job).stdout)
+    require_in(f"-> stepctl job rerun {job} --failed\n",
+               daemon.stepctl("job", "show", job).stdout)
     require(json_of(daemon, "job", "retry", "--attention")["matched"] == 0, "retry matches it")
     require(json_of(daemon, "job", "rerun", "--attention", "--yes")["accepted"] == 1, "no rerun")
 

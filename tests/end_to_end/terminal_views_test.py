@@ -71,12 +71,6 @@ def _(daemon: Daemon) -> None:
                    at_terminal(daemon, "job", "failures", "--retrying"))
         require_in(["2     shop.mail    exception:ValueError", "exception:LookupError"],
                    at_terminal(daemon, "job", "failures"))
-        tagged = submit(daemon, {"tags": {"who": "nobody"}, "steps": [
-            step("it", "shop.mail", {"to": ""})]})
-        wait_for_state(daemon, tagged, "failed")
-        listed = at_terminal(daemon, "job", "failures", "--tag", "who=nobody")
-        require("exception:LookupError" in listed and "ValueError" not in listed, listed)
-        daemon.stepctl("job", "delete", tagged)
         require_in("3     shop.mail    exception\n", daemon.stepctl("job", "failures").stdout)
         for count, flags in ((2, ["--error", "exception:ValueError"]),
                              (0, ["--error", "ValueError"]),

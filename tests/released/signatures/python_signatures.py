@@ -25,6 +25,9 @@ FRAMEWORKS = ("pytest", "django", "django.db", "django.db.migrations.operations.
 PROTOCOLS = {f"__{name}__" for name in (
     "init call enter exit aenter aexit await iter next aiter anext getitem len contains").split()}
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+# Their default is None, which means the released value unless a program states `defaults`.
+# tests/clients/defaults_test.py checks that.
+DECIDED_BY_DEFAULTS = {"isolate_context"}
 
 
 class Framework(types.ModuleType):
@@ -144,7 +147,8 @@ def accepts(signature, released):
                for name, it in bound.items()):
             return False
     return all(default_of(it) == default_of(signature.parameters.get(name, it))
-               for name, it in released.parameters.items() if it.default is not it.empty)
+               for name, it in released.parameters.items()
+               if it.default is not it.empty and name not in DECIDED_BY_DEFAULTS)
 
 
 def breaks(released, today):
