@@ -14,7 +14,10 @@ const pay = worker.define("shop.pay", {
   },
   compensate() {},
 });
-const repeat = worker.define("shop.repeat", ({ text, times }) => text.repeat(times));
+const repeat = worker.define("shop.repeat", {
+  outageMs: 10_000,
+  execute: ({ text, times }) => text.repeat(times),
+});
 const order = worker.workflow("shop.order", (flow) => flow.run(pay, {}));
 worker.workflow("shop.relay", (flow) => flow.run("demo.flaky", { failures: 99 },
   { retry: { initialMs: 1 }, compensate: { step: "demo.noop" } }));

@@ -25,7 +25,7 @@ def refund() -> None:
     pass
 
 
-@worker.step("shop.repeat")
+@worker.step("shop.repeat", outage=10)
 def repeat(text: str, times: int) -> str:
     return text * times
 

@@ -137,6 +137,8 @@ def check_package(daemon: Daemon, file: str, serve: str, check: str) -> None:
     for defaults, attempts in (("", 5), ("1.4", 20)):
         with worker(daemon, f"env DEFAULTS={defaults} {serve}"):
             require(last_attempt(daemon, early) == 20, "a late step type has lost the defaults")
+            repeat = daemon.get("/v1/step-types/shop.repeat")
+            require(repeat.get("outage") == "10s", f"the type's outage is lost: {repeat}")
             for name in ("shop.order", "shop.relay"):
                 for fields, expected in (({}, attempts), (STATED, 20)):
                     job = submit(daemon, {"steps": [step("it", name)]} | fields)

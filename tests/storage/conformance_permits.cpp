@@ -49,7 +49,7 @@ STORE_TEST_CASE("Q18: a permit whose turn has come is used in the commit that re
   CHECK(second.changes == std::vector<ChangeResult>{Conflict{}, Committed{}, Committed{}});
   CHECK(queue.states() == "GK-GU");
   CHECK(queue.counts() ==
-        PermitCounts{.waiting_for_keys = 1, .granted = 2, .used = 1, .contending = 4});
+        PermitCounts{.granted = 2, .used = 1, .waiting_for_keys = 1, .contending = 4});
 }
 
 STORE_TEST_CASE("Q2: one busy key does not fill the queue") {
