@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 sys.dont_write_bytecode = True
-from source_text import Finding, report  # noqa: E402
+from source_text import Finding, report, run_recorded_check  # noqa: E402
 
 RECORD = "plugins/released.txt"
 HEADING = "# id, version and digest of inputs at the last release: tools/check_plugin_versions.py"
@@ -135,20 +135,13 @@ def self_test() -> int:
     return 1 if missed else 0
 
 
-def main(arguments: list[str]) -> int:
-    if arguments == ["--self-test"]:
-        return self_test()
-    records = arguments[:1] == ["--record"]
-    rest = arguments[1:] if records else arguments
-    if len(rest) > 1 or (rest and rest[0].startswith("-")):
-        print(__doc__, file=sys.stderr)
-        return 2
-    tree = Path(rest[0]) if rest else Path(__file__).resolve().parent.parent
-    if records:
-        print(record_of(tree), end="")
-        return 0
+def report_versions(tree: Path) -> bool:
     findings, count = check(tree)
-    return int(report(findings, "plugin versions", count))
+    return report(findings, "plugin versions", count)
+
+
+def main(arguments: list[str]) -> int:
+    return run_recorded_check(arguments, __doc__, self_test, record_of, report_versions)
 
 
 if __name__ == "__main__":

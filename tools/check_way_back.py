@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-from source_text import Finding, Source, report  # noqa: E402
+from source_text import Finding, Source, report, run_recorded_check  # noqa: E402
 
 RECORD = "tests/released/formats.txt"
 CHANGES = "tests/released/format_changes.txt"
@@ -154,18 +154,10 @@ def self_test() -> int:
 
 
 def main(arguments: list[str]) -> int:
-    if arguments == ["--self-test"]:
-        return self_test()
-    records = arguments[:1] == ["--record"]
-    rest = arguments[1:] if records else arguments
-    if len(rest) > 1 or (rest and rest[0].startswith("-")):
-        print(__doc__, file=sys.stderr)
-        return 2
-    tree = Path(rest[0]) if rest else Path(__file__).resolve().parent.parent
-    if records:
-        print(*sorted(facts_of(tree)), sep="\n")
-        return 0
-    return int(report(check(tree), "way back", len(sources(tree, *NUMBERS))))
+    return run_recorded_check(
+        arguments, __doc__, self_test,
+        record=lambda tree: "".join(f"{fact}\n" for fact in sorted(facts_of(tree))),
+        check=lambda tree: report(check(tree), "way back", len(sources(tree, *NUMBERS))))
 
 
 if __name__ == "__main__":

@@ -2,6 +2,8 @@
 
 import os
 import re
+import sys
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -135,3 +137,20 @@ def demand(check, plants, tmp):
         return 1
     print(f"self-test: {len(wanted)} planted breaches found, and nothing else")
     return 0
+
+
+def run_recorded_check(arguments: list[str], usage: str | None, self_test: Callable[[], int],
+                       record: Callable[[Path], str], check: Callable[[Path], bool]) -> int:
+    """Runs the command line of a check that compares a tree with the record of a release."""
+    if arguments == ["--self-test"]:
+        return self_test()
+    records = arguments[:1] == ["--record"]
+    rest = arguments[1:] if records else arguments
+    if len(rest) > 1 or (rest and rest[0].startswith("-")):
+        print(usage, file=sys.stderr)
+        return 2
+    tree = Path(rest[0]) if rest else Path(__file__).resolve().parent.parent
+    if records:
+        print(record(tree), end="")
+        return 0
+    return int(check(tree))

@@ -128,6 +128,17 @@ def _(daemon: Daemon) -> None:
                         and re.fullmatch(pattern, job["key"]), f"{language}: {job}")
 
 
+@case("A14: the job builder of C++ states idempotency")
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    job = {"steps": [failing(0)]}
+    with Application(daemon, "c++") as application:
+        application.ask("connect")
+        application.fails("Refused", "key_needed", "submit", job=job, idempotency="key")
+        made = application.ask("submit", job=job | {"key": "order-1"}, idempotency="key")
+        wait_for_state(daemon, made["id"], "succeeded")
+
+
 def check_package(daemon: Daemon, file: str, serve: str, check: str) -> None:
     shutil.copy(HERE / file, daemon.place)
     daemon.start()

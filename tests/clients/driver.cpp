@@ -45,7 +45,11 @@ std::chrono::milliseconds timeout_of(const json::object& command) {
 }
 
 client::Job job_of(const json::object& command) {
-  return client::Job(command.at("job").as_object());
+  client::Job job(command.at("job").as_object());
+  if (const json::value* source = command.if_contains("idempotency")) {
+    job.idempotency(source->as_string());
+  }
+  return job;
 }
 
 std::vector<std::string> parts_of(const std::string& url) {

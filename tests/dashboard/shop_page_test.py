@@ -89,7 +89,9 @@ def _(daemon: Daemon) -> None:
                                       "cart": (f"/jobs/{cart}", "#steps .inner"),
                                       "album": (f"/jobs/{album}", "#logs")})
         page.write("#start textarea", '{"to": "ann"}')
-        page.click("#start button")
+        page.value("document.querySelector('#start textarea').focus()")
+        page.press("Tab")
+        page.press("Enter")
         page.wait_for_text("#job h1", "succeeded")
         require_in("queueshop.mail", page.text(".facts"))
         require_calm(page)

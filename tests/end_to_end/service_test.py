@@ -69,14 +69,40 @@ def _(daemon: Daemon) -> None:
         require_in("PostgreSQL", message)
 
 
+def backup_unit_words(**overrides: str) -> list[str]:
+    """Returns the arguments of the unit's command, expanded as systemd does it."""
+    unit = (UNITS / "stepd-backup.service.in").read_text()
+    values = unit_variables(unit) | overrides
+    words = []
+    for word in re.search(r"ExecStart=@bin_folder@/stepctl (.*)", unit)[1].split():
+        if word.startswith("${"):
+            words.append(values[word[2:-1]])
+        else:
+            words += values[word[1:]].split() if word.startswith("$") else [word]
+    return words
+
+
+def unit_variables(text: str) -> dict[str, str]:
+    lines = re.findall(r"(?m)^ *Environment=(.*)", text)
+    return dict(pair.split("=", 1) for line in lines for pair in shlex.split(line))
+
+
+@case("X40: the backup unit states an interval only with the manual's option", ())
+def _(daemon: Daemon) -> None:
+    require_sqlite("SQLite backups")
+    manual = unit_variables((UNITS.parents[1] / "docs/operating/backup.md").read_text())
+    daemon.start()
+    for variables, intervals in (({}, []), (manual, ["1h"])):
+        daemon.stepctl(*backup_unit_words(**variables | {"BACKUP_FOLDER": str(daemon.place)}))
+        audit = json.dumps(daemon.get("/v1/audit"))
+        require(re.findall(r"every=(\w+)", audit) == intervals, audit)
+
+
 @case("X37: the backup unit keeps the newest backups and touches no other file", ())
 def _(daemon: Daemon) -> None:
     require_sqlite("SQLite backups")
     folder = daemon.place / "backups"
-    line = re.search(r"ExecStart=@bin_folder@/stepctl (.*)",
-                     (UNITS / "stepd-backup.service.in").read_text())[1]
-    words = shlex.split(line.replace("${BACKUPS_KEPT}", "2").replace("${BACKUP_EVERY}", "1d")
-                        .replace("${BACKUP_FOLDER}", str(folder)))
+    words = backup_unit_words(BACKUPS_KEPT="2", BACKUP_FOLDER=str(folder))
     daemon.start()
     require_in("is not a folder", daemon.stepctl(*words, check=False).stderr)
     folder.mkdir()

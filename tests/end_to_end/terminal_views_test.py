@@ -95,6 +95,7 @@ def _(daemon: Daemon) -> None:
       "call_slots = 3")
 def _(daemon: Daemon) -> None:
     require_in("workers = 3", run_stepd(daemon, "--check-config").stdout)
+    require_in("workers = 5", run_stepd(daemon, "--check-config", "--call-slots", 5).stdout)
     daemon.start()
     with open_shop(daemon):
         job = wait_for_state(daemon, start(daemon, "shop.mail", to="ann"), "succeeded")
