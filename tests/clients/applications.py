@@ -51,6 +51,7 @@ class Application:
         self._process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, encoding="utf-8",
             env=environment_of(daemon) | {"PYTHONPATH": str(TREE / "sdk/python/src")})
+        self.pid = self._process.pid
         self._command = None
 
     def send(self, do, **fields):

@@ -12,9 +12,21 @@
 #include <stepd/client/outbox.hpp>
 #include <stepd/client/postgres.hpp>
 #include <stepd/client/sqlite.hpp>
+#include <stepd/client/typed.hpp>
+#include <stepd/testing/daemon.hpp>
 #include <string>
 #include <type_traits>
 #include <vector>
+
+struct Greeting {
+  std::string name;
+  boost::json::value times;
+};
+BOOST_DESCRIBE_STRUCT(Greeting, (), (name, times))
+struct Greeted {
+  std::string text;
+};
+BOOST_DESCRIBE_STRUCT(Greeted, (), (text))
 
 namespace {
 
@@ -125,6 +137,47 @@ std::unique_ptr<Shop> open_shop(const std::string& driver, const std::string& ur
   return std::make_unique<ShopOn<MYSQL, client::MariaDb, &mysql_close>>(handle);
 }
 
+constexpr client::Task<Greeting, Greeted> greet{"demo.greet"};
+
+client::JobFilter filter_of(const json::object& command) {
+  const json::object& given = command.at("filter").as_object();
+  const auto optional_at = [&](std::string_view name) {
+    return given.contains(name) ? std::optional(given.at(name).as_bool()) : std::nullopt;
+  };
+  client::JobFilter filter{.name = text_at(given, "name"),
+                           .notice = text_at(given, "notice"),
+                           .prefix = text_at(given, "prefix"),
+                           .attention = optional_at("attention"),
+                           .has_rerun = optional_at("has_rerun"),
+                           .body = optional_at("body")};
+  if (const json::value* tags = given.if_contains("tags")) {
+    for (const auto& tag : tags->as_object()) filter.tags[tag.key()] = tag.value().as_string();
+  }
+  if (given.contains("state")) {
+    filter.state = json::value_to<decltype(filter.state)>(given.at("state"));
+  }
+  for (const auto& [name, time] : {std::pair{"since", &filter.since}, {"until", &filter.until}}) {
+    const auto value_in = [&command, name = name](std::string_view field) {
+      return command.contains(field) ? command.at(field).as_object().if_contains(name) : nullptr;
+    };
+    if (const json::value* text = value_in("times")) {
+      *time = stepd::Conversion<std::chrono::system_clock::time_point>::from_json(
+          json::value_to<std::string>(*text));
+    }
+    if (const json::value* days = value_in("days_ago")) *time = std::chrono::days(days->as_int64());
+  }
+  return filter;
+}
+
+/// Starts a private daemon, greets through it, and returns the text and the daemon's address.
+json::value with_private_daemon(const json::object& command) {
+  stepd::testing::Daemon daemon(
+      {.plugins = {text_at(command, "plugin")}, .config = text_at(command, "config")});
+  const std::string job = daemon.client().start(greet, {"Ada", 1}).id;
+  pause_at("started", command);
+  return json::array{greet.output_of(daemon.client().wait(job)).text, daemon.server()};
+}
+
 class Application {
  public:
   json::value perform(const json::object& command) {
@@ -133,12 +186,21 @@ class Application {
     if (name == "run") return wait(client_->submit(job_of(command)).id, command);
     if (name == "wait") return wait(id, command);
     if (name == "job") return client_->job(id).json();
+    if (name == "tags") return client_->job(id).tags();
     if (name == "follow") return follow(id, command);
     if (name == "act") return json::value(act(text_at(command, "verb"), id).job);
     if (name == "simple") return simple(command);
     if (name == "manual") return manual(command);
     if (name == "send") return send(command);
     if (name == "reply") return reply(id, command);
+    if (name == "search") return search(command);
+    if (name == "start") return start(command);
+    if (name == "chunks") return chunks(id, command);
+    if (name == "daemon") return with_private_daemon(command);
+    if (name == "request") {
+      return client_->request(text_at(command, "method"), text_at(command, "path"),
+                              command.at("body"));
+    }
     if (name == "instance") {
       return client_->instance(text_at(command, "function"), text_at(command, "instance"));
     }
@@ -159,6 +221,8 @@ class Application {
     if (name == "connect") connect(command);
     if (name == "open") shop_ = open_shop(text_at(command, "driver"), text_at(command, "url"));
     if (name == "delete") client_->remove(id);
+    if (name == "schedule") schedule(command);
+    if (name == "unschedule") client_->unschedule(text_at(command, "name"));
     if (name == "outbox") outbox(command);
     if (name == "nested") in_transaction(command, [&] { simple(command); });
     return nullptr;
@@ -178,6 +242,46 @@ class Application {
     const auto settled = client_->wait_for(id, timeout_of(command));
     if (!settled) throw WaitTimeout(client::Refusal::own("wait_timeout", "", id));
     return settled->json();
+  }
+
+  json::value search(const json::object& command) {
+    json::array found;
+    for (const client::JobLine& job : client_->search(filter_of(command))) {
+      found.emplace_back(job.id);
+    }
+    return found;
+  }
+
+  json::value start(const json::object& command) {
+    const Greeting greeting{text_at(command, "name"), command.at("times")};
+    const auto run = [&](const auto& target) {
+      const client::JobRecord job =
+          client_->wait(client_->start(target, greeting, text_at(command, "key")).id);
+      return json::array{job.id(), target.output_of(job).text};
+    };
+    const std::string type = text_at(command, "type");
+    return command.contains("workflow") ? run(client::Workflow<Greeting, Greeted>(type))
+                                        : run(client::Task<Greeting, Greeted>(type));
+  }
+
+  void schedule(const json::object& command) {
+    const client::Job job = greet.job({"Eve", 1}).tag("who", "Eve").tag("number", 7);
+    const std::string name = text_at(command, "name");
+    if (command.contains("cron")) {
+      client_->schedule(name, text_at(command, "cron"), job, {{"zone", "Asia/Tokyo"}});
+    } else {
+      client_->schedule(name, std::chrono::hours(3), job);
+    }
+  }
+
+  json::value chunks(const std::string& id, const json::object& command) {
+    json::array seen;
+    const auto listener = [&](const client::StreamUpdate& update) {
+      if (update.kind != "chunk") return;
+      seen.push_back(json::array{update.content.at("data"), update.cursor});
+    };
+    client_->follow_chunks(id, listener, text_at(command, "after"));
+    return seen;
   }
 
   json::value send(const json::object& command) {

@@ -96,13 +96,13 @@ def search(daemon, app):
         timezone(timedelta(hours=9))).isoformat() for seconds in (-1, 1))
     searches = [({"times": {"since": before, "until": after}}, [job]),
                 ({"times": {"since": after}}, []), ({"times": {"until": before}}, [])]
-    if app.language == "python":
+    if app.language != "node":
         searches += [({"days_ago": {"since": 1}}, [job]), ({"days_ago": {"until": 1}}, [])]
     for period, expected in searches:
         require(app.ask("search", filter={"name": "timed"}, **period) == expected, period)
 
     rerun = daemon.stepctl("job", "rerun", job).stdout.strip()
-    has_rerun = "has_rerun" if app.language == "python" else "hasRerun"
+    has_rerun = "hasRerun" if app.language == "node" else "has_rerun"
     for more, expected in (({has_rerun: True}, [job]), ({has_rerun: False}, [rerun]),
                            ({"body": False}, [rerun, job]), ({"notice": "in_doubt"}, [])):
         require(app.ask("search", filter={"prefix": "time", **more}) == expected, more)
@@ -322,10 +322,8 @@ def scenarios(daemon, language):
     with Application(daemon, language) as app:
         app.ask("connect")
         for scenario in (jobs_and_errors, events_and_messages, actions, lost_responses,
-                         proxy_errors, quotas):
+                         proxy_errors, quotas, search):
             scenario(daemon, app)
-        if language != "c++":  # its client has only `get` for this
-            search(daemon, app)
         if language == "node":
             succeeded(app)
         tokens_and_tenants(daemon, app, port)

@@ -66,6 +66,11 @@ class JobRecord {
     const boost::json::object* const found = member(json_, "values").if_object();
     return found == nullptr ? boost::json::object() : *found;
   }
+  /// Returns the job's tags.
+  [[nodiscard]] boost::json::object tags() const {
+    const boost::json::object* const found = member(json_, "tags").if_object();
+    return found == nullptr ? boost::json::object() : *found;
+  }
   /// What a step returned; null when there is nothing.
   [[nodiscard]] const boost::json::value& output_of(std::string_view step) const {
     const boost::json::value& steps = member(json_, "steps");
@@ -102,6 +107,14 @@ struct JobNews {
   boost::json::object content;  ///< as http.md describes it
 };
 
+/// What `Client::follow_chunks` reports.
+struct StreamUpdate {
+  /// One of the kinds of JobNews, or "chunk", "restart" or "gap".
+  std::string kind;
+  boost::json::object content;  ///< A chunk is in its field `data`.
+  std::string cursor;           ///< Another `follow_chunks` can continue after this update.
+};
+
 /// An event that is on disk.
 struct EventSent {
   std::string id;         ///< of the event
@@ -133,11 +146,18 @@ struct VerbAnswer {
 
 namespace detail {
 
+/// Gives the job the client's `defaults`, unless it has its own.
+[[nodiscard]] inline boost::json::object with_defaults(boost::json::object job,
+                                                       const std::string& defaults) {
+  if (!defaults.empty()) job.emplace("defaults", defaults);
+  return job;
+}
+
 /// The job with a key, so that a repeat makes no second one, and with the client's `defaults`.
 /// Under those, a generated key has a mark that lets stepd forget it together with the job.
 [[nodiscard]] inline boost::json::object with_key(boost::json::object job,
                                                   const std::string& defaults) {
-  if (!defaults.empty()) job.emplace("defaults", defaults);
+  job = with_defaults(std::move(job), defaults);
   if (job.contains("key")) return job;
   if (job.contains("idempotency")) {
     throw Refused(Refusal::own("key_needed", "a job with idempotency needs a key of your own"));

@@ -9,6 +9,7 @@
 #include <stepd/client/batch.hpp>
 #include <stepd/client/errors.hpp>
 #include <stepd/client/job.hpp>
+#include <stepd/client/search.hpp>
 #include <stepd/client/transaction.hpp>
 #include <stepd/client/watching.hpp>
 #include <stepd/stated_defaults.hpp>
@@ -96,6 +97,34 @@ class Client {
     return detail::Batch(*requests_, jobs).submit();
   }
 
+  /// Submits a `Task` or a `Workflow` of <stepd/client/typed.hpp>, under `key` if that is not
+  /// empty. For other fields of the job, submit `target.job(arguments)`.
+  template <class Target>
+  Submitted start(const Target& target, const typename Target::Arguments& arguments = {},
+                  const std::string& key = {}) {
+    Job job = target.job(arguments);
+    return submit(key.empty() ? job : job.key(key));
+  }
+
+  /// Creates or updates a schedule that submits the job at the times of a cron expression.
+  /// `fields` are the schedule's others, such as `zone` and `overlap`. It needs the role `operate`.
+  void schedule(const std::string& name, const std::string& cron, const Job& job,
+                boost::json::object fields = {}) {
+    fields["cron"] = cron;
+    apply_schedule(name, job, std::move(fields));
+  }
+  /// Creates or updates a schedule that submits the job once in each period.
+  void schedule(const std::string& name, std::chrono::microseconds period, const Job& job,
+                boost::json::object fields = {}) {
+    fields["every"] = detail::json_of(period);
+    apply_schedule(name, job, std::move(fields));
+  }
+  /// Deletes the schedule, if it exists.
+  void unschedule(const std::string& name);
+
+  /// Lists the jobs that match: `for (const JobLine& job : client.search({.state = {"parked"}}))`.
+  /// Under `defaults`, it leaves out bodies and successful undos unless the filter asks for them.
+  [[nodiscard]] JobSearch search(const JobFilter& filter = {}) { return {*requests_, filter}; }
   /// The job as it stands now.
   JobRecord job(const std::string& id) { return JobRecord(requests_->get(path_of(id))); }
   /// Waits until the job has settled. One that is parked waits for an operator.
@@ -108,10 +137,19 @@ class Client {
   }
   /// Tells all that has happened to the job and will, until it has settled. To stop before, throw.
   JobRecord follow(const std::string& id, const std::function<void(const JobNews&)>& listener) {
-    for (;;) {
-      auto settled = detail::Watch(*requests_, id, listener).until_settled(detail::Span::max());
-      if (settled) return std::move(*settled);
-    }
+    return detail::Watch(*requests_, id, listener).until_settled();
+  }
+  /// Like follow, but also reports the chunks that the job's calls stream. `after` may be the
+  /// `cursor` of an earlier update.
+  JobRecord follow_chunks(const std::string& id,
+                          const std::function<void(const StreamUpdate&)>& listener,
+                          const std::string& after = {}) {
+    std::optional<detail::Watch> watch;
+    const detail::Watch::Listener with_cursor = [&](const JobNews& news) {
+      listener({news.kind, news.content, watch->cursor()});
+    };
+    watch.emplace(*requests_, id, with_cursor).read_chunks_after(after);
+    return watch->until_settled();
   }
 
   /// Returns a value that the job's workflow function has set with `flow.set`, or nothing if it is
@@ -222,8 +260,16 @@ class Client {
 
   /// Asks for anything that the HTTP interface has and this class has not: "/v1/jobs?state=parked".
   boost::json::object get(const std::string& path) { return requests_->get(path); }
+  /// Calls any route of the HTTP API that answers with a JSON object. A null `body` is not sent.
+  /// If the response to a change is lost, this throws Unsure and does not repeat the request.
+  boost::json::object request(const std::string& method, const std::string& path,
+                              const boost::json::value& body = {}) {
+    const std::string text = body.is_null() ? "" : detail::text_of(body);
+    return requests_->call({{method, path, text, "application/json", {}}, {}});
+  }
 
  private:
+  void apply_schedule(const std::string& name, const Job& job, boost::json::object document);
   static std::unique_ptr<detail::Requests> connected(detail::Server server,
                                                      const Settings& settings);
   static std::string path_of(const std::string& job) { return "/v1/jobs/" + detail::encoded(job); }
@@ -275,6 +321,24 @@ inline std::optional<boost::json::value> Client::awaited(const char* method,
     detail::throw_refusal(std::move(refusal));
   } while (pause.wait(time));
   return std::nullopt;
+}
+
+inline void Client::apply_schedule(const std::string& name, const Job& job,
+                                   boost::json::object document) {
+  document["kind"] = "schedule";
+  document["name"] = name;
+  document["job"] = detail::with_defaults(job.json(), requests_->defaults());
+  boost::json::object body;
+  body["documents"].emplace_array().emplace_back(std::move(document));
+  requests_->post("/v1/definitions:apply", body, name);
+}
+
+inline void Client::unschedule(const std::string& name) {
+  const detail::Told told =
+      requests_->ask({{"DELETE", "/v1/schedules/" + detail::encoded(name), {}, {}, {}}, name},
+                     requests_->timeout());
+  if (told.status < 300 || told.status == 404) return;
+  detail::throw_refusal(detail::refusal_in(told.status, detail::object_in(told.body)));
 }
 
 inline EventSent Client::send_event(const std::string& key, const boost::json::value& content,

@@ -138,7 +138,7 @@ class HttpConnection {
     set(CURLOPT_LOW_SPEED_TIME, streams ? 40L : 0L);
     for (const std::string& line : headers_) own.add(line);
     if (!request.last_event.empty()) own.add("Last-Event-ID: " + request.last_event);
-    if (request.method == "POST") {
+    if (request.method == "POST" || !request.body.empty()) {
       own.add("Content-Type: " + request.type);
       own.add("Expect:");
       set(CURLOPT_POST, 1L);

@@ -190,6 +190,13 @@ class Job {
   Job& runs_on(const std::string& label) { return set("runs_on", detail::json_of(label)); }
   /// The queue whose permit it needs before its first step. The queue must have been applied.
   Job& queue(std::string_view name) { return set("queue", detail::json_of(name)); }
+  /// Adds a tag, by which a search finds the job. The value is a string, a number or a `ref`.
+  Job& tag(std::string_view name, boost::json::value value) {
+    boost::json::value& tags = json_["tags"];
+    if (!tags.is_object()) tags.emplace_object();
+    tags.get_object()[name] = std::move(value);
+    return *this;
+  }
   /// It starts this long after it was accepted. Not together with `run_at`.
   Job& delay(std::chrono::microseconds span) { return set("delay", detail::json_of(span)); }
   /// It starts at this RFC 3339 time, such as "2030-12-31T09:00:00+01:00".

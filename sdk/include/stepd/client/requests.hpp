@@ -216,6 +216,11 @@ class Requests {
       }
       Refusal refusal = refusal_of(answer);
       unsure = unsure || answer.end == HttpAnswer::End::lost || refusal.code == "unsure";
+      if (unsure && asked.key.empty() && asked.request.method != "GET") {
+        refusal.code = "unsure";
+        refusal.detail += "; the request may have had its effect: check before you repeat it";
+        throw Unsure(std::move(refusal), {});
+      }
       if (pause.wait(time, answer.retry_after)) continue;
       if (unsure && !asked.key.empty()) throw_unsure(std::move(refusal), asked.key);
       throw Unreachable(std::move(refusal));

@@ -64,6 +64,21 @@ class Watch {
   Watch(Requests& requests, const std::string& job, const Listener& listener)
       : requests_(requests), job_(encoded(job)), listener_(listener) {}
 
+  /// Makes the watch report chunks too, from the start or after a cursor.
+  void read_chunks_after(const std::string& cursor) {
+    last_event_ = cursor.empty() ? "0.0" : cursor;
+    has_chunks_ = true;
+  }
+  /// Returns the position of the last update.
+  [[nodiscard]] const std::string& cursor() const { return last_event_; }
+
+  /// Waits without a limit.
+  JobRecord until_settled() {
+    for (;;) {
+      if (auto settled = until_settled(Span::max())) return std::move(*settled);
+    }
+  }
+
   /// Nothing when the time is up before. Throws Unreachable when stepd has not answered for as long
   /// as its client bears.
   std::optional<JobRecord> until_settled(Span at_most) {
@@ -112,7 +127,8 @@ class Watch {
   HttpAnswer listen(Span at_most) {
     EventLines lines;
     // Who does not listen asks for the rows behind the last one there can be.
-    const std::string path = "/v1/jobs/" + job_ + (listener_ ? ":watch" : ":watch?after=999999999");
+    std::string path = "/v1/jobs/" + job_ + (listener_ ? ":watch" : ":watch?after=999999999");
+    if (has_chunks_) path += "?chunks=true";
     const HttpRequest request{"GET", path, {}, {}, last_event_};
     return requests_.exchange(request, at_most, [&](std::string_view piece) {
       heard_ = true;
@@ -137,6 +153,7 @@ class Watch {
   const Listener& listener_;
   std::string last_event_;
   std::optional<JobRecord> settled_;
+  bool has_chunks_ = false;
   bool heard_ = false;
 };
 

@@ -1,0 +1,122 @@
+/// Names a step or a workflow together with the types of its arguments and its output, so that an
+/// application can start it without linking its code. This header needs C++20.
+///
+///     inline constexpr stepd::client::Task<Order, Receipt> charge{"shop.charge"};
+///
+///     const auto job = client.start(charge, {.order = 7}, "order-7");
+///     const Receipt receipt = charge.output_of(client.wait(job.id));
+#pragma once
+
+#include <algorithm>
+#include <boost/json.hpp>
+#include <stepd/client/answers.hpp>
+#include <stepd/client/errors.hpp>
+#include <stepd/client/job.hpp>
+#include <stepd/json_reader.hpp>
+#include <stepd/json_writer.hpp>
+#include <stepd/nothing.hpp>
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+
+namespace stepd::client {
+namespace detail {
+
+/// Says whether stepd could take a part of the value for a reference.
+[[nodiscard]] inline bool has_dollar_key(const boost::json::value& value) {
+  if (value.is_array()) return std::ranges::any_of(value.get_array(), has_dollar_key);
+  return value.is_object() && std::ranges::any_of(value.get_object(), [](const auto& field) {
+           return field.key().starts_with('$') || has_dollar_key(field.value());
+         });
+}
+
+/// Wraps what looks like a reference, so that a step receives it as data.
+[[nodiscard]] inline boost::json::object escaped(boost::json::object args) {
+  if (std::ranges::any_of(args, [](const auto& field) { return field.key().starts_with('$'); })) {
+    return literal(std::move(args)).get_object();
+  }
+  for (auto& field : args) {
+    if (has_dollar_key(field.value())) field.value() = literal(std::move(field.value()));
+  }
+  return args;
+}
+
+/// What Task and Workflow have in common.
+template <class ArgumentsType, class OutputType>
+class Signature {
+ public:
+  using Arguments = Valued<ArgumentsType>;
+  using Output = OutputType;
+
+  /// `name` must outlive this object, as a string literal does.
+  constexpr explicit Signature(std::string_view name) : name_(name) {}
+
+  /// Returns the output of a job that has succeeded. Throws WrongState with the error of any other
+  /// job, and Error if the output does not fit the type.
+  Output output_of(const JobRecord& job) const {
+    if (!job.succeeded()) {
+      const auto error = job.error();
+      throw WrongState(Refusal::own(
+          "not_succeeded",
+          "job " + job.id() + " has no output: it is " + job.state() +
+              (error ? " (" + error->code + ": " + error->message + ")" : "; wait for it first"),
+          job.id()));
+    }
+    if constexpr (!std::is_void_v<Output>) {
+      try {
+        return stepd::detail::JsonReader(stepd::detail::rules_of_earlier_output)
+            .from_text<Output>(text_of(job.output()));
+      } catch (const BadValue& error) {
+        throw Error(Refusal::own(
+            "bad_result",
+            "the output of job " + job.id() + " does not fit its type: " + error.what(), job.id()));
+      }
+    }
+  }
+
+ protected:
+  [[nodiscard]] std::string_view name() const { return name_; }
+
+  [[nodiscard]] boost::json::object args_of(const Arguments& arguments) const {
+    try {
+      boost::json::value json = JsonText(json_text(arguments)).value();
+      if (json.is_object()) return std::move(json.get_object());
+      throw BadValue("", "must be a described struct or a JSON object");
+    } catch (const BadValue& error) {
+      throw Refused(Refusal::own("bad_arguments", "the arguments of " + std::string(name_) +
+                                                      " cannot be sent: " + error.what()));
+    }
+  }
+
+ private:
+  std::string_view name_;
+};
+
+}  // namespace detail
+
+/// A step type of any plugin or worker, which runs as a job of its own.
+template <class ArgumentsType = void, class OutputType = void>
+class Task : public detail::Signature<ArgumentsType, OutputType> {
+ public:
+  using detail::Signature<ArgumentsType, OutputType>::Signature;
+
+  /// Returns a job whose one step has the id "task". The arguments are data, never references.
+  [[nodiscard]] Job job(const Valued<ArgumentsType>& arguments = {}) const {
+    return Job(this->name()).step("task", this->name(), detail::escaped(this->args_of(arguments)));
+  }
+};
+
+/// A workflow function of any plugin or worker, or a stored workflow.
+template <class ArgumentsType = void, class OutputType = void>
+class Workflow : public detail::Signature<ArgumentsType, OutputType> {
+ public:
+  using detail::Signature<ArgumentsType, OutputType>::Signature;
+
+  /// Returns a job that runs it.
+  [[nodiscard]] Job job(const Valued<ArgumentsType>& arguments = {}) const {
+    return Job::workflow(this->name(), this->args_of(arguments));
+  }
+};
+
+}  // namespace stepd::client
