@@ -9,12 +9,16 @@ import os
 import re
 import subprocess
 import textwrap
+from pathlib import Path
 
 from applications import PYTHON, TREE, environment_of
-from case import require, wait_for
+from case import Skip, require, wait_for
 from step_server_support import listens, reserved_port
 
-SERVERS = ("python3 manage.py stepd_worker", "python3 -m uvicorn")
+SERVERS = ("python3 manage.py stepd_worker", "python3 -m uvicorn", "python3 -m stepd worker")
+NO_TELEMETRY = {"DO_NOT_TRACK": "1", "LANGSMITH_TRACING": "false", "OTEL_SDK_DISABLED": "true",
+                "OPENAI_AGENTS_DISABLE_TRACING": "1", "PYDANTIC_AI_NO_BANNER": "1",
+                "PYDANTIC_AI_NO_VERSION_CHECK": "1"}
 
 
 class Project(contextlib.ExitStack):
@@ -30,6 +34,19 @@ class Project(contextlib.ExitStack):
         self.environment = environment_of(daemon) | variables | {
             "PYTHONPATH": str(TREE / "sdk/python/src"), "PYTHONDONTWRITEBYTECODE": "1",
             "PATH": f"{self.folder}/bin:{daemon.build}/bin:{os.environ['PATH']}"}
+
+    def use_libraries(self, name):
+        """Adds the packages of libraries/NAME.txt, unless the test was given its own Python."""
+        self.environment |= NO_TELEMETRY
+        if "STEPD_TEST_PYTHON" in os.environ:
+            return
+        folder = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "stepd", name)
+        if not (folder / "installed.txt").exists():
+            raise Skip(f"libraries/{name}.txt is not installed; tools/setup tests installs it")
+        self.environment["PYTHONPATH"] += f":{folder}"
+        # Without bytecode, each process would compile these packages for several seconds.
+        self.environment["PYTHONPYCACHEPREFIX"] = str(self.daemon.build / "tests/bytecode")
+        del self.environment["PYTHONDONTWRITEBYTECODE"]
 
     def write(self, name, text):
         (self.folder / name).parent.mkdir(parents=True, exist_ok=True)

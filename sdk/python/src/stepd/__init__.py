@@ -1,6 +1,6 @@
 """Worker, client and step server for stepd, a durable job orchestrator."""
 
-from ._flow import Compensation, Event, Flow, Operations, Winner
+from ._flow import Compensation, Event, Flow, Operations, Winner, current_flow
 from ._flow_errors import StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged
 from ._flow_function import Workflow
 from ._flow_operation import Operation
@@ -25,5 +25,5 @@ __all__ = [
     "Refused", "RequestRefused", "RowTaken", "Unreachable", "Unsure", "WaitTimeout", "WrongState",
     "Compensation", "Event", "Flow", "Operation", "Operations", "StepFailed", "StepInDoubt",
     "StreamUpdate", "Winner", "Workflow", "WorkflowBug", "WorkflowChanged",
-    "current_call", "from_json", "table_statements",
+    "current_call", "current_flow", "from_json", "table_statements",
 ]

@@ -12,6 +12,7 @@ from ._flow_arguments import (
     SUBMIT, Duration, canonical, digest_of, duration_text, instant_text, retry_policy, with_secrets,
 )
 from ._flow_fit import sort_sets
+from ._flow_loop import FlowLoop
 from ._flow_operation import EventWait, Operation
 from ._flow_replay import Replay
 from ._round_trip import check_untyped
@@ -486,3 +487,12 @@ class Flow(Operations):
                                     and not each.cancelled() and each.exception() is not error),
                                    to_timer=False)
         raise error
+
+
+def current_flow() -> Flow | None:
+    """The flow of the workflow function that this code runs in. It is None elsewhere, as in a step.
+
+    Use it where a library calls your code, as in a graph's node or an agent's tool.
+    """
+    loop: object = asyncio._get_running_loop()
+    return cast(Flow | None, loop.flow) if isinstance(loop, FlowLoop) else None

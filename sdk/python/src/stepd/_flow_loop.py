@@ -6,6 +6,7 @@ import contextvars
 import functools
 import itertools
 import logging
+import math
 import sys
 from collections import deque
 from collections.abc import Callable
@@ -13,6 +14,7 @@ from types import CoroutineType, FrameType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from ._flow_errors import OperationError, WorkflowBug
+from ._flow_libraries import library_of, runs_inline
 from ._flow_reading import Watched
 
 _T = TypeVar("_T")
@@ -67,10 +69,20 @@ async def _result_of(future: asyncio.Future[_T]) -> _T:
     return await future
 
 
-def _asyncio_callers() -> list[str]:
+class _Timer(asyncio.Handle):
+    """A library's timer. It is a sleep of the flow, so it survives a restart."""
+
+    sleep: asyncio.Future[None]
+
+    def cancel(self) -> None:
+        super().cancel()
+        self.sleep.cancel()
+
+
+def _asyncio_callers(depth: int = 2) -> list[str]:
     """The functions of asyncio through which the loop's method was called, outermost last."""
     names = []
-    frame: FrameType | None = sys._getframe(2)
+    frame: FrameType | None = sys._getframe(depth)
     while (frame and frame.f_globals.get("__package__") == "asyncio"
            and frame.f_code.co_qualname != "Handle._run"):
         names.append(frame.f_code.co_qualname)
@@ -107,10 +119,17 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         self._ready: deque[asyncio.Handle] = deque()
         self._tasks: dict[asyncio.Future[Any], None] = {}
         self._is_running = False
+        #: The function's Flow, until the loop is closed.
+        self.flow: Any = None
+        self._timers = 0
 
     def fail(self, error: BaseException) -> NoReturn:
         self.bug = self.bug or error
         raise error
+
+    def _refuse(self, method: str) -> NoReturn:
+        what = [f"loop.{method}", *(f"asyncio.{name}" for name in _asyncio_callers(3))][-1]
+        self.fail(WorkflowBug(f"the function uses {what}, but {AWAIT_ONLY_OPERATIONS}"))
 
     def run(self, action: Callable[..., object], *arguments: Any) -> None:
         """Calls `action`, and then runs until all tasks are blocked. Raises the first mistake."""
@@ -166,6 +185,7 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             except (Exception, SystemExit) as error:
                 _log.debug("a workflow function raised %r as it was dropped", error)
         self._tasks.clear()
+        self.flow = None
         # A task keeps its CancelledError until that is retrieved, and with it all local variables.
         for each in filter(asyncio.Future.cancelled, tasks):
             with contextlib.suppress(asyncio.CancelledError):
@@ -179,6 +199,59 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         handle = asyncio.Handle(callback, arguments, self, context)
         self._ready.append(handle)
         return handle
+
+    def call_soon_threadsafe(self, callback: Callable[..., object], *arguments: Any,
+                             context: contextvars.Context | None = None) -> asyncio.Handle:
+        if asyncio._get_running_loop() is not self or not library_of(sys._getframe(1)):
+            self._refuse("call_soon_threadsafe")
+        return self.call_soon(callback, *arguments, context=context)
+
+    def time(self) -> float:
+        if not library_of(sys._getframe(1)):
+            self._refuse("time")
+        return float(self.flow.now().timestamp())
+
+    def call_later(self, delay: float, callback: Callable[..., object], *arguments: Any,
+                   context: contextvars.Context | None = None) -> asyncio.Handle:
+        if not library_of(sys._getframe(1)):
+            self._refuse("call_later")
+        return self._start(_Timer(callback, arguments, self, context), delay)
+
+    def call_at(self, when: float, callback: Callable[..., object], *arguments: Any,
+                context: contextvars.Context | None = None) -> asyncio.Handle:
+        if not library_of(sys._getframe(1)):
+            self._refuse("call_at")
+        return self._start(_Timer(callback, arguments, self, context),
+                           when - self.flow.now().timestamp())
+
+    def _start(self, timer: _Timer, seconds: float) -> _Timer:
+        def fire(sleep: asyncio.Future[None]) -> None:
+            if not sleep.cancelled():
+                self._ready.append(timer)
+
+        if seconds == math.inf:
+            timer.sleep = self.create_future()
+            return timer
+        self._timers += 1
+        # It has an id, because a library may add jitter, which differs in a replay.
+        timer.sleep = self.flow.options(id=f"timer:{self._timers}").sleep(
+            math.ceil(seconds * 1000) / 1000)
+        timer.sleep.add_done_callback(fire)
+        return timer
+
+    def run_in_executor(self, executor: object, function: Callable[..., _T],
+                        *arguments: Any) -> asyncio.Future[_T]:
+        if not runs_inline(sys._getframe(1)):
+            self._refuse("run_in_executor")
+        result: asyncio.Future[_T] = self.create_future()
+        try:
+            result.set_result(function(*arguments))
+        except Exception as error:
+            result.set_exception(error)
+        return result
+
+    def get_task_factory(self) -> None:
+        """anyio's task groups ask for it."""
 
     def create_future(self) -> asyncio.Future[Any]:
         return Future(self)
@@ -232,8 +305,7 @@ class FlowLoop(_Loop):  # type: ignore[misc]
 
 def _refusal(method: str) -> Callable[..., NoReturn]:
     def refuse(loop: FlowLoop, *arguments: object, **options: object) -> NoReturn:
-        what = [f"loop.{method}", *(f"asyncio.{name}" for name in _asyncio_callers())][-1]
-        loop.fail(WorkflowBug(f"the function uses {what}, but {AWAIT_ONLY_OPERATIONS}"))
+        loop._refuse(method)
 
     return refuse
 

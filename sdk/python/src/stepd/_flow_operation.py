@@ -1,11 +1,13 @@
 """An operation of a workflow function, and the answer to an error that leaves the function."""
 
 import asyncio
+import re
 from collections.abc import Callable, Coroutine, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import errors
 from ._flow_errors import OperationError, StepFailed, StepInDoubt, WorkflowBug
+from ._flow_libraries import is_agent_error
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, Future
 from ._flow_reading import Reading, Watched
 from ._steps_outcomes import Failed, Refused
@@ -92,6 +94,10 @@ def _leaves(error: BaseException) -> Iterator[BaseException]:
     if isinstance(error, BaseExceptionGroup):
         for each in error.exceptions:
             yield from _leaves(each)
+    elif is_agent_error(error):
+        code = re.sub("(?<=[a-z])(?=[A-Z])", "_", type(error).__name__).lower()
+        cause = error.__cause__
+        yield cause if isinstance(cause, OperationError) else Failed(code, str(error))
     else:
         yield error
 

@@ -460,7 +460,8 @@ class Function:
             for number, each in enumerate(self.numbered)]}}
         replay = self._new_replay()
         replay.is_muted = True
-        remedy = f"{self._workflow._type} is not deterministic: read outside state only in steps"
+        remedy = (f"{self._workflow._type} is not deterministic: read outside state only in steps, "
+                  "and give an id to an operation whose arguments have a library's ids or times")
         try:
             again = take_turn(replay, turn)
         except WorkflowChanged as error:
@@ -472,9 +473,14 @@ class Function:
             raise WorkflowChanged(f"a turn answers {answer}, but its replay {again}", remedy)
 
     def _comparable(self, answer: Json) -> Json:
-        """A replay repeats the values and deferred steps of earlier turns."""
+        """A replay repeats the values and deferred steps of earlier turns.
+
+        The arguments of an operation with an id may differ, as they may for stepd.
+        """
         fields = answer["workflow"]
         return answer | {"output": without_notes(answer.get("output")), "workflow": fields | {
+            "start": [each if "#" in each["name"] else each | {"args": None, "compensate": None}
+                      for each in fields.get("start", ())],
             "values": self._values_after(fields), "unset": None,
             "defer": fields.get("defer", self._defers), "deferred_before": None, "checksums": None,
             "memo": None}}

@@ -13,6 +13,7 @@ from types import FrameType
 from typing import Any
 
 from ._flow_errors import WorkflowBug
+from ._flow_libraries import library_of
 
 _CLOCKS = {name + unit for name in ("time", "monotonic", "perf_counter", "clock_gettime")
            for unit in ("", "_ns")}
@@ -37,6 +38,8 @@ def _offence(function: Any) -> tuple[str, str] | None:
 
 def _place(frame: FrameType | None) -> str | None:
     """The innermost caller outside the standard library, unless the call is harmless."""
+    if library_of(frame):
+        return None
     place = None
     while frame and (package := frame.f_globals.get("__name__", "").partition(".")[0]) != "stepd":
         if package in _HARMLESS:
