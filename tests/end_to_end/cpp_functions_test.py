@@ -6,7 +6,9 @@ import shutil
 import sys
 import uuid
 
-from case import case, main, require, require_in, shown, step, submit, wait_for, wait_for_state
+from case import (
+    case, main, require, require_in, run_stepd, shown, step, submit, wait_for, wait_for_state,
+)
 
 CONFIG = 'secret.card = {file = "PLACE/card", steps = ["checkout.charge"]}'
 
@@ -79,6 +81,25 @@ def _(daemon):
     require(daemon.log.read_text(encoding="utf-8").count("order taken") == 3, "a replay has logged")
 
 
+@case("H5 D17: a C++ function exceeds 1,000 operations and cancels some", ("wait",))
+def _(daemon):
+    install(daemon, 1)
+    daemon.start()
+    job = start(daemon, "batch", "batch")
+    wait_until_event_is_awaited(daemon, job, "batch")
+    daemon.stop()
+    require_in("more than 1000 operations", run_stepd(daemon, "--downgrade", "--dry-run").stdout)
+
+    daemon.start()
+    approve(daemon, job, "batch")
+    require_ledger(daemon, "batch", "reserve batch")
+    history = json.loads(daemon.stepctl("job", "operations", job).stdout)["workflow"]["history"]
+    names = [each["name"] for each in history["operations"]]
+    require(len(names) == 1005 and "checkout.identify#1002" not in names, names[-5:])
+    require(not shown(daemon, job).get("notices"), shown(daemon, job))
+    daemon.stop()
+
+
 @case("H3 H4: a C++ function survives its bugs and changed code", ("wait",))
 def _(daemon):
     install(daemon, 1)
@@ -86,7 +107,7 @@ def _(daemon):
     old = {item: start(daemon, "approval", item) for item in ("unguarded", "guarded")}
     retried = {"twice": 'two operations have the id "reserve"', "throws": "no such shelf",
                "unknown": 'operation "nobody.offers#1" needs the step type'}
-    parked = {"endless": "more than 1000 operations",
+    parked = {"endless": "more than 10000 operations",
               "clock": "workflow_changed: the function starts checkout.charge#1 with other arg"}
     buggy = {item: start(daemon, "buggy", item) for item in (*retried, *parked)}
     arguments = {"ledger": str(daemon.place / "pinned"), "item": "throws"}

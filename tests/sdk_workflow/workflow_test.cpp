@@ -398,12 +398,12 @@ TEST_CASE_METHOD(Shop, "H4: bad input is a bug that names the operation and roll
         flow.first(late, flow.start_sleep(1s));
         late.get();
       },
-      "wait.sleep#1 lost in first()");
+      "wait.sleep#1 was cancelled, or lost in first()");
   is_bug(
       [](Flow& flow) {
         while (true) static_cast<void>(flow.start_sleep(1s));
       },
-      "wait.sleep#1000 exceeds the limit");
+      "shop.order exceeds the limit of 10000 operations");
   CHECK_THROWS_WITH(run([](Flow& flow) { return json::value(flow.secret("k")); }),
                     Contains("the output contains flow.secret()"));
   CHECK_THROWS_WITH(run([](Flow&) { return json::value("\xff"); }), Contains("bad_output"));

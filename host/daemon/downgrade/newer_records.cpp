@@ -5,6 +5,7 @@
 
 #include "host/daemon/downgrade/stripped_definitions.hpp"
 #include "host/daemon/integrity/job_scan.hpp"
+#include "host/flow/checkpoint.hpp"
 #include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/previous_release.hpp"
@@ -55,6 +56,20 @@ std::string newer_in_checkpoints(storage::Reader& reader, const engine::JobState
   return {};
 }
 
+/// The previous release would park such a function. With 1,000 open operations, more may be queued.
+std::string long_function_in(storage::Reader& reader, const engine::JobState& job) {
+  constexpr std::size_t operations_max = 1000;
+  for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
+    if (!engine::is_function(job, step) || !job.progress.active.contains(step)) continue;
+    const auto saved = flow::stored_checkpoint(reader, {job.id, step}, engine::Phase::execute);
+    if (!saved || saved->saved_by != 0) continue;
+    if (saved->index > operations_max || saved->open.size() >= operations_max) {
+      return "a running C++ function of more than 1000 operations";
+    }
+  }
+  return {};
+}
+
 std::string newer_in_job(storage::Reader& reader, const engine::LoadedJob& job,
                          std::set<std::string>& submitters_with_defaults) try {
   std::string found = newer_in_definition(job.definition);
@@ -67,7 +82,8 @@ std::string newer_in_job(storage::Reader& reader, const engine::LoadedJob& job,
   if (definition.defaults != engine::Defaults::unstated && !definition.submitter.empty()) {
     submitters_with_defaults.insert(definition.submitter);
   }
-  return newer_in_checkpoints(reader, state);
+  found = newer_in_checkpoints(reader, state);
+  return found.empty() ? long_function_in(reader, state) : found;
 } catch (const engine::UnreadableRecord&) {
   return {};  // The formats are old, so the job is damaged.
 }

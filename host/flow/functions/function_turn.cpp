@@ -21,7 +21,8 @@ namespace {
 using engine::Outcome;
 using engine::OutcomeKind;
 
-constexpr std::uint32_t replayed_operations_max = 1000;  // A plugin replays in every turn.
+/// The C++ SDK up to release 1.3 suspends at each further operation, and does not count them (H5).
+constexpr std::uint32_t uncounted_operations_max = 1000;
 
 /// Returns the outcome of a turn that `work` cannot complete.
 template <class Work>
@@ -202,10 +203,12 @@ void FunctionTurn::judge_losers(std::span<const std::uint32_t> operations, Winne
 
 Outcome FunctionTurn::go_on() {
   const std::vector<std::string_view>& operations = answer_.start;
-  const std::uint32_t limit = call_.request.on_worker ? operations_max : replayed_operations_max;
-  if (state_.operations + operations.size() > limit) {
+  const bool is_old_plugin = !call_.request.on_worker && answer_.operations == 0;
+  const std::uint32_t limit = is_old_plugin ? uncounted_operations_max : operations_max;
+  if (state_.operations + operations.size() > limit || answer_.operations > limit) {
     refuse_as_too_long("the function would have more than " + std::to_string(limit) +
-                       " operations");
+                       " operations" +
+                       (is_old_plugin ? " (10000 if its plugin is built with SDK 1.4)" : ""));
   }
   if (state_.has_more && operations.empty()) {
     refuse_as_bug("the answer announces more operations, but starts none");

@@ -77,11 +77,11 @@ bool is_answer(OutcomeKind kind) {
 TurnAnswer parse_answer(const engine::Outcome& outcome, std::uint32_t count) {
   const auto [start, discard, patches, cache, defer, deferred_before, read, unread, lost,
               lost_to_timer, failed, missed, checksums, memo, values, more, origins, unset,
-              cancelled, replies] =
+              cancelled, replies, operations] =
       text::fields_named(outcome.turn.view(), "start", "discard", "patches", "cache", "defer",
                          "deferred_before", "read", "unread", "lost", "lost_to_timer", "failed",
                          "missed_patches", "checksums", "memo", "values", "more", "origins",
-                         "unset", "cancelled", "replies");
+                         "unset", "cancelled", "replies", "operations");
   if (!is_answer(outcome.kind)) return {.failed = operation_number(failed, count)};
   TurnAnswer answer{.defer = elements_of_field(defer, "defer"),
                     .cancelled = operation_numbers(cancelled, count),
@@ -95,6 +95,7 @@ TurnAnswer parse_answer(const engine::Outcome& outcome, std::uint32_t count) {
                     .values = object_of_field(values, "values"),
                     .replies = object_of_field(replies, "replies"),
                     .unset = elements_of_field(unset, "unset"),
+                    .operations = operation_number(operations, UINT32_MAX).value_or(0),
                     .has_more = more == "true",
                     .knows_origins = origins == "true"};
   const auto deferred = static_cast<std::uint32_t>(answer.defer.size());

@@ -39,6 +39,8 @@ struct TurnAnswer {
   std::string_view values{};
   std::string_view replies{};
   std::vector<std::string_view> unset{};
+  /// The function has so many, including the queued ones. Only C++ counts them, and beyond 1,000.
+  std::uint32_t operations = 0;
   bool has_more = false;
   bool knows_origins = false;
 };

@@ -96,9 +96,7 @@ class WorkflowCall final {
     }
     replay_.require_end_of_history("returns");
     warn_of_unawaited();
-    const auto open = replay_.open_numbers();
-    complete_answer(
-        flow_.requests_.with_replies(open.empty() ? "{" : "{\"discard\":" + json_text_of(open)));
+    complete_answer(flow_.requests_.with_replies(replay_.last_answer()));
     return succeed(context_->abi(), checked(output));
   }
 

@@ -114,6 +114,25 @@ std::string identify(stepd::Context& context, const boost::json::object&) {
   return std::string(context.facts().outermost_job_id());
 }
 
+/// It cancels a queued step, one that starts in the same turn, and a running timer.
+std::string batch(stepd::Flow& flow, const Order& wanted) {
+  const auto reserved = flow.start<Reserve>(wanted);
+  std::vector<stepd::Operation<std::string>> parts;
+  parts.reserve(1002);
+  for (int part = 0; part < 1002; ++part) parts.push_back(flow.start<identify>());
+  parts.back().cancel();
+  parts.pop_back();
+  flow.all(parts);
+  reserved.get();
+  if (reserved.cancel()) throw std::logic_error("it has cancelled a result");
+  const auto timer = flow.start_sleep(1h);
+  const auto unused = flow.start<Reserve>({wanted.ledger, "unused"});
+  unused.cancel();
+  const auto event = flow.event<std::string>("approve/" + wanted.item);
+  timer.cancel();
+  return event.data;
+}
+
 struct Basket {
   std::optional<int> fee = 4 + build();
 };
@@ -223,6 +242,7 @@ STEPD_PLUGIN("checkout", STEPD_TEST_CHECKOUT_VERSION, plugin) {
   if (build() == 2) plugin.step<create_in_region>("checkout.create").version(2, 1).migrate(renamed);
   if (build() >= 3) plugin.step<create_in_region>("checkout.create");
   plugin.workflow<provision>("checkout.provision");
+  plugin.workflow<batch>("checkout.batch");
   plugin.workflow<cart>("checkout.cart");
   plugin.workflow<parcel>("checkout.parcel");
   plugin.workflow<deposit>("checkout.deposit");

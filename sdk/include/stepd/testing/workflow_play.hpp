@@ -98,6 +98,7 @@ class WorkflowPlay final {
     std::vector<AskedOperation> deferred;
     std::vector<std::size_t> unread;
     bool is_ordered = true;  // No result has arrived while several operations were open.
+    bool is_long = false;    // It has more than 1,000 operations.
 
     [[nodiscard]] std::string prefix() const { return name.empty() ? "" : name + "/"; }
     [[nodiscard]] bool has_succeeded() const {
@@ -323,11 +324,12 @@ class WorkflowPlay final {
   /// The discarded operations are over before the new ones begin.
   void record(Body& body, const TurnAnswer& answer) {
     const std::size_t first = body.operations.size();
-    if (first + answer.start.size() > Replay::operations_max) {
+    if (answer.operations > Replay::operations_max) {
       throw testing::WorkflowFault(
-          "operation " + body.prefix() + answer.start.back().name +
-          " exceeds the limit of 1000 operations; divide the function into sub-workflows");
+          body.turn.step_type +
+          " exceeds the limit of 10000 operations; divide the function into sub-workflows");
     }
+    body.is_long = answer.operations != 0;
     Turn& turn = body.turn.workflow;
     for (TurnResult& result : turn.results) turn.history.results.push_back(std::move(result));
     turn.results.clear();
@@ -416,7 +418,14 @@ class WorkflowPlay final {
     result.operation = body.path.back();
     result.at_ms = now_.time_since_epoch().count();
     parent.turn.workflow.results.push_back(std::move(result));
-    call(parent);
+    if (!parent.is_long) return call(parent);
+    // A turn for each result would take minutes, so those that are due together share one.
+    if (parent.turn.workflow.results.size() != 1) return;
+    std::vector<std::size_t> after_operations = parent.path;
+    after_operations.push_back(Replay::operations_max);
+    agenda_.emplace(Due(now_, after_operations), [this, &parent] {
+      if (parent.stage == Stage::running) call(parent);
+    });
   }
 
   /// Ends an operation whose result the function will not see, and returns its event.

@@ -74,10 +74,11 @@ struct TurnAnswer {
   std::vector<std::size_t> unread{};
   std::vector<std::size_t> read{};
   boost::json::object replies{};
+  std::size_t operations = 0;
 };
 BOOST_DESCRIBE_STRUCT(TurnAnswer, (),
                       (start, discard, patches, missed_patches, lost_to_timer, more, memo, values,
-                       defer, unread, read, replies))
+                       defer, unread, read, replies, operations))
 
 /// The feature `arguments` is left out, because a history has all the arguments that are known.
 [[nodiscard]] inline JsonText features_of_kit() {

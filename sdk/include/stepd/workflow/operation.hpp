@@ -154,6 +154,10 @@ class Operation {
     detail::require_success(*replay_, replay_->wait_for_one(number_));
     if constexpr (!std::is_void_v<Output>) return output();
   }
+  /// Stops the operation and compensates what it has done, without waiting for that. It must not be
+  /// waited for afterwards. Returns false and does nothing if the function has had its result.
+  // NOLINTNEXTLINE(modernize-use-nodiscard): most callers do not need the answer.
+  bool cancel() const { return replay_->cancel(number_); }
   /// Returns its id, or else "TYPE#COUNT".
   [[nodiscard]] std::string name() const { return replay_->name_of(number_); }
 

@@ -11,6 +11,7 @@
 #include <stepd/outcome.hpp>
 #include <stepd/workflow/changed_arguments.hpp>
 #include <stepd/workflow/memo.hpp>
+#include <stepd/workflow/new_operations.hpp>
 #include <stepd/workflow/turn.hpp>
 #include <string>
 #include <string_view>
@@ -24,11 +25,13 @@ namespace stepd::detail {
 /// is left, or at a fault, the turn stops and Suspended is thrown. Nothing changes after that, so a
 /// function that swallows the exception cannot alter its answer.
 ///
-/// Operations are identified by the host's numbers. Only the function's thread may call this class.
+/// Recorded operations are identified by the host's numbers, and new ones are numbered after them.
+/// Only the function's thread may call this class.
 class Replay final {
  public:
-  /// Every turn replays the whole history. This is also the protocol's bound on open operations.
-  static constexpr std::size_t operations_max = 1000;
+  static constexpr std::size_t operations_max = 10'000;
+  /// Further operations are queued until a result arrives.
+  static constexpr std::size_t open_max = 1000;
 
   explicit Replay(Turn turn)
       : turn_(std::move(turn)),
@@ -46,8 +49,8 @@ class Replay final {
   Replay(const Replay&) = delete;
   Replay& operator=(const Replay&) = delete;
 
-  /// Starts an operation, or finds it in the history. `request` returns its JSON object, and is
-  /// called only for a new one.
+  /// Starts or queues an operation, or finds it in the history. `request` returns its JSON object,
+  /// and is called only for a new one.
   template <class Request>
   [[nodiscard]] std::size_t start(const std::string& name, OperationKind kind,
                                   const Request& request) {
@@ -56,20 +59,19 @@ class Replay final {
       fail("bad_operation", "two operations have the id \"" + name + "\"; give each its own id");
     }
     const std::size_t number = known.value_or(operations_.size());
-    if (!known) {
-      const bool was_kept_back = turn_.more && started_ >= recorded_count();
-      if (is_in_history_ && !was_kept_back) {
-        changed("starts " + name + " where the history " + next_in_history());
-      }
-      keep_start(request());
+    if (known) {
+      ++recorded_started_;
+      ++open_;
+    } else {
+      new_.queue(number, request());
       numbers_.emplace(name, number);
       operations_.push_back({.name = name});
+      start_queued();
     }
-    ++started_;
     operations_[number].is_started = true;
     operations_[number].kind = kind;
     operations_[number].results_before = taken_;
-    // The host parks the step when it sees an operation beyond the bound.
+    // The host parks the step when the answer counts an operation beyond the bound.
     if (!known && operations_.size() > operations_max) suspend();
     return number;
   }
@@ -170,8 +172,7 @@ class Replay final {
         changed("discards " + loser.name + " in favour of " + name_of(winner) +
                 ", which the history does not");
       }
-      loser.is_discarded = true;
-      if (!is_replayed) discards_.push_back(number);
+      discard(number);
     }
     for (const std::size_t number : numbers) {
       while (number != winner && !operations_[number].is_over) take_result();
@@ -179,9 +180,23 @@ class Replay final {
     if (is_in_history_) return;
     std::vector<std::size_t>& losers = has_timed_out(winner) ? lost_to_timer_ : lost_;
     for (const std::size_t number : numbers) {
-      if (number != winner && operations_[number].kind == OperationKind::work)
+      const bool has_run = number < recorded_count();
+      if (number != winner && has_run && operations_[number].kind == OperationKind::work)
         losers.push_back(number);
     }
+  }
+
+  /// Discards an operation whose result the function has not had. It never throws Suspended, so a
+  /// destructor may call it.
+  bool cancel(std::size_t number) {
+    if (!is_running() || !is_pending(number)) return false;
+    if (is_in_history_ && number < recorded_count() && !recorded(number).discarded) {
+      fault_ = change("cancels " + name_of(number) + ", which the history does not");
+      return false;
+    }
+    operations_[number].is_awaited = true;
+    discard(number);
+    return true;
   }
 
   [[nodiscard]] bool patched(const std::string& name) {
@@ -282,7 +297,7 @@ class Replay final {
   [[nodiscard]] std::vector<std::string> new_names() const {
     std::vector<std::string> names;
     for (auto number = recorded_count(); number < operations_.size(); ++number) {
-      names.push_back(name_of(number));
+      if (!operations_[number].is_discarded) names.push_back(name_of(number));
     }
     return names;
   }
@@ -295,18 +310,31 @@ class Replay final {
   /// large it has the first portion, and the host asks for the next.
   [[nodiscard]] std::string suspended_answer() const {
     std::string answer = "{\"start\":[";
+    std::vector<std::size_t> discards = discards_;
+    std::erase_if(discards, [this](std::size_t number) { return number >= recorded_count(); });
     std::size_t sent = 0;
-    for (const std::string& request : starts_) {
+    for (const auto& [number, request] : new_.started()) {
       const bool is_full = sent != 0 && answer.size() + request.size() > portion_bytes_max;
       if (is_full && has_feature("more")) break;
+      if (operations_[number].is_discarded) discards.push_back(recorded_count() + sent);
       answer.append(sent++ == 0 ? "" : ",") += request;
     }
     answer += ']';
-    std::vector<std::size_t> discards = discards_;
-    std::erase_if(discards, [&](std::size_t number) { return number >= recorded_count() + sent; });
     append_field(answer, "discard", json_text_of(discards));
     append_field(answer, "patches", json_text_of(turn_.patches));
-    if (recorded_count() + sent < operations_.size()) append_field(answer, "more", "true");
+    if (sent < new_.started().size()) append_field(answer, "more", "true");
+    if (operations_.size() > open_max) {
+      append_field(answer, "operations", std::to_string(operations_.size()));
+    }
+    return answer;
+  }
+  /// Returns the answer of a function that has returned, without its closing brace.
+  [[nodiscard]] std::string last_answer() const {
+    std::string answer = "{";
+    std::vector<std::size_t> open = open_numbers();
+    if (!open.empty()) append_field(answer, "discard", json_text_of(open));
+    std::erase_if(open, [this](std::size_t number) { return !operations_[number].is_discarded; });
+    if (!open.empty()) append_field(answer, "cancelled", json_text_of(open));
     return answer;
   }
   /// Adds what belongs into the answer whether the function waits, returns or fails.
@@ -349,11 +377,28 @@ class Replay final {
  private:
   static constexpr std::size_t portion_bytes_max = 8U << 20U;
 
-  /// A request beyond the first portion is dropped, because the next turn makes it again.
-  void keep_start(std::string request) {
-    if (starts_bytes_ > portion_bytes_max && has_feature("more")) return;
-    starts_bytes_ += request.size();
-    starts_.push_back(std::move(request));
+  /// A replay counts a recorded operation as open from the start, even if it was queued at first.
+  /// The queue keeps its order, so the same operations are left in it at the end of the history.
+  void start_queued() {
+    for (; open_ < open_max && new_.has_queued(); ++open_) {
+      const bool was_kept_back = turn_.more && recorded_started_ == recorded_count();
+      const std::size_t number = new_.start_next();
+      if (is_in_history_ && !was_kept_back) {
+        changed("starts " + name_of(number) + " where the history " + next_in_history());
+      }
+      // A request beyond the first portion is not needed, because the next turn makes it again.
+      if (new_.bytes_before_last() > portion_bytes_max && has_feature("more")) new_.free_last();
+    }
+  }
+
+  /// The host never learns of an operation that is still queued.
+  void discard(std::size_t number) {
+    operations_[number].is_discarded = true;
+    if (new_.drop(number)) {
+      operations_[number].is_over = true;
+    } else if (!is_in_history_ || number >= recorded_count()) {
+      discards_.push_back(number);
+    }
   }
 
   struct State {
@@ -407,7 +452,7 @@ class Replay final {
     require_running();
     if (operations_[number].is_discarded) {
       fail("bad_operation", "operation " + name_of(number) +
-                                " lost in first() and was discarded; start it again to use it");
+                                " was cancelled, or lost in first(); start it again to use it");
     }
     operations_[number].is_awaited = true;
   }
@@ -433,7 +478,11 @@ class Replay final {
     const TurnResult& result =
         taken_ < old.size() ? old[taken_] : turn_.results[taken_ - old.size()];
     ++taken_;
-    State& operation = operations_.at(result.operation);
+    // Only the test kit gives results to new operations.
+    const std::size_t number = result.operation < recorded_count()
+                                   ? result.operation
+                                   : new_.started().at(result.operation - recorded_count()).first;
+    State& operation = operations_[number];
     if (!operation.is_started) changed(waits() + " where the history has " + operation.name);
     if (!operation.is_discarded && (result.state == "cancelled" || result.state == "undone")) {
       changed(waits() + " where the history discards " + operation.name);
@@ -444,7 +493,9 @@ class Replay final {
     if (operation.result != nullptr) return;
     operation.result = &result;
     operation.position = settled_.size();
-    settled_.push_back(result.operation);
+    settled_.push_back(number);
+    --open_;
+    start_queued();
   }
 
   void leave_history() {
@@ -465,8 +516,8 @@ class Replay final {
     return open.empty() ? "waits" : "waits for " + name_of(open.front());
   }
   [[nodiscard]] std::string next_in_history() const {
-    for (const State& operation : operations_) {
-      if (!operation.is_started) return "has " + operation.name;
+    for (std::size_t number = 0; number < recorded_count(); ++number) {
+      if (!operations_[number].is_started) return "has " + name_of(number);
     }
     return waits();
   }
@@ -489,13 +540,13 @@ class Replay final {
   std::uint32_t checksum_ = 0;
   std::uint32_t checksum_before_ = 0;
   std::vector<std::size_t> settled_;
-  std::size_t started_ = 0;
+  std::size_t recorded_started_ = 0;
+  std::size_t open_ = 0;  // These have started, and have had no result.
   std::size_t taken_ = 0;
   std::int64_t now_ms_;
   std::uint64_t draws_ = 0;
   Draws drawn_;  // This leaves out the draws after the turn has stopped.
-  std::vector<std::string> starts_;
-  std::size_t starts_bytes_ = 0;
+  NewOperations new_;
   std::vector<std::size_t> discards_;
   std::vector<std::size_t> unchecked_;
   std::vector<std::size_t> lost_;

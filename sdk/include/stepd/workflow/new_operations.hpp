@@ -1,0 +1,42 @@
+#pragma once
+
+#include <cstddef>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace stepd::detail {
+
+/// Holds the requests of the operations that the host has not been given yet. They are queued, and
+/// start in the order of their numbers. Only the function's thread may call this class.
+class NewOperations final {
+ public:
+  using Started = std::vector<std::pair<std::size_t, std::string>>;
+
+  void queue(std::size_t number, std::string request) {
+    queued_.emplace_hint(queued_.end(), number, std::move(request));
+  }
+  /// Removes an operation from the queue. Returns false if it was not there.
+  [[nodiscard]] bool drop(std::size_t number) { return queued_.erase(number) != 0; }
+  [[nodiscard]] bool has_queued() const { return !queued_.empty(); }
+
+  /// Starts the oldest queued operation, and returns its number.
+  [[nodiscard]] std::size_t start_next() {
+    auto next = queued_.extract(queued_.begin());
+    if (!started_.empty()) bytes_before_last_ += started_.back().second.size();
+    started_.emplace_back(next.key(), std::move(next.mapped()));
+    return next.key();
+  }
+  [[nodiscard]] const Started& started() const { return started_; }
+  [[nodiscard]] std::size_t bytes_before_last() const { return bytes_before_last_; }
+  /// Frees the request of the operation that has started last.
+  void free_last() { std::string().swap(started_.back().second); }
+
+ private:
+  std::map<std::size_t, std::string> queued_;
+  Started started_;
+  std::size_t bytes_before_last_ = 0;
+};
+
+}  // namespace stepd::detail
