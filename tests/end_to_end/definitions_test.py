@@ -117,6 +117,20 @@ def _(daemon):
     require_in("role operate", refused(daemon, "--token-file", token, "apply", flows))
 
 
+@case("apply accepts an empty description, and leaves one in arguments null")
+def _(daemon):
+    daemon.start()
+    file = daemon.place / "empty.yaml"
+    file.write_text("kind: workflow\nname: empty\ndescription:\nsteps:\n  - id: it\n"
+                    "    description:\n    output:\n      description:\n", encoding="utf-8")
+
+    daemon.stepctl("apply", str(file))
+
+    job = daemon.stepctl("-q", "job", "submit", "--workflow", "empty").stdout.strip()
+    output = wait_for_state(daemon, job, "succeeded")["output"]
+    require(output == {"description": None}, output)
+
+
 @case("V2: a version never changes through concurrent applies or deletion or a restore")
 def _(daemon):
     daemon.start()

@@ -32,6 +32,27 @@ std::vector<std::string> files_in(const std::string& folder) try {
   throw CannotRead("cannot read the folder " + folder + ": " + error.code().message());
 }
 
+/// YAML reads `description:` without a value as null. It is sent as an empty string, which every
+/// release can store and read. The lines of the text stay as they are.
+std::string with_empty_descriptions(std::string document) {
+  std::vector<std::size_t> offsets;
+  for (std::vector<std::string_view> open{document}; !open.empty();) {
+    const std::string_view value = open.back();
+    open.pop_back();
+    text::JsonCursor cursor(value);
+    if (cursor.kind() == text::JsonCursor::Kind::array) {
+      for (cursor.open(); cursor.more();) open.push_back(cursor.take());
+    } else if (cursor.kind() == text::JsonCursor::Kind::object) {
+      const auto [description, steps] = text::fields_named(value, "description", "steps");
+      if (!steps.empty()) open.push_back(steps);
+      if (description != "null") continue;
+      offsets.push_back(static_cast<std::size_t>(description.data() - document.data()));
+    }
+  }
+  for (const std::size_t offset : offsets) document.replace(offset, 4, R"(""  )");
+  return document;
+}
+
 class DefinitionFiles {
  public:
   explicit DefinitionFiles(Output& output) : output_(output) {}
@@ -74,6 +95,7 @@ class DefinitionFiles {
         throw NotOneJob(input.name() + ": the definitions exceed 16 MiB: apply fewer at a time");
       }
       demand_json(document->text, input.name(), document->line);
+      document->text = with_empty_descriptions(std::move(document->text));
       add(input.name(), *document);
     }
   }
