@@ -12,7 +12,8 @@ target_sources(stepd_daemon PRIVATE
   egress/cluster_listeners.cpp egress/egress_config.cpp egress/token_free_listeners.cpp
   files/file_plugins.cpp files/job_folders.cpp files/shared_folder.cpp
   functions/function_registry.cpp functions/hello_gate.cpp sources/source_router.cpp
-  downgrade/downgrade.cpp downgrade/newer_records.cpp downgrade/stripped_definitions.cpp
+  downgrade/downgrade.cpp downgrade/newer_records.cpp
+  downgrade/newer_steps.cpp downgrade/stripped_definitions.cpp
   integrity/copy_check.cpp integrity/job_scan.cpp
   integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp
   monitoring/backup_schedule.cpp monitoring/host_reports.cpp monitoring/problems.cpp

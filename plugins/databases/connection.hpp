@@ -5,6 +5,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <stdexcept>
@@ -12,6 +13,7 @@
 #include <stepd/once.hpp>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "plugins/databases/address.hpp"
@@ -47,6 +49,18 @@ class TooManyConnections : public SqlError {
  public:
   explicit TooManyConnections(const std::string& message)
       : SqlError{Trouble::unreachable, message} {}
+};
+
+/// PostgreSQL has rejected a COPY.
+class CopyError : public SqlError {
+ public:
+  CopyError(const SqlError& error, std::string where)
+      : SqlError{error}, context{std::move(where)} {}
+  [[nodiscard]] SqlError with_context() const {
+    return {trouble(), what() + (context.empty() ? "" : "; " + context)};
+  }
+
+  std::string context;  // The server says here in which row it was. It may be empty.
 };
 
 /// Nothing where none is configured. Throws SqlError when it cannot be read.
@@ -138,6 +152,13 @@ class Connection {
   /// `sink` may be null.
   virtual Answer run_job_statement(const std::string& sql,
                                    const std::vector<stepd::JsonText>& parameters, RowSink* sink);
+  /// Runs PostgreSQL's COPY ... FROM STDIN, and returns the number of rows. `fill` puts the next
+  /// data into an empty string, and leaves it empty at the end. If that throws, the connection is
+  /// no longer usable.
+  virtual std::int64_t copy_in(const std::string& /*sql*/,
+                               const std::function<void(std::string&)>& /*fill*/) {
+    throw SqlError{Trouble::refused, "this database has no COPY"};
+  }
   /// Call after a job's last statement. Restores the settings that stepd's own statements need.
   /// Returns false if the job's statements have replaced the transaction with another one.
   [[nodiscard]] virtual bool finish_job_statements() { return true; }

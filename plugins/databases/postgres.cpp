@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <climits>
 #include <cstdlib>
 #include <optional>
 #include <set>
@@ -251,6 +252,31 @@ class PostgresConnection final : public Connection {
     answer.warning = std::move(warning);
     return answer;
   }
+  std::int64_t copy_in(const std::string& sql,
+                       const std::function<void(std::string&)>& fill) override {
+    sent(PQsendQueryParams(connection_.get(), sql.c_str(), 0, nullptr, nullptr, nullptr, nullptr,
+                           0));
+    is_broken_ = true;  // This holds until the last result is read.
+    const Result first = next_result();
+    if (PQresultStatus(first.get()) == PGRES_FATAL_ERROR) throw error_of(first.get());
+    if (PQresultStatus(first.get()) != PGRES_COPY_IN) {
+      throw SqlError{Trouble::refused, "a statement with a file must be COPY ... FROM STDIN"};
+    }
+    PQsetnonblocking(connection_.get(), 1);
+    std::string data;
+    for (fill(data); !data.empty(); data.clear(), fill(data)) {
+      flush_copy(PQputCopyData(connection_.get(), data.data(), static_cast<int>(data.size())));
+    }
+    flush_copy(PQputCopyEnd(connection_.get(), nullptr));
+    PQsetnonblocking(connection_.get(), 0);
+    const Result last = next_result();
+    each_result([](const PGresult*) {});
+    if (PQresultStatus(last.get()) == PGRES_COMMAND_OK) {
+      return std::strtoll(PQcmdTuples(last.get()), nullptr, 10);
+    }
+    const char* context = PQresultErrorField(last.get(), PG_DIAG_CONTEXT);
+    throw CopyError{error_of(last.get()), context == nullptr ? "" : context};
+  }
   /// Deferred triggers run first, while the job's role and search path still apply.
   [[nodiscard]] bool finish_job_statements() override {
     run_alone(
@@ -403,6 +429,21 @@ class PostgresConnection final : public Connection {
     throw SqlError{is_usable() ? Trouble::refused : Trouble::lost, first_line(message())};
   }
 
+  /// Sends what libpq has queued. It also reads, because a server that cannot send its notices
+  /// stops taking data.
+  void flush_copy(int queued) {
+    int result = queued == 1 ? PQflush(connection_.get()) : -1;
+    while (result == 1) {
+      pollfd server{PQsocket(connection_.get()), POLLIN | POLLOUT, 0};
+      const auto wait = std::min<std::int64_t>(patience_.answer.count() + 1'000, INT_MAX);
+      if (::poll(&server, 1, static_cast<int>(wait)) == 0) {
+        throw SqlError{Trouble::lost, "the server has stopped taking the file"};
+      }
+      result = PQconsumeInput(connection_.get()) == 0 ? -1 : PQflush(connection_.get());
+    }
+    if (result != 0) throw SqlError{Trouble::lost, first_line(message())};
+  }
+
   /// Each statement's last result has its status. A server that says nothing has lost the
   /// connection, though it may have done what it was asked.
   template <class Visit>
@@ -421,7 +462,9 @@ class PostgresConnection final : public Connection {
           error = std::move(result);
           break;
         default:
-          throw SqlError{Trouble::refused, "COPY is for programs of the database's own"};
+          throw SqlError{Trouble::refused,
+                         "COPY FROM STDIN needs a file beside sql; instead of COPY TO "
+                         "STDOUT, give a query a file"};
       }
     }
     is_broken_ = false;

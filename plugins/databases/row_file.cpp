@@ -1,9 +1,10 @@
 #include "plugins/databases/row_file.hpp"
 
 #include <algorithm>
-#include <boost/json/parse.hpp>
 #include <stepd/json_writer.hpp>
 #include <utility>
+
+#include "plugins/rows/text_file.hpp"
 
 namespace databases {
 namespace {
@@ -19,15 +20,6 @@ constexpr std::size_t buffered_bytes_max = 65'536;
 /// A spreadsheet may evaluate a cell with one of these beginnings (OWASP, "CSV Injection").
 [[nodiscard]] bool may_be_formula(std::string_view text) {
   return text.find_first_of("=+-@\t\r\n") == 0 && !is_negative_decimal(text);
-}
-
-/// The JSON parser checks UTF-8.
-[[nodiscard]] bool is_utf8_text(const boost::json::value& text) {
-  const auto is_ascii = [](char byte) { return static_cast<unsigned char>(byte) < 0x80U; };
-  if (std::ranges::all_of(text.get_string(), is_ascii)) return true;
-  boost::json::error_code error;
-  static_cast<void>(boost::json::parse(stepd::json_text(text), error));
-  return !error;
 }
 
 }  // namespace
@@ -50,7 +42,7 @@ void RowFile::set_columns(const std::vector<std::string_view>& names) {
 
 void RowFile::add(const boost::json::value& cell) {
   const std::string& column = columns_.at(next_column_);
-  if (cell.is_string() && !is_utf8_text(cell)) {
+  if (cell.is_string() && rows::utf8_prefix(cell.get_string()) != cell.get_string().size()) {
     throw SqlError{Trouble::refused, "the column " + column + " of row " +
                                          std::to_string(rows_ + 1) +
                                          " has bytes that are not UTF-8: select it as hexadecimal"};

@@ -25,6 +25,8 @@ class RowFile final : public RowSink {
   RowFile(stepd::Context& context, std::filesystem::path path, RowFormat format,
           std::size_t bytes_max);
 
+  /// Excel reads CSV as UTF-8 only after this mark. Call it before anything else.
+  void add_byte_order_mark() { buffer_ += "\xEF\xBB\xBF"; }
   void set_columns(const std::vector<std::string_view>& names) override;
   void add(const boost::json::value& cell) override;
   void commit();

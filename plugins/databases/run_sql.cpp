@@ -1,9 +1,11 @@
+#include <algorithm>
 #include <boost/algorithm/string/predicate.hpp>
 #include <boost/json/value_to.hpp>
 #include <stepd/json_writer.hpp>
 #include <utility>
 
 #include "plugins/databases/answers.hpp"
+#include "plugins/databases/load.hpp"
 #include "plugins/databases/once_table.hpp"
 #include "plugins/databases/steps.hpp"
 
@@ -16,10 +18,13 @@ constexpr std::size_t output_max = 524'288;
 using Statements = std::vector<SqlStatement>;
 
 /// Refuses statements that cannot run as written, before any statement runs.
-void check_statements(const Backend& backend, const Statements& statements,
+void check_statements(const Databases& databases, const Statements& statements,
                       const std::string& list) {
   for (std::size_t at = 0; at < statements.size(); ++at) {
-    backend.check_statement(statements[at].sql, "/" + list + "/" + std::to_string(at) + ": ");
+    const SqlStatement& statement = statements[at];
+    const std::string where = "/" + list + "/" + std::to_string(at) + ": ";
+    check_form(statement, databases.pool.driver(), where);
+    if (statement.sql) databases.backend->check_statement(*statement.sql, where);
   }
 }
 
@@ -41,8 +46,8 @@ void require_storable(stepd::Context& context, const Output& output, std::size_t
 [[nodiscard]] Address permitted(const Databases& databases, const stepd::Context& context,
                                 const SqlWork& work, const std::string& list) {
   const Address address = address_of(databases.settings, context, work.database);
-  check_statements(*databases.backend, work.statements, list);
-  if (work.undo) check_statements(*databases.backend, *work.undo, "undo");
+  check_statements(databases, work.statements, list);
+  if (work.undo) check_statements(databases, *work.undo, "undo");
   require_sql_steps(address);
   if (!address.read_only) return address;
   throw stepd::Refused{"read_only", "the database " + work.database +
@@ -50,12 +55,20 @@ void require_storable(stepd::Context& context, const Output& output, std::size_t
                                         std::string{databases.pool.driver().plugin} + ".query"};
 }
 
+/// A statement that loads a file may take as long as the step type's default timeout.
+[[nodiscard]] std::chrono::milliseconds usual_timeout(const Pool& pool,
+                                                      const Statements& statements) {
+  const auto has_file = [](const SqlStatement& one) { return one.file.has_value(); };
+  return std::ranges::any_of(statements, has_file) ? sql_step_timeout : pool.patience().answer;
+}
+
 /// While others have all places it waits, which is no failed attempt.
 [[nodiscard]] Session session_on(Pool& pool, stepd::Context& context, const Address& address,
+                                 const Statements& statements,
                                  std::optional<std::size_t> queries_max = {}) {
   try {
-    Session session =
-        pool.session(address, context.facts().request_timeout(pool.patience().answer), queries_max);
+    Session session = pool.session(
+        address, context.facts().request_timeout(usual_timeout(pool, statements)), queries_max);
     session.expect_settings();
     return session;
   } catch (const stepd::RetryAfter& busy) {
@@ -70,6 +83,15 @@ void require_storable(stepd::Context& context, const Output& output, std::size_t
               "check the data, and remove COMMIT, ROLLBACK or DDL from the procedure"};
 }
 
+/// Rolls back, and refuses the step unless changes remain.
+[[noreturn]] void throw_refusal(const stepd::Refused& refusal, Session& session) {
+  if (session->discard_job_statements()) throw stepd::Refused{refusal.code, refusal.message};
+  throw stepd::Failed{"not_rolled_back",
+                      refusal.message +
+                          "; some changes may remain, because a statement committed or changed a "
+                          "non-transactional table: check the data"};
+}
+
 /// Only a permanent error that left no changes behind is a refusal.
 [[noreturn]] void throw_answer(const SqlError& error, Session& session, const std::string& where) {
   const bool is_permanent = error.trouble() == Trouble::refused ||
@@ -79,25 +101,30 @@ void require_storable(stepd::Context& context, const Output& output, std::size_t
     const Complaint complaint = complaint_of(error, session.address().name);
     throw stepd::Retry{complaint.code, where + complaint.message};
   }
-  if (session->discard_job_statements()) {
-    throw stepd::Refused{"statement_refused", where + error.what()};
+  throw_refusal({"statement_refused", where + error.what()}, session);
+}
+
+[[nodiscard]] Answer run_one(stepd::Context& context, Session& session, const Settings& settings,
+                             const SqlStatement& statement) {
+  if (!statement.file) {
+    return session->run_job_statement(statement.sql.value_or(""), statement.params, nullptr);
   }
-  throw stepd::Failed{"not_rolled_back",
-                      where + error.what() +
-                          "; some changes may remain, because a statement committed or changed a "
-                          "non-transactional table: check the data"};
+  Answer answer;
+  answer.changed =
+      load_file(context, session, {settings.files, context.facts().tenant()}, statement);
+  return answer;
 }
 
 [[nodiscard]] SqlResults run_all(stepd::Context& context, Session& session,
-                                 const Statements& statements, const std::string& list) {
+                                 const Settings& settings, const Statements& statements,
+                                 const std::string& list) {
   SqlResults all;
   std::string where;
   try {
     for (std::size_t at = 0; at < statements.size(); ++at) {
       where = "/" + list + "/" + std::to_string(at) + ": ";
       context.throw_if_stop_requested();
-      Answer answer =
-          session->run_job_statement(statements[at].sql, statements[at].params, nullptr);
+      Answer answer = run_one(context, session, settings, statements[at]);
       if (!answer.warning.empty()) {
         context.warning(answer.warning, {{"database", session.address().name},
                                          {"statement", "/" + list + "/" + std::to_string(at)}});
@@ -109,6 +136,8 @@ void require_storable(stepd::Context& context, const Output& output, std::size_t
     if (!session->finish_job_statements()) throw transaction_ended(where);
   } catch (const SqlError& error) {
     throw_answer(error, session, where);
+  } catch (const stepd::Refused& refusal) {
+    throw_refusal({refusal.code, where + refusal.message}, session);
   }
   return all;
 }
@@ -136,10 +165,11 @@ void commit_statements(Session& session) {
 
 [[nodiscard]] SqlResults run_once(Databases& databases, stepd::Context& context,
                                   const SqlWork& work, const std::string& list) {
-  Session session = session_on(databases.pool, context, permitted(databases, context, work, list));
+  Session session = session_on(databases.pool, context, permitted(databases, context, work, list),
+                               work.statements);
   OnceTable table{*databases.backend, session, context};
   if (!table.insert("done")) return earlier_results(table.existing(), work.database);
-  SqlResults results = run_all(context, session, work.statements, list);
+  SqlResults results = run_all(context, session, databases.settings, work.statements, list);
   const std::string json = stepd::json_text(results);
   require_storable(context, results, json.size());
   table.set_output(json);
@@ -149,7 +179,8 @@ void commit_statements(Session& session) {
 
 void undo_once(Databases& databases, stepd::Context& context, const SqlWork& work,
                const std::string& list) {
-  Session session = session_on(databases.pool, context, permitted(databases, context, work, list));
+  Session session = session_on(databases.pool, context, permitted(databases, context, work, list),
+                               work.undo.value_or(Statements{}));
   OnceTable table{*databases.backend, session, context};
   if (table.insert("void")) {
     session->commit();
@@ -163,7 +194,8 @@ void undo_once(Databases& databases, stepd::Context& context, const SqlWork& wor
   }
   session.begin();
   // On MongoDB only the commit confirms that an earlier undo has reached a majority.
-  if (table.undo()) static_cast<void>(run_all(context, session, *work.undo, "undo"));
+  if (table.undo())
+    static_cast<void>(run_all(context, session, databases.settings, *work.undo, "undo"));
   commit_statements(session);
 }
 
@@ -187,15 +219,21 @@ void undo_once(Databases& databases, stepd::Context& context, const SqlWork& wor
 
 [[nodiscard]] std::unique_ptr<RowFile> file_for(const Settings& settings, stepd::Context& context,
                                                 const SqlQuery& query) {
+  const bool is_marked = query.byte_order_mark.value_or(false);
+  if (is_marked && (!query.file || format_of(query, *query.file) == RowFormat::jsonl)) {
+    throw stepd::Refused{"bad_field", "/byte_order_mark: applies only to a CSV file: remove it"};
+  }
   if (!query.file) {
     if (!query.format) return nullptr;
     throw stepd::Refused{"bad_field", "/format: applies only to a file: add file, or remove it"};
   }
-  return std::make_unique<RowFile>(
+  auto file = std::make_unique<RowFile>(
       context,
       files::TenantFolder{settings.files, context.facts().tenant()}.path_of(*query.file, "/file"),
       format_of(query, *query.file),
       static_cast<std::size_t>(settings.file_bytes_max.value_or(files::default_file_bytes_max)));
+  if (is_marked) file->add_byte_order_mark();
+  return file;
 }
 
 [[nodiscard]] QueryOutput run_query(Databases& databases, stepd::Context& context,
@@ -206,7 +244,7 @@ void undo_once(Databases& databases, stepd::Context& context, const SqlWork& wor
   databases.backend->check_statement(query.sql, where);
   const auto file = file_for(databases.settings, context, query);
   const auto places = static_cast<std::size_t>(databases.settings.queries_max);
-  Session session = session_on(databases.pool, context, address,
+  Session session = session_on(databases.pool, context, address, {},
                                places == 0 ? std::nullopt : std::optional{places});
   session.begin_read_only();
   session->cancel_on(context.stop_fd());

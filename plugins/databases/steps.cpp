@@ -185,8 +185,8 @@ void describe(stepd::Plugin& plugin, const SharedDatabases& databases) {
       .description("Undone by the statements in undo; without them what was done stays.")
       .default_value(&SqlStatement::params, {})
       .retry({.attempts_max = 60, .initial = 500ms, .max = 1min})  // an outage is no refusal
-      .timeout(5min)
-      .compensate_timeout(5min)
+      .timeout(sql_step_timeout)
+      .compensate_timeout(sql_step_timeout)
       .sends_requests({.timeout = request_timeout, .has_barrier = true});
   plugin.step<RunQuery>(std::string{databases->pool.driver().plugin} + ".query", databases)
       .title("Read rows with one SQL statement")

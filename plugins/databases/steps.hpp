@@ -3,7 +3,9 @@
 #include <atomic>
 #include <boost/describe.hpp>
 #include <boost/json/object.hpp>
+#include <chrono>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <stepd/plugin.hpp>
@@ -14,6 +16,7 @@
 #include "plugins/databases/backend.hpp"
 #include "plugins/databases/pool.hpp"
 #include "plugins/databases/row_file.hpp"
+#include "plugins/rows/options.hpp"
 
 /// The step types of all database plugins: what a database is asked is the same for each.
 namespace databases {
@@ -96,11 +99,16 @@ class Tidy : public stepd::Step<Tidying, Tidied> {
   SharedDatabases databases_;
 };
 
-struct SqlStatement {
-  std::string sql;
-  std::vector<stepd::JsonText> params;  // as text, so that numbers keep all their digits
+/// It has either `sql`, or a `table` that gets the rows of `file`. See `check_form`.
+struct SqlStatement : rows::Options {
+  std::optional<std::string> sql{};
+  std::vector<stepd::JsonText> params{};  // as text, so that numbers keep all their digits
+  std::optional<std::string> file{};
+  std::optional<std::string> table{};
+  /// Each key is a column of the table, and its value names the file's column.
+  std::optional<std::map<std::string, std::string>> columns{};
 };
-BOOST_DESCRIBE_STRUCT(SqlStatement, (), (sql, params))
+BOOST_DESCRIBE_STRUCT(SqlStatement, (rows::Options), (sql, params, file, table, columns))
 
 struct SqlWork {
   std::string database;
@@ -119,6 +127,8 @@ struct SqlResults {
   std::vector<SqlResult> results;  // one for each statement
 };
 BOOST_DESCRIBE_STRUCT(SqlResults, (), (results))
+
+inline constexpr std::chrono::minutes sql_step_timeout{5};
 
 /// Runs statements in one transaction, with the row that makes them happen once.
 class RunSql : public stepd::SagaStep<SqlWork, SqlResults> {
@@ -141,8 +151,9 @@ struct SqlQuery {
   std::vector<stepd::JsonText> params;
   std::optional<std::string> file{};  // It takes the rows, in place of the output.
   std::optional<RowFormat> format{};  // The default depends on the file's name.
+  std::optional<bool> byte_order_mark{};
 };
-BOOST_DESCRIBE_STRUCT(SqlQuery, (), (database, sql, params, file, format))
+BOOST_DESCRIBE_STRUCT(SqlQuery, (), (database, sql, params, file, format, byte_order_mark))
 
 struct WrittenFile {
   std::string path;

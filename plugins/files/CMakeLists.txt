@@ -1,2 +1,2 @@
-stepd_add_plugin_library(stepd_files files.cpp)
+stepd_add_plugin_library(stepd_files files.cpp storable_json.cpp)
 target_link_libraries(stepd_files PUBLIC stepd_build_options)

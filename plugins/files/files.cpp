@@ -98,13 +98,16 @@ Upload::Upload(fs::path path) : path_{std::move(path)} {
   struct stat status {};
   if (::fstat(::fileno(file), &status) != 0) throw_file_error("read", path_);
   size_ = static_cast<std::size_t>(status.st_size);
+  version_ = path_.string() + " " + std::to_string(status.st_ino) + " " + std::to_string(size_) +
+             " " + std::to_string(status.st_ctim.tv_sec) + "." +
+             std::to_string(status.st_ctim.tv_nsec);
 }
 
 std::size_t Upload::read(std::size_t offset, std::span<char> buffer) const {
   const auto count = ::pread(::fileno(file_.get()), buffer.data(),
                              std::min(buffer.size(), size_ - offset), static_cast<off_t>(offset));
   if (count < 0) throw_file_error("read", path_);
-  if (count == 0) throw FileError{path_.string() + " was truncated while it was sent"};
+  if (count == 0) throw FileError{path_.string() + " was truncated while it was read"};
   return static_cast<std::size_t>(count);
 }
 

@@ -43,6 +43,8 @@ class Upload final {
   explicit Upload(std::filesystem::path path);
 
   [[nodiscard]] std::size_t size() const { return size_; }
+  /// This text differs for another file, and after a change to this one.
+  [[nodiscard]] const std::string& version() const { return version_; }
   /// Reads at least one byte at an offset below `size`, and returns the count.
   [[nodiscard]] std::size_t read(std::size_t offset, std::span<char> buffer) const;
 
@@ -50,6 +52,7 @@ class Upload final {
   std::filesystem::path path_;
   std::shared_ptr<std::FILE> file_;  // The copies of a request share it.
   std::size_t size_ = 0;
+  std::string version_;
 };
 
 /// A file that appears under its name whole or not at all. Its functions throw FileError. One

@@ -8,7 +8,7 @@ target_link_libraries(stepd_http_exchange PUBLIC stepd_files stepd_network
 # All but the entry point, so that tests reach it without loading a module.
 stepd_add_plugin_library(stepd_http_request
   client.cpp outgoing.cpp redirects.cpp request.cpp response.cpp retry_after.cpp signature.cpp
-  response_pattern.cpp storable_json.cpp throttling.cpp
+  response_pattern.cpp throttling.cpp
   connections/aws_signature.cpp connections/named_connection.cpp connections/oauth_tokens.cpp
   connections/signed_jwt.cpp connections/token_cache.cpp connections/token_command.cpp)
 target_link_libraries(stepd_http_request PUBLIC stepd_http_exchange stepd::sdk Boost::headers

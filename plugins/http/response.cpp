@@ -12,7 +12,7 @@
 #include <string_view>
 #include <utility>
 
-#include "plugins/http/storable_json.hpp"
+#include "plugins/files/storable_json.hpp"
 
 namespace http {
 namespace {
@@ -92,7 +92,7 @@ constexpr std::size_t error_json_depth_max = 32;
   constexpr std::string_view byte_order_mark = "\xef\xbb\xbf";
   if (media_type(incoming).find("json") == std::string::npos) return std::nullopt;
   if (text.starts_with(byte_order_mark)) text.remove_prefix(byte_order_mark.size());
-  return storable_json(text);
+  return files::storable_json(text);
 }
 
 [[nodiscard]] std::optional<boost::json::value> error_json(const Incoming& incoming,
@@ -158,7 +158,8 @@ Response output_of(stepd::Context& context, const Incoming& incoming, const std:
   if (incoming.body_cut) {
     throw_too_large(incoming, request, "body_too_large",
                     "more than the " + std::to_string(incoming.body.size()) +
-                        " bytes allowed: use download, or raise body_bytes_max of the http plugin");
+                        " bytes allowed: use download, and then file.read or an SQL step for its "
+                        "rows; or raise body_bytes_max of the http plugin");
   }
   auto response = response_of(incoming, exact_json(incoming));
   if (!response.json && !incoming.body.empty()) {
@@ -172,8 +173,8 @@ Response output_of(stepd::Context& context, const Incoming& incoming, const std:
   response = response_of(incoming, std::nullopt);
   if (context.takes_output(response)) return response;
   throw_too_large(incoming, request, "body_too_large",
-                  "more than the host keeps of an output, once it is written as JSON: raise "
-                  "output_bytes_max of stepd");
+                  "more than the host keeps of an output, once it is written as JSON: use "
+                  "download and file.read, or raise output_bytes_max of stepd");
 }
 
 Response output_of(stepd::Context& context, const Incoming& incoming, const std::string& request,

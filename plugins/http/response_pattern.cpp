@@ -4,7 +4,7 @@
 #include <stepd/plugin.hpp>
 #include <string>
 
-#include "plugins/http/storable_json.hpp"
+#include "plugins/files/storable_json.hpp"
 
 namespace http {
 namespace {
@@ -68,7 +68,7 @@ bool matches_pattern(const Incoming& incoming, const stepd::JsonText& pattern) {
         return incoming.body.find(plain_text(text)) != std::string::npos;
       });
     }
-    const auto json = storable_json(incoming.body);
+    const auto json = files::storable_json(incoming.body);
     return json && has_values(JsonView{json->text()}, wanted);
   });
 }

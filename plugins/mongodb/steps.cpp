@@ -27,7 +27,7 @@ BOOST_DESCRIBE_STRUCT(Commands, (), (database, commands, undo))
     const std::vector<stepd::JsonText>& commands) {
   std::vector<databases::SqlStatement> statements;
   statements.reserve(commands.size());
-  for (const stepd::JsonText& command : commands) statements.push_back({command.text(), {}});
+  for (const stepd::JsonText& command : commands) statements.emplace_back().sql = command.text();
   return statements;
 }
 

@@ -122,6 +122,26 @@ def _(daemon):
     require("format 22" not in said, said)
 
 
+@case("D17: steps that read files are named in jobs and bodies and workflows", ("sqlite",))
+def _(daemon):
+    daemon.start()
+    load = {"database": "shop", "statements": [{"table": "t", "file": "a.csv"}]}
+    export = {"database": "shop", "sql": "SELECT 1", "file": "a.csv"}
+    for name, one in {"reads": step("it", "file.read", {"file": "a.csv"}),
+                      "marks": step("it", "sqlite.query", export | {"byte_order_mark": True}),
+                      "exports": step("it", "sqlite.query", export)}.items():
+        every_record.apply(daemon, {"kind": "workflow", "name": name,
+                                    "steps": [{"id": "all", "steps": [one]}]})
+    job = submit(daemon, ("sqlite.sql", load))
+    daemon.stop()
+
+    said = refusal(daemon)
+
+    require_in([job, '"file" in an SQL statement', "workflow reads@1", "the step file.read",
+                "workflow marks@1", '"byte_order_mark"'], said)
+    require("exports" not in said, said)
+
+
 @case("D17 A15: defaults is removed from definitions and its programs are named", ("demo", "wait"))
 def _(daemon):
     shutil.copy(daemon.build / "tests/readme_trip.so", daemon.place / "plugins")

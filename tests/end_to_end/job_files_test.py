@@ -72,7 +72,7 @@ def _(daemon: Daemon) -> None:
     start(daemon, f"""[plugin.mail.servers.out]\n{server.settings}
         [plugin.program.commands.pack]
         run = ["sh", "-c", 'gzip -kf "$STEPD_FILES/orders.csv"']""")
-    example, = blocks_of(TREE / "docs/guides/files.md")
+    example = next(blocks_of(TREE / "docs/guides/files.md"))
 
     daemon.stepctl("job", "submit", "-", "--strict", "--wait", given=example.text)
 

@@ -13,7 +13,7 @@ from case import (
     SETTLED, Skip, case, main, require, require_in, step, submit, wait_for, wait_for_state,
 )
 from connector import begin, output_of, require_refused, start_with
-from sql_file_checks import check_query_into_file
+from sql_file_checks import check_copy, check_load, check_query_into_file
 from sql_value_checks import (check_mariadb_times, check_permanent_errors, check_postgres_formats,
                               check_postgres_nested_offsets, check_postgres_offsets)
 
@@ -23,6 +23,7 @@ import servers  # noqa: E402
 TABLES = """
 CREATE TABLE people (id integer PRIMARY KEY, name varchar(40));
 CREATE TABLE books (amount decimal(38, 18));
+CREATE TABLE goods (id integer PRIMARY KEY, name text, price decimal(9, 2), sold boolean);
 CREATE TABLE sale (at timestamp NULL);
 INSERT INTO people VALUES (1, 'ada');
 """
@@ -190,6 +191,7 @@ def check_query(shop):
 def check_common_refusals(shop):
     check_query(shop)
     check_query_into_file(shop)
+    check_load(shop)
     shop.fails(["/statements/1", "zero byte"], INSERT_BOB, "DELETE FROM people\0 WHERE id = 9")
     twice = "SELECT a.id, b.id FROM people a, people b"
     shop.fails(['"id"', "AS"], INSERT_BOB, twice)
@@ -396,6 +398,7 @@ def postgres_steps(daemon):
         check_serializable(old)
         require_in("PostgreSQL", daemon.stepctl("doctor").stdout)
         check_common_refusals(shop)
+        check_copy(shop)
         check_decimals(shop)
         check_tidy(shop, old.execute)
         check_postgres_settings(shop, old)

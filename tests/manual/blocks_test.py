@@ -73,7 +73,7 @@ NOT_RUN = {
     ("guides/definitions.md", "yaml"): "the file that the page's shell block applies",
     ("guides/definitions.md", "text"): "output; see tests/end_to_end/change_effects_test.py",
     ("guides/development.md", "stepctl dev"): "needs a build; see tests/end_to_end/dev_test.py",
-    ("guides/files.md", "yaml"): "run by tests/end_to_end/job_files_test.py",
+    ("guides/files.md", "yaml"): "run by job_files_test.py and file_rows_test.py of end_to_end",
     ("guides/limits.md", "yaml"): "the file that the page's shell block applies",
     ("guides/plugin-workers.md", "stepd worker"): "needs a second machine; see its recipe",
     ("guides/schedules.md", "yaml"): "the file that the page's shell block applies",

@@ -3,6 +3,7 @@
 #include <optional>
 #include <utility>
 
+#include "host/daemon/downgrade/newer_steps.hpp"
 #include "host/daemon/downgrade/stripped_definitions.hpp"
 #include "host/daemon/integrity/job_scan.hpp"
 #include "host/flow/checkpoint.hpp"
@@ -36,8 +37,9 @@ std::optional<engine::JobDefinition> definition_if_readable(std::string_view enc
 /// These functions return what the previous release cannot read, or an empty text.
 std::string newer_in_definition(std::string_view encoded) {
   std::string format = newer_format(encoded, "definition", previous::definition_format);
-  const auto job = format.empty() ? std::nullopt : definition_if_readable(encoded);
-  const std::string_view feature = job ? previous::newer_feature(*job) : "";
+  const auto job = definition_if_readable(encoded);
+  std::string_view feature = job && !format.empty() ? previous::newer_feature(*job) : "";
+  if (job && feature.empty()) feature = newer_bundled_step(*job);
   return feature.empty() ? format : std::string(feature);
 }
 

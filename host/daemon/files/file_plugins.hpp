@@ -16,7 +16,8 @@ struct FilePlugin {
   std::string_view writer;  // This step type writes files. It is empty if the plugin only reads.
 };
 
-inline constexpr auto file_plugins = std::to_array<FilePlugin>({{"http", "http.request"},
+inline constexpr auto file_plugins = std::to_array<FilePlugin>({{"file", ""},
+                                                                {"http", "http.request"},
                                                                 {"mail", ""},
                                                                 {"mariadb", "mariadb.query"},
                                                                 {"postgres", "postgres.query"},

@@ -1,4 +1,4 @@
-#include "plugins/http/storable_json.hpp"
+#include "plugins/files/storable_json.hpp"
 
 #include <cstddef>
 #include <map>
@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-namespace http {
+namespace files {
 namespace {
 
 using stepd::detail::JsonView;
@@ -68,4 +68,4 @@ std::optional<stepd::JsonText> storable_json(std::string_view text) {
   }
 }
 
-}  // namespace http
+}  // namespace files

@@ -1,0 +1,7 @@
+stepd_add_plugin_library(stepd_rows
+  cell_types.cpp csv_layout.cpp csv_record.cpp csv_rows.cpp json_rows.cpp row_reader.cpp
+  text_file.cpp)
+target_link_libraries(stepd_rows PUBLIC stepd_files stepd::sdk Boost::headers)
+
+stepd_add_bundled_plugin(file plugin.cpp row_index.cpp)
+target_link_libraries(file PRIVATE stepd_rows)

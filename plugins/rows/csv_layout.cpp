@@ -1,0 +1,172 @@
+#include "plugins/rows/csv_layout.hpp"
+
+#include <algorithm>
+#include <span>
+#include <stepd/outcome.hpp>
+#include <tuple>
+#include <vector>
+
+namespace rows {
+namespace {
+
+constexpr std::string_view usual_delimiters = "\t,;|";
+constexpr std::size_t sampled_rows_max = 50;
+constexpr std::size_t title_rows_max = 10;
+
+/// What the layout depends on in a row that is not blank.
+struct SampledRow {
+  TextFile::Position start{};
+  std::size_t cells = 0;
+  bool has_one_text = false;   // Only its first cell is filled.
+  bool has_delimiter = false;  // Its first cell contains one of the usual delimiters.
+  bool precedes_blank = false;
+};
+
+/// The result of reading the first rows with one delimiter.
+struct Trial {
+  char delimiter = ',';
+  SampledRow header{};
+  bool is_regular = false;      // All sampled rows have as many cells as the header.
+  bool is_title_clear = false;  // What stands above the header cannot be the table's start.
+
+  [[nodiscard]] bool fits() const { return is_regular && is_title_clear; }
+};
+
+[[nodiscard]] char one_character(const std::string& text, const std::string& option) {
+  if (text.size() == 1 && text != "\n" && text != "\r") return text.front();
+  throw stepd::Refused{"bad_field",
+                       option + " must be one ASCII character: write a tab as \"\\t\""};
+}
+
+/// A row that cannot be read ends the sample, and counts as one without cells.
+[[nodiscard]] std::vector<SampledRow> sample(TextFile& file, const Dialect& dialect) {
+  std::vector<SampledRow> found;
+  CsvRecord record;
+  try {
+    for (auto start = file.position();
+         found.size() < sampled_rows_max && record.read(file, dialect); start = file.position()) {
+      if (!record.is_blank()) {
+        found.push_back({start, record.size(), record.is_blank_from(1),
+                         record[0].find_first_of(usual_delimiters) != std::string_view::npos});
+      } else if (!found.empty()) {
+        found.back().precedes_blank = true;
+      }
+    }
+  } catch (const stepd::Refused&) {
+    found.emplace_back();
+  }
+  return found;
+}
+
+/// A title has one text, or a blank row parts it from a wider table, as in "Sales, March".
+[[nodiscard]] bool begins_with_title(std::span<const SampledRow> sampled) {
+  if (sampled[0].has_one_text) return true;
+  return sampled[0].precedes_blank && sampled.size() > 2 && sampled[1].cells > sampled[0].cells &&
+         sampled[2].cells == sampled[1].cells;
+}
+
+/// Without a blank row or a spreadsheet's padding, "Name" above "Smith, Ann" may be a header.
+[[nodiscard]] bool is_clearly_title(const SampledRow& title, std::span<const SampledRow> table) {
+  if (title.precedes_blank || title.cells > 1) return true;
+  return !title.has_delimiter && table.size() > 1 && table[0].cells > 2;
+}
+
+/// Returns nothing if the delimiter gives no table of several columns.
+[[nodiscard]] std::optional<Trial> try_dialect(TextFile& file, const Dialect& dialect,
+                                               const CsvOptions& options) {
+  const std::vector<SampledRow> sampled = sample(file, dialect);
+  std::span<const SampledRow> table{sampled};
+  const SampledRow* title = nullptr;
+  const std::size_t titles_max = options.skip_lines || options.header ? 0 : title_rows_max;
+  for (std::size_t count = 0; count < titles_max && !table.empty(); ++count) {
+    if (!begins_with_title(table)) break;
+    title = &table.front();
+    table = table.subspan(1);
+  }
+  if (table.empty() || table[0].cells < 2 || (title != nullptr && table[0].has_one_text)) return {};
+  const std::size_t width = options.header ? options.header->size() : table[0].cells;
+  const auto fits = [width](const SampledRow& row) { return row.cells == width; };
+  return Trial{.delimiter = dialect.delimiter,
+               .header = table[0],
+               .is_regular = std::ranges::all_of(table, fits),
+               .is_title_clear = title == nullptr || is_clearly_title(*title, table)};
+}
+
+/// Orders the trials from the best to the worst, and refuses the file if the best is in doubt.
+[[nodiscard]] Trial best_of(std::vector<Trial> trials, const TextFile& file) {
+  std::ranges::sort(trials, {}, [](const Trial& trial) {
+    return std::tuple{!trial.fits(), trial.header.start.line, trial.delimiter != '\t',
+                      -static_cast<std::int64_t>(trial.header.cells), trial.delimiter};
+  });
+  const Trial& best = trials.front();
+  const std::int64_t line = best.header.start.line;
+  if (!best.is_title_clear) {
+    file.refuse(line,
+                "this line has more cells than those above it. If they are a title, set "
+                "skip_lines to " +
+                    std::to_string(line - 1) +
+                    "; if the file has one column, set delimiter to a character that it "
+                    "lacks");
+  }
+  if (trials.size() > 1 && trials[1].fits() && trials[1].header.start.line == line &&
+      best.delimiter != '\t') {
+    file.refuse(line, std::string{"both \""} + best.delimiter + "\" and \"" + trials[1].delimiter +
+                          "\" split the rows evenly: set delimiter");
+  }
+  return best;
+}
+
+/// Excel takes the delimiter from a first line such as "sep=;".
+[[nodiscard]] std::optional<char> take_sep_line(TextFile& file) {
+  const std::string_view start = file.rest();
+  if (!start.starts_with("sep=") || start.find_first_of("\r\n") != 5) return std::nullopt;
+  const char delimiter = start[4];
+  file.skip_line();
+  return delimiter;
+}
+
+/// A header such as "name, price" shows that the spaces are not part of the cells.
+[[nodiscard]] bool has_space_after_delimiter(TextFile& file, const Dialect& dialect) {
+  const TextFile::Position start = file.position();
+  CsvRecord first;
+  bool has_space = false;
+  while (first.read(file, dialect) && first.is_blank()) continue;
+  for (std::size_t at = 1; at < first.size() && (at == 1 || has_space); ++at) {
+    has_space = !first.is_quoted(at) && first[at].starts_with(' ');
+  }
+  file.seek(start);
+  return has_space;
+}
+
+}  // namespace
+
+Dialect find_layout(TextFile& file, const CsvOptions& options) {
+  Dialect dialect;
+  if (options.quote) {
+    dialect.quote.reset();
+    if (!options.quote->empty()) dialect.quote = one_character(*options.quote, "quote");
+  }
+  std::optional<char> stated = take_sep_line(file);
+  if (options.delimiter) stated = one_character(*options.delimiter, "delimiter");
+  while (file.line() <= options.skip_lines.value_or(0) && file.peek() != TextFile::end) {
+    file.skip_line();
+  }
+  const TextFile::Position start = file.position();
+  std::vector<Trial> trials;
+  for (const char delimiter : stated ? std::string_view{&*stated, 1} : usual_delimiters) {
+    const Dialect tried{delimiter, dialect.quote, options.trim.value_or(true)};
+    if (const auto trial = try_dialect(file, tried, options)) trials.push_back(*trial);
+    file.seek(start);
+  }
+  dialect.delimiter = stated.value_or(',');
+  if (!trials.empty()) {
+    const Trial best = best_of(std::move(trials), file);
+    dialect.delimiter = best.delimiter;
+    file.seek(best.header.start);
+  }
+  dialect.trims =
+      options.trim ? *options.trim : !options.header && has_space_after_delimiter(file, dialect);
+  return dialect;
+}
+
+}  // namespace rows

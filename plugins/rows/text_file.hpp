@@ -1,0 +1,100 @@
+#pragma once
+
+#include <iconv.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <stepd/context.hpp>
+#include <string>
+#include <string_view>
+#include <type_traits>
+
+#include "plugins/files/files.hpp"
+
+namespace rows {
+
+/// A longer row is refused, which bounds the memory that an unclosed quote can take.
+inline constexpr std::size_t row_bytes_max = std::size_t{4} << 20U;
+
+/// The length of the longest prefix that is valid UTF-8.
+[[nodiscard]] std::size_t utf8_prefix(std::string_view bytes);
+
+/// Reads a job's file as UTF-8 text, one chunk at a time. Its functions throw stepd::Refused and
+/// files::FileError, and end if the call is asked to stop. One thread.
+class TextFile final {
+ public:
+  /// A file without a mark or a stated encoding is `ascii` until its first other character.
+  enum class Decoding : std::uint8_t { ascii, utf8, western, converted };
+
+  /// A place that any TextFile of the same file and encoding can return to.
+  struct Position {
+    std::size_t chunk_start = 0;  // This counts the file's bytes.
+    std::size_t in_chunk = 0;     // This counts decoded bytes.
+    std::int64_t line = 1;
+    Decoding decoding = Decoding::ascii;
+  };
+
+  static constexpr int end = -1;
+
+  TextFile(stepd::Context& context, const files::TenantFolder& folder, std::string name,
+           const std::optional<std::string>& encoding);
+
+  /// The unread part of the current chunk, which is empty only at the end of the file.
+  [[nodiscard]] std::string_view rest() {
+    if (at_.in_chunk == chunk_.size()) read_chunk(next_chunk_start_);
+    return std::string_view{chunk_}.substr(at_.in_chunk);
+  }
+  /// The next byte, or `end`.
+  [[nodiscard]] int peek() {
+    const std::string_view text = rest();
+    return text.empty() ? end : static_cast<unsigned char>(text.front());
+  }
+  /// Passes bytes of `rest` that contain no line end.
+  void skip(std::size_t bytes) { at_.in_chunk += bytes; }
+  /// Passes the character if it comes next.
+  bool take(char wanted) {
+    if (peek() != wanted) return false;
+    skip(1);
+    return true;
+  }
+  /// Passes and returns CR LF, LF or CR. The result is empty if none comes next.
+  std::string_view take_line_end();
+  void skip_line();
+
+  [[nodiscard]] const Position& position() const { return at_; }
+  void seek(const Position& position);
+  [[nodiscard]] std::int64_t line() const { return at_.line; }
+  [[nodiscard]] const std::string& name() const { return name_; }
+  [[nodiscard]] const std::string& version() const { return file_.version(); }
+
+  /// Returns a text such as "orders.csv, line 7".
+  [[nodiscard]] std::string place(std::int64_t line) const;
+  [[noreturn]] void refuse(std::int64_t line, const std::string& fact_and_remedy) const;
+
+ private:
+  struct Close {
+    void operator()(iconv_t converter) const { ::iconv_close(converter); }
+  };
+
+  [[nodiscard]] std::string bytes_at(std::size_t offset) const;
+  void convert_from(const std::string& encoding);
+  void read_chunk(std::size_t start);
+  /// These functions fill `chunk_` from a prefix of the bytes, and return that prefix's length.
+  [[nodiscard]] std::size_t decode(std::string bytes);
+  [[nodiscard]] std::size_t convert(std::string bytes);
+
+  stepd::Context* context_;
+  std::string name_;
+  files::Upload file_;
+  std::unique_ptr<std::remove_pointer_t<iconv_t>, Close> converter_;
+  Position at_;
+  std::string chunk_;
+  std::size_t next_chunk_start_ = 0;
+};
+
+/// Opens the file that a job has named. Throws stepd::Refused if the tenant has no such file.
+[[nodiscard]] files::Upload open_file(const files::TenantFolder& folder, const std::string& name);
+
+}  // namespace rows

@@ -1,0 +1,220 @@
+#!/usr/bin/env python3
+"""The step `file.read`: pages of CSV and JSON files, in the forms in which people save them."""
+
+import contextlib
+import csv
+import io
+import json
+import random
+import sqlite3
+import sys
+from pathlib import Path
+from typing import Any
+
+TREE = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(TREE / "tests/manual"))
+from case import case, main, require, require_in, wait_for, wait_for_state  # noqa: E402
+from connector import begin, finish, output_of, require_refused, start_with  # noqa: E402
+from daemon import Daemon  # noqa: E402
+from examples import blocks_of  # noqa: E402
+from recorder import Recorder  # noqa: E402
+
+TABLE = [["name", "code", "note"], ["Côte d'Ivoire", "007", 'a "b"; c, d'],
+         ["Norway", "1,5", "two\nlines"], ["€", "", "x"]]
+ROWS = [dict(zip(TABLE[0], row)) for row in TABLE[1:]]
+
+
+def as_csv(table: list[list[str]], **dialect: Any) -> str:
+    text = io.StringIO()
+    csv.writer(text, **dialect).writerows(table)
+    return text.getvalue()
+
+
+class Folder:
+    """Starts the daemon, and reads the files that a case saves for the default tenant."""
+
+    def __init__(self, daemon: Daemon, config: str = "") -> None:
+        self.daemon = daemon
+        self.path: Path = daemon.place / "files/default"
+        self.path.mkdir(parents=True)
+        start_with(daemon, f'files = "files"\n{config}')
+
+    def save(self, content: str | bytes, name: str = "a.csv") -> dict[str, Any]:
+        (self.path / name).write_bytes(content.encode() if isinstance(content, str) else content)
+        return {"file": name}
+
+    def page(self, args: dict[str, Any], **more: Any) -> dict[str, Any]:
+        return dict(output_of(self.daemon, "file.read", args | more))
+
+    def gives(self, rows: list[Any], content: str | bytes, name: str = "a.csv",
+              **options: Any) -> None:
+        page = self.page(self.save(content, name), **options)
+        require(page == {"rows": rows, "next": None, "total": len(rows)}, (content, page))
+
+    def refuses(self, says: list[str], content: str | bytes, name: str = "a.csv",
+                **options: Any) -> None:
+        require_refused(self.daemon, "file.read", self.save(content, name) | options, "bad_file",
+                        name, *says)
+
+
+@case("J21: each form in which people save CSV gives the rows of the clean file", ("file",))
+def _(daemon: Daemon) -> None:
+    folder = Folder(daemon)
+    clean = as_csv(TABLE)
+    semicolons = as_csv(TABLE, delimiter=";")
+
+    for form in (
+            clean, clean.rstrip(), semicolons, "sep=;\r\n" + semicolons,
+            as_csv(TABLE, delimiter="\t"), as_csv(TABLE, delimiter="|"),
+            as_csv(TABLE, quoting=csv.QUOTE_ALL),
+            *(clean.replace("\r\n", end) for end in ("\n", "\r", "\r\r\n", ",\r\n", "\n,,\n \n")),
+            *(title + clean for title in ("\n\n", "Countries\n", "Countries,,\nof 2024,,\n")),
+            "Countries, 2024\n\n" + clean, "Countries, 2024\n\n" + semicolons,
+            *(clean.encode(name) for name in ("utf-8-sig", "cp1252", "utf-16", "utf-16-be")),
+            ("\ufeffCountries\t\t\r\n" + as_csv(TABLE, delimiter="\t")).encode("utf-16-le")):
+        folder.gives(ROWS, form)
+    folder.gives([{"a": "1", "b": "x, y"}], 'a, b\n1, "x, y"\n')
+    folder.gives([{"": "0", "a": " 1"}], ",a\n0, 1\n")
+    folder.gives([{"mail": "a@b"}, {"mail": "c@d"}], "mail\na@b\nc@d\n")
+    folder.gives([], "a,b\n")
+
+
+@case("J21: an ambiguous or ragged file is refused with its line and the option", ("file",))
+def _(daemon: Daemon) -> None:
+    folder = Folder(daemon)
+    one = [{"a": "1", "b": "2"}]
+    number = {"types": {"a": "number"}}
+
+    for content, given, line, option, rows in (
+            ('a,b\n"1\n",2\n3\n', {}, 4, {"ragged": "pad"},
+             [{"a": "1\n", "b": "2"}, {"a": "3", "b": ""}]),
+            ("a,b\n1,2\n3,4,5\n", {"ragged": "pad"}, 3, {"ragged": "skip"}, one),
+            ("a;b,c\n1;2,3\n", {}, 1, {"delimiter": ";"}, [{"a": "1", "b,c": "2,3"}]),
+            ("Title\na,b\n1,2\n", {}, 2, {"skip_lines": 1}, one),
+            ("a\nLi, An\nNg, Bo\n", {}, 2, {"delimiter": ";"}, [{"a": "Li, An"}, {"a": "Ng, Bo"}]),
+            ("x,y,z,w\nv,u\na,b\n1,2\n", {}, 2, {"skip_lines": 2}, one),
+            ("a,a\n1,2\n", {}, 1, {"header": ["a", "b"], "skip_lines": 1}, one),
+            ('a\tb\n"1\t2\n', {}, 2, {"quote": ""}, [{"a": '"1', "b": "2"}]),
+            ('a,b\n"1"x,2\n', {}, 2, {"quote": ""}, [{"a": '"1"x', "b": "2"}]),
+            ("a,b\n1,Москва\n".encode("cp1251"), {}, 2, {"encoding": "windows-1251"},
+             [{"a": "1", "b": "Москва"}]),
+            ("a;b\n1.234;2\n", number, 2, {"decimal_mark": ","}, [{"a": 1234, "b": "2"}]),
+            ("a;b\n-0,50;2\n", number, 2, {"decimal_mark": ","}, [{"a": -0.5, "b": "2"}]),
+            ("a,b\nNA,2\n", number, 2, {"nulls": ["NA"]}, [{"a": None, "b": "2"}])):
+        folder.refuses([f"line {line}:", *option], content, **given)
+        folder.gives(rows, content, **given | option)
+    folder.refuses(["line 3:", "UTF-8"], "a\né\n".encode() + "é\n".encode("cp1252"))
+    folder.refuses(["line 3:", "UTF-8"], "a\né\n".encode("cp1252") + "é\n".encode())
+    folder.refuses(["line 2:", "no name"], "a,,b\n1,2,3\n")
+    folder.refuses(["line 2:", "4 MiB"], 'a,b\n1,"' + "x" * 5_000_000)
+    folder.refuses(["header"], "")
+    folder.refuses(["save it as CSV"], b"PK\x03\x04", "a.xlsx")
+    folder.refuses(["line 20002:"], "a,b\n" + "1,2\n" * 20_000 + "3\n", rows=1)
+
+
+@case("J21: random CSV files give the pages that Python's reader gives", ("file",))
+def _(daemon: Daemon) -> None:
+    folder = Folder(daemon)
+    for seed in range(24):
+        chance = random.Random(seed)
+        encoding = ("utf-8", "utf-16", "cp1252")[seed % 3]
+        delimiter = chance.choice(",;\t")
+        pieces = [*'ab ,;\t"\r\n\\', '""', "\r\n", "éa", "€a", *"😀" * (encoding != "cp1252")]
+        names = [f"c{at}" for at in range(chance.randint(2, 5))]
+        table = [[str(row), *("".join(chance.choices(pieces, k=chance.randrange(30)))
+                              for _ in names[1:])] for row in range(5000 if seed < 6 else 40)]
+        text = as_csv([names, *table], delimiter=delimiter,
+                      quoting=chance.choice([csv.QUOTE_MINIMAL, csv.QUOTE_ALL]))
+        expected = list(csv.DictReader(io.StringIO(text, newline=""), delimiter=delimiter))
+        file = folder.save(text.encode(encoding))
+
+        rows, start = [], 0
+        while start is not None:
+            page = folder.page(file | {"from": start})
+            rows, start = rows + page["rows"], page["next"]
+
+        require(rows == expected and page["total"] == len(table), f"seed {seed} gives other rows")
+
+
+@case("J21: JSON lists and lines are read in pages with their numbers unchanged", ("file",))
+def _(daemon: Daemon) -> None:
+    folder = Folder(daemon)
+    rows = [{"n": n, "text": 'é]}\\",' * 10, "more": [{"a": None}]} for n in range(3000)]
+    lines = "\r\n\r\n".join(json.dumps(row) for row in rows)
+    document = json.dumps({"skip": [{"a/b": "]"}], "a/b": [{"rows": rows}], "z": 1}, indent=1)
+
+    for file in (folder.save(json.dumps(rows).encode("utf-16"), "a.json"),
+                 folder.save(lines, "a.jsonl"),
+                 folder.save(document, "download") | {"list": "/a~1b/0/rows"}):
+        for start, following in (2500, 2510), (0, 10), (2990, None), (3000, None):
+            page = folder.page(file | {"from": start}, rows=10)
+            expected = {"rows": rows[start:start + 10], "next": following, "total": 3000}
+            require(page == expected, page)
+    folder.gives([], " [ ]\n", "a.json")
+    folder.gives([2**63 - 1, str(2**64), "a"], f'[{2**63 - 1},{2**64},"a"]', "a.json")
+    folder.gives([{"a": 7, "b": True}, {"a": None, "b": False}], "A,b\n+007,YES\n,0\n",
+                 header=["a", "b"], skip_lines=1, types={"a": "number", "b": "boolean"})
+    for name, content, *says in (("a.json", '{"n": 1, "data": []}', "set list to /data"),
+                                 ("a.json", "[1,\n2", "line 2:", "ends inside"),
+                                 ("a.json", "[1,\n]", "line 2:", "comma"),
+                                 ("a.json", "[1]\n[2]", "line 2:", "jsonl"),
+                                 ("a.jsonl", '{}\n{"a": NaN}\n', "line 2:", "not valid JSON"),
+                                 ("a.jsonl", "[{}]", "set format"), ("a.txt", "{}", "set format")):
+        folder.refuses(says, content, name)
+
+
+@case("J21: a page stays in the tenant's folder and in the size of an output", ("file",))
+def _(daemon: Daemon) -> None:
+    folder = Folder(daemon)
+    (folder.path.parent / "other").mkdir()
+    (folder.path.parent / "other/a.csv").write_text("a\n1\n", encoding="utf-8")
+    (folder.path / "link.csv").symlink_to("../other/a.csv")
+    wide = folder.save("a,b\n" + f"1,{'x' * 100_000}\n" * 12)
+
+    for args, code in (({"file": "../other/a.csv"}, "bad_path"), ({"file": "link.csv"}, "bad_path"),
+                       ({"file": str(folder.path / "a.csv")}, "bad_path"),
+                       ({"file": "absent.csv"}, "file_not_found"),
+                       (wide | {"rows": 12}, "output_refused"),
+                       (wide | {"delimiter": "\\t"}, "bad_field"),
+                       (wide | {"encoding": "none"}, "bad_field")):
+        require_refused(daemon, "file.read", args, code)
+    require(folder.page(wide)["next"] == 2, "the page does not end at its size")
+    require(folder.page(wide, rows=0) == {"rows": [], "next": 0, "total": 12}, "no total")
+
+
+@case("the guide's jobs load a download and loop over one through a crash",
+      ("file", "http", "sqlite"))
+def _(daemon: Daemon) -> None:
+    Folder(daemon, '[database.shop]\ndriver = "sqlite"\nfile = "shop.db"\nsql_steps = true')
+    _, load, loop = (block.text for block in blocks_of(TREE / "docs/guides/files.md"))
+    server = Recorder()
+    events = [{"n": n, "text": "x" * 10_000} for n in range(120)]
+    listed = json.dumps(events)
+    server.script = [(200, {}, text.encode()) for text in (as_csv(TABLE), listed, listed)]
+
+    def submit(example: str) -> str:
+        given = example.replace("https://example.org", server.url)
+        done = daemon.stepctl("-q", "job", "submit", "-", "--strict", given=given)
+        return str(done.stdout.strip())
+
+    with contextlib.closing(sqlite3.connect(daemon.place / "shop.db")) as database:
+        database.executescript(daemon.stepctl("database", "table", "shop").stdout +
+                               "CREATE TABLE countries (name, code, note)")
+        wait_for_state(daemon, submit(load), "succeeded")
+        found = database.execute("SELECT * FROM countries").fetchall()
+    require(found == [tuple(cell or None for cell in row) for row in TABLE[1:]], found)
+
+    too_large = finish(daemon, begin(daemon, "http.request", {"url": server.url}))
+    require_in(["download", "file.read"], too_large["error"]["message"])
+    job = submit(loop)
+    wait_for("the second page is being sent", lambda: len(server.requests) > 6)
+    daemon.kill()
+    daemon.start()
+    wait_for_state(daemon, job, "succeeded")
+    batches = {one.fields["Idempotency-Key"]: json.loads(one.body) for one in server.requests[3:]}
+    require(sorted(row["n"] for batch in batches.values() for row in batch) == list(range(120)),
+            "a row is lost or doubled")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
