@@ -8,7 +8,7 @@
 #include "host/model/function_instance.hpp"
 #include "storage/exchange.hpp"
 
-/// The instances of workflow functions (I1 to I4). A letter to one is carried by an event that
+/// The instances of workflow functions (I1 to I4, I7). A letter to one is carried by an event that
 /// names the instance's job. The letter is `waiting` exactly while that event is given to no wait,
 /// so the job's open letters are what it has not used.
 namespace stepd::storage {
@@ -56,11 +56,17 @@ void Exchange::take_over_instance(const NewJob& rerun, const engine::Derivation&
 
 /// The unread messages fare as if they had come after the job. If it has not read its first one, a
 /// successor would not read that key either. So each successor gets further than its predecessor.
+/// The successor of `continue_as_new` starts in any case, and gets all messages.
 void Exchange::end_function_instance(JobId job, const engine::InstanceEnd& end, TimePoint now) {
   const InstanceName name{end.tenant, end.saga, end.correlation};
   const Address address{.tenant = end.tenant, .now = now};
   std::optional<std::string> ignored_key;
-  bool has_successor = false;
+  bool has_successor =
+      end.next && engine::is_continuation(engine::decode_definition(end.next->definition));
+  if (has_successor) {
+    made_jobs_ = make(*end.next) || made_jobs_;
+    letters_.write(name, {name.saga, name.correlation, end.next->id, {}});
+  }
   for (LetterRow& letter : letters_.open_letters(job)) {
     if (end.next && has_successor) {
       send_as_event(letter, end.next->id, address);

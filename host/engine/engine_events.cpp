@@ -8,6 +8,7 @@
 #include "host/rules/label_rules.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/sick_workers.hpp"
+#include "host/rules/step_bodies.hpp"
 #include "host/rules/why.hpp"
 
 namespace stepd::engine {
@@ -343,16 +344,27 @@ void Engine::State::take_report(ActiveJob& active, const CallReported& reported)
   touch(active);
   std::optional<StepIndex> spawning;
   bool goes_on = true;
+  bool is_last_turn = false;
   for (const Entry& entry : *entries) {
     if (const auto* ended = std::get_if<CallEnded>(&entry)) {
       goes_on = goes_on_with(active.state(), ended->step, outcome);
-      if (goes_on && !outcome.messages.empty()) publish(active, ended->step, outcome);
+      is_last_turn = !goes_on && outcome.kind != OutcomeKind::suspended &&
+                     is_function(active.state(), ended->step);
+      // A function's commit and replies outlast its permanent failure, but not a rollback that has
+      // begun before its return (H15).
+      const bool has_failed = is_last_turn && (outcome.kind == OutcomeKind::failed ||
+                                               outcome.kind == OutcomeKind::refused);
+      if ((goes_on || has_failed) && !outcome.messages.empty())
+        publish(active, ended->step, outcome);
+      if (has_failed && outcome.checkpoint) {
+        active.draft().blobs.push_back({.step = ended->step, .bytes = *outcome.checkpoint});
+      }
       if (outcome.flow) take_flow_outcome(active, ended->step, outcome, goes_on);
     }
     if (const auto* spawned = std::get_if<ChildrenSpawned>(&entry)) spawning = spawned->step;
     // An instance goes on, too, where its call has failed for good; its state stays as it was.
     const bool saves = outcome.checkpoint && (goes_on || !is_instance(active.state()));
-    if (saves) keep_checkpoint(active, entry, *outcome.checkpoint);
+    if (saves && !is_last_turn) keep_checkpoint(active, entry, *outcome.checkpoint);
   }
   if (goes_on && outcome.checkpoint && is_instance(active.state())) {
     note_observed(active, *outcome.checkpoint);

@@ -9,14 +9,14 @@
 namespace stepd::flow {
 namespace {
 
-constexpr std::uint64_t format_version = 4;
+constexpr std::uint64_t format_version = 5;
 
 Checkpoint decoded(std::string_view bytes) {
   engine::codec::Reader reader("checkpoint of stepd.flow", bytes);
   reader.version(format_version);
   Checkpoint checkpoint;
   auto& [index, offset, seen, open, json, left_below, saved_by, shares_values, first_call, flags,
-         memo, held] = checkpoint;
+         memo, held, committed] = checkpoint;
   std::uint32_t count = 0;
   reader(index, offset, seen, json, left_below, saved_by, count);
   for (; count != 0; --count) {
@@ -27,27 +27,30 @@ Checkpoint decoded(std::string_view bytes) {
   reader.since(2, shares_values);
   reader.since(3, first_call);
   reader.since(4, flags, memo, held);
+  reader.since(5, committed);
   reader.end();
   return checkpoint;
 }
 
-std::string encoded(const Checkpoint& checkpoint) {
+}  // namespace
+
+std::string encoded_checkpoint(const Checkpoint& checkpoint) {
   engine::codec::Writer writer;
   const auto& [index, offset, seen, open, json, left_below, saved_by, shares_values, first_call,
-               flags, memo, held] = checkpoint;
+               flags, memo, held, committed] = checkpoint;
   std::uint64_t version = shares_values ? 2 : 1;
   if (first_call) version = 3;
   if (flags != 0 || !memo.empty() || !held.empty()) version = 4;
+  if (!committed.empty()) version = 5;
   writer.version(version);
   writer(index, offset, seen, json, left_below, saved_by, open.size());
   for (const auto& [iteration, place] : open) writer(iteration, place);
   writer.since(2, shares_values);
   writer.since(3, first_call);
   writer.since(4, flags, memo, held);
+  writer.since(5, committed);
   return writer.take();
 }
-
-}  // namespace
 
 std::optional<Checkpoint> load_checkpoint(const FlowCall& call, engine::Phase phase) {
   if (!call.request.has_blobs) return std::nullopt;
@@ -95,7 +98,7 @@ engine::Outcome suspend_flow(const FlowCall& call, const Checkpoint& checkpoint,
   return {.kind = engine::OutcomeKind::suspended,
           .wait = std::move(wait),
           .spawns = std::move(spawns),
-          .checkpoint = encoded(checkpoint)};
+          .checkpoint = encoded_checkpoint(checkpoint)};
 }
 
 }  // namespace stepd::flow

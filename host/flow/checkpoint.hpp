@@ -26,7 +26,10 @@ struct Checkpoint {
   std::uint32_t flags = 0;
   std::string memo{};
   std::string held{};
+  std::string committed{};
 };
+
+[[nodiscard]] std::string encoded_checkpoint(const Checkpoint& checkpoint);
 
 /// Returns nothing if no call of the phase has suspended yet. Throws UnreadableRecord.
 [[nodiscard]] std::optional<Checkpoint> load_checkpoint(const FlowCall& call, engine::Phase phase);

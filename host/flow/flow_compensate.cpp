@@ -9,6 +9,7 @@
 #include "host/flow/child_undo.hpp"
 #include "host/flow/flow_residue.hpp"
 #include "host/flow/flow_step.hpp"
+#include "host/flow/functions/committed_results.hpp"
 #include "host/flow/spawn_size.hpp"
 #include "host/flow/states.hpp"
 #include "host/model/codec.hpp"
@@ -40,12 +41,15 @@ bool was_compensated(storage::Reader& reader, const storage::ChildLine& child) t
 
 /// Undoes the children that have succeeded, the last iteration first, `parallel` at a time (F7,
 /// B6). A function's go one at a time, the last settled first (H4). All children have settled
-/// before it begins (W3).
+/// before it begins (W3). What a function has committed stays (H15).
 class Rollback {
  public:
   explicit Rollback(const FlowCall& call) : call_(call), parallel_(call.numbers().parallel) {}
 
   Outcome outcome() && {
+    const auto turn =
+        call_.step().flow ? std::nullopt : load_checkpoint(call_, engine::Phase::execute);
+    if (turn) committed_ = CommittedResults::from(turn->committed);
     auto saved = load_state<RollbackState>(call_);
     if (saved && saved->job == call_.request.id.job) {
       state_ = *std::move(saved);
@@ -188,7 +192,7 @@ class Rollback {
   Undo undo_of(const std::string& key) {
     const storage::ChildPlace place{call_.request.step_index, key};
     const auto child = call_.reader.child(call_.parent(), place);
-    if (!child || !child->outcome) return Undo::done;
+    if (!child || !child->outcome || committed_.covers(*child)) return Undo::done;
     if (child->outcome->word == engine::JobWord::failed) {
       if (residue_of(call_.reader, child->job).has_left) left_.push_back(child->job);
       return Undo::done;
@@ -240,6 +244,7 @@ class Rollback {
   const FlowCall& call_;
   const std::uint32_t parallel_;
   RollbackState state_;
+  CommittedResults committed_;
   std::vector<engine::Spawn> spawns_;
   std::vector<engine::JobId> left_;  // the jobs that have left an effect
   std::string obstacle_;

@@ -6,14 +6,31 @@
 
 #include "host/model/cause_digest.hpp"
 #include "host/model/definition.hpp"
+#include "host/text/json_cursor.hpp"
 
-/// The names of what belongs to an instance of a workflow function (I1 to I6).
+/// The names of what belongs to an instance of a workflow function (I1 to I7).
 namespace stepd::engine {
 
 /// Returns the link of the instance that the job or its outermost job is, or null.
 [[nodiscard]] inline const MessageLink* function_instance_of(const JobDefinition& job) {
   const std::optional<MessageLink>& link = job.enclosure ? job.enclosure->message : job.message;
   return link && link->is_function_instance ? &*link : nullptr;
+}
+
+/// A function that has continued as new has an output with this one field. It is also the type in
+/// its successor's MessageLink, whose id stays that of the message that has started the series
+/// (I7).
+inline constexpr std::string_view continuation = "stepd.continue_as_new";
+
+/// Returns the object that such an output hands on, or an empty text.
+[[nodiscard]] inline std::string_view successor_arguments(std::string_view output) {
+  const std::string_view args = text::child(output, continuation);
+  return args.starts_with('{') ? args : std::string_view();
+}
+
+/// Returns whether `continue_as_new` has started the job.
+[[nodiscard]] inline bool is_continuation(const JobDefinition& job) {
+  return job.message && job.message->is_function_instance && job.message->type == continuation;
 }
 
 /// This names a delivery to a function. The event that carries it is stored under both parts,
@@ -42,7 +59,7 @@ struct CarriedLetter {
   return stored;
 }
 
-/// A reply is a message of this type, with the fields `id` and `value` (I5).
+/// A reply is a message of this type, with the fields `id` and `value` or `error` (I5).
 inline constexpr std::string_view reply_type = "stepd.reply";
 
 /// The id has the form of a call's own ids, of which the store keeps no trace after expiry (M2).

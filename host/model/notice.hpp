@@ -34,6 +34,7 @@ enum class NoticeCode : std::uint8_t {
   cancelled_by_return,
   event_set_aside,
   submits_dropped,
+  near_limit,
 };
 
 /// A row of the catalogue.

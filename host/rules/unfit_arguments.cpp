@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "host/definition/argument_check.hpp"
+#include "host/model/function_instance.hpp"
 #include "host/model/worker_pool.hpp"
 
 namespace stepd::engine {
@@ -12,7 +13,8 @@ std::optional<Error> misfit_after_deploy(const JobState& job, StepIndex step,
                                          const StepType& build) {
   const JobDefinition& definition = *job.definition;
   const StepDefinition& written = definition.steps[step];
-  const bool gets_message = definition.message && definition.message->subscriber == written.type;
+  const bool gets_message = definition.message && definition.message->subscriber == written.type &&
+                            !is_continuation(definition);
   if (!written.snapshot || gets_message || job.steps[step].phase != Phase::execute) return {};
   const auto problem = first_misfit(definition, written, build.args_schema);
   if (!problem) return std::nullopt;

@@ -450,6 +450,45 @@ const tests = {
     assert.equal(execution.takeFields(), ',"replies":{"new":2}');
   },
 
+  async "a failure keeps what is committed, and its error replies"() {
+    const body = async (flow) => {
+      await flow.run(reserve);
+      const later = flow.run(charge);
+      flow.reply("paid", 1);
+      flow.commit();
+      await later;
+      flow.reply("dropped", 2);
+      flow.replyError("declined", new Refused("no_funds", "too little"));
+      flow.reply("declined", 3);
+      throw new Refused("closed");
+    };
+
+    const { compensated, replies, errorReplies } = await run(body);
+
+    effects.clear();
+    assert.deepEqual([compensated, replies], [["shop.charge#1"], { paid: 1 }]);
+    assert.deepEqual(errorReplies, { declined: { code: "no_funds", message: "too little" } });
+    await assert.rejects(run((flow) => flow.replyError("a", new Error("x"))), /code must be/);
+    const inner = new Worker().workflow("shop.inner", (flow) => flow.commit());
+    await assert.rejects(run((flow) => flow.workflow(inner)), /outermost function/);
+  },
+
+  async "an instance continues once it should"() {
+    const counter = functionOf(async (flow, { count }) => {
+      for (; !flow.shouldContinue; count += 1) await flow.sleep("1d");
+      await flow.sleep(1); // A replay has to see the flag turn at the same place.
+      await flow.continueAsNew({ count });
+      throw new Error("it goes on");
+    });
+    const runWith = (options) =>
+      new WorkflowKit(shop, { continueAfter: 3, ...options }).run(counter, { count: 10 });
+
+    const { continued, output } = await runWith({ instance: "ada" });
+
+    assert.deepEqual([continued, output], [{ count: 13 }, undefined]);
+    await assert.rejects(runWith({}), /only an instance/);
+  },
+
   async "a bad reply is a bug"() {
     for (const [body, message] of [[(flow) => flow.reply(undefined, 1), /not an event/],
       [(flow) => flow.reply("a", "x".repeat(1 << 20)), /limit is 1048576/],

@@ -231,6 +231,55 @@ def check_a_replay_sends_only_its_new_replies():
         answers(function, {})
 
 
+def check_a_failure_keeps_what_is_committed_and_its_error_replies():
+    async def function(flow):
+        await flow.run(reserve, 1)
+        later = flow.run(note, "later")
+        flow.reply("paid", 1)
+        flow.commit()
+        await later
+        await flow.run(reserve, 2)
+        flow.reply("dropped", 2)
+        flow.reply("declined", error=Refused("no_funds", "too little"))
+        flow.reply("declined", 3)
+        raise Refused("closed")
+
+    ran = run(function)
+
+    assert (ran.compensated, ran.replies) == (["shop.reserve#2"], {"paid": 1}), ran
+    assert ran.error_replies == {"declined": {"code": "no_funds", "message": "too little"}}, ran
+    with raises(WorkflowBug, "upgrade stepd"):
+        answers(function_that(lambda flow: flow.commit()), {"features": ["reply"]})
+    with raises(WorkflowBug, "error with a code"):
+        run(function_that(lambda flow: flow.reply("a", error=ValueError())))
+
+
+def function_that(body):
+    async def function(flow):
+        body(flow)
+
+    return function
+
+
+def check_an_instance_continues_once_it_should():
+    async def function(flow, day: datetime.date = datetime.date(2030, 1, 1)) -> datetime.date:
+        while not flow.should_continue:
+            await flow.sleep("1d")
+            day += datetime.timedelta(1)
+        await flow.sleep(1)  # A replay has to see the flag turn at the same place.
+        await flow.continue_as_new(day=day)
+        raise AssertionError("it goes on")
+
+    plain, workflow = kit_for(function)
+
+    ran = WorkflowKit(plain._worker, instance="ada", continue_after=3).run(workflow)
+
+    assert (ran.continued, ran.output, ran.warnings) == ({"day": "2030-01-04"}, None, []), ran
+    plain.replay(ran.history)
+    with raises(WorkflowBug, "only an instance"):
+        WorkflowKit(plain._worker, continue_after=3).run(workflow)
+
+
 def check_a_bad_reply_is_a_bug():
     async def function(flow):
         for id in ids:

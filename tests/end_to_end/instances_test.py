@@ -5,14 +5,13 @@ import contextlib
 import itertools
 import json
 import os
-import select
-import socket
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from case import SETTLED, case, main, require, require_in, shown, wait_for, wait_for_state
+from commit_crashes import crashes_after, hold_commits
 from held_calls import apply
 from postgres import Cluster
 
@@ -286,29 +285,13 @@ def _(daemon):
         client.send("app.cart", instance, "checkout", id=f"{instance}e")
         return client.reply(f"{instance}e", wait=120)
 
-    def crashes_after(commits, told):
-        """commit_gate.c holds each commit until its connection to the gate is closed."""
-        with socket.socket(socket.AF_UNIX) as gate, contextlib.ExitStack() as undo:
-            gate.bind(str(daemon.place / "gate"))
-            undo.callback((daemon.place / "gate").unlink)
-            gate.listen()
-            future = told()
-            while not future.done():
-                if select.select([gate], [], [], 0.05)[0]:
-                    with gate.accept()[0]:
-                        if (commits := commits - 1) < 0:
-                            daemon.kill()
-                            return future, True
-        return future, False
-
-    daemon.command[:0] = ["env", f"LD_PRELOAD={daemon.build}/tests/commit_gate.so",
-                          f"COMMIT_GATE={daemon.place}/gate",
-                          "ASAN_OPTIONS=verify_asan_link_order=0"]
+    hold_commits(daemon)
     daemon.start()
     with working(daemon) as client, ThreadPoolExecutor(1) as thread:
         for commits in itertools.count():
             name = f"{commits}-"
-            future, has_crashed = crashes_after(commits, lambda n=name: thread.submit(story, n))
+            future, has_crashed = crashes_after(daemon, commits,
+                                                lambda n=name: thread.submit(story, n))
             if has_crashed:
                 daemon.start()
             require(future.result() == [name, None, 1], future.result())

@@ -107,19 +107,19 @@ def _(daemon):
         require(not daemon.get(f"/v1/jobs/{job['id']}").get("notices"), "the job has a notice")
 
 
-@case("I1 I2 I5: the guide's cart takes sends and messages", ("wait",))
+@case("I1 I2 I5: the guide's wallet takes sends and messages", ("wait",))
 def _(daemon):
     function, client, expected, send, subscribe = (
         block.text for block in blocks_of(TREE / "docs/guides/instances.md"))
-    (daemon.place / "carts.py").write_text(function, "utf-8")
+    (daemon.place / "wallets.py").write_text(function, "utf-8")
     (daemon.place / "client.py").write_text(client, "utf-8")
     daemon.start()
-    with worker(daemon, "python3 -m stepd worker carts"):
+    with worker(daemon, "python3 -m stepd worker wallets"):
         require(shell(daemon, "python3 client.py") == expected, "the client prints another reply")
-        require_in(["\n2\n", "customer-7"], shell(daemon, send))
+        require_in(["\n300\n", "customer-7"], shell(daemon, send))
         shell(daemon, subscribe)
         daemon.stepctl("message", "publish", "shop.paid", '{"customer": "customer-7"}')
-        letter, = daemon.get("/v1/sagas/shop.cart?correlation=customer-7")["letters"]
+        letter, = daemon.get("/v1/sagas/shop.wallet?correlation=customer-7")["letters"]
         require(letter["type"] == "shop.paid", letter)
 
 

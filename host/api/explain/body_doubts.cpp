@@ -176,6 +176,18 @@ void add_unread_events(std::vector<engine::Reason>& reasons, storage::Reader& re
                      .message = std::move(message)});
 }
 
+void add_commit(std::vector<engine::Reason>& reasons, storage::Reader& reader,
+                const engine::JobState& job, engine::StepIndex step) {
+  if (!job.backward) return;
+  const engine::JobId executed = undone_job(*job.definition).value_or(job.id);
+  const std::uint32_t count = flow::committed_results(reader, {executed, step}).count;
+  if (count == 0) return;
+  reasons.push_back({.step = job.definition->steps[step].id,
+                     .code = "committed",
+                     .message = "the function has committed its first " + std::to_string(count) +
+                                " results, so the rollback leaves those operations as they are"});
+}
+
 /// Finds the events that the waits in a job's tree have taken and not returned.
 class UsedEvents {
  public:
@@ -265,6 +277,7 @@ std::vector<engine::Reason> unseen_events_of(storage::Reader& reader,
   std::vector<engine::Reason> reasons;
   for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
     if (!engine::is_function(job, step)) continue;
+    add_commit(reasons, reader, job, step);
     add_unread_events(reasons, reader, job, step);
     if (!may_be_ended_by_operator(job.steps[step])) continue;
     const bool may_return = !job.settled && job.steps[step].phase == engine::Phase::execute;

@@ -14,6 +14,7 @@
 #include "host/model/damage.hpp"
 #include "host/model/function_instance.hpp"
 #include "host/model/names.hpp"
+#include "host/rules/why.hpp"
 #include "host/runtime/stored_workflows.hpp"
 #include "host/text/json_cursor.hpp"
 
@@ -57,6 +58,40 @@ text::JsonText reply_to(storage::Reader& reader, const ReplyWait& wait) {
   return reply ? reply->body : text::JsonText();
 }
 
+/// An error reply is a refusal, so that clients of earlier releases raise it too.
+Reply answer_with(const text::JsonText& reply) {
+  const std::string_view error = text::child(reply.view(), "error");
+  if (error.empty()) return Reply{.body = reply.text()};
+  const auto [code, message] = text::fields_named(error, "code", "message");
+  const bool has_message = message.starts_with('"') && message.size() > 2;
+  refuse(422, text::unquoted(code), text::unquoted(has_message ? message : code));
+}
+
+std::optional<engine::JobState> state_of(storage::Reader& reader, engine::JobId job) {
+  const auto loaded = engine::unless_damaged(reader.find(job));
+  return loaded ? std::optional(engine::fold(*loaded)) : std::nullopt;
+}
+
+/// Returns the newest job of the series in which this one has continued as new. That job may have
+/// been given the event's id, to answer it later (I7).
+std::optional<engine::JobId> heir_of(storage::Reader& reader, const engine::JobState& job) {
+  const engine::MessageLink* link = engine::function_instance_of(*job.definition);
+  if (link == nullptr || engine::successor_arguments(job.steps.front().output.view()).empty()) {
+    return std::nullopt;
+  }
+  const auto line = reader.instance(job.definition->tenant, {link->subscriber, link->correlation});
+  const auto heir = line && line->job != job.id ? state_of(reader, line->job) : std::nullopt;
+  const engine::MessageLink* other =
+      heir ? engine::function_instance_of(*heir->definition) : nullptr;
+  return heir && other != nullptr && other->id == link->id ? std::optional(heir->id) : std::nullopt;
+}
+
+/// Returns a text that follows a sentence about the job, or an empty one if it has not rolled back.
+std::string cause_of_end(const std::optional<engine::JobState>& job) {
+  if (!job || !job->settled || !job->cause) return {};
+  return "; it is " + std::string(name_of(*job->settled)) + ": " + in_words(*job, *job->cause);
+}
+
 bool may_bring_reply(const engine::Entry& entry) {
   return std::holds_alternative<engine::CallEnded>(entry) ||
          std::holds_alternative<engine::Settled>(entry);
@@ -69,22 +104,29 @@ Answer await_reply(const Scope& scope, const ReplyWait& wait,
   storage::Reader& reader = scope.host.reader();
   const auto letter = delivery_of(reader, wait.tenant, wait.message);
   if (const text::JsonText reply = reply_to(reader, wait); !reply.empty()) {
-    return Reply{.body = reply.text()};
+    return answer_with(reply);
   }
   const std::string fact = "the message " + text::in_quotes(wait.message) + " has no reply";
   if (letter && letter->state == storage::LetterState::dead) {
+    const std::string cause = letter->job ? cause_of_end(state_of(reader, *letter->job)) : "";
     refuse(404, "no_such_value",
            fact + ", because nobody has read it: replay or discard dead letter " +
-               std::to_string(letter->number.value) + " (see: GET /v1/dead-letters)");
+               std::to_string(letter->number.value) +
+               (cause.empty() ? "" : ". Its job has ended" + cause) +
+               " (see: GET /v1/dead-letters)");
   }
   if (!letter || !letter->job) {
     refuse(404, "no_such_value", fact + ", because it went to no instance, or has expired");
   }
-  const engine::JobId id = newest_run_of(reader, *letter->job);
+  engine::JobId id = newest_run_of(reader, *letter->job);
+  if (const auto first = settled ? state_of(reader, id) : std::nullopt) {
+    id = heir_of(reader, *first).value_or(id);
+  }
   const std::string job = engine::to_text(id);
   if (id == settled) {
     refuse(404, "no_such_value",
-           fact + ": job " + job + " has ended without one (see: GET /v1/jobs/" + job + ")");
+           fact + ": job " + job + " has ended without one" + cause_of_end(state_of(reader, id)) +
+               " (see: GET /v1/jobs/" + job + ")");
   }
   const auto is_decided = [&host = scope.host, wait](const engine::JobState& state) {
     return state.settled || !reply_to(host.reader(), wait).empty();
@@ -99,7 +141,7 @@ Answer await_reply(const Scope& scope, const ReplyWait& wait,
     if (!state || state->settled) return await_reply(kept, wait, id);
     const text::JsonText reply = reply_to(kept.host.reader(), wait);
     if (reply.empty()) refuse(404, "value_not_set", pending + "; wait for it");
-    return Reply{.body = reply.text()};
+    return answer_with(reply);
   };
   return after_job(scope,
                    {.job = id,
@@ -119,6 +161,17 @@ engine::Publish send_in(const Scope& scope, Request& request) {
                        .body = body.json("data", bytes_max)};
   if (send.id.empty()) send.id = fresh_id();
   if (send.body.empty()) send.body = text::JsonText("null");
+  // The wait that takes the event has an output with its id and data.
+  constexpr std::size_t envelope_bytes = 64;
+  const std::size_t needed = envelope_bytes + text::in_quotes(send.id).size();
+  const std::size_t limit = scope.settings.limits.output_bytes_max;
+  if (send.body.view().size() + needed > limit) {
+    invalid("too_large", "/data",
+            "has " + std::to_string(send.body.view().size()) +
+                " bytes, but an event with this id holds " +
+                std::to_string(limit - std::min(limit, needed)) +
+                "; store it elsewhere, and send a reference");
+  }
   return send;
 }
 

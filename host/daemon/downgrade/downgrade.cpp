@@ -155,6 +155,7 @@ void downgrade(const Config& config, bool is_dry_run) {
             << ").\n";
   std::cout << "It refuses new jobs that state idempotency or outage, and its stepctl has no "
                "backup --every.\n";
+  std::cout << "It returns a function's stored error reply as a reply without a value.\n";
   print_uses_of_defaults(found, is_dry_run);
   print_newer_plugins(config.state_dir);
   if (is_dry_run) {

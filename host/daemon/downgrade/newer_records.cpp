@@ -7,6 +7,7 @@
 #include "host/daemon/downgrade/stripped_definitions.hpp"
 #include "host/daemon/integrity/job_scan.hpp"
 #include "host/flow/checkpoint.hpp"
+#include "host/flow/functions/committed_results.hpp"
 #include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/previous_release.hpp"
@@ -52,7 +53,9 @@ std::string newer_in_checkpoints(storage::Reader& reader, const engine::JobState
       if (blob.damaged || blob.kind != engine::StepBlob::Kind::checkpoint) continue;
       if (!executes_bodies && blob.phase != engine::Phase::compensate) continue;
       std::string found = newer_format(blob.bytes, "checkpoint", previous::checkpoint_format);
-      if (!found.empty()) return found;
+      if (found.empty()) continue;
+      const bool has_committed = flow::committed_results(reader, {job.id, step}).count != 0;
+      return has_committed ? "flow.commit or continue_as_new" : found;
     }
   }
   return {};

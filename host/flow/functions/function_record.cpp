@@ -21,6 +21,9 @@ namespace {
 
 constexpr std::uint32_t patch_check_mask = 3;
 constexpr std::uint32_t has_more_flag = 4;
+/// A function should continue as new from here on, while its replay is still cheap (I7).
+constexpr std::uint32_t long_history_operations = 500;
+constexpr std::uint64_t long_history_bytes = std::uint64_t{2} << 20U;
 
 std::string json_list(const std::vector<std::string>& elements) {
   std::string list = "[";
@@ -29,16 +32,6 @@ std::string json_list(const std::vector<std::string>& elements) {
 }
 
 std::int64_t stored_number(std::string_view json) { return std::stoll(std::string(json)); }
-
-std::vector<std::uint32_t> stored_numbers(std::string_view list) {
-  std::vector<std::uint32_t> numbers;
-  if (list.empty()) return numbers;
-  text::JsonCursor cursor(list);
-  for (cursor.open(); cursor.more();) {
-    numbers.push_back(static_cast<std::uint32_t>(stored_number(cursor.take())));
-  }
-  return numbers;
-}
 
 std::string result_head(const storage::ChildLine& child, const engine::ChildOutcome& outcome,
                         std::string_view state) {
@@ -111,6 +104,16 @@ text::JsonText stored_json(const FunctionState& state) {
 
 }  // namespace
 
+std::vector<std::uint32_t> stored_numbers(std::string_view list) {
+  std::vector<std::uint32_t> numbers;
+  if (list.empty()) return numbers;
+  text::JsonCursor cursor(list);
+  for (cursor.open(); cursor.more();) {
+    numbers.push_back(static_cast<std::uint32_t>(stored_number(cursor.take())));
+  }
+  return numbers;
+}
+
 std::vector<std::string> parse_patches(std::string_view list) {
   std::vector<std::string> patches;
   if (list.size() <= 2) return patches;
@@ -158,7 +161,8 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
                       .patch_check = static_cast<PatchCheck>(checkpoint.flags & patch_check_mask),
                       .has_more = (checkpoint.flags & has_more_flag) != 0,
                       .memo = text::JsonText(checkpoint.memo),
-                      .held = HeldOperations::from(checkpoint.held)};
+                      .held = HeldOperations::from(checkpoint.held),
+                      .committed = CommittedResults::from(checkpoint.committed)};
   for (const auto& [operation, kind] : checkpoint.open) {
     state.open.emplace_hint(state.open.end(), operation, static_cast<OpenOperation>(kind));
   }
@@ -203,7 +207,8 @@ Checkpoint FunctionState::stored() const {
       .saved_by = worker,
       .flags = static_cast<std::uint32_t>(patch_check) | (has_more ? has_more_flag : 0),
       .memo = std::string(memo.view()),
-      .held = held.stored()};
+      .held = held.stored(),
+      .committed = committed.stored()};
   for (const auto& [operation, kind] : open) {
     checkpoint.open.emplace_hint(checkpoint.open.end(), operation,
                                  static_cast<std::uint64_t>(kind));
@@ -330,6 +335,9 @@ text::JsonText turn_json(const engine::JobDefinition& job, const FunctionState& 
   if (!state.memo.empty()) json.append(R"(,"memo":)").append(state.memo.view());
   if (!state.accepted.empty()) json.append(R"(,"accepted":)").append(state.accepted.view());
   if (state.has_more) json += R"(,"more":true)";
+  if (state.operations >= long_history_operations || state.results_bytes >= long_history_bytes) {
+    json += R"(,"should_continue":true)";
+  }
   if (!history.empty()) json.append(R"(,"history":)").append(history);
   return text::JsonText(std::move(json) + '}');
 }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "host/flow/checkpoint.hpp"
+#include "host/flow/functions/committed_results.hpp"
 #include "host/flow/functions/held_operations.hpp"
 #include "host/flow/functions/kept_history.hpp"
 #include "host/flow/functions/operation_keys.hpp"
@@ -54,6 +55,7 @@ struct FunctionState {
   bool has_more = false;  // The last turn has sent only a portion of its operations (H5).
   text::JsonText memo{};  // This is the SDK's own data for its replays. It may be empty.
   HeldOperations held{};
+  CommittedResults committed{};
 
   // The other fields are stored as one JSON object.
   std::int64_t started_at_ms = 0;
@@ -90,6 +92,7 @@ struct FunctionState {
 };
 
 /// These convert the lists that turns and stored records share. An empty text is an empty list.
+[[nodiscard]] std::vector<std::uint32_t> stored_numbers(std::string_view list);
 [[nodiscard]] std::vector<std::string> parse_patches(std::string_view list);
 [[nodiscard]] std::string json_of_patches(const std::vector<std::string>& patches);
 [[nodiscard]] std::vector<RerunOrigin> parse_origins(std::string_view list);

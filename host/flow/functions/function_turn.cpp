@@ -129,6 +129,7 @@ Outcome FunctionTurn::end(const Outcome& answer, std::uint64_t worker) {
     answer_ = parse_answer(answer, state_.operations);
     if (is_answer(answer.kind) && recorded_.kept != nullptr) check_answer_of_rerun(answer.kind);
     if (is_answer(answer.kind)) take_notes();
+    take_commit(answer.kind);
     text::JsonText values = values_after(call_, answer_);
     std::vector<engine::Publish> replies = replies_in(answer_, call_.limits);
     if (answer.kind == OutcomeKind::succeeded) {
@@ -140,6 +141,7 @@ Outcome FunctionTurn::end(const Outcome& answer, std::uint64_t worker) {
     }
     if (is_answer(outcome.kind) && outcome.kind != OutcomeKind::suspended) {
       note_unused_events(outcome);
+      save_last_commit(outcome);
     }
     attach_values(outcome, std::move(values));
     std::ranges::move(replies, std::back_inserter(outcome.messages));
@@ -245,12 +247,14 @@ Outcome FunctionTurn::go_on() {
   }
   if (answer_.patches) state_.patches = *std::move(answer_.patches);
   state_.cache = std::move(answer_.cache);
+  note_near_limit(limit);
   return suspend();
 }
 
 /// The step succeeds when the operations that were open have been cancelled or undone (H4). The
 /// answer names those whose results came in this turn, but after the function had returned.
 Outcome FunctionTurn::finish(const Outcome& answer) {
+  const text::JsonText output = output_of(answer);
   state_.has_more = false;
   for (const std::uint32_t operation : answer_.discard) discard(operation);
   for (const std::uint32_t operation : state_.unread) {
@@ -258,16 +262,16 @@ Outcome FunctionTurn::finish(const Outcome& answer) {
         call_.parent(), {.step = call_.request.step_index, .key = std::to_string(operation)});
     if (child) unseen_events_.add_body(child->job);
   }
-  if (state_.open.empty()) return {.output = answer.output};
+  if (state_.open.empty()) return {.output = output};
   for (const auto& open : state_.open) discard(open.first);
   note_cancelled_work();
-  FunctionState::End end{.output = answer.output, .seen = recorded_.seen};
+  FunctionState::End end{.output = output, .seen = recorded_.seen};
   end.discarded.reserve(discarded_.size());
   for (const std::string& key : discarded_) end.discarded.push_back(operation_of(key));
   state_.end = std::move(end);
   Outcome outcome = suspend();
   // The output tells the engine that the step needs its plugin or worker no more.
-  outcome.output = answer.output.empty() ? text::JsonText("null") : answer.output;
+  outcome.output = output.empty() ? text::JsonText("null") : output;
   return outcome;
 }
 
@@ -276,6 +280,8 @@ Outcome FunctionTurn::fail(Outcome answer) {
   if (!is_answer(answer.kind) && history_failure_) return *history_failure_;
   const std::optional<std::uint32_t> operation = answer_.failed;
   answer.turn = {};
+  answer.checkpoint.reset();
+  answer.messages.clear();
   if (recorded_.kept != nullptr && engine::is_workflow_changed(answer.kind, answer.error)) {
     answer.error.message += ". If the SDK is of release 1.0, upgrade it and retry this rerun";
   }

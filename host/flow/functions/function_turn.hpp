@@ -65,7 +65,15 @@ class FunctionTurn {
   [[nodiscard]] std::string take_kept_history();
   void check_answer_of_rerun(engine::OutcomeKind kind) const;
 
+  // These are defined in turn_commits.cpp.
+  void take_commit(engine::OutcomeKind kind);
+  /// The step ends with this outcome, which has no checkpoint yet.
+  void save_last_commit(engine::Outcome& outcome) const;
+  /// Returns the output of a function that has returned or continued as new.
+  [[nodiscard]] text::JsonText output_of(const engine::Outcome& answer) const;
+
   // These are defined in turn_notices.cpp.
+  void note_near_limit(std::uint32_t operations_limit);
   void note_ignored_options(const engine::JobDefinition& body, std::string_view operation,
                             std::string_view prefix = {});
   /// The answer discards these operations.

@@ -37,6 +37,24 @@ void check_value(const NamedValues::value_type& value, const engine::Limits& lim
   }
 }
 
+engine::Publish reply_message(const NamedValues::value_type& reply, const std::string& field,
+                              const engine::Limits& limits) {
+  const auto& [id, json] = reply;
+  const std::string refused = "flow.reply to " + text::in_quotes(id) + " is refused: ";
+  if (json.size() > engine::message_limits::body_bytes_max) {
+    refuse_as_bug(refused + "the " + field + " has " + std::to_string(json.size()) +
+                  " bytes and the limit is 1 MiB; store it elsewhere, and reply with a reference");
+  }
+  if (const auto fault = text::find_fault(json, limits.json_depth_max)) {
+    refuse_as_bug(refused + fault->message + "; correct the " + field);
+  }
+  return {.name = "reply",
+          .id = engine::id_of_reply_to(id),
+          .type = std::string(engine::reply_type),
+          .body = text::JsonText(R"({"id":)" + text::in_quotes(id) + ',' + text::in_quotes(field) +
+                                 ':' + json + '}')};
+}
+
 }  // namespace
 
 void merge_values(NamedValues& values, std::string_view object) {
@@ -59,28 +77,22 @@ text::JsonText json_of_values(const NamedValues& values) {
 }
 
 std::vector<engine::Publish> replies_in(const TurnAnswer& answer, const engine::Limits& limits) {
-  if (answer.replies.empty()) return {};
-  NamedValues replies;
-  merge_values(replies, text::without_blanks(answer.replies));
-  if (replies.size() > engine::message_limits::published_max) {
+  if (answer.replies.empty() && answer.error_replies.empty()) return {};
+  NamedValues values;
+  NamedValues errors;
+  merge_values(values, text::without_blanks(answer.replies));
+  merge_values(errors, text::without_blanks(answer.error_replies));
+  if (values.size() + errors.size() > engine::message_limits::published_max) {
     refuse_as_bug("the turn has more than 1000 replies; reply to each event when it arrives");
   }
   std::vector<engine::Publish> messages;
-  for (const auto& [id, json] : replies) {
-    const std::string refused = "flow.reply to " + text::in_quotes(id) + " is refused: ";
-    if (json.size() > engine::message_limits::body_bytes_max) {
-      refuse_as_bug(
-          refused + "the value has " + std::to_string(json.size()) +
-          " bytes and the limit is 1 MiB; store it elsewhere, and reply with a reference");
+  messages.reserve(values.size() + errors.size());
+  for (const auto& value : values) messages.push_back(reply_message(value, "value", limits));
+  for (const auto& error : errors) {
+    if (string_field(error.second, "code").empty()) {
+      refuse_as_bug("the error reply to " + text::in_quotes(error.first) + " needs a code");
     }
-    if (const auto fault = text::find_fault(json, limits.json_depth_max)) {
-      refuse_as_bug(refused + fault->message + "; correct the value");
-    }
-    messages.push_back(
-        {.name = "reply",
-         .id = engine::id_of_reply_to(id),
-         .type = std::string(engine::reply_type),
-         .body = text::JsonText(R"({"id":)" + text::in_quotes(id) + R"(,"value":)" + json + '}')});
+    if (!values.contains(error.first)) messages.push_back(reply_message(error, "error", limits));
   }
   return messages;
 }

@@ -241,7 +241,8 @@ void refuse_as_too_long(const std::string& fact) {
        .error = {.code = "workflow_too_long",
                  .message = fact +
                             ", which is the limit; abandon or resolve the step, and divide "
-                            "the function into sub-workflows or continue it with flow.submit"}});
+                            "the function into sub-workflows, or continue it with flow.submit or "
+                            "continue_as_new"}});
 }
 
 engine::Spawn start_operation(const FlowCall& call, const CheckJob& check, std::uint32_t number,
@@ -281,6 +282,13 @@ engine::Spawn start_operation(const FlowCall& call, const CheckJob& check, std::
   if (last_type != "wait.sleep" && last_type != "wait.until" && !is_cleanup(*body))
     mark_result_as_used(*body);
   return {.key = std::to_string(number), .definition = body, .operation = std::move(operation)};
+}
+
+void check_arguments(const CheckJob& check, const std::string& type, std::string_view args,
+                     const std::string& subject) {
+  if (!args.starts_with('{')) refuse_as_bug("the arguments of " + subject + " must be an object");
+  checked_body(check, {.json = LiteralArguments("").escaped(args, subject), .step_type = type},
+               subject);
 }
 
 /// The function awaits one more result. If there is nothing to undo, an empty body gives it.

@@ -38,6 +38,10 @@ using CompleteBody = std::function<void(engine::JobDefinition&, std::string_view
                                             std::uint32_t number, std::string_view json,
                                             const CompleteBody& complete);
 
+/// Throws likewise unless a step of this type can take these literal arguments.
+void check_arguments(const CheckJob& check, const std::string& type, std::string_view args,
+                     const std::string& subject);
+
 /// Returns the undo of a discarded operation that has succeeded (G3). Throws likewise.
 [[nodiscard]] engine::Spawn undo_operation(const FlowCall& call, const CheckJob& check,
                                            std::uint32_t number);

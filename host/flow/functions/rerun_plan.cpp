@@ -144,7 +144,7 @@ class RerunPlan {
           body.cause ? may_be_recorded && body.cause->error.code == cause.error.code &&
                            cause.error.message.ends_with(body.cause->error.message)
                      : !planner_->effects(body).revoked.empty();
-      if (is_replaced) first = past.first_place();
+      if (is_replaced && !is_committed(reader_, body)) first = past.first_place();
     }
     return first;
   }
@@ -346,7 +346,8 @@ class RerunPlan {
   /// This is also true if an operator has resolved the function's compensation, without any undo.
   [[nodiscard]] bool is_rolled_back(const JobState& body) const {
     return parent_of(body) == job_.id &&
-           std::holds_alternative<engine::Compensated>(job_.steps[step_].condition);
+           std::holds_alternative<engine::Compensated>(job_.steps[step_].condition) &&
+           !is_committed(reader_, body);
   }
 
   [[nodiscard]] static engine::JobId parent_of(const JobState& body) {

@@ -1,6 +1,7 @@
 #include "host/flow/functions/turn_answer.hpp"
 
 #include <charconv>
+#include <limits>
 
 #include "host/flow/functions/function_record.hpp"
 #include "host/flow/functions/operation.hpp"
@@ -36,6 +37,13 @@ std::optional<std::uint32_t> operation_number(std::string_view json, std::uint32
   const auto [end, error] = std::from_chars(json.data(), json.data() + json.size(), number);
   const bool is_valid = error == std::errc{} && end == json.data() + json.size() && number < count;
   return is_valid ? std::optional(number) : std::nullopt;
+}
+
+std::optional<std::uint32_t> committed_count(std::string_view json) {
+  if (json.empty() || json == "null") return std::nullopt;
+  const auto count = operation_number(json, std::numeric_limits<std::uint32_t>::max());
+  if (!count) refuse_as_bug("the answer's commit must be a count of results");
+  return count;
 }
 
 std::string checksum_in(std::string_view checksums, std::string_view field) {
@@ -77,11 +85,12 @@ bool is_answer(OutcomeKind kind) {
 TurnAnswer parse_answer(const engine::Outcome& outcome, std::uint32_t count) {
   const auto [start, discard, patches, cache, defer, deferred_before, read, unread, lost,
               lost_to_timer, failed, missed, checksums, memo, values, more, origins, unset,
-              cancelled, replies, operations] =
+              cancelled, replies, error_replies, commit, continues, operations] =
       text::fields_named(outcome.turn.view(), "start", "discard", "patches", "cache", "defer",
                          "deferred_before", "read", "unread", "lost", "lost_to_timer", "failed",
                          "missed_patches", "checksums", "memo", "values", "more", "origins",
-                         "unset", "cancelled", "replies", "operations");
+                         "unset", "cancelled", "replies", "error_replies", "commit", "continue",
+                         "operations");
   if (!is_answer(outcome.kind)) return {.failed = operation_number(failed, count)};
   TurnAnswer answer{.defer = elements_of_field(defer, "defer"),
                     .cancelled = operation_numbers(cancelled, count),
@@ -90,18 +99,22 @@ TurnAnswer parse_answer(const engine::Outcome& outcome, std::uint32_t count) {
                     .lost = operation_numbers(lost, count),
                     .lost_to_timer = operation_numbers(lost_to_timer, count),
                     .failed = operation_number(failed, count),
+                    .commit = committed_count(commit),
                     .patch_report = patch_report_of(missed, checksums),
                     .memo = object_of_field(memo, "memo"),
                     .values = object_of_field(values, "values"),
                     .replies = object_of_field(replies, "replies"),
+                    .error_replies = object_of_field(error_replies, "error_replies"),
                     .unset = elements_of_field(unset, "unset"),
                     .operations = operation_number(operations, UINT32_MAX).value_or(0),
                     .has_more = more == "true",
-                    .knows_origins = origins == "true"};
+                    .knows_origins = origins == "true",
+                    .continues = continues == "true"};
   const auto deferred = static_cast<std::uint32_t>(answer.defer.size());
   answer.deferred_before = operation_number(deferred_before, deferred).value_or(deferred);
   if (outcome.kind == OutcomeKind::failed || outcome.kind == OutcomeKind::refused) {
     answer.discard = operation_numbers(discard, count);
+    if (!answer.commit) answer.replies = {};
     return answer;
   }
   const bool goes_on = outcome.kind == OutcomeKind::suspended;

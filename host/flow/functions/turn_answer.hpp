@@ -32,17 +32,20 @@ struct TurnAnswer {
   std::vector<std::uint32_t> lost{};
   std::vector<std::uint32_t> lost_to_timer{};
   std::optional<std::uint32_t> failed{};
+  std::optional<std::uint32_t> commit{};  // This counts results.
   std::optional<std::vector<std::string>> patches{};
   std::optional<PatchReport> patch_report{};
   std::string cache{};
   std::string_view memo{};
   std::string_view values{};
   std::string_view replies{};
+  std::string_view error_replies{};
   std::vector<std::string_view> unset{};
   /// The function has so many, including the queued ones. Only C++ counts them, and beyond 1,000.
   std::uint32_t operations = 0;
   bool has_more = false;
   bool knows_origins = false;
+  bool continues = false;
 };
 
 /// Returns whether the function has run until it blocked or ended, and has no bug.

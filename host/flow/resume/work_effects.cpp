@@ -100,7 +100,8 @@ SettledWork work_below(storage::Reader& reader, const SettledWork& parent, StepI
   // A body has no undo if an operator has resolved the compensation above it.
   const bool is_undone_above = is_body && link.job == parent.job.id && is_step_undone(parent, step);
   const bool is_undone =
-      has_anything_to_undo(child) && (is_undone_above || reader.undo_of(child.id));
+      has_anything_to_undo(child) &&
+      ((is_undone_above && !is_committed(reader, child)) || reader.undo_of(child.id));
   return {.job = std::move(child), .path = std::move(path), .is_undone = is_undone};
 }
 

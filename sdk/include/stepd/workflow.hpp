@@ -97,7 +97,7 @@ class WorkflowCall final {
     replay_.require_end_of_history("returns");
     warn_of_unawaited();
     complete_answer(flow_.requests_.with_replies(replay_.last_answer()));
-    return succeed(context_->abi(), checked(output));
+    return succeed(context_->abi(), checked(replay_.successor().value_or(output)));
   }
 
   void warn_of_unawaited() {
@@ -172,8 +172,9 @@ class WorkflowCall final {
                                    stepd_outcome outcome) {
     replay_.require_end_of_history("fails (" + error.code + ": " + error.message + ")");
     const auto number = replay_.number_of(operation);
-    complete_answer("{\"discard\":" + json_text_of(replay_.open_numbers()) +
-                    (number ? ",\"failed\":" + std::to_string(*number) : ""));
+    complete_answer(flow_.requests_.with_committed_replies(
+        "{\"discard\":" + json_text_of(replay_.open_numbers()) +
+        (number ? ",\"failed\":" + std::to_string(*number) : "")));
     report(context_->abi(), {error.code, error.message, &error.details});
     return outcome;
   }

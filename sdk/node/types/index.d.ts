@@ -167,7 +167,8 @@ export class Client {
   send(workflow: Pick<Workflow, "stepType" | "~kind"> | string, instance: string, key: string,
     data?: unknown, options?: { id?: string }): Promise<api.InstanceSent>;
   /**
-   * Resolves to what `flow.reply` has answered to the event with this id. Without a reply, it
+   * Resolves to what `flow.reply` has answered to the event with this id, or rejects with
+   * `Refused` and the code and message of `flow.replyError`. Without a reply, it
    * throws NotFound, or WaitTimeout after `wait` milliseconds.
    */
   reply<Value = unknown>(id: string, options?: { wait?: number }): Promise<Received<Value>>;

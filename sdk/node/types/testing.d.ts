@@ -46,8 +46,10 @@ export interface KitOptions {
   secrets?: Record<string, string>;
   /** When each function starts. Default: now. */
   now?: Date;
-  /** The functions' `flow.instance`. Unread events start no successor. */
+  /** The functions' `flow.instance`. The kit starts no successor. */
   instance?: string;
+  /** `flow.shouldContinue` is true after so many operations. Default: 500. */
+  continueAfter?: number;
   tenant?: string;
   limits?: KitLimits;
 }
@@ -86,6 +88,10 @@ export interface WorkflowRun<Output = unknown> {
   values: Record<string, unknown>;
   /** What the function has given to `flow.reply`, by the event's id. */
   replies: Record<string, unknown>;
+  /** What the function has given to `flow.replyError`, by the event's id. */
+  errorReplies: Record<string, { code: string; message: string }>;
+  /** The arguments of `flow.continueAsNew`, if that has ended the function. */
+  continued?: Record<string, unknown>;
   /** The jobs of `flow.submit` and `call.submit`, which the kit does not run. */
   submitted: JobToSubmit[];
   /** The names of the deferred steps, in the order in which they ran. */

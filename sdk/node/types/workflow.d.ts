@@ -186,9 +186,23 @@ export interface Flow {
   unset(name: string): void;
   /**
    * Answers the sender of an event, or of the event with this id, with at most 1 MiB of JSON. It is
-   * committed with the turn, unless that fails. The first reply to an event counts.
+   * recorded with the turn, and if that fails, only before a `commit`. The first reply counts.
    */
   reply(event: { id: string } | string, value: unknown): void;
+  /** Makes the sender's `client.reply` reject with this code and message, as of a `StepFailed`. */
+  replyError(event: { id: string } | string, error: { code: string; message?: string }): void;
+  /**
+   * Lets the operations that have ended so far stand, whatever rolls the job back later. It is
+   * recorded with the turn. Only the outermost function can commit.
+   */
+  commit(): void;
+  /** True once the history is so long that the function should `continueAsNew`. */
+  readonly shouldContinue: boolean;
+  /**
+   * Commits, ends the instance's job, and starts its successor with these arguments and all unread
+   * events. Await or return it: the function goes no further, not even into a `finally` block.
+   */
+  continueAsNew(args?: object): Promise<never>;
   /**
    * Resolves to true once `test` is true, or to false after the timeout. It tests now and after
    * each result. `test` must only read the function's variables.

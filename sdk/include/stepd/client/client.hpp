@@ -164,7 +164,7 @@ class Client {
                       const std::string& key, const boost::json::value& content = {},
                       const SendOptions& options = {});
   /// Returns what `flow.reply` has answered to the event with this id, or nothing if there is no
-  /// reply within `at_most`. Throws NotFound if none will come.
+  /// reply within `at_most`. Throws Refused for an error reply, and NotFound if none will come.
   std::optional<boost::json::value> reply(const std::string& id,
                                           std::chrono::milliseconds at_most = {}) {
     return awaited("client.reply", "/v1/messages/" + detail::encoded(id) + "/reply", at_most);

@@ -84,6 +84,7 @@ class WorkflowPlay final {
     Stage stage = Stage::running;
     Ending ending;
     bool is_rolled_back = false;
+    bool is_committed = false;
     bool has_doubtful_operation = false;
     bool is_keyed_by_digest = false;
     std::unique_ptr<StepPlay> step;
@@ -270,9 +271,11 @@ class WorkflowPlay final {
 
   /// Gives a function its next turn.
   void call(Body& body) {
+    body.turn.workflow.should_continue = body.operations.size() >= script_->continue_after;
     const TakenTurn taken = take_turn(*body.function, body.turn);
     const TurnAnswer answer = taken.answer();
     report(body, taken, answer);
+    if (answer.commit) commit(body, *answer.commit, answer.discard);
     body.deferred = answer.defer;
     body.unread = answer.unread;
     for (const std::size_t number : answer.read) body.operations.at(number)->event = nullptr;
@@ -282,6 +285,7 @@ class WorkflowPlay final {
       return;
     }
     check_keys(body);
+    if (taken.continues()) note_continuation(taken.ending);
     if (taken.ending.outcome == testing::Outcome::succeeded) {
       cancel_open(body);
       run_deferred(body);
@@ -289,9 +293,33 @@ class WorkflowPlay final {
     end(body, taken.ending, now_);
   }
 
+  static void commit(Body& body, std::size_t results, const std::vector<std::size_t>& discards) {
+    if (!body.name.empty()) {
+      throw testing::WorkflowFault("operation " + body.name + " commits, but its caller must be " +
+                                   "able to undo it; commit in the outermost function");
+    }
+    for (std::size_t at = 0; at < results; ++at) body.settled.at(at)->is_committed = true;
+    for (const std::size_t number : discards) {
+      if (number < body.operations.size()) body.operations[number]->is_committed = false;
+    }
+  }
+
+  void note_continuation(const Ending& ending) {
+    if (script_->instance.empty()) {
+      throw testing::WorkflowFault(
+          "the function continues as new, which only an instance can; call instance(name)");
+    }
+    run_->continued = JsonText(ending.output.value_or("{}")).value().as_object();
+  }
+
   void report(const Body& body, const TakenTurn& taken, const TurnAnswer& answer) {
     if (body.path.empty()) run_->values = answer.values;
-    run_->replies.insert(answer.replies.begin(), answer.replies.end());
+    for (const auto& [id, value] : answer.replies) {
+      if (!run_->error_replies.contains(id)) run_->replies.emplace(id, value);
+    }
+    for (const auto& [id, error] : answer.error_replies) {
+      if (!run_->replies.contains(id)) run_->error_replies.emplace(id, error);
+    }
     for (const testing::LogLine& line : taken.log) {
       run_->log.push_back(line);
       if (line.fields.find(sdk_warning_field) != std::string::npos)
@@ -453,7 +481,9 @@ class WorkflowPlay final {
   void roll_back(Body& body) {
     if (std::exchange(body.is_rolled_back, true)) return;
     cancel_open(body);
-    for (auto one = body.settled.rbegin(); one != body.settled.rend(); ++one) roll_back(**one);
+    for (auto one = body.settled.rbegin(); one != body.settled.rend(); ++one) {
+      if (!(*one)->is_committed) roll_back(**one);
+    }
     run_deferred(body);
     const bool has_effect = body.has_succeeded() || (body.step && body.step->is_in_doubt());
     if (!has_effect || !body.has_compensation()) return;

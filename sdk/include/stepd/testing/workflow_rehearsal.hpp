@@ -63,9 +63,14 @@ class WorkflowRehearsal {
     script_.events.push_back({std::move(key), json_text(data), start + after});
     return *this;
   }
-  /// Runs the function as the instance of this name. Unread events start no successor.
+  /// Runs the function as the instance of this name. The kit starts no successor.
   WorkflowRehearsal& instance(std::string name) {
     script_.instance = std::move(name);
+    return *this;
+  }
+  /// Makes Flow::should_continue true after so many operations, in place of 500.
+  WorkflowRehearsal& continue_after(std::size_t operations) {
+    script_.continue_after = operations;
     return *this;
   }
   /// Delays the results of a step type or workflow. Otherwise steps settle in starting order.

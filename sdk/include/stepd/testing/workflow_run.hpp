@@ -2,6 +2,7 @@
 
 #include <boost/json/object.hpp>
 #include <chrono>
+#include <optional>
 #include <stdexcept>
 #include <stepd/testing/ending.hpp>
 #include <stepd/testing/record.hpp>
@@ -40,6 +41,9 @@ struct WorkflowRun {
   std::vector<std::string> deferred{};  // The names of the deferred steps, as they have run.
   std::vector<std::string> warnings{};  // What may go wrong in production. Each is also printed.
   boost::json::object replies{};        // The values of Flow::reply, by event: "event-1" and so on.
+  boost::json::object error_replies{};  // The `code` and `message` of Flow::reply_error, likewise.
+  /// The arguments of Flow::continue_as_new, if that has ended the function.
+  std::optional<boost::json::object> continued{};
 };
 
 }  // namespace stepd::testing

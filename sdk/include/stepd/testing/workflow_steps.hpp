@@ -57,6 +57,7 @@ struct WorkflowScript {
   std::string run_suffix{};  // It gives the steps of this run their own idempotency keys.
   std::vector<std::string> undisturbed_names{};  // The failing operation was chosen from these.
   bool states_defaults = false;
+  std::size_t continue_after = 500;
 
   [[nodiscard]] const stepd_step* find(std::string_view type) const {
     for (std::uint32_t index = 0; index < plugin->step_count; ++index) {

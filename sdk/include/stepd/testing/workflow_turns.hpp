@@ -75,14 +75,16 @@ struct TurnAnswer {
   std::vector<std::size_t> read{};
   boost::json::object replies{};
   std::size_t operations = 0;
+  boost::json::object error_replies{};
+  std::optional<std::size_t> commit{};
 };
 BOOST_DESCRIBE_STRUCT(TurnAnswer, (),
                       (start, discard, patches, missed_patches, lost_to_timer, more, memo, values,
-                       defer, unread, read, replies, operations))
+                       defer, unread, read, replies, operations, error_replies, commit))
 
 /// The feature `arguments` is left out, because a history has all the arguments that are known.
 [[nodiscard]] inline JsonText features_of_kit() {
-  return JsonText(R"(["set","unset","submit","defer","within","more","runs_on","reply"])");
+  return JsonText(R"(["set","unset","submit","defer","within","more","runs_on","reply","commit"])");
 }
 
 inline void print_kit_warning(const std::string& warning) {
@@ -96,6 +98,10 @@ struct TakenTurn {
   [[nodiscard]] TurnAnswer answer() const {
     return ending.workflow_answer.empty() ? TurnAnswer{}
                                           : read_leniently<TurnAnswer>(ending.workflow_answer);
+  }
+  [[nodiscard]] bool continues() const {
+    return !ending.workflow_answer.empty() &&
+           fields_in(JsonView(ending.workflow_answer)).contains("continue");
   }
   /// Returns what must be equal in a replay. The memo is sent only once, and the checksums cover
   /// arguments that may differ.

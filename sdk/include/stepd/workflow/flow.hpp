@@ -266,8 +266,8 @@ class Flow {
   /// Removes a value, if there is one of this name.
   void unset(std::string_view name) { requests_.unset(std::string(name)); }
 
-  /// Answers the sender of an event, with at most 1 MiB as JSON. The reply is committed when the
-  /// function next waits or returns. The first reply to an event counts.
+  /// Answers the sender of an event, with at most 1 MiB as JSON. The reply is recorded when the
+  /// function next waits or returns, or fails after a commit. The first reply to an event counts.
   template <class Data, class T = boost::json::value>
   void reply(const Event<Data>& received, const T& value) {
     reply(received.id, value);
@@ -276,6 +276,33 @@ class Flow {
   template <class T = boost::json::value>
   void reply(std::string_view id, const T& value) {
     requests_.reply(std::string(id), [&] { return value_text(value); });
+  }
+
+  /// Makes the sender's Client::reply throw client::Refused with the error's code and message. The
+  /// error is a StepFailed, a StepInDoubt, or a Refused: `flow.reply_error(event, {"closed"})`.
+  template <class Data, class Error = Refused>
+  void reply_error(const Event<Data>& received, const Error& reason) {
+    reply_error(received.id, reason);
+  }
+  /// Answers the sender of the event with this id with an error.
+  template <class Error = Refused>
+  void reply_error(std::string_view id, const Error& reason) {
+    requests_.reply_error(std::string(id), reason.code, reason.message);
+  }
+
+  /// Lets the operations that have ended so far stand, whatever rolls the job back later. It is
+  /// recorded when the function next waits or ends. Only the outermost function can commit.
+  void commit() { requests_.commit(); }
+  /// Returns true once the history is so long that the function should continue as new.
+  [[nodiscard]] bool should_continue() {
+    replay_->require_feature("commit", "flow.should_continue");
+    return replay_->should_continue();
+  }
+  /// Commits, ends the instance's job, and starts its successor with these arguments and all unread
+  /// events. It leaves the function as a wait does, by throwing Suspended.
+  template <class Arguments = boost::json::object>
+  [[noreturn]] void continue_as_new(const Arguments& arguments = {}) {
+    requests_.continue_as_new([&] { return json_text(arguments); });
   }
 
   /// Waits for all operations and returns their outputs, with Nothing for void. Throws the error of

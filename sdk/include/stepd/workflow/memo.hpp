@@ -24,10 +24,20 @@ class Memo final {
     for (const auto& [field, json] : recorded) {
       bytes_ += field.size() + json.text().size();
       if (field == "draws") draws_ = read_leniently<Draws>(json.text());
+      if (field == "should_continue") long_from_ = read_leniently<std::size_t>(json.text());
     }
   }
 
   [[nodiscard]] const Draws& draws() const { return draws_; }
+
+  /// The function has had so many results. `is_long` says that it is beyond a long history.
+  [[nodiscard]] bool should_continue(std::size_t results, bool is_long) {
+    if (long_from_ && *long_from_ <= results) return true;
+    if (!is_long) return false;
+    long_from_ = results;
+    has_new_long_from_ = true;
+    return true;
+  }
 
   /// `field` is "defaults" for the function's arguments, and "defaults/NUMBER" for a result.
   [[nodiscard]] const JsonText* find(const std::string& field, const std::string& pointer) {
@@ -55,6 +65,7 @@ class Memo final {
     for (const std::string& field : changed_) {
       fields.emplace(field, JsonText(json_text_of(defaults_.at(field))));
     }
+    if (has_new_long_from_) fields.emplace("should_continue", JsonText(json_text_of(long_from_)));
     if (drawn == draws_) return fields;
     fields.emplace("draws", drawn.count == 0 ? JsonText() : JsonText(json_text_of(drawn)));
     return fields;
@@ -66,6 +77,8 @@ class Memo final {
   std::set<std::string> changed_;
   std::size_t bytes_ = 0;
   Draws draws_;
+  std::optional<std::size_t> long_from_;  // Flow::should_continue is true from this result on.
+  bool has_new_long_from_ = false;
 };
 
 /// Returns whether `Test` holds for the type or for one inside it. `Outer` ends a recursive type.

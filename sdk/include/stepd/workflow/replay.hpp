@@ -233,6 +233,17 @@ class Replay final {
     }
     return nullptr;
   }
+  [[nodiscard]] std::size_t results_taken() const { return taken_; }
+  [[nodiscard]] bool should_continue() {
+    return memo_.should_continue(taken_, turn_.should_continue && is_live());
+  }
+  /// Stops the turn as if the function had returned these arguments of its successor.
+  [[noreturn]] void continue_as_new(std::string arguments) {
+    require_running();
+    successor_ = std::move(arguments);
+    throw Suspended{};
+  }
+  [[nodiscard]] const std::optional<std::string>& successor() const { return successor_; }
   [[nodiscard]] Memo& memo() { return memo_; }
   [[nodiscard]] const std::string& instance() const { return turn_.instance; }
 
@@ -252,7 +263,7 @@ class Replay final {
     fault_ = Retry{std::move(code), std::move(message)};
     throw Suspended{};
   }
-  [[nodiscard]] bool is_running() const { return !is_suspended_ && !fault_; }
+  [[nodiscard]] bool is_running() const { return !is_suspended_ && !fault_ && !successor_; }
   void require_running() const {
     if (!is_running()) throw Suspended{};
   }
@@ -360,6 +371,7 @@ class Replay final {
     if (!lost_to_timer_.empty())
       append_field(answer, "lost_to_timer", json_text_of(lost_to_timer_));
     if (!turn_.origins.empty()) append_field(answer, "origins", "true");
+    if (successor_) append_field(answer, "continue", "true");
     const JsonFields changes = memo_.changes(is_suspended_ ? drawn_ : memo_.draws());
     if (!changes.empty()) append_field(answer, "memo", json_text_of(changes));
   }
@@ -554,6 +566,7 @@ class Replay final {
   bool is_in_history_;
   bool is_suspended_ = false;
   std::optional<Retry> fault_;
+  std::optional<std::string> successor_;
 };
 
 }  // namespace stepd::detail

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <random>
 #include <set>
 #include <stepd/context.hpp>
@@ -180,22 +181,33 @@ class FlowRequests final {
     unset_.insert(name);
   }
 
-  /// A recorded turn has already delivered the replies that a replay makes again.
   void reply(const std::string& id, const std::function<std::string()>& write) {
-    constexpr std::size_t count_max = 1000;
-    constexpr std::size_t bytes_max = 1U << 20U;
+    add_reply(replies_, id, write);
+  }
+  void reply_error(const std::string& id, const std::string& code, const std::string& message) {
     if (!replay_->is_live()) return;
-    replay_->require_feature("reply", "flow.reply");
-    if (id.empty()) refuse("flow.reply has an empty id; pass the event, or its id");
-    const std::string what = "the reply to " + json_text(id);
-    JsonText value = checked_value(what, id, write);
-    if (value.text().size() > bytes_max) {
-      refuse(what + " has more than 1 MiB; store the value elsewhere and reply with a reference");
+    replay_->require_feature("commit", "flow.reply_error");
+    if (code.empty()) refuse("flow.reply_error has an empty code; pass one such as \"declined\"");
+    add_reply(error_replies_, id, [&] {
+      return json_text(boost::json::object{{"code", code}, {"message", message}});
+    });
+  }
+
+  void commit() {
+    if (!replay_->is_running()) return;
+    replay_->require_feature("commit", "flow.commit");
+    committed_results_ = replay_->results_taken();
+    committed_replies_.merge(replies_);
+  }
+
+  [[noreturn]] void continue_as_new(const std::function<std::string()>& write) {
+    replay_->require_feature("commit", "flow.continue_as_new");
+    std::string arguments = checked_value("flow.continue_as_new", {}, write).text();
+    if (!arguments.starts_with('{')) {
+      refuse("the arguments of flow.continue_as_new are no object; pass the function's struct");
     }
-    replies_.emplace(id, std::move(value));
-    if (replies_.size() > count_max) {
-      refuse(what + " exceeds the limit of 1000 replies in one turn; wait between them");
-    }
+    commit();
+    replay_->continue_as_new(std::move(arguments));
   }
 
   [[nodiscard]] std::string secret(std::string_view name) {
@@ -209,17 +221,25 @@ class FlowRequests final {
     return !secret_marker_.empty() && json.find(secret_marker_) != std::string_view::npos;
   }
 
-  /// Adds the values and the deferred steps to an answer that is still open.
+  /// Adds the values, the commit, the error replies and the deferred steps to an answer that is
+  /// still open.
   void append_to(std::string& answer) const {
     if (!values_.empty()) append_field(answer, "values", json_text(values_));
     if (!unset_.empty()) append_field(answer, "unset", json_text(unset_));
+    if (committed_results_) append_field(answer, "commit", std::to_string(*committed_results_));
+    if (!error_replies_.empty()) append_field(answer, "error_replies", json_text(error_replies_));
     if (deferred_.empty()) return;
     append_field(answer, "defer", deferred_ + ']');
     append_field(answer, "deferred_before", std::to_string(deferred_before_));
   }
-  /// Returns the open answer with the replies, which only a turn that does not fail delivers.
-  [[nodiscard]] std::string with_replies(std::string answer) const {
-    if (!replies_.empty()) append_field(answer, "replies", json_text(replies_));
+  /// Returns the open answer of a turn that does not fail, with all replies.
+  [[nodiscard]] std::string with_replies(std::string answer) {
+    committed_replies_.merge(replies_);
+    return with_committed_replies(std::move(answer));
+  }
+  /// A turn that fails delivers only the replies before its last commit.
+  [[nodiscard]] std::string with_committed_replies(std::string answer) const {
+    if (!committed_replies_.empty()) append_field(answer, "replies", json_text(committed_replies_));
     return answer;
   }
 
@@ -228,6 +248,27 @@ class FlowRequests final {
 
   [[noreturn]] void refuse(std::string message) {
     replay_->fail("bad_operation", std::move(message));
+  }
+
+  /// A recorded turn has already delivered the replies that a replay makes again.
+  void add_reply(JsonFields& to, const std::string& id, const std::function<std::string()>& write) {
+    constexpr std::size_t count_max = 1000;
+    constexpr std::size_t bytes_max = 1U << 20U;
+    if (!replay_->is_live()) return;
+    replay_->require_feature("reply", "flow.reply");
+    if (id.empty()) refuse("flow.reply has an empty id; pass the event, or its id");
+    const std::string what = "the reply to " + json_text(id);
+    JsonText value = checked_value(what, id, write);
+    if (value.text().size() > bytes_max) {
+      refuse(what + " has more than 1 MiB; store the value elsewhere and reply with a reference");
+    }
+    if (replies_.contains(id) || committed_replies_.contains(id) || error_replies_.contains(id)) {
+      return;
+    }
+    to.emplace(id, std::move(value));
+    if (replies_.size() + committed_replies_.size() + error_replies_.size() > count_max) {
+      refuse(what + " exceeds the limit of 1000 replies in one turn; wait between them");
+    }
   }
 
   [[nodiscard]] JsonText checked_value(const std::string& what, const std::string& name,
@@ -358,7 +399,10 @@ class FlowRequests final {
   std::string deferred_;
   std::size_t deferred_before_ = 0;
   JsonFields values_;
-  JsonFields replies_;
+  JsonFields replies_;  // These have come after the last commit.
+  JsonFields committed_replies_;
+  JsonFields error_replies_;
+  std::optional<std::size_t> committed_results_;
   std::set<std::string> unset_;
   std::size_t values_bytes_ = 0;
   std::map<std::string, std::vector<std::size_t>> waits_;

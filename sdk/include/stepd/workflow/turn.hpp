@@ -128,9 +128,10 @@ struct Turn {
   std::vector<TurnOrigin> origins{};
   std::vector<std::string> accepted{};
   std::string instance{};
+  bool should_continue = false;
 };
 BOOST_DESCRIBE_STRUCT(Turn, (),
                       (started_at_ms, operations, patches, results, history, features, more, memo,
-                       arguments, origins, accepted, instance))
+                       arguments, origins, accepted, instance, should_continue))
 
 }  // namespace stepd::detail

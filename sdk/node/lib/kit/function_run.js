@@ -26,6 +26,7 @@ const { StepRun, isReadOnly, recorded } = require("./step_run.js");
  */
 
 const OPERATIONS_MAX = 10_000;
+const CONTINUE_AFTER = 500;
 const LEVELS_MAX = 8;
 // A replay after every turn is quadratic. The one at the end still covers a longer function.
 const REPLAYED_TURNS_MAX = 100;
@@ -39,6 +40,8 @@ class FunctionRun {
   #children = [];
   /** @type {Set<Child>} These are in the order in which they settled. */
   #succeeded = new Set();
+  /** @type {Set<number>} A rollback leaves the operations with these numbers. */
+  #committed = new Set();
   #hasEnded = false;
   #hasOverlaps = false;
   #open = 0;
@@ -76,7 +79,9 @@ class FunctionRun {
   /** Stops the function, and compensates its operations, the last settled first. */
   async rollBack() {
     await this.#stop();
-    for (const child of [...this.#succeeded].reverse()) await this.#undo(child);
+    for (const child of [...this.#succeeded].reverse()) {
+      if (!this.#committed.has(child.operation.number)) await this.#undo(child);
+    }
     await this.#runDeferred();
   }
 
@@ -132,6 +137,9 @@ class FunctionRun {
     if (this.#hasEnded) return;
     const { workflow } = this.exported;
     workflow.results = results;
+    if (workflow.operations >= (this.#world.setup.continueAfter ?? CONTINUE_AFTER)) {
+      workflow.should_continue = true;
+    }
     /** @type {(level: string) => import("../../types/steps.js").Logger["info"]} */
     const at = (level) => this.#world.log.bind(undefined, level);
     const log = { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
@@ -144,6 +152,8 @@ class FunctionRun {
     }
     const fields = parse(`{${this.#execution.takeFields().slice(1)}}`);
     this.#note(fields);
+    if (fields.commit !== undefined) this.#commit(fields.commit);
+    if (fields.continue && "output" in end) this.#continue(end.output);
     if (!("start" in end)) return this.#finish(end);
     if (fields.memo) workflow.memo = { ...workflow.memo, ...fields.memo };
     this.#open += end.start.length;
@@ -161,13 +171,18 @@ class FunctionRun {
 
   /**
    * @param {{ values?: object, unset?: string[], lost_to_timer?: number[], read?: number[],
-   *   replies?: object }} answer
+   *   replies?: object, error_replies?: object }} answer
    */
-  #note({ values, unset = [], lost_to_timer: losers = [], read = [], replies = {} }) {
+  #note({ values, unset = [], lost_to_timer: losers = [], read = [], replies = {},
+    error_replies: errors = {} }) {
     for (const number of read) this.#children[number].event = undefined;
     const { report, warn } = this.#world;
-    for (const [id, value] of Object.entries(replies)) {
-      if (!Object.hasOwn(report.replies, id)) report.replies[id] = value;
+    /** @type {(entry: [string, unknown]) => boolean} */
+    const isFirst = ([id]) =>
+      !Object.hasOwn(report.replies, id) && !Object.hasOwn(report.errorReplies, id);
+    for (const [id, value] of Object.entries(replies).filter(isFirst)) report.replies[id] = value;
+    for (const [id, error] of Object.entries(errors).filter(isFirst)) {
+      report.errorReplies[id] = error;
     }
     if (this.path.length === 0) for (const name of unset) delete report.values[name];
     if (values && this.path.length === 0) report.values = { ...report.values, ...values };
@@ -176,6 +191,26 @@ class FunctionRun {
       warn(`${child.report.name} has lost flow.first to a timer, but may have taken effect, so the `
         + "job would ask for attention: use the option within, which reports StepInDoubt");
     }
+  }
+
+  /** @param {number} count The function has committed so many results. */
+  #commit(count) {
+    if (this.path.length > 0) {
+      throw new WorkflowBug(`${this.path.join("/")} commits, but its caller must be able to undo `
+        + "it: commit in the outermost function");
+    }
+    const results = [...this.#history.results, ...this.exported.workflow.results];
+    this.#committed = new Set(results.slice(0, count).map(({ operation }) => operation)
+      .filter((number) => !this.#children[number].operation.over));
+  }
+
+  /** @param {unknown} args */
+  #continue(args) {
+    if (this.#world.setup.instance === undefined) {
+      throw new WorkflowBug(`${this.exported.step_type} continues as new, which only an instance `
+        + "can: give WorkflowKit the option instance");
+    }
+    this.#world.report.continued = /** @type {Record<string, unknown>} */ (copyOf(args));
   }
 
   /** Throws if an exception has ended a background task, and nothing has awaited it. */

@@ -43,7 +43,8 @@ async function simulate(workflow, given, setup) {
     { form: () => "numbers", log: (message) => world.log("warn", message) });
   const args = world.argsOf(entry, { args: copyOf(sent) }, type);
   const root = new FunctionRun(world, run, { type, args, path: [] }, ({ output }, error) => {
-    end = { succeeded: !error, output, error: /** @type {any} */ (error) };
+    end = { succeeded: !error, output: world.report.continued ? undefined : output,
+      error: /** @type {any} */ (error) };
   });
   const { operations } = world.report;
   while (!end) {
@@ -76,7 +77,8 @@ class WorkflowKit {
     if (worker !== undefined && !(worker instanceof Registry)) {
       throw new TypeError("WorkflowKit takes a Worker, and then its options");
     }
-    checkOptions("WorkflowKit", options, ["secrets", "now", "tenant", "instance", "limits"]);
+    checkOptions("WorkflowKit", options, ["secrets", "now", "tenant", "instance", "limits",
+      "continueAfter"]);
     this.#setup = { ...options, worker, stubs: new Map(), delays: new Map(), events: [] };
   }
 

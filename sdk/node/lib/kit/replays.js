@@ -34,7 +34,8 @@ const SKEWS = [{ shiftMs: SHIFT_MS, randomFrom: 0 },
   { shiftMs: -SHIFT_MS, randomFrom: 1 - RANDOM_WIDTH }];
 // Later numbers are not skewed, so that a loop which draws until it finds a new one ends.
 const SKEWED_DRAWS = 1000;
-const FEATURES = ["set", "unset", "submit", "defer", "within", "arguments", "runs_on", "reply"];
+const FEATURES = ["set", "unset", "submit", "defer", "within", "arguments", "runs_on", "reply",
+  "commit"];
 const SILENT = { log: { debug() {}, info() {}, warn() {}, error() {} } };
 
 /** @param {() => number} value Node.js 18 refuses an assignment to `performance.now`. */

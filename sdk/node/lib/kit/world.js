@@ -34,11 +34,11 @@ const { exactCopyOf } = require("./replays.js");
 
 /**
  * @returns {Pick<Report, "operations" | "compensated" | "messages" | "logs" | "values"
- *   | "submitted" | "deferred" | "warnings" | "chunks" | "replies">}
+ *   | "submitted" | "deferred" | "warnings" | "chunks" | "replies" | "errorReplies" | "continued">}
  */
 function emptyReport() {
   return { operations: [], compensated: [], messages: [], logs: [], values: {}, submitted: [],
-    deferred: [], warnings: [], chunks: [], replies: {} };
+    deferred: [], warnings: [], chunks: [], replies: {}, errorReplies: {} };
 }
 
 /** @type {(output: unknown) => Ending} */

@@ -93,7 +93,8 @@ class Turns {
     if (!cached) {
       const run = /** @type {WorkflowFunction} */ (this.#entries.get(stepType)?.step.workflow);
       const identity = { stepType, job, outermostJob, firstJob, tenant, idempotencyKey, defaults,
-        schemaOf: this.#schemaOf, isTyped: typed };
+        schemaOf: this.#schemaOf, isTyped: typed,
+        argsSchema: this.#entries.get(stepType)?.step.argsSchema };
       cached = { execution: new Execution(run, args, identity), size: 0 };
       cached.execution.onStray = this.#wake.bind(this, cached, call.step);
       if (turn.operations > 0) {

@@ -1,6 +1,6 @@
 "use strict";
 // What a turn's answer carries beside its operations, however the turn ends: values, deferred steps
-// and the losers of `flow.first`. Only a turn that does not fail carries its replies.
+// and the losers of `flow.first`. A turn that fails drops its replies after the last commit.
 
 const { digestOf } = require("./operations.js");
 const { jsonOf } = require("./values.js");
@@ -48,6 +48,10 @@ class Attachments {
   #valuesBytes = 0;
   /** @type {Map<string, string>} The JSON of this turn's replies, by event. */
   #replies = new Map();
+  /** @type {Map<string, string>} */
+  #errorReplies = new Map();
+  /** @type {{ results: number, replies: number } | undefined} No answer has carried it yet. */
+  #commit;
   /** @type {string[]} No answer has carried these removals yet. */
   #unset = [];
   /** @type {Record<"lost" | "lost_to_timer", number[]>} */
@@ -83,14 +87,20 @@ class Attachments {
     this.#unset.push(name);
   }
 
-  /** @type {(id: unknown, value: unknown) => void} It throws for bad input. */
-  reply(id, value) {
+  /** @param {number} results The function has had so many. */
+  commit(results) {
+    this.#commit = { results, replies: this.#replies.size };
+  }
+
+  /** @type {(id: unknown, value: unknown, kind?: "error") => void} It throws for bad input. */
+  reply(id, value, kind) {
     if (typeof id !== "string" || !/^\P{Surrogate}+$/u.test(id)) {
       throw new TypeError("this is not an event: pass what flow.event has returned, or its id");
     }
     const text = boundedJsonOf(value, REPLY_BYTES_MAX);
-    if (!this.#replies.has(id)) this.#replies.set(id, text);
-    if (this.#replies.size > REPLIES_MAX) {
+    if (this.#replies.has(id) || this.#errorReplies.has(id)) return;
+    (kind === "error" ? this.#errorReplies : this.#replies).set(id, text);
+    if (this.#replies.size + this.#errorReplies.size > REPLIES_MAX) {
       throw new RangeError(`one turn has more than ${REPLIES_MAX} replies: await an operation `
         + "between them");
     }
@@ -135,7 +145,11 @@ class Attachments {
    * @param {boolean} hasFailed
    */
   take(hasFailed) {
-    let fields = hasFailed ? "" : takeObject("replies", this.#replies);
+    if (hasFailed) this.#replies = new Map([...this.#replies].slice(0, this.#commit?.replies ?? 0));
+    let fields = takeObject("replies", this.#replies);
+    if (this.#errorReplies.size > 0) fields += takeObject("error_replies", this.#errorReplies);
+    if (this.#commit) fields += `,"commit":${this.#commit.results}`;
+    this.#commit = undefined;
     if (this.#unset.length > 0) fields += `,"unset":${JSON.stringify(this.#unset.splice(0))}`;
     fields += takeObject("values", this.#values);
     if (this.#deferredSent < this.deferred.length) {

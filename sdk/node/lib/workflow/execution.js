@@ -35,6 +35,7 @@ const { Waits } = require("./waits.js");
  * @property {string} idempotencyKey
  * @property {Record<string, unknown>} [defaults] Those that the arguments have been given.
  * @property {(operation: Operation) => object | undefined} [schemaOf]
+ * @property {any} [argsSchema] That of the function itself.
  * @property {boolean} [isTyped] Another function has run this one by its handle.
  */
 /**
@@ -60,6 +61,7 @@ const { Waits } = require("./waits.js");
  * @property {History} [history]
  * @property {string[]} [features]
  * @property {string} [instance]
+ * @property {boolean} [should_continue]
  * @property {boolean} [more] The last answer has kept operations back.
  * @property {import("./memo.js").Recorded} [memo]
  * @property {{ results: number, idempotency_key: string, job: string }[]} [origins]
@@ -96,7 +98,8 @@ class Execution {
   /** @type {Set<unknown> | undefined} The errors and event keys that have been logged. */
   #reported;
   #memo;
-  /** @type {Pick<Turn, "features" | "more" | "memo" | "origins" | "instance">} */
+  /** @type {Pick<Turn, "features" | "more" | "memo" | "origins" | "instance"
+   *   | "should_continue">} */
   #turn = {};
   /** @type {(() => unknown) | undefined} It is gone once the function has been called. */
   #main;
@@ -104,7 +107,7 @@ class Execution {
   #call;
   /** @type {Replay | undefined} It exists only while the history is handed over. */
   #replay;
-  /** @type {{ output: unknown } | { error: unknown } | undefined} */
+  /** @type {{ output: unknown, continues?: true } | { error: unknown } | undefined} */
   #end;
   /** @type {WorkflowBug | undefined} */
   #bug;
@@ -143,8 +146,8 @@ class Execution {
    */
   * take(turn, call) {
     if (this.#bug) throw this.#bug;
-    const { features, more, memo, origins, instance } = turn;
-    this.#turn = { features, more, memo, origins, instance };
+    const { features, more, memo, origins, instance, should_continue } = turn;
+    this.#turn = { features, more, memo, origins, instance, should_continue };
     this.#call = call;
     this.#rejections.beginTurn();
     try {
@@ -196,7 +199,7 @@ class Execution {
     const [unread, read] = [this.waits.unread(), this.waits.readLosers];
     if (this.hasFeature("unread")) fields += `,"unread":[${unread}]`;
     if (read.length > 0) fields += `,"read":[${read.splice(0)}]`;
-    if (this.#end) return fields;
+    if (this.#end) return "continues" in this.#end ? `${fields},"continue":true` : fields;
     if (this.#toStart.length > 0) fields += ',"more":true';
     return fields + this.#memo.changes(this.#turn.memo);
   }
@@ -234,6 +237,22 @@ class Execution {
   draw(method) {
     const key = this.origin?.idempotency_key ?? this.identity.idempotencyKey;
     return `${key} ${method} ${this.#memo.draw(method, this.#results)}`;
+  }
+
+  commit() {
+    this.attachments.commit(this.#results);
+  }
+
+  get shouldContinue() {
+    const { memo, should_continue: isLong = false } = this.#turn;
+    return this.#memo.shouldContinue(memo, this.#results, isLong && !this.isReplaying);
+  }
+
+  /** @param {unknown} args They are ready to be sent, and become the function's output. */
+  continueAsNew(args) {
+    if (this.#end) return;
+    this.commit();
+    this.#end = { output: args, continues: true };
   }
 
   /** @param {string} feature */
@@ -380,7 +399,7 @@ class Execution {
   /** @param {{ output: unknown } | { error: unknown }} end */
   #ended(end) {
     if (!this.#call) this.#stray("the function has ended");
-    this.#end = end;
+    this.#end ??= end;
   }
 
   /** @param {Result} result */
@@ -487,8 +506,9 @@ class Execution {
       this.log("warn", `the function has returned before ${dropped[0].name} was started, so it is `
         + "dropped: await it", { dropped: dropped.length });
     }
-    const output = this.toSend("result", this.identity.stepType, this.#end.output,
-      () => (this.identity.isTyped ? "notes" : "json"));
+    const output = this.#end.continues ? this.#end.output
+      : this.toSend("result", this.identity.stepType, this.#end.output,
+        () => (this.identity.isTyped ? "notes" : "json"));
     try {
       const text = jsonOf("output", output);
       const isRepaired = text.includes("\uFFFD") && stringify(output).includes("\\ud");

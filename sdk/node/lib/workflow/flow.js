@@ -4,13 +4,14 @@
 const { createHash } = require("node:crypto");
 const { types } = require("node:util");
 const { formFor } = require("../inferred.js");
+const { parse } = require("../json.js");
 const { checkOptions } = require("../options.js");
 const { Registry } = require("../registry.js");
 const { messageOf } = require("../transport.js");
 const { Step, origins, withoutSettings } = require("./handles.js");
 const { CALL_OPTIONS, OPERATION, Operation, SUBMIT, typeOf } = require("./operations.js");
 const { markRead, withoutReading } = require("./reading.js");
-const { Secret, durationText, timeText } = require("./values.js");
+const { Secret, argumentFields, durationText, timeText } = require("./values.js");
 
 /** @typedef {import("../../types/workflow.js").Flow} Declared */
 /** @typedef {import("./operations.js").Request} Request */
@@ -200,6 +201,41 @@ class Flow {
       this.#require("reply");
       this.#execution.attachments.reply(event?.id ?? event, value);
     });
+  }
+
+  /** @type {(event: any, error: any) => void} */
+  replyError(event, error) {
+    if (!this.#execution.admits("replyError") || this.#execution.isReplaying) return;
+    this.#checked("flow.replyError: ", () => {
+      this.#require("commit");
+      const code = requireText("the error's code", error?.code);
+      this.#execution.attachments.reply(event?.id ?? event,
+        { code, message: String(error.message || code) }, "error");
+    });
+  }
+
+  commit() {
+    if (!this.#execution.admits("commit")) return;
+    this.#checked("flow.commit: ", () => this.#require("commit"));
+    this.#execution.commit();
+  }
+
+  get shouldContinue() {
+    this.#checked("flow.shouldContinue: ", () => this.#require("commit"));
+    return this.#execution.shouldContinue;
+  }
+
+  /** @param {unknown} [args] */
+  continueAsNew(args = {}) {
+    if (this.#execution.admits("continueAsNew")) {
+      this.#checked("flow.continueAsNew: ", () => {
+        this.#require("commit");
+        const { stepType, argsSchema } = this.#execution.identity;
+        const sent = this.#execution.toSend("arguments", stepType, args, () => formFor(argsSchema));
+        this.#execution.continueAsNew(parse(`{${argumentFields(sent, {})}}`).args);
+      });
+    }
+    return new Promise(() => {});
   }
 
   /** @type {(test: unknown, timeout?: unknown) => Promise<boolean>} */

@@ -6,11 +6,16 @@ const { stringify } = require("../json.js");
 const { changed } = require("./replay.js");
 
 /** @typedef {{ uuid: number, random: number, results: number }} Draws */
-/** @typedef {{ draws?: Draws | null, defaults?: Record<string, unknown> }} Recorded */
+/**
+ * @typedef {{ draws?: Draws | null, defaults?: Record<string, unknown>,
+ *   should_continue?: number }} Recorded
+ */
 
 class Memo {
   /** @type {Draws} The counts, and the number of results before the last draw. */
   #draws = { uuid: 0, random: 0, results: -1 };
+  /** @type {number | undefined} The count of results at which `shouldContinue` was first true. */
+  #longFrom;
 
   /** @param {Record<string, unknown>} defaults These include the recorded ones. */
   constructor(defaults) {
@@ -25,6 +30,17 @@ class Memo {
   draw(method, results) {
     this.#draws.results = results;
     return this.#draws[method]++;
+  }
+
+  /**
+   * @param {Recorded | undefined} recorded
+   * @param {number} results
+   * @param {boolean} isLong The history is long, and the function is beyond it.
+   */
+  shouldContinue(recorded, results, isLong) {
+    if ((this.#longFrom ?? recorded?.should_continue ?? Infinity) <= results) return true;
+    if (isLong) this.#longFrom = results;
+    return isLong;
   }
 
   /**
@@ -52,6 +68,9 @@ class Memo {
     if (results !== (recorded?.draws?.results ?? -1) || (recorded?.draws
       && stringify(recorded.draws) !== stringify(this.#draws))) {
       changes = { draws: results < 0 ? null : this.#draws };
+    }
+    if (this.#longFrom !== undefined && this.#longFrom !== recorded?.should_continue) {
+      (changes ??= {}).should_continue = this.#longFrom;
     }
     for (const place in this.defaults) {
       if (recorded?.defaults?.[place] === undefined) (changes ??= {}).defaults = this.defaults;

@@ -3,17 +3,19 @@
 import asyncio
 import inspect
 import uuid
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, cast, overload
+from typing import (
+    TYPE_CHECKING, Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar, cast, overload,
+)
 
 from ._flow_arguments import (
     SUBMIT, Duration, canonical, digest_of, duration_text, instant_text, retry_policy, with_secrets,
 )
 from ._flow_fit import sort_sets
 from ._flow_loop import FlowLoop
-from ._flow_operation import EventWait, Operation
+from ._flow_operation import PERMANENT, EventWait, Operation
 from ._flow_replay import Replay
 from ._round_trip import check_untyped
 from ._step_job import as_sent, default_fields
@@ -296,6 +298,10 @@ class Flow(Operations):
     The function is replayed, so it must not read a clock, draw random numbers or do I/O itself.
     """
 
+    def __init__(self, replay: Replay, function: "Workflow[Any, Any]") -> None:
+        super().__init__(replay)
+        self._function = function
+
     @property
     def job(self) -> str:
         """The id of the job."""
@@ -343,17 +349,60 @@ class Flow(Operations):
         if self._replay.accepts("flow.unset"):
             self._replay.additions.unset(name)
 
-    def reply(self, event: Event | str, value: Any) -> None:
+    def reply(self, event: Event | str, value: Any = None, *,
+              error: Exception | None = None) -> None:
         """Answers the sender of an event, or of the event with this id, for `client.reply`.
 
-        It is committed with the turn, unless that fails. The first reply to an event counts.
+        With `error`, such as a StepFailed or a Refused, `client.reply` raises its code and message.
+        The reply is recorded with the turn. If that fails, only errors and the replies before
+        `commit` are. The first reply to an event counts.
         """
         self._replay.require("reply", "flow.reply")
+        field = "replies"
+        if error is not None:
+            self._replay.require("commit", "an error reply")
+            if not isinstance(error, PERMANENT) or value is not None:
+                self._replay.refuse("flow.reply takes either a value, or an error with a code: "
+                                    "pass a StepFailed, or Refused(code, message)")
+            field = "error_replies"
+            value = {"code": error.code, "message": getattr(error, "message", str(error))}
         try:
             if self._replay.accepts("flow.reply") and not self._replay.is_replaying:
-                self._replay.additions.reply(event.id if isinstance(event, Event) else event, value)
-        except ValueError as error:
-            self._replay.refuse(f"flow.reply: {error}")
+                self._replay.additions.reply(event.id if isinstance(event, Event) else event, value,
+                                             field)
+        except ValueError as problem:
+            self._replay.refuse(f"flow.reply: {problem}")
+
+    def commit(self) -> None:
+        """Lets the operations that have ended so far stand, whatever rolls the job back later.
+
+        It is recorded with the turn. Only the outermost function can commit.
+        """
+        self._replay.require("commit", "flow.commit")
+        if self._replay.accepts("flow.commit"):
+            self._replay.commit()
+
+    @property
+    def should_continue(self) -> bool:
+        """True once the history is so long that the function should `continue_as_new`."""
+        self._replay.require("commit", "flow.should_continue")
+        return self._replay.should_continue()
+
+    def continue_as_new(self, /, **args: Any) -> Awaitable[NoReturn]:
+        """Commits, ends the instance's job, and starts its successor with these arguments.
+
+        The successor gets all unread events. Await it: the function then goes no further, and a
+        `finally` block can start no operation.
+        """
+        self._replay.require("commit", "flow.continue_as_new")
+        request = self._request(self._function, (), args)[0]
+        if "secrets" in request:
+            self._replay.refuse("flow.continue_as_new has a flow.secret: pass the secret's name")
+        additions = self._replay.additions
+        if self._replay.accepts("flow.continue_as_new") and additions.successor is None:
+            self._replay.commit()
+            additions.successor = request["args"]
+        return self._replay.loop.create_future()
 
     async def condition(self, test: Callable[[], object], timeout: Duration | None = None) -> bool:
         """Waits until `test()` is true, and returns False if the timeout passes first.

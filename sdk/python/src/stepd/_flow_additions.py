@@ -1,6 +1,7 @@
-"""What a function adds to its answers besides operations: values, replies and deferred steps."""
+"""What a function adds to its answers beside operations, such as values, replies and commits."""
 
 import hashlib
+import itertools
 import re
 from typing import Any
 
@@ -42,6 +43,9 @@ class Additions:
         #: It covers the deferred steps and the arguments of the operations that have an id. With
         #: it, stepd tells a reverted patch from a dropped one.
         self.checksum = 0
+        #: The arguments of `continue_as_new`, once the function has called it.
+        self.successor: Json | None = None
+        self._committed_replies = 0
 
     def add_to_checksum(self, name: str, args: bytes) -> None:
         digest = hashlib.sha256(name.encode() + args).digest()
@@ -66,13 +70,29 @@ class Additions:
         self.pending.get("values", {}).pop(name, None)
         self.pending.setdefault("unset", []).append(name)
 
-    def reply(self, id: object, value: Any) -> None:
+    def commit(self, results: int) -> None:
+        self.pending["commit"] = results
+        self._committed_replies = len(self.pending.get("replies", ()))
+
+    def take(self, *, has_failed: bool) -> Json:
+        """Returns the fields for an answer. A failure drops the replies after the last commit."""
+        fields, self.pending = self.pending, {}
+        if has_failed and (replies := fields.pop("replies", None)) and self._committed_replies:
+            fields["replies"] = dict(itertools.islice(replies.items(), self._committed_replies))
+        self._committed_replies = 0
+        return fields
+
+    def reply(self, id: object, value: Any, field: str = "replies") -> None:
         if not isinstance(id, str) or not id or _CONTROL.search(id):
             raise ValueError(f"{ascii(id)[:60]} is not an event: pass what flow.event has "
                              "returned, or its id")
-        replies = self.pending.setdefault("replies", {})
-        replies.setdefault(id, _data_and_size(value, _REPLY_BYTES_MAX)[0])
-        if len(replies) > _REPLIES_MAX:
+        data = _data_and_size(value, _REPLY_BYTES_MAX)[0]
+        earlier = [self.pending.get(name, ()) for name in ("replies", "error_replies")]
+        if any(id in each for each in earlier):
+            return
+        is_full = sum(map(len, earlier)) == _REPLIES_MAX
+        self.pending.setdefault(field, {})[id] = data
+        if is_full:
             raise ValueError(f"one turn has over {_REPLIES_MAX} replies: await an operation "
                              "between them")
 

@@ -83,7 +83,7 @@ class Workflow(Step[Any, Any], Generic[_P, _R]):
                 args = replay.memo.keep_defaults(
                     "defaults", args, given, self._load_arguments, self._defaults,
                     replay.warner(f"the arguments of {self._type}"))
-            replay.loop.flow = Flow(replay)
+            replay.loop.flow = Flow(replay, self)
             return self._function(replay.loop.flow, **args)
 
         return Replay(call, main)

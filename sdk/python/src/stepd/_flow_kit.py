@@ -13,7 +13,7 @@ from ._flow_arguments import SUBMIT, WAITS, Duration, seconds_of
 from ._flow_errors import OperationError, StepFailed, StepInDoubt, WorkflowChanged
 from ._flow_function import Workflow
 from ._flow_kit_calls import Caller, Stub
-from ._flow_simulation import START_MS, Simulation, WaitsForEver, take_turn
+from ._flow_simulation import CONTINUE_AFTER, START_MS, Simulation, WaitsForEver, take_turn
 from ._kit_limits import Limits
 from ._step_job import checked_arguments
 from ._steps_outcomes import Outcome
@@ -57,6 +57,10 @@ class WorkflowRun(Generic[_R]):
     chunks: list[Any] = field(default_factory=list)
     #: The JSON of `flow.reply`, by event. The ids are "event-1" and so on, in `kit.event`'s order.
     replies: dict[str, Any] = field(default_factory=dict)
+    #: The `code` and `message` of each error reply, by event.
+    error_replies: dict[str, dict[str, str]] = field(default_factory=dict)
+    #: The JSON of the arguments of `continue_as_new`, if that has ended the function.
+    continued: dict[str, Any] | None = None
 
     @property
     def succeeded(self) -> bool:
@@ -76,7 +80,8 @@ class WorkflowKit:
 
     Every method raises WorkflowBug, or the exception itself, for a bug. A clock or a random number
     is a bug. `secrets` has the values of `flow.secret`; the default is "secret:NAME".
-    `instance` is the functions' `flow.instance`. Unread events start no successor.
+    `instance` is the functions' `flow.instance`. The kit starts no successor.
+    `flow.should_continue` is true after `continue_after` operations.
 
     If the worker states `defaults`, arguments and outputs beyond stepd's limits are bugs too.
     `limits` may have other values for `args_bytes_max` and `output_bytes_max`.
@@ -84,7 +89,9 @@ class WorkflowKit:
 
     def __init__(self, worker: Registry, *, secrets: Mapping[str, str] | None = None,
                  key_prefix: str | None = None, instance: str | None = None,
-                 limits: Mapping[str, int] | None = None) -> None:
+                 limits: Mapping[str, int] | None = None,
+                 continue_after: int = CONTINUE_AFTER) -> None:
+        self._continue_after = continue_after
         self._worker = worker
         self._limits = Limits(limits, worker)
         self._instance = instance
@@ -163,7 +170,8 @@ class WorkflowKit:
         key_prefix = self._key_prefix or f"test-{os.urandom(8).hex()}"
         caller = Caller(self._worker, self._stubs, self._secrets, key_prefix,
                         root._type in self._worker._defaults_of, self._limits)
-        return Simulation(caller, self._events, failing, plain_paths, self._instance)
+        return Simulation(caller, self._events, failing, plain_paths, self._instance,
+                          self._continue_after)
 
     def _run(self, function: Workflow[Any, Any], args: Json,
              simulation: Simulation) -> WorkflowRun[Any]:
@@ -172,11 +180,13 @@ class WorkflowKit:
         if result["state"] != "succeeded":
             kind = StepInDoubt if result["state"] == "in_doubt" else StepFailed
             error = kind(**result["error"], operation=function._type)
+        has_output = not error and simulation.continued is None
         return WorkflowRun(
             error, {body.path: without_notes(body.request["args"]) for body in simulation.bodies},
             simulation.compensated, simulation.caller.messages,
             timedelta(milliseconds=simulation.now_ms - START_MS), simulation.failing,
             simulation.functions[0].history,
-            None if error else function._output_trip.load(without_losses(result["output"])),
+            function._output_trip.load(without_losses(result["output"])) if has_output else None,
             simulation.functions[0].values, simulation.caller.submitted, simulation.deferred,
-            simulation.warnings, simulation.caller.chunks, simulation.replies)
+            simulation.warnings, simulation.caller.chunks, simulation.replies,
+            simulation.error_replies, simulation.continued)

@@ -38,7 +38,7 @@ class Replay(WarningLog):
 
     # CPython reads attributes more slowly once an object's dictionary has 30 of them.
     __slots__ = ("loop", "memo", "additions", "_open", "_queued", "_discarded", "_results",
-                 "instance")
+                 "instance", "_is_long")
     #: The history fits only if results arrive as in version 1.0.
     has_plain_results = False
     #: A worker sets it, to get the recorded arguments of the operations with these numbers.
@@ -98,6 +98,7 @@ class Replay(WarningLog):
         """
         self.call = call
         self._features = turn.get("features") or ()
+        self._is_long = "should_continue" in turn
         if self._main is None:
             self._begin_as_recorded(turn)
         assert self._main
@@ -105,20 +106,18 @@ class Replay(WarningLog):
         if turn["operations"]:
             checksum, deferred = self.additions.checksum, len(self.additions.defers)
         for result in turn["results"]:
-            if not self._main.done():
+            if not self._has_ended():
                 self.loop.run(self._hand_over, result)
         if self.loop.failed_tasks:
             self._report_failed_tasks()
         unread = self._waits_for_events.keep_unread()
-        answer = self._last_answer(self._main) if self._main.done() else self._suspension()
+        answer = self._last_answer(self._main) if self._has_ended() else self._suspension()
         fields = answer.setdefault("workflow", {})
         if "unread" in self._features:
             fields["unread"] = unread
         if self.additions.pending:
-            fields.update(self.additions.pending)
-            self.additions.pending = {}
-            if answer["outcome"] not in ("suspended", "succeeded"):
-                fields.pop("replies", None)
+            fields.update(self.additions.take(
+                has_failed=answer["outcome"] not in ("suspended", "succeeded")))
             if "defer" in fields:
                 fields["deferred_before"] = deferred
         if True in self._patches.values():
@@ -128,6 +127,9 @@ class Replay(WarningLog):
         if self._origins:
             fields["origins"] = True
         return answer
+
+    def _has_ended(self) -> bool:
+        return self.additions.successor is not None or bool(self._main and self._main.done())
 
     def _suspension(self) -> Json:
         if not self._open and not self._discarded:
@@ -283,6 +285,19 @@ class Replay(WarningLog):
         self._missed_patches.pop(name, None)
         return self._patches[name]
 
+    def commit(self) -> None:
+        self.additions.commit(self._results)
+
+    def should_continue(self) -> bool:
+        """The memo has the count of results at which the function first saw it true."""
+        first = self.memo.fields.get("should_continue")
+        if first is not None and first <= self._results:
+            return True
+        if not self._is_long or self.is_replaying:
+            return False
+        self.memo.put("should_continue", self._results)
+        return True
+
     def draw(self) -> bytes:
         """The next 32 random bytes."""
         self._draws += 1
@@ -375,7 +390,7 @@ class Replay(WarningLog):
 
     def _require_unfinished(self, name: str) -> None:
         assert self._main
-        if self._main.done():
+        if self._has_ended():
             outcome = self._last_answer(self._main)
             self._changed("returns" if outcome["outcome"] == "succeeded"
                           else f"fails with {outcome['code']}", f"gone on with {name}")
@@ -465,12 +480,13 @@ class Replay(WarningLog):
                         "the step's return annotation")
 
     def _last_answer(self, main: asyncio.Task[Any]) -> Json:
-        if main.cancelled():
+        successor = self.additions.successor
+        if successor is None and main.cancelled():
             raise WorkflowBug("the function awaits an operation or task that it has cancelled, or "
                               "that has lost in flow.first: do not await that; to keep a "
                               "deadline, start a new timer with flow.sleep_until")
-        fields = {"discard": sorted({*self._open, *self._discarded})}
-        if error := main.exception():
+        fields: Json = {"discard": sorted({*self._open, *self._discarded})}
+        if successor is None and (error := main.exception()):
             answer = answer_for_failure(error)
             return answer | {"workflow": answer.get("workflow", {}) | fields}
         for each in () if self.is_replaying else (*self._open.values(), *self._queued):
@@ -488,4 +504,7 @@ class Replay(WarningLog):
         if self._discarded:
             fields["cancelled"] = list(self._discarded)
         self.report_failures(self.failed_tasks, permanent=True)
+        if successor is not None:
+            return {"outcome": "succeeded", "output": successor,
+                    "workflow": fields | {"continue": True}}
         return {"outcome": "succeeded", "output": main.result(), "workflow": fields}

@@ -26,9 +26,11 @@ from ._value_notes import without_notes
 from ._values import literal
 
 #: The kit takes an answer of any size, so it needs no portions.
-FEATURES = ["set", "unset", "submit", "defer", "within", "arguments", "unread", "runs_on", "reply"]
+FEATURES = ["set", "unset", "submit", "defer", "within", "arguments", "unread", "runs_on", "reply",
+            "commit"]
 START_MS = 1_767_225_600_000  # 2026-01-01T00:00:00Z
 _OPERATIONS_MAX = 10_000
+CONTINUE_AFTER = 500
 _LEVELS_MAX = 8
 #: Replaying after every result takes quadratic time, so later only every power of two is checked.
 _REPLAYS_MAX = 128
@@ -91,8 +93,11 @@ class Simulation:
     #: The paths of the bodies in the run from which `failing` was chosen.
     plain_paths: Sequence[str] = ()
     instance: str | None = None
+    continue_after: int = CONTINUE_AFTER
     now_ms: int = START_MS
     replies: Json = field(default_factory=dict)
+    error_replies: Json = field(default_factory=dict)
+    continued: Json | None = None
     bodies: list[Body] = field(default_factory=list)
     compensated: list[str] = field(default_factory=list)
     deferred: list[str] = field(default_factory=list)
@@ -336,7 +341,7 @@ class Function:
         self.numbered: list[Body] = []
         self._succeeded: list[Body] = []
         self._results: list[Json] = []
-        self._seen = 0
+        self._seen = self._committed = 0
         #: The last turn, as `stepctl job operations` would print it.
         self.history: Json = {}
         self.values: Json = {}
@@ -355,6 +360,8 @@ class Function:
             "started_at_ms": self._started_at_ms, "operations": len(self.numbered),
             "patches": self._patches, "results": self._results[self._seen:self._seen + 1],
             "instance": self._simulation.instance}
+        if len(self.numbered) >= self._simulation.continue_after:
+            turn["should_continue"] = True
         answer = take_turn(self.replay, turn, self._simulation.caller.registry)
         if (answer["outcome"] != "suspended" or self._seen < _REPLAYS_MAX
                 or self._seen.bit_count() == 1):
@@ -369,6 +376,8 @@ class Function:
                    if number < len(self.numbered)]
         if answer["outcome"] == "succeeded":
             self._simulation.caller.limits.check_output(answer["output"], self._workflow._type)
+            if "continue" in answer["workflow"]:
+                self._continue(answer["output"])
             self._discard_open()
             for body in untaken:
                 if not body.is_discarded:
@@ -419,8 +428,13 @@ class Function:
 
     def _take_additions(self, answer: Json) -> None:
         self.values = self._values_after(answer)
-        for id, value in answer.get("replies", {}).items():
-            self._simulation.replies.setdefault(id, value)
+        simulation = self._simulation
+        for name in "replies", "error_replies":
+            for id, value in answer.get(name, {}).items():
+                if id not in simulation.replies and id not in simulation.error_replies:
+                    getattr(simulation, name)[id] = value
+        if "commit" in answer:
+            self._commit(answer)
         self._defers = answer.get("defer", self._defers)
         self._memo |= answer.get("memo", {})
         self._unread = answer["unread"]
@@ -430,6 +444,21 @@ class Function:
             if self._simulation.leaves_effect(body, counts_success=True):
                 self.replay.warn(f"{body.path} has lost to a timer, but may have taken effect, so "
                                  "the job would ask for attention: use the option within")
+
+    def _commit(self, answer: Json) -> None:
+        if self._body.path:
+            raise WorkflowBug(f"{self._body.path} commits, but its caller must be able to undo it: "
+                              "commit in the outermost function")
+        self._committed = answer["commit"]
+        taken = {result["operation"] for result in self._results[:self._committed]}
+        taken.difference_update(answer["discard"])
+        self._succeeded = [body for body in self._succeeded if self._bodies[body] not in taken]
+
+    def _continue(self, args: Json) -> None:
+        if self._simulation.instance is None:
+            raise WorkflowBug(f"{self._workflow._type} continues as new, which only an instance "
+                              "can: pass instance to WorkflowKit")
+        self._simulation.continued = without_notes(args)
 
     def _check_keys(self) -> None:
         if self._keys.is_ordered:
@@ -483,7 +512,7 @@ class Function:
                       for each in fields.get("start", ())],
             "values": self._values_after(fields), "unset": None,
             "defer": fields.get("defer", self._defers), "deferred_before": None, "checksums": None,
-            "memo": None}}
+            "memo": None, "commit": fields.get("commit", self._committed)}}
 
     def _apply(self, answer: Json) -> None:
         self._keys.take_answer(answer)

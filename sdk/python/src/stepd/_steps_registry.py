@@ -486,6 +486,8 @@ class Registry:
         step = self._steps.get(call.step_type)
         if step is None or answer.get("output") is None or not step._output_trip.is_needed:
             return answer
+        if "continue" in answer.get("workflow", ()):  # The output has the successor's arguments.
+            return answer
         try:
             data = literal(answer["output"])
         except ValueError:  # The encoder reports it.

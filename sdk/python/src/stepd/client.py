@@ -114,7 +114,7 @@ class Client(Requests[Json, Iterator[Json]]):
         """The JSON with which `flow.reply` has answered the event that `send` gave this id.
 
         Raises NotFound if there is none. With `wait`, it waits that long while a reply can still
-        come, and then raises WaitTimeout.
+        come, and then raises WaitTimeout. An error reply raises Refused, with its code and message.
         """
         return self._awaited(ValueWait.for_reply(id, wait))
 
