@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <variant>
 
 #include "host/model/function_instance.hpp"
@@ -12,26 +13,48 @@
 
 namespace stepd::storage::postgres {
 
-BatchResult BatchWriter::write(std::span<const NewJob> submits, std::span<const Change> changes,
-                               std::span<const Posting> postings) {
-  for (const NewJob& job : submits) want(job);
-  for (const Change& change : changes) want(change);
-  for (const Posting& posting : postings) {
-    std::visit([this](const auto& one) { want(one); }, posting);
-  }
+/// Writes the submits and changes at the places that are selected.
+template <class Selects>
+void BatchWriter::write_jobs(const BatchItems& items, const Selects& selects, Exchange& exchange,
+                             BatchResult& result) {
+  const auto for_submits = [&](const auto& visit) {
+    for (std::size_t at = 0; at < items.submits.size(); ++at) {
+      if (selects(at)) visit(items.submits[at], result.submits[at]);
+    }
+  };
+  const auto for_changes = [&](const auto& visit) {
+    for (std::size_t at = 0; at < items.changes.size(); ++at) {
+      if (selects(items.submits.size() + at)) visit(items.changes[at], result.changes[at]);
+    }
+  };
+  for_submits([this](const NewJob& job, SubmitResult&) { want(job); });
+  for_changes([this](const Change& change, ChangeResult&) { want(change); });
   buffer_.fetch();
+  for_submits([&](const NewJob& job, SubmitResult& fate) {
+    fate = submit(job);
+    if (std::holds_alternative<Committed>(fate)) exchange.accepted(job);
+  });
+  for_changes([this](const Change& change, ChangeResult&) { want_more(change); });
+  for_changes([&](const Change& change, ChangeResult& fate) { fate = apply(change, exchange); });
+}
 
+BatchResult BatchWriter::write(const BatchItems& items, const std::vector<bool>& early) {
   Exchange exchange{*this, letters_};
   BatchResult result;
-  result.submits.reserve(submits.size());
-  result.changes.reserve(changes.size());
-  for (const NewJob& job : submits) {
-    result.submits.push_back(submit(job));
-    if (std::holds_alternative<Committed>(result.submits.back())) exchange.accepted(job);
+  result.submits.resize(items.submits.size());
+  result.changes.resize(items.changes.size());
+  const auto is_early = [&early](std::size_t at) { return at < early.size() && early[at]; };
+  if (!early.empty()) {
+    // With their jobs at hand, the late changes need a round trip less under the lock.
+    for (const Change& change : items.changes) jobs_.want_own(change.job);
+    write_jobs(items, is_early, exchange, result);
+    buffer_.take_permit_lock();
   }
-  for (const Change& change : changes) want_more(change);
-  for (const Change& change : changes) result.changes.push_back(apply(change, exchange));
-  for (const Posting& posting : postings) {
+  for (const Posting& posting : items.postings) {
+    std::visit([this](const auto& one) { want(one); }, posting);
+  }
+  write_jobs(items, std::not_fn(is_early), exchange, result);
+  for (const Posting& posting : items.postings) {
     if (const auto* import = std::get_if<engine::JobImport>(&posting)) prepare(*import);
     result.postings.push_back(exchange.post(posting));
   }
@@ -110,6 +133,7 @@ std::uint64_t BatchWriter::last_row(JobId job) {
 std::optional<EventUndeliverable> BatchWriter::obstacle(const SentEvent& event) {
   if (!event.job) return std::nullopt;
   const JobRow* job = jobs_.find(*event.job);
+  if (job == nullptr) buffer_.require(Access::store);  // Another host may be creating it.
   if (job == nullptr || job->tenant != event.tenant) return EventUndeliverable{.settled = false};
   if (job->head.settled_at) return EventUndeliverable{.settled = true};
   return std::nullopt;
@@ -157,6 +181,7 @@ void BatchWriter::want(const Change& change) {
     if (has_no_wait(change, said)) continue;
     waits_.want(change.job, said.step);
     if (!change.hears_letters) events_.want_given(change.job);
+    if (!change.hears_letters && !said.key.empty()) events_.want_first(change.job, said.key);
   }
   if (const auto& assumed = change.assumed) {
     for (const auto& counts : assumed->children) children_.want_brood(change.job, counts.step);
@@ -243,6 +268,7 @@ void BatchWriter::want(const SentMessage& message) {
     if (!to.to_function) continue;
     const engine::CarriedLetter carried{.message = message.id, .function = to.subscriber};
     events_.want(message.tenant, carried.event_id());
+    letters_.want_waits(message, to);
   }
 }
 

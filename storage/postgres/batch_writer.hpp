@@ -10,6 +10,7 @@
 #include "storage/postgres/job_removal.hpp"
 #include "storage/postgres/letter_rows.hpp"
 #include "storage/postgres/permit_rows.hpp"
+#include "storage/postgres/sharing/batch_access.hpp"
 
 namespace stepd::storage::postgres {
 
@@ -19,8 +20,8 @@ class BatchWriter final : public ExchangeRows {
  public:
   explicit BatchWriter(WriteTransaction& transaction) : buffer_(transaction) {}
 
-  [[nodiscard]] BatchResult write(std::span<const NewJob> submits, std::span<const Change> changes,
-                                  std::span<const Posting> postings);
+  /// It writes the `early` items first, and takes the permit lock for the others (N21).
+  [[nodiscard]] BatchResult write(const BatchItems& items, const std::vector<bool>& early);
   bool open_bundle(engine::EventNumber up_to);
 
   PermitRows& permits() override { return permits_; }
@@ -87,6 +88,9 @@ class BatchWriter final : public ExchangeRows {
   }
 
  private:
+  template <class Selects>
+  void write_jobs(const BatchItems& items, const Selects& selects, Exchange& exchange,
+                  BatchResult& result);
   void prepare(const engine::JobImport& import);
   [[nodiscard]] SubmitResult submit(const NewJob& job);
   [[nodiscard]] ChangeResult apply(const Change& change, Exchange& exchange);
@@ -114,7 +118,9 @@ class BatchWriter final : public ExchangeRows {
   RowBuffer buffer_;
   JobRows jobs_{buffer_};
   Derivations derivations_{buffer_, jobs_};
-  EventRows events_{buffer_, jobs_};
+  EventRows events_{buffer_, jobs_, [this](const std::string& tenant, const std::string& id) {
+                      letters_.want_carried(tenant, id);
+                    }};
   WaitRows waits_{buffer_, jobs_};
   ChildRows children_{buffer_, jobs_};
   SettingRows settings_{buffer_};

@@ -27,7 +27,7 @@ constexpr const char* switch_warning =
     "one: its jobs would run twice";
 /// The first statements share a round trip with the lock, so only the server sees the wait.
 constexpr const char* age_of_transaction =
-    ", (date_part('epoch', clock_timestamp() - now()) * 1000000)::bigint";
+    "(date_part('epoch', clock_timestamp() - now()) * 1000000)::bigint";
 
 /// The connection has ended, and the server has not said that a statement failed.
 bool is_unanswered(const DatabaseError& error) {
@@ -65,7 +65,7 @@ CommitLog::Transaction::Transaction(CommitLog& log, Epoch epoch, Access access)
   begin_transaction(log.connection_, Snapshot::per_statement, Plans::generic);
   unread_ = log.send_begin(epoch, access);
   server_ = log.connection_.send(std::string("SELECT ") + server_start + ", " + database_now +
-                                     age_of_transaction + lock_holder_settings,
+                                     ", " + age_of_transaction + lock_holder_settings,
                                  epoch, log.silence_max_ms_);
   log.connection_.set_holds_lock(true);
 }
@@ -79,7 +79,7 @@ CommitLog::Transaction::~Transaction() {
   if (is_too_narrow_) ++log_.lock_use_.repeated;
   ++log_.lock_use_.acquisitions;
   if (access_ != Access::store) ++log_.lock_use_.shared;
-  if (access_ != Access::jobs) log_.lock_use_.held += age() - waited_;
+  if (access_ != Access::jobs) log_.lock_use_.held += age() - locked_at_;
 }
 
 std::chrono::microseconds CommitLog::Transaction::age() const {
@@ -93,6 +93,7 @@ LockUse CommitLog::lock_use() const {
 }
 
 LogRow& CommitLog::Transaction::row() {
+  if (permit_wait_) await_permit_lock();
   if (has_row_) return row_;
   if (server_.empty()) connection().sync();
   if (epoch_ == Epoch{}) {
@@ -109,11 +110,38 @@ LogRow& CommitLog::Transaction::row() {
   has_row_ = true;
   // The server's clock may be set during the wait.
   waited_ = std::clamp(std::chrono::microseconds(server_.front().get<std::int64_t>(2)), {}, age());
+  locked_at_ = waited_;
   const auto server = server_.front().get<std::int64_t>(0);
   if (server != log_.checked_server_) require(Access::store);
   if (std::exchange(row_.place.server, server) != server) raise_numbers();
   row_.place.epoch = epoch_;
   return row_;
+}
+
+/// The session has the store's lock already, so it gets that again at once. The holder of the
+/// permit lock never waits for a job or a key, so this wait cannot deadlock.
+void CommitLog::Transaction::take_permit_lock() {
+  engine::assert_that(access_ == Access::jobs, {}, "a write takes one lock beside the store's");
+  await_lock();
+  access_ = Access::permits;
+  const std::string select_age = std::string("SELECT ") + age_of_transaction;
+  const Rows before = connection().send(select_age);
+  unread_ = log_.send_begin(epoch_, access_);
+  permit_wait_.emplace(before, connection().send(select_age));
+}
+
+/// The log is read again, because it has the numbers that the lock's last holder has used.
+void CommitLog::Transaction::await_permit_lock() {
+  const auto [before, after] = *std::exchange(permit_wait_, std::nullopt);
+  if (after.empty()) connection().sync();
+  const auto age_in = [this](const Rows& rows) {
+    return std::clamp(std::chrono::microseconds(rows.front().get<std::int64_t>(0)), {}, age());
+  };
+  locked_at_ = age_in(after);
+  waited_ += locked_at_ - std::min(locked_at_, age_in(before));
+  log_.tail_.keep_only_changes(row_);
+  log_.take_unread(unread_, epoch_);
+  log_.tail_.move_behind(row_);
 }
 
 /// A restored backup knows nothing of later restarts, but the clock does. A commit raises the

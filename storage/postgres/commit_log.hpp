@@ -6,6 +6,7 @@
 #include <functional>
 #include <mutex>
 #include <optional>
+#include <utility>
 
 #include "storage/hosts.hpp"
 #include "storage/postgres/failures/lock_share.hpp"
@@ -113,6 +114,7 @@ class CommitLog::Transaction final : public WriteTransaction {
   [[nodiscard]] Connection& connection() override { return log_.connection_; }
   [[nodiscard]] Epoch epoch() const override { return epoch_; }
   [[nodiscard]] Access access() const override { return access_; }
+  void take_permit_lock() override;
   [[nodiscard]] Totals& totals() override { return row().totals; }
   [[nodiscard]] LogNews& news() override { return news_; }
   void discard() override { is_discarded_ = true; }
@@ -127,13 +129,17 @@ class CommitLog::Transaction final : public WriteTransaction {
  private:
   friend class CommitLog;
   [[nodiscard]] LogRow& row();
+  void await_permit_lock();
   [[nodiscard]] std::chrono::microseconds age() const;
 
   CommitLog& log_;
   Epoch epoch_;
   Access access_;
   const std::chrono::steady_clock::time_point began_at_ = std::chrono::steady_clock::now();
-  std::chrono::microseconds waited_{};  // This is the wait for the lock, also if it timed out.
+  std::chrono::microseconds waited_{};     // This is the wait for the lock, also if it timed out.
+  std::chrono::microseconds locked_at_{};  // This is its age when it had all its locks.
+  /// These are its ages before and after a request for the permit lock, until they have been read.
+  std::optional<std::pair<Rows, Rows>> permit_wait_;
   Rows server_;
   Rows unread_;
   LogRow row_;

@@ -31,7 +31,8 @@ constexpr Lookup oldest_wait{"tenant, key, job", "job, step, call, number, tenan
     UNION ALL
     (SELECT * FROM event_wait WHERE outermost = wanted.job AND short(key) = short(wanted.key)
      ORDER BY number LIMIT 1)) AS candidate
-  ORDER BY number LIMIT 1)"};
+  ORDER BY number LIMIT 1)",
+                             of_events};
 
 constexpr std::string_view insert_event_sql = R"(
   INSERT INTO event (number, given_to, step, call, recorded, tenant, id, key, data, at, addressee,
@@ -49,11 +50,11 @@ constexpr std::string_view whole_event_columns =
     "checksum";
 
 constexpr Lookup event_by_number{"number", whole_event_columns,
-                                 "FROM event WHERE number = wanted.number"};
+                                 "FROM event WHERE number = wanted.number", of_events};
 
 constexpr Lookup event_by_id{
     "tenant, id", whole_event_columns,
-    "FROM event WHERE tenant = wanted.tenant AND short(id) = short(wanted.id)"};
+    "FROM event WHERE tenant = wanted.tenant AND short(id) = short(wanted.id)", of_events};
 
 constexpr Lookup events_given_to{"job", whole_event_columns,
                                  "FROM event WHERE given_to = wanted.job AND NOT recorded",
@@ -65,7 +66,8 @@ constexpr Lookup oldest_kept_event{"tenant, key, job, outermost", whole_event_co
     SELECT * FROM event WHERE tenant = wanted.tenant AND short(key) = short(wanted.key)
       AND coalesce(addressee, 0) BETWEEN taker.job AND taker.job AND given_to IS NULL
     ORDER BY coalesce(addressee, 0), number LIMIT 1) AS candidate
-  ORDER BY number LIMIT 1)"};
+  ORDER BY number LIMIT 1)",
+                                   of_events};
 
 engine::TakenEvent as_taken(const EventLine& line) {
   return {line.number, line.id, line.key, line.data, line.at, line.damaged};
@@ -82,8 +84,8 @@ auto on_event_key(const std::string& tenant, const std::string& key) {
 WaitRows::WaitRows(RowBuffer& buffer, JobRows& jobs)
     : buffer_(buffer),
       jobs_(jobs),
-      write_(buffer, write_wait_sql),
-      delete_(buffer, delete_wait_sql),
+      write_(buffer, write_wait_sql, of_events),
+      delete_(buffer, delete_wait_sql, of_events),
       waits_(buffer, wait_by_place, read_by(read_wait),
              [this](const Place& place, const std::optional<Wait>& wait) { write(place, wait); }),
       oldest_(buffer, oldest_wait,
@@ -116,9 +118,16 @@ std::optional<EventWait> WaitRows::first(const SentEvent& event) {
     const auto [job, step] = oldest->place;
     const std::optional<Wait>& wait = waits_.get(oldest->place);
     if (wait && wait->number == oldest->number) return EventWait{job, step, wait->call};
-    oldest_.forget(queue);
+    oldest_.refresh([this](const Queue& any) { return names_ended_wait(any); });
   }
   return std::nullopt;
+}
+
+bool WaitRows::names_ended_wait(const Queue& queue) {
+  const std::optional<Oldest>* oldest = oldest_.peek(queue);
+  if (oldest == nullptr || !*oldest) return false;
+  const std::optional<Wait>* wait = waits_.peek((*oldest)->place);
+  return wait == nullptr || !*wait || (*wait)->number != (*oldest)->number;
 }
 
 std::optional<std::uint64_t> WaitRows::call_waiting(JobId job, engine::StepIndex step) {
@@ -129,29 +138,39 @@ std::optional<std::uint64_t> WaitRows::call_waiting(JobId job, engine::StepIndex
 void WaitRows::begin(const EventWait& wait, const std::string& key) {
   const JobRow* job = jobs_.find(wait.job);
   if (job == nullptr) return;
-  waits_.put({wait.job, wait.step},
-             Wait{wait.call, buffer_.next_number(), job->tenant, key, job->outermost});
-  if (!key.empty()) oldest_.refresh(on_event_key(job->tenant, key));
+  const Oldest added{{wait.job, wait.step}, buffer_.next_number()};
+  waits_.put(added.place, Wait{wait.call, added.number, job->tenant, key, job->outermost});
+  if (key.empty()) return;
+  // The wait is the newest, so it changes only the answers that had none.
+  for (const auto& addressee : {std::optional<JobId>(), std::optional(wait.job), job->outermost}) {
+    std::optional<Oldest>* oldest = oldest_.peek({job->tenant, key, addressee});
+    if (oldest != nullptr && !*oldest) *oldest = added;
+  }
 }
 
 void WaitRows::note_removed(JobId job) {
   waits_.refresh([job](const Place& place) { return std::get<JobId>(place) == job; });
 }
 
-EventRows::EventRows(RowBuffer& buffer, JobRows& jobs)
+EventRows::EventRows(RowBuffer& buffer, JobRows& jobs, OnOldest on_oldest)
     : buffer_(buffer),
       jobs_(jobs),
-      delete_(buffer, "DELETE FROM event WHERE number = ANY($1)"),
-      insert_(buffer, insert_event_sql),
-      update_(buffer, update_event_sql),
+      delete_(buffer, "DELETE FROM event WHERE number = ANY($1)", of_events),
+      insert_(buffer, insert_event_sql, of_events),
+      update_(buffer, update_event_sql, of_events),
       events_(buffer, event_by_number, read_by(read_whole),
               [this](Number number, std::optional<Event>& event) { write(number, event); }),
       numbers_(buffer, event_by_id,
                [this](const auto&, auto& number, const Row& row) { number = learn(row); }),
       given_(buffer, events_given_to,
              [this](JobId, auto& numbers, const Row& row) { numbers.insert(learn(row)); }),
-      oldest_(buffer, oldest_kept_event,
-              [this](const Queue&, auto& number, const Row& row) { number = learn(row); }) {}
+      oldest_(
+          buffer, oldest_kept_event,
+          [this, tell = std::move(on_oldest)](const Queue& queue, auto& number, const Row& row) {
+            number = learn(row);
+            const std::optional<Event>* event = events_.peek(*number);
+            if (event != nullptr && *event) tell(std::get<0>(queue), (*event)->line.id);
+          }) {}
 
 EventRows::Event EventRows::read_whole(const Row& row, int first) {
   Event event;

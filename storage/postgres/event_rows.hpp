@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -50,6 +51,7 @@ class WaitRows {
     return {event.tenant, event.key, event.job};
   }
   [[nodiscard]] static Wait read_wait(const Row& row, int first);
+  [[nodiscard]] bool names_ended_wait(const Queue& queue);
   void read_oldest(std::optional<Oldest>& oldest, const Row& row);
   void write(const Place& place, const std::optional<Wait>& wait);
 
@@ -64,7 +66,10 @@ class WaitRows {
 /// Events, within one transaction. `ExchangeRows` describes the operations.
 class EventRows {
  public:
-  EventRows(RowBuffer& buffer, JobRows& jobs);
+  /// It gets the tenant and id of each event that a wait may be about to get, and may only `want`.
+  using OnOldest = std::function<void(const std::string&, const std::string&)>;
+
+  EventRows(RowBuffer& buffer, JobRows& jobs, OnOldest on_oldest);
 
   void want(const std::string& tenant, const std::string& id) { numbers_.want({tenant, id}); }
   void want_given(JobId job) { given_.want(job); }

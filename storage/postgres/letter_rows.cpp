@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "host/model/function_instance.hpp"
 #include "storage/delivery_names.hpp"
 #include "storage/expired_ids.hpp"
 #include "storage/postgres/letter_statements.hpp"
@@ -26,11 +27,11 @@ CachedLetters::CachedLetters(RowBuffer& buffer, JobRows& jobs, WaitRows& waits,
       jobs_(jobs),
       waits_(waits),
       settings_(settings),
-      insert_message_(buffer, letter_sql::insert_message),
-      write_letter_(buffer, letter_sql::write_letter),
+      insert_message_(buffer, letter_sql::insert_message, of_events),
+      write_letter_(buffer, letter_sql::write_letter, of_events),
       delete_letter_(buffer, "DELETE FROM letter WHERE number = ANY($1)"),
       insert_bundle_(buffer, letter_sql::insert_bundle),
-      write_instance_(buffer, letter_sql::write_instance),
+      write_instance_(buffer, letter_sql::write_instance, of_events),
       delete_instance_(buffer, letter_sql::delete_instance),
       delete_observations_(buffer, "DELETE FROM observation WHERE job = ANY($1)"),
       insert_observation_(buffer, letter_sql::insert_observation),
@@ -53,9 +54,9 @@ CachedLetters::CachedLetters(RowBuffer& buffer, JobRows& jobs, WaitRows& waits,
              [this](const Name&, Numbers& early, const Row& row) { early.insert(learn(row)); }),
       instances_(
           buffer, letter_sql::instance,
-          [this](const Name&, std::optional<InstanceLine>& line, const Row& row) {
+          [this](const Name& name, std::optional<InstanceLine>& line, const Row& row) {
             const InstanceLine& instance = line.emplace(read_instance(row, 1));
-            if (!instance.ended_at) want_instance(instance.job);
+            if (!instance.ended_at) want_live_instance(name, instance.job);
           },
           [this](const Name& name, const auto& line) { write_instance(name, line); }),
       observed_(buffer, {}, {},
@@ -101,6 +102,28 @@ void CachedLetters::want_instance(JobId instance) {
   jobs_.want_saga_state(instance);
   waits_.want(instance, 0);
   inboxes_.want(instance);
+}
+
+/// A function's instance gets its letters as events, which need only its waits.
+void CachedLetters::want_live_instance(const Name& name, JobId instance) {
+  const auto sent = sent_keys_.find(name);
+  if (sent == sent_keys_.end()) return want_instance(instance);
+  for (const std::string& key : sent->second) {
+    waits_.want_first({.tenant = std::get<0>(name), .key = key, .job = instance});
+  }
+}
+
+void CachedLetters::want_waits(const SentMessage& message, const engine::Delivery& to) {
+  for (const std::string& name : names_of(to)) {
+    sent_keys_[{message.tenant, to.subscriber, name}].insert(message.type);
+  }
+  if (to.job) waits_.want_first({.tenant = message.tenant, .key = message.type, .job = to.job->id});
+}
+
+void CachedLetters::want_carried(const std::string& tenant, const std::string& event_id) {
+  if (auto carried = engine::letter_carried_by(event_id)) {
+    delivered_.want({tenant, std::move(carried->message), std::move(carried->function)});
+  }
 }
 
 void CachedLetters::want(const std::string& tenant, const engine::Delivery& to) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -22,6 +23,10 @@ class CachedLetters final : public LetterRows {
   void want_message(const std::string& tenant, const std::string& id);
   void want_letter(engine::EventNumber letter) { letters_.want(letter); }
   void want_content(engine::EventNumber message) { contents_.want(message); }
+  /// Wants the waits that may get a message to a function, in a live instance or a new one.
+  void want_waits(const SentMessage& message, const engine::Delivery& to);
+  /// Wants the letter that this event carries, if it carries one.
+  void want_carried(const std::string& tenant, const std::string& event_id);
   void want_dead_letters(const NewJob& rerun);
   /// For the instances that it may reach or begin.
   void want(const std::string& tenant, const engine::Delivery& to);
@@ -99,6 +104,7 @@ class CachedLetters final : public LetterRows {
   Number learn(const Row& row);
   void read_inbox(Inbox& inbox, const Row& row);
   void want_instance(JobId instance);
+  void want_live_instance(const Name& name, JobId instance);
   Number insert(const SentMessage& message, bool keyed_by_id);
   template <class Fits>
   [[nodiscard]] std::vector<LetterRow> letters_that(const Numbers& numbers, const Fits& fits);
@@ -129,8 +135,9 @@ class CachedLetters final : public LetterRows {
   Cache<JobId, Numbers> dead_;
   Cache<Name, Numbers> early_;  // by tenant, saga and correlation id, like the next
   Cache<Name, std::optional<InstanceLine>> instances_;
-  Cache<JobId, engine::Observations> observed_;    // only what this transaction has written
-  Cache<Observation, std::set<JobId>> observers_;  // by tenant, saga, type and value
+  Cache<JobId, engine::Observations> observed_;      // only what this transaction has written
+  Cache<Observation, std::set<JobId>> observers_;    // by tenant, saga, type and value
+  std::map<Name, std::set<std::string>> sent_keys_;  // These go to the instances of functions.
 };
 
 }  // namespace stepd::storage::postgres

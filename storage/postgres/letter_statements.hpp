@@ -57,27 +57,28 @@ inline constexpr std::string_view insert_observation =
 
 inline constexpr Lookup message_number{
     "tenant, id", "number",
-    "FROM message WHERE tenant = wanted.tenant AND short(id) = short(wanted.id)"};
+    "FROM message WHERE tenant = wanted.tenant AND short(id) = short(wanted.id)", of_events};
 
-inline constexpr Lookup expired_id{"digest", "uses",
-                                   "FROM expired_id WHERE digest = wanted.digest"};
+inline constexpr Lookup expired_id{"digest", "uses", "FROM expired_id WHERE digest = wanted.digest",
+                                   of_events};
 
 inline constexpr Lookup message_line{"number", message_columns,
-                                     "FROM message WHERE number = wanted.number"};
+                                     "FROM message WHERE number = wanted.number", of_events};
 
 inline constexpr Lookup message_content{
     "number",
     "tenant, id, type, body, at, correlation, chain, headers, keyed_by_id, generation, checksum",
-    "FROM message WHERE number = wanted.number"};
+    "FROM message WHERE number = wanted.number", of_events};
 
 inline constexpr Lookup by_number{"number", letter_row_columns,
-                                  "FROM letter WHERE number = wanted.number"};
+                                  "FROM letter WHERE number = wanted.number", of_events};
 
 /// `+ 0` keeps the planner from scanning the primary key for its order.
 inline constexpr Lookup by_subscriber{"tenant, id, subscriber", letter_row_columns, R"(
   FROM letter WHERE subscriber = wanted.subscriber AND message = (
     SELECT number FROM message WHERE tenant = wanted.tenant AND short(id) = short(wanted.id))
-  ORDER BY number + 0 LIMIT 1)"};
+  ORDER BY number + 0 LIMIT 1)",
+                                      of_events};
 
 /// So many waiting letters the next reads. It orders by the state, too, so that no index but
 /// `letter_open` can give the order.
@@ -96,11 +97,13 @@ inline constexpr Lookup dead{"job", letter_row_columns,
 
 inline constexpr Lookup early{"tenant, saga, correlation", letter_row_columns, R"(
   FROM letter WHERE awaits <> '' AND short(subscriber) = short(wanted.saga)
-    AND short(awaits) = short(wanted.correlation) AND tenant = wanted.tenant)"};
+    AND short(awaits) = short(wanted.correlation) AND tenant = wanted.tenant)",
+                              of_events};
 
 inline constexpr Lookup instance{"tenant, saga, correlation", instance_columns, R"(
   FROM instance WHERE tenant = wanted.tenant AND short(saga) = short(wanted.saga)
-    AND short(correlation) = short(wanted.correlation))"};
+    AND short(correlation) = short(wanted.correlation))",
+                                 of_events};
 
 inline constexpr Lookup observers{"tenant, saga, type, value", "job", R"(
   FROM observation WHERE tenant = wanted.tenant AND short(saga) = short(wanted.saga)

@@ -115,14 +115,16 @@ BatchResult PostgresStore::commit_with_logs(Epoch epoch, std::span<const LogChun
                                             std::span<const NewJob> submits,
                                             std::span<const Change> changes,
                                             std::span<const Posting> postings) {
+  const postgres::BatchItems items{submits, changes, postings};
+  const auto plan = log_.may_share() ? postgres::plan_access(items, held_) : postgres::AccessPlan{};
   BatchResult result;
   const auto work = [&](LogTransaction& transaction) {
     if (!chunks.empty()) postgres::write_logs(transaction, chunks);
-    result = postgres::write_batch(transaction, submits, changes, postings);
+    const bool is_as_planned = transaction.access() == plan.first;
+    result =
+        postgres::write_batch(transaction, items, is_as_planned ? plan.early : std::vector<bool>{});
   };
-  write(epoch, work,
-        log_.may_share() ? postgres::predict_access(submits, changes, postings, held_)
-                         : Access::store);
+  write(epoch, work, plan.first);
   note_holders(submits, changes, result);
   return result;
 }

@@ -26,6 +26,9 @@ class BulkStatement;
 /// This marks SQL whose callers check the jobs of its rows, or which reads only rows that no shared
 /// write changes.
 inline constexpr Access shareable = Access::jobs;
+/// This marks SQL on events, waits, messages, letters and instances. They have the lock of the
+/// permits, so its holders give them their numbers in the order of the commits.
+inline constexpr Access of_events = Access::permits;
 
 /// What `RowBuffer` asks of a cache.
 class BufferedRows {
@@ -70,6 +73,11 @@ class RowBuffer {
   [[nodiscard]] Epoch epoch() const { return transaction_.epoch(); }
   [[nodiscard]] bool is_shared() const { return transaction_.access() != Access::store; }
   void require(Access needed) const { transaction_.require(needed); }
+  /// Queues the pending statements, and behind them the request for the permit lock.
+  void take_permit_lock() {
+    queue_writes();
+    transaction_.take_permit_lock();
+  }
   [[nodiscard]] Totals& totals() { return transaction_.totals(); }
   [[nodiscard]] LogNews& news() { return transaction_.news(); }
   /// For an event, wait, message or letter.

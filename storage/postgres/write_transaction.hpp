@@ -22,6 +22,8 @@ class WriteTransaction {
   void require(Access needed) const {
     if (!includes(access(), needed)) throw AccessTooNarrow();
   }
+  /// Widens `Access::jobs` to `Access::permits`. What is queued from here on runs under that lock.
+  virtual void take_permit_lock() {}
   /// As of the last commit; what the work makes of them is stored. It waits for the lock if that
   /// has not been answered yet, so queue the first reads before.
   [[nodiscard]] virtual Totals& totals() = 0;

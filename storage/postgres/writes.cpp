@@ -219,9 +219,9 @@ class ExpiryPass final : public ErasureRows {
 
 }  // namespace
 
-BatchResult write_batch(WriteTransaction& transaction, std::span<const NewJob> submits,
-                        std::span<const Change> changes, std::span<const Posting> postings) {
-  return BatchWriter(transaction).write(submits, changes, postings);
+BatchResult write_batch(WriteTransaction& transaction, const BatchItems& items,
+                        const std::vector<bool>& early) {
+  return BatchWriter(transaction).write(items, early);
 }
 
 bool open_bundle(WriteTransaction& transaction, engine::EventNumber up_to) {

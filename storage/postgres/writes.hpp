@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "storage/erasure.hpp"
+#include "storage/postgres/sharing/batch_access.hpp"
 #include "storage/postgres/write_transaction.hpp"
 
 /// The writes of `Store`, which describes them, as the work of one transaction. They keep its
@@ -14,10 +15,8 @@
 /// `write_batch` discard a transaction that has changed nothing.
 namespace stepd::storage::postgres {
 
-[[nodiscard]] BatchResult write_batch(WriteTransaction& transaction,
-                                      std::span<const NewJob> submits,
-                                      std::span<const Change> changes,
-                                      std::span<const Posting> postings);
+[[nodiscard]] BatchResult write_batch(WriteTransaction& transaction, const BatchItems& items,
+                                      const std::vector<bool>& early = {});
 bool open_bundle(WriteTransaction& transaction, engine::EventNumber up_to);
 struct ExpiryCandidates {
   std::vector<JobId> jobs{};

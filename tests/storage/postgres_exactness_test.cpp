@@ -38,6 +38,36 @@ bool frees_job(const Change& change) {
   return change.release || (change.head && change.head->settled_at);
 }
 
+/// Such a job always waits for an event, in its second step.
+bool awaits_events(JobId job) { return (job.value - id_of(0).value) / 1000 % 3 == 0; }
+
+/// The stores number events differently, and early items get their mail first.
+std::vector<Mail> comparable(std::vector<Mail> mail) {
+  std::ranges::stable_sort(mail, {}, &Mail::job);
+  for (Mail& each : mail) {
+    for (auto& post : each.posts) post.event.number = {};
+  }
+  return mail;
+}
+
+std::optional<LoadedJob> comparable(std::optional<LoadedJob> job) {
+  if (job) job->mail = comparable(std::vector{job->mail}).front();
+  return job;
+}
+
+std::vector<EventResult> comparable(std::vector<EventResult> results) {
+  for (EventResult& result : results) {
+    if (auto* repeat = std::get_if<EventRepeated>(&result)) repeat->first.number = {};
+  }
+  return results;
+}
+
+std::vector<EventLine> events_in_order(Reader& reader) {
+  std::vector<EventLine> events = reader.events({"default"}, {}, all);
+  for (EventLine& event : events) event.number = {};
+  return events;
+}
+
 /// All hosts draw their ids from it, so that they meet on the newest jobs and keys.
 class Cluster {
  public:
@@ -102,8 +132,34 @@ class RandomHost {
 
   void note_taken(std::vector<LoadedJob> jobs) {
     if (jobs.empty()) return;
-    for (const LoadedJob& job : jobs) held_[job.id] = job.rows.back().number;
+    for (const LoadedJob& job : jobs) {
+      held_[job.id] = job.rows.back().number;
+      given_.erase(job.id);
+      note_given(job.id, job.mail);
+    }
     commits.push_back({.taken = std::move(jobs), .token = host.store.fencing_token()});
+  }
+
+  void note_given(JobId job, const Mail& mail) {
+    for (const auto& post : mail.posts) given_[job] = post.event.number;
+  }
+
+  Posting new_event() {
+    const std::string id = std::to_string(chance_.bits());
+    if (one_in(3)) {
+      std::int64_t number = cluster_.next_job();
+      while (!awaits_events(id_of(number))) number = cluster_.next_job();
+      return send_to_function(id, std::to_string(number / 60), job(number));
+    }
+    SentEvent event = event_of_key(one_in(4) ? std::to_string(chance_.below(9)) : id, "k");
+    if (one_in(4)) event.job = id_of(cluster_.last_job() - static_cast<int>(chance_.below(8)));
+    return event;
+  }
+
+  /// It takes the event that it knows of, or says the same wait again.
+  void await_event(Change& change) {
+    if (const auto given = given_.extract(change.job)) change.taken = {given.mapped()};
+    change.waits.push_back({.step = 1, .call = 1, .key = "k"});
   }
 
   NewJob new_job() {
@@ -137,14 +193,14 @@ class RandomHost {
     if (!parent || !change.children.empty()) change.waits = {{.children = ChildWait{}}};
     change.release = !one_in(3);
     change.head = change.waits.empty() || one_in(4) ? queued() : waiting(std::nullopt);
+    if (awaits_events(id)) await_event(change);
     return change;
   }
 
   void write_batch() {
     Commit commit;
     if (one_in(3)) commit.submits.push_back(new_job());
-    if (one_in(30))
-      commit.postings.emplace_back(event_of_key(std::to_string(chance_.below(9)), "k"));
+    while (one_in(4)) commit.postings.push_back(new_event());
     for (const auto& [id, last_row] : held_) {
       if (one_in(2)) continue;
       commit.changes.push_back(change_of(id, last_row + 1));
@@ -156,6 +212,7 @@ class RandomHost {
       held_[change.job] = change.row;
       if (frees_job(change)) held_.erase(change.job);
     }
+    for (const Mail& mail : commit.result.mail) note_given(mail.job, mail);
     for (const NewJob& job : commit.submits) {
       if (job.claimed && commit.result.submits.at(0) == SubmitResult{Committed{}})
         held_[job.id] = 1;
@@ -166,6 +223,7 @@ class RandomHost {
   Cluster& cluster_;
   stepd::tests::Chance chance_;
   std::map<JobId, std::uint64_t> held_;  // It has the last journal row of each job.
+  std::map<JobId, stepd::engine::EventNumber> given_;
 };
 
 Posting narrow_queue() { return policy_edit(0, {{.overall = {.concurrency = 20}}}); }
@@ -174,7 +232,12 @@ class Replay {
  public:
   Replay() { std::ignore = memory.store().commit(epoch_, {}, {}, std::array{narrow_queue()}); }
 
-  void add(Epoch host, const Commit& commit) {
+  void add(Epoch host, Commit commit) {
+    for (Change& change : commit.changes) {
+      if (change.taken.empty()) continue;
+      const Mail mail = memory.reader().find(change.job).value_or(LoadedJob{}).mail;
+      change.taken = {mail.posts.at(0).event.number};
+    }
     for (const LoadedJob& job : commit.taken) {
       REQUIRE(holders_.emplace(job.id, host).second);
       REQUIRE(std::exchange(tokens_[job.id], commit.token) < commit.token);
@@ -186,6 +249,7 @@ class Replay {
     REQUIRE(commit.result.submits == expected.submits);
     REQUIRE(commit.result.changes == std::vector(commit.changes.size(), committed));
     REQUIRE(commit.result.changes == expected.changes);
+    REQUIRE(comparable(commit.result.postings) == comparable(expected.postings));
     for (const NewJob& job : commit.submits) {
       if (job.claimed && expected.submits.at(0) == SubmitResult{Committed{}})
         holders_[job.id] = host;
@@ -196,7 +260,7 @@ class Replay {
     std::erase_if(expected.mail, [&](const Mail& mail) {
       return !holders_.contains(mail.job) || holders_.at(mail.job) != host;
     });
-    REQUIRE(commit.result.mail == expected.mail);
+    REQUIRE(comparable(commit.result.mail) == comparable(expected.mail));
   }
 
   InMemory memory;
@@ -273,9 +337,11 @@ void check_exactness(std::uint64_t seed) {
   REQUIRE(found.page({}, {}, all) == jobs);
   REQUIRE(found.counts() == expected.counts());
   REQUIRE(found.semaphore({the_queue()}) == expected.semaphore({the_queue()}));
+  REQUIRE(events_in_order(found) == events_in_order(expected));
+  REQUIRE(found.instances({"default"}, {}, all) == expected.instances({"default"}, {}, all));
   REQUIRE(follower.store.highest_id() == replay.memory.store().highest_id());
   for (const JobLine& job : jobs) {
-    REQUIRE(found.find(job.id) == expected.find(job.id));
+    REQUIRE(comparable(found.find(job.id)) == comparable(expected.find(job.id)));
     REQUIRE(found.children(job.id, {}, all) == expected.children(job.id, {}, all));
     REQUIRE(log_of(found, job.id) == log_of(replay.memory.log_reader(), job.id));
     REQUIRE(last_rows.at(job.id) == expected.find(job.id).value_or(LoadedJob{}).rows.size());

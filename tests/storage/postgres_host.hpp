@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "host/model/codec.hpp"
 #include "storage/postgres/postgres_hosts.hpp"
 #include "tests/storage/backends.hpp"
 
@@ -38,6 +39,24 @@ inline constexpr TimePoint far_future = noon + 1'000'000h;
 
 inline SentEvent event_of_key(const std::string& id, const std::string& key) {
   return {.tenant = "default", .id = id, .key = key, .data = text::JsonText("1"), .at = noon};
+}
+
+/// Returns a send with the key "k". It starts `job` if the instance has none.
+inline SentMessage send_to_function(const std::string& id, const std::string& instance,
+                                    NewJob job) {
+  job.definition = engine::encode(engine::JobDefinition{.tenant = "default"});
+  return {.tenant = "default",
+          .id = id,
+          .type = "k",
+          .correlation = instance,
+          .body = text::JsonText("1"),
+          .at = noon,
+          .deliveries = {{.subscriber = "shop.cart",
+                          .to_instance = true,
+                          .name = instance,
+                          .hears = {.starts = true, .joins = true},
+                          .job = std::move(job),
+                          .to_function = true}}};
 }
 
 }  // namespace stepd::storage::testing

@@ -147,6 +147,43 @@ TEST_CASE("N21 R9: the logs of children on two hosts are listed in the order of 
   CHECK(first.store.lock_use().repeated == 0);
 }
 
+TEST_CASE("N21: a send holds up no other jobs, not even those of a batch that waits for its lock",
+          "[postgres]") {
+  const std::string url = new_schema_url();
+  JoinedHost first(url);
+  JoinedHost second(url);
+  JoinedHost third(url);
+  warm_up({&first, &second, &third, &first});
+  std::future<BatchResult> earlier;
+  std::future<BatchResult> later;
+  HeldCommits commits(url, first.epoch);
+  earlier = std::async(std::launch::async,
+                       [&] { return first.post(send_to_function("a", "cart", job(1))); });
+  commits.await_waiters(1, earlier);
+
+  later = std::async(std::launch::async, [&] {
+    const Posting send = send_to_function("b", "cart", job(3));
+    return second.store.commit(second.epoch, std::array{job(2)}, {}, {&send, 1});
+  });
+  commits.await_waiters(2, later);
+  third.submit({job(4)});
+  const postgres::Rows writers = postgres::Connection({.url = url})
+                                     .query(
+                                         "SELECT pid FROM pg_locks WHERE relation = "
+                                         "'journal'::regclass AND mode = 'RowExclusiveLock'");
+  commits.release();
+  earlier.get();
+  later.get();
+
+  CHECK(writers.size() == 2);
+  PostgresReader reader(url);
+  const std::vector<EventLine> events = reader.events({"default"}, {}, 9);
+  REQUIRE(events.size() == 2);
+  CHECK((events[0].id.starts_with("b") && events[0].job == id_of(1)));
+  CHECK(reader.counts() == std::vector<Count>{{JobWord::queued, 3}});
+  CHECK(second.store.lock_use().repeated == 0);
+}
+
 TEST_CASE("N21: a host stops sharing when no other one writes", "[postgres]") {
   const PostgresSchema schema;
   JoinedHost host(schema.url());

@@ -5,6 +5,7 @@
 #include "storage/postgres/writes.hpp"
 #include "tests/storage/backends.hpp"
 #include "tests/storage/hot_batches.hpp"
+#include "tests/storage/postgres_host.hpp"
 
 using namespace stepd::storage;
 using namespace stepd::storage::testing;
@@ -32,9 +33,11 @@ class Rehearsal final : public postgres::WriteTransaction {
   postgres::LogNews& news() override { return news_; }
   void discard() override {}
 
-  void write(const NewJob& job) { std::ignore = write_batch(*this, {&job, 1}, {}, {}); }
-  void write(const Change& change) { std::ignore = write_batch(*this, {}, {&change, 1}, {}); }
-  void write(const Posting& posting) { std::ignore = write_batch(*this, {}, {}, {&posting, 1}); }
+  void write(const NewJob& job) { std::ignore = write_batch(*this, {.submits = {&job, 1}}); }
+  void write(const Change& change) { std::ignore = write_batch(*this, {.changes = {&change, 1}}); }
+  void write(const Posting& posting) {
+    std::ignore = write_batch(*this, {.postings = {&posting, 1}});
+  }
 
   /// The tables and indexes of which it has read many rows, and the indexes of lists that it has
   /// used at all.
@@ -59,13 +62,14 @@ class Rehearsal final : public postgres::WriteTransaction {
 class BusyStore {
  public:
   /// The round trips of a batch of `item(number)`, all of which must be stored. One such item alone
-  /// must be written without a scan, however stale the statistics are.
+  /// must be written without a scan, however stale the statistics are, apart from the `expected`.
   template <class Item>
-  std::uint64_t round_trips(std::int64_t first, const Item& item) {
+  std::uint64_t round_trips(std::int64_t first, const Item& item,
+                            const std::vector<std::string>& expected = {}) {
     {
       Rehearsal rehearsal(backend.schema().url(), epoch);
       rehearsal.write(item(first));
-      CHECK_THAT(rehearsal.scanned(), Catch::Equals(std::vector<std::string>{}));
+      CHECK_THAT(rehearsal.scanned(), Catch::Equals(expected));
     }
     const std::uint64_t before = backend.store().round_trips();
     commit(batch_of(first, full_batch, item));
@@ -118,6 +122,36 @@ TEST_CASE("a full batch of children or events takes few round trips", "[postgres
   CHECK(busy.round_trips(2 * full_batch, event_for) == 2);
   CHECK(busy.round_trips(2 * full_batch, awaiting_own_event) == 3);
   CHECK(busy.last.mail.size() == full_batch);
+}
+
+TEST_CASE("a full batch of sends to the instances of functions takes few round trips",
+          "[postgres]") {
+  BusyStore busy;
+  const auto sending = [](const std::string& id) {
+    return [id](std::int64_t number) -> Posting {
+      const std::string name = std::to_string(number % (full_batch / 2));
+      return send_to_function(id + std::to_string(number), name, claimed_job(number));
+    };
+  };
+  const auto waiting_in = [&busy](std::uint64_t call) {
+    return [call, mail = busy.last.mail](std::int64_t number) {
+      Change change = row(number, call + 1);
+      if (number >= full_batch / 2) return Change{.job = id_of(number - full_batch / 2)};
+      change.waits = {{.call = call, .key = "k"}};
+      if (call > 1)
+        change.taken = {mail.at(static_cast<std::size_t>(number)).posts[0].event.number};
+      return change;
+    };
+  };
+
+  // Each instance gets two sends in a batch. A kept event's letter is found by its message.
+  CHECK(busy.round_trips(0, sending("starts ")) == 2);
+  CHECK(busy.round_trips(0, waiting_in(1), {"letter_message"}) == 4);
+  CHECK(busy.round_trips(0, waiting_in(2), {"letter_message"}) == 4);
+  REQUIRE(busy.last.mail.size() == full_batch / 2);
+  CHECK(busy.round_trips(0, waiting_in(3)) == 3);
+  CHECK(busy.round_trips(0, sending("wakes ")) == 4);
+  CHECK(busy.last.mail.size() == full_batch / 2);
 }
 
 TEST_CASE("a full batch of messages to sagas takes few round trips", "[postgres]") {

@@ -9,7 +9,7 @@ namespace stepd::storage::postgres {
 enum class Access : std::uint8_t {
   jobs,     ///< It creates jobs, and changes those that `JobLocks` allows.
   claims,   ///< It has the claim lock, so it may give jobs a holder.
-  permits,  ///< It has the permit lock, which guards all permits and semaphores.
+  permits,  ///< It has the permit lock, which guards permits, events and messages.
   store,    ///< It is exclusive, so no other write runs.
 };
 

@@ -12,6 +12,12 @@ namespace {
 constexpr std::int64_t numbers_per_step = 64;
 static_assert(numbers_per_step == engine::JobIdSource::hosts_max);
 
+void add_changes(Totals& sum, const Totals& more) {
+  std::ranges::transform(sum.jobs, more.jobs, sum.jobs.begin(), std::plus{});
+  sum.last_number = std::max(sum.last_number, more.last_number);
+  sum.highest_id = std::max(sum.highest_id, more.highest_id);
+}
+
 }  // namespace
 
 void LogTail::take(const LogRow& row) {
@@ -31,9 +37,7 @@ void LogTail::take(const LogRow& row) {
   cursors_[host] = row.place.number;
   ++shared_rows_;
   highest_number_ = std::max(highest_number_, row.place.number);
-  std::ranges::transform(totals_.jobs, row.totals.jobs, totals_.jobs.begin(), std::plus{});
-  totals_.last_number = std::max(totals_.last_number, row.totals.last_number);
-  totals_.highest_id = std::max(totals_.highest_id, row.totals.highest_id);
+  add_changes(totals_, row.totals);
 }
 
 LogRow LogTail::next_exclusive_row() const {
@@ -53,6 +57,12 @@ void LogTail::keep_only_changes(LogRow& row) const {
                           totals.settings_revision == totals_.settings_revision,
                       {}, "only an exclusive write changes a revision");
   std::ranges::transform(totals.jobs, totals_.jobs, totals.jobs.begin(), std::minus{});
+}
+
+void LogTail::move_behind(LogRow& row) const {
+  const auto host = static_cast<std::uint32_t>(row.place.number % numbers_per_step);
+  row.place.number = next_shared_row(host).place.number;
+  add_changes(row.totals, totals_);
 }
 
 }  // namespace stepd::storage::postgres

@@ -31,6 +31,8 @@ class LogTail {
   [[nodiscard]] LogRow next_shared_row(std::uint32_t host) const;
   /// Replaces the job counts of a shared row, which is about to be written, by their changes.
   void keep_only_changes(LogRow& row) const;
+  /// Undoes that, and puts the row behind those that have been taken since.
+  void move_behind(LogRow& row) const;
 
  private:
   LogPlace anchor_;
