@@ -29,6 +29,7 @@ class CalledCode;
 namespace stepd::runtime {
 class JobLogs;
 class ProgressBoard;
+class WorkflowCache;
 }  // namespace stepd::runtime
 
 namespace stepd::storage {
@@ -93,6 +94,7 @@ struct ApiSettings {
   Webhooks* webhooks = nullptr;          // It is borrowed. Without it, no webhook can be applied.
   runtime::JobLogs* job_logs = nullptr;  // It is borrowed. Without it, all logs are empty.
   const runtime::ProgressBoard* progress = nullptr;  // It is borrowed, and may be absent.
+  runtime::WorkflowCache* workflows = nullptr;       // It is borrowed, and may be absent.
   PublicUrl public_url{};
   TenantQuotas* quotas = nullptr;        // It is borrowed. Without it, no tenant has a quota.
   PluginControl* plugins = nullptr;      // It is borrowed. Without it, no build can be deployed.

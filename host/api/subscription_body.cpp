@@ -16,6 +16,7 @@
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/runtime/stored_workflows.hpp"
+#include "host/runtime/workflow_cache.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_pointer.hpp"
 
@@ -251,9 +252,9 @@ void take_function(SubscriptionWanted& wanted, const Scope& scope, const Instanc
 engine::Subscription recipient_of_send(const Scope& scope, const std::string& tenant,
                                        const InstanceRoute& route) {
   SubscriptionWanted wanted{.subscription = {.tenant = tenant}};
-  const auto lookup = [&](const engine::WorkflowName& name) {
-    return runtime::find_workflow(scope.host.reader(), tenant, name);
-  };
+  runtime::WorkflowCache of_request;
+  runtime::WorkflowCache* kept = scope.settings.workflows;
+  const auto lookup = (kept != nullptr ? *kept : of_request).of(scope.host.reader(), tenant);
   engine::QueueLookup queues = runtime::stored_queues(scope.host.reader(), tenant);
   take_function(wanted, scope, route, lookup, queues);
   return std::move(wanted.subscription);

@@ -52,6 +52,7 @@
 #include "host/runtime/scheduler.hpp"
 #include "host/runtime/secret_caller.hpp"
 #include "host/runtime/store_name.hpp"
+#include "host/runtime/workflow_cache.hpp"
 #include "host/version/version.hpp"
 
 namespace stepd::daemon {
@@ -214,6 +215,7 @@ class Daemon {
   TroubleLog troubles_;  // the host's to write
   runtime::JobLogs job_logs_;
   runtime::ProgressBoard progress_;
+  runtime::WorkflowCache workflows_;
   runtime::LiveHost host_;
   StoreRetention retention_;
   const std::unique_ptr<cluster::Member> member_;  // null on SQLite
@@ -272,6 +274,8 @@ http::HttpSettings Daemon::server_settings() {
   };
   settings.api.job_logs = &job_logs_;
   settings.api.progress = &progress_;
+  // Only a shared store reports every commit of definitions, and only its reads take long.
+  if (member_) settings.api.workflows = &workflows_;
   settings.api.quotas = &quotas_;
   settings.api.plugins = &plugins_;
   settings.api.rescans_plugins = config_.dev;
@@ -357,6 +361,7 @@ bool Daemon::start_host() {
        .on_spans = [this](auto spans) { spans_.add(std::move(spans)); },
        .on_definitions =
            [this] {
+             workflows_.invalidate();
              webhooks_.webhooks().invalidate();
              scheduler_.wake();
            },

@@ -12,6 +12,7 @@
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/why.hpp"
 #include "host/runtime/stored_workflows.hpp"
+#include "host/runtime/workflow_cache.hpp"
 #include "host/schedule/due_origin.hpp"
 #include "host/schedule/firing.hpp"
 #include "host/text/json_cursor.hpp"
@@ -27,25 +28,6 @@ constexpr engine::Duration retry_after_min = std::chrono::seconds(1);
 // Longer than `CommitterSettings::pause_max`: on a shared store, each commit that finds no room
 // puts off retention by that much, and retention may be what makes room.
 constexpr engine::Duration retry_after_max = std::chrono::seconds(20);
-
-/// Reads each workflow once for the firings of one commit.
-class WorkflowCache {
- public:
-  explicit WorkflowCache(storage::Reader& reader) : reader_(reader) {}
-
-  [[nodiscard]] engine::WorkflowLookup of(const std::string& tenant) {
-    return [this, &tenant](const engine::WorkflowName& name) {
-      const auto [known, is_new] = found_.try_emplace({tenant, name.name, name.version});
-      if (is_new) known->second = find_workflow(reader_, tenant, name);
-      return known->second;
-    };
-  }
-
- private:
-  storage::Reader& reader_;
-  std::map<std::tuple<std::string, std::string, std::uint32_t>, std::optional<engine::WorkflowText>>
-      found_;
-};
 
 /// What is recorded instead of a firing whose jobs the store refuses.
 engine::FiringAsked refused_firing(const engine::StoredDefinition& row,
@@ -174,15 +156,15 @@ bool Scheduler::fire(std::span<const engine::StoredDefinition> rows) {
     const std::size_t share = std::max<std::size_t>(1, firings_per_commit / rows.size());
     const engine::TimePoint now = host_.now().wall;
     const auto catalogue = host_.catalogue();
-    WorkflowCache workflows(host_.reader());
+    WorkflowCache workflows;
     Commit commit;
     while (next != rows.end() && commit.sent.size() < schedules_per_commit &&
            commit.bytes < schedule::bytes_per_commit) {
       const engine::StoredDefinition& row = *next++;
-      auto asked = schedule::fire(
-          row, now,
-          {*catalogue, settings_.defaults, settings_.limits, workflows.of(row.key.tenant)}, share,
-          uncovered_since(host_.reader(), row));
+      auto asked = schedule::fire(row, now,
+                                  {*catalogue, settings_.defaults, settings_.limits,
+                                   workflows.of(host_.reader(), row.key.tenant)},
+                                  share, uncovered_since(host_.reader(), row));
       const bool has_jobs = asked && !asked->jobs.empty();
       if ((!has_jobs && leaves_to_others(row, now)) || !asked) continue;
       if (has_jobs && last_job_is_overdue(host_.reader(), row, now)) {

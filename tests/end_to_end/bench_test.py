@@ -171,11 +171,11 @@ def _(daemon):
 @case("the benchmark at a distance has each row for each number of hosts", ())
 def _(daemon):
     ran = run(sys.executable, TREE / "tools/bench/distance.py", daemon.build, "--scale", 0.02,
-              "--hosts", 1, 2, "--stretch", 1)
+              "--hosts", 1, 2, "--stretch", 1, "--row", 0.1)
 
     rates = re.findall(r"^(\w+), rate, hosts: (\d) +[1-9]", ran.stdout, re.MULTILINE)
-    require(rates == [(row, hosts) for row in ("plain", "logging", "function", "queue")
-                      for hosts in "12"], ran.stdout)
+    rows = ("plain", "logging", "function", "queue", "event", "instance", "mixed")
+    require(rates == [(row, hosts) for row in rows for hosts in "12"], ran.stdout)
 
 
 @case("the bench refuses a scenario that it does not know", ())

@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import json
 import os
+import re
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -275,6 +276,33 @@ def _(daemon):
             require(name in shown(hosts[1], job)["output"], f"another job has replied to {name}")
         for output in map(lambda job: shown(hosts[0], job)["output"], set(replies.values())):
             require(len({name[0] for name in output}) == 2 or output == sorted(output), output)
+
+
+@case("N14 N21: sends on two hosts share the write lock, and obey a new definition", PLUGINS)
+def _(daemon):
+    def exclusive_writes():
+        pages = [host.ask("GET", "/metrics")[1] for host in hosts]
+        acquired, shared = (
+            sum(int(re.search(rf"^stepd_store_{name}_total (\d+)$", page, re.MULTILINE)[1])
+                for page in pages) for name in ("lock_acquisitions", "shared_writes"))
+        return acquired - shared
+
+    def send(host, instance):
+        body = json.dumps({"instance": instance, "key": "add"})
+        return host.ask("POST", "/v1/sagas/app.cart:send", body)
+
+    with Cluster(daemon, 2) as cluster:
+        hosts = cluster.start()
+        with working(daemon, hosts[0]):
+            before = exclusive_writes()
+            for number, host in enumerate(hosts * 15):
+                require(send(host, f"cart-{number % 3}")[0] == 201, "a send is refused")
+            require(exclusive_writes() - before < 30, "each send is an exclusive write")
+
+            apply(hosts[0], {"kind": "workflow", "name": "app.cart",
+                             "steps": [{"id": "a", "step": "wait.event", "args": {"key": "k"}}]})
+            for host in reversed(hosts):
+                require_in("not a workflow function", send(host, "cart-0")[1])
 
 
 @case("I1 I3: each event is used once or is dead, with a crash at every commit", PLUGINS)
