@@ -3,6 +3,8 @@
 
 import argparse
 import contextlib
+import functools
+import itertools
 import json
 import os
 import socket
@@ -19,37 +21,75 @@ sys.dont_write_bytecode = True
 TREE = Path(__file__).resolve().parents[2]
 sys.path += [str(TREE / "tools"), str(TREE / "tests/clients")]
 from applications import NODE_MODULES, require_node_modules  # type: ignore # noqa: E402
-from cluster import Bench, empty_store, folder_with_plugins, require_built  # noqa: E402
+from cluster import Bench, empty_store, folder_with_plugins, psql, require_built, run  # noqa: E402
 from daemon import Daemon, Trouble, wait_for  # noqa: E402
 from figures import Figure, print_figures  # noqa: E402
 from private_postgres import PrivatePostgres  # noqa: E402
 
-ROWS = ("plain", "logging", "function", "queue")
+# A row repeats its requests. Each of them runs one task, except that a function runs several.
+ROWS = {"plain": ["plain"], "logging": ["logging"], "function": ["function"],
+        "queue": ["queued", *9 * ["plain"]], "event": ["event"], "instance": ["instance"],
+        "mixed": ("plain logging function plain queued logging function plain limited plain logging"
+                  " function plain queued logging function plain event logging instance").split()}
 SLOTS = 32
 TASK_MS = 20
 TASKS = 1800
 SUBMITTERS = 32
 TASKS_PER_FUNCTION = 3
-# With `work`, it is a worker. With `submit`, it prints the median milliseconds of a submit.
+INSTANCES = 64
+DEFINITIONS = ({"kind": "queue", "name": "wide", "concurrency": 1000},
+               {"kind": "limit", "name": "partner", "step": "bench.limited", "concurrency": 1000})
+SLOW_JOURNAL = """
+CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+  PERFORM pg_sleep({seconds}); RETURN NEW; END $$;
+CREATE TRIGGER slow BEFORE INSERT ON journal FOR EACH ROW EXECUTE FUNCTION slow();"""
+# With `work`, it is a worker, which adds a byte to the file `tally` for each task. With `submit`,
+# it prints a line when it begins, and at its end the median milliseconds of a request.
 APPLICATION = f"""
 const {{ Client }} = require({json.dumps(str(TREE / "sdk/node/lib/index.js"))});
 const {{ Worker }} = require({json.dumps(str(TREE / "sdk/node/lib/worker.js"))});
+const {{ randomUUID }} = require("node:crypto");
+const {{ appendFileSync }} = require("node:fs");
 const {{ setTimeout: sleep }} = require("node:timers/promises");
-const {{ role, slots, row, count, ms, servers }} = JSON.parse(process.argv[1]);
+const {{ role, slots, tally, requests, ms, servers }} = JSON.parse(process.argv[1]);
 const worker = new Worker({{ concurrency: slots, server: servers[0] }});
-const plain = worker.define("bench.plain", (args) => sleep(args.ms));
+const task = (args) => sleep(args.ms).then(() => appendFileSync(tally, "."));
+const plain = worker.define("bench.plain", task);
+const limited = worker.define("bench.limited", task);
 const logging = worker.define("bench.logging", (args, call) => {{
   call.log.info("charging the card", {{ order: 7 }});
-  return sleep(args.ms);
+  return task(args);
 }});
 const three = worker.workflow("bench.function", async (flow, args) => {{
   for (let done = 0; done < {TASKS_PER_FUNCTION}; done += 1) await flow.run(plain, args);
 }});
+const approval = worker.workflow("bench.approval", async (flow, args) => {{
+  await flow.run(plain, (await flow.event(args.key)).data);
+}});
+worker.workflow("bench.chat", async (flow) => {{
+  for (let count = 1; ; count += 1) {{
+    const said = await flow.event("say");
+    await flow.run(plain, said.data);
+    flow.reply(said, count);
+  }}
+}});
+let sends = 0;
+const kinds = {{
+  plain: (client) => client.start(plain, {{ ms }}),
+  logging: (client) => client.start(logging, {{ ms }}),
+  function: (client) => client.start(three, {{ ms }}),
+  queued: (client) => client.start(plain, {{ ms }}, {{ queue: "wide" }}),
+  limited: (client) => client.start(limited, {{ ms }}),
+  instance: (client) => client.send("bench.chat", `${{sends++ % {INSTANCES}}}`, "say", {{ ms }}),
+  async event(client, key = randomUUID()) {{
+    await client.start(approval, {{ key }});
+    await client.sendEvent(key, {{ ms }});
+  }},
+}};
 async function submit(client, times, next) {{
-  for (let number; (number = next()) < count;) {{
-    const options = row === "queue" && number % 10 === 0 ? {{ queue: "wide" }} : {{}};
+  for (let kind; (kind = next());) {{
     const began = performance.now();
-    await client.start({{ logging, function: three }}[row] ?? plain, {{ ms }}, options);
+    await kinds[kind](client);
     times.push(performance.now() - began);
   }}
 }}
@@ -57,8 +97,10 @@ if (role === "work") worker.run();
 else {{
   const [clients, times] = [servers.map((server) => new Client({{ server }})), []];
   let started = 0;
+  console.log();
   Promise.all(Array.from({{ length: {SUBMITTERS} }},
-    (_, at) => submit(clients[at % clients.length], times, () => started++))).then(() => {{
+    (_, at) => submit(clients[at % clients.length], times, () => requests[started++])))
+  .then(() => {{
     console.log(times.sort((one, other) => one - other)[times.length >> 1]);
     process.exit();
   }});
@@ -72,6 +114,7 @@ class Link:
 
     round_trip_ms: float
     commit_ms: float
+    row_ms: float
     stretch: float
 
     def microseconds(self, milliseconds: float) -> int:
@@ -106,7 +149,7 @@ def application(**settings: object) -> "subprocess.Popen[str]":
 
 
 @contextlib.contextmanager
-def hosts_with_workers(bench: Bench, count: int) -> Iterator[list[Daemon]]:
+def hosts_with_workers(bench: Bench, link: Link, count: int) -> Iterator[list[Daemon]]:
     """Each host has one worker, and together they always have the same number of slots."""
     with empty_store(bench) as url, contextlib.ExitStack() as stack:
         hosts = []
@@ -116,41 +159,49 @@ def hosts_with_workers(bench: Bench, count: int) -> Iterator[list[Daemon]]:
             stack.callback(hosts[-1].kill)
             hosts[-1].start()
             worker = stack.enter_context(
-                application(role="work", slots=SLOTS // count, servers=[hosts[-1].server]))
+                application(role="work", slots=SLOTS // count, servers=[hosts[-1].server],
+                            tally=str(bench.folder / "tally")))
             stack.callback(worker.kill)
         wait_for("all workers connect",
                  lambda: len(hosts[0].get("/v1/workers")["workers"]) == count, interval=0.2)
-        hosts[0].stepctl("apply", "-", given='{"kind":"queue","name":"wide","concurrency":1000}')
+        for definition in DEFINITIONS:
+            hosts[0].stepctl("apply", "-", given=json.dumps(definition))
+        if link.row_ms:
+            run(psql(url), SLOW_JOURNAL.format(seconds=link.microseconds(link.row_ms) / 1e6))
         yield hosts
 
 
-def succeeded(host: Daemon) -> int:
+def is_busy(host: Daemon) -> bool:
     jobs = host.get("/v1/status")["jobs"]
     if jobs.keys() - {"queued", "running", "waiting", "succeeded"}:
         raise Trouble(f"some jobs do not succeed: {jobs}\n{host.last_words()}")
-    return int(jobs.get("succeeded", 0))
+    return bool(jobs.keys() & {"queued", "running"})
 
 
-def run_row(hosts: Sequence[Daemon], link: Link, row: str, tasks: int) -> tuple[float, float]:
-    """Returns the tasks a second and the milliseconds of a submit, both without the stretch."""
-    per_job = TASKS_PER_FUNCTION if row == "function" else 1
-    jobs = max(tasks // per_job, 1)
-    before = succeeded(hosts[0])
-    # The daemon's status counts each operation of a function as a job too.
-    records = jobs * (1 + per_job if row == "function" else 1)
-    with application(role="submit", slots=1, row=row, count=jobs, ms=TASK_MS * link.stretch,
+def run_row(hosts: Sequence[Daemon], tally: Path, link: Link, row: str,
+            tasks: int) -> tuple[float, float]:
+    """Returns the tasks a second and the milliseconds of a request, both without the stretch."""
+    requests, asked = [], 0
+    for kind in itertools.cycle(ROWS[row]):
+        requests.append(kind)
+        asked += TASKS_PER_FUNCTION if kind == "function" else 1
+        if asked >= tasks:
+            break
+    tally.write_bytes(b"")
+    with application(role="submit", slots=1, requests=requests, ms=TASK_MS * link.stretch,
                      servers=[host.server for host in hosts]) as client:
-        # The clock starts with the first job, because Node.js takes a while to start.
-        wait_for("a job is submitted", lambda: sum(hosts[0].get("/v1/status")["jobs"].values())
-                 > before or client.poll() is not None, interval=0.01)
+        # The clock starts with the first request, because Node.js takes a while to start.
+        assert client.stdout
+        client.stdout.readline()
         began = time.monotonic()
-        wait_for("all jobs succeed", lambda: client.poll() or succeeded(hosts[0])
-                 >= before + records, patience=600, interval=0.05)
+        wait_for("all tasks have run", lambda: client.poll() or tally.stat().st_size >= asked,
+                 patience=600, interval=0.02)
+        wait_for("all jobs rest", lambda: client.poll() or not is_busy(hosts[0]), interval=0.02)
         seconds = time.monotonic() - began
-        submit_ms = client.communicate()[0]
+        request_ms = client.stdout.read()
     if client.returncode != 0:
-        raise Trouble(f"the submits of the row {row} have failed:\n{hosts[0].last_words()}")
-    return jobs * per_job / seconds * link.stretch, float(submit_ms) / link.stretch
+        raise Trouble(f"the requests of the row {row} have failed:\n{hosts[0].last_words()}")
+    return asked / seconds * link.stretch, float(request_ms) / link.stretch
 
 
 def measure(bench: Bench, link: Link, counts: Sequence[int],
@@ -159,11 +210,12 @@ def measure(bench: Bench, link: Link, counts: Sequence[int],
     require_node_modules()
     results: dict[tuple[str, int], tuple[float, float]] = {}
     for count in counts:
-        with hosts_with_workers(bench, count) as hosts:
-            run_row(hosts, link, "function", 6 * count)  # This warms the connections up.
+        with hosts_with_workers(bench, link, count) as hosts:
+            run_here = functools.partial(run_row, hosts, bench.folder / "tally", link)
+            run_here("mixed", 28 * count)  # This warms the connections up.
             for row in rows:
-                runs = [run_row(hosts, link, row, bench.scaled(TASKS)) for _ in range(bench.rounds)]
-                rates, submits = zip(*runs)
+                tasks = bench.scaled(TASKS // 3 if row in ("event", "instance") else TASKS)
+                rates, submits = zip(*(run_here(row, tasks) for _ in range(bench.rounds)))
                 results[row, count] = statistics.median(rates), statistics.median(submits)
     for row in rows:
         for place, (name, unit) in enumerate((("rate", "tasks/s"), ("submit", "ms"))):
@@ -176,21 +228,25 @@ def measure(bench: Bench, link: Link, counts: Sequence[int],
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", type=Path, help="a build folder, such as build/release")
-    parser.add_argument("--only", nargs="+", choices=ROWS, default=ROWS)
+    parser.add_argument("--only", nargs="+", choices=ROWS, default=list(ROWS))
     parser.add_argument("--hosts", nargs="+", type=int, choices=(1, 2, 4, 8), default=(1, 2, 4))
     parser.add_argument("--round-trip", type=float, default=1, help="in milliseconds")
     parser.add_argument("--commit", type=float, default=2, help="in milliseconds")
+    parser.add_argument("--row", type=float, default=0,
+                        help="the milliseconds that the database spends on each journal row")
     parser.add_argument("--stretch", type=float, default=4, help="multiplies all times")
     parser.add_argument("--scale", type=float, default=1, help="multiplies the number of tasks")
     parser.add_argument("--rounds", type=int, default=1, help="runs of each measurement")
     asked = parser.parse_args()
     if min(asked.scale, asked.rounds, asked.stretch) <= 0:
         parser.error("--scale, --rounds and --stretch must be above 0")
-    if asked.round_trip < 0 or not 0 <= asked.commit * asked.stretch <= 100:
-        parser.error("--round-trip must be at least 0, and --commit times --stretch 0 to 100")
+    if min(asked.round_trip, asked.row) < 0 or not 0 <= asked.commit * asked.stretch <= 100:
+        parser.error("--round-trip and --row must be at least 0, and --commit times --stretch "
+                     "0 to 100")
     require_built(asked.build, "bin/stepctl", "bin/stepd-bench-relay")
-    link, build = Link(asked.round_trip, asked.commit, asked.stretch), asked.build.resolve()
-    with folder_with_plugins(build, "demo") as folder, distant_server(build, link) as url:
+    link = Link(asked.round_trip, asked.commit, asked.row, asked.stretch)
+    build = asked.build.resolve()
+    with folder_with_plugins(build, "demo", "wait") as folder, distant_server(build, link) as url:
         bench = Bench(build, folder, url, asked.scale, asked.rounds)
         print_figures(measure(bench, link, asked.hosts, asked.only))
 
