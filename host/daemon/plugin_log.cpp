@@ -5,6 +5,7 @@
 
 #include "host/daemon/log.hpp"
 #include "host/daemon/step_server_watch.hpp"
+#include "host/text/json_cursor.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::daemon {
@@ -100,6 +101,14 @@ std::vector<plugin::PluginLine> blotted_lines(std::vector<plugin::PluginLine> li
   return lines;
 }
 
+/// The SDKs and the host put an error that nobody has caught into one of these fields. It may quote
+/// the job's data, so only the job's own log gets it, which an erasure removes (D15).
+bool has_error_text(std::string_view fields) {
+  constexpr std::array names{"traceback", "stack", "error_message"};
+  return std::ranges::any_of(names,
+                             [&](const char* name) { return !text::child(fields, name).empty(); });
+}
+
 }  // namespace
 
 decltype(plugin::RegistrySettings::log) log_of_plugins(const SharedSecrets& secrets) {
@@ -115,8 +124,11 @@ decltype(runtime::WorkFloor::log) log_of_calls(const SharedSecrets& secrets) {
     std::string said = "step says job=" + engine::to_text(request.id.job) +
                        field("step", request.step) + " attempt=" + std::to_string(request.attempt) +
                        field("text", secrets->blotted(std::string(line.message)));
-    if (!line.fields_json.empty())
-      said += " fields=" + secrets->blotted(log::on_one_line(line.fields_json));
+    if (!line.fields_json.empty()) {
+      said += has_error_text(line.fields_json)
+                  ? field("see", "stepctl job logs")
+                  : " fields=" + secrets->blotted(log::on_one_line(line.fields_json));
+    }
     said += " call=" + std::to_string(request.id.number);
     if (request.trace) said += field("trace", engine::trace_id_of(*request.trace));
     if (request.on_worker) return log::at_level(line.level, said);

@@ -21,7 +21,8 @@ std::string line_of(const engine::StepTrouble& trouble) {
   if (trouble.call != 0) line += " call=" + std::to_string(trouble.call);
   line += " reason=" + std::string(trouble.reason);
   if (!trouble.error.code.empty()) line += " error=" + log::quoted(trouble.error.code);
-  if (!trouble.error.message.empty()) line += " message=" + log::quoted(trouble.error.message);
+  // An error's message may quote the job's data, which no erasure could remove from the log (D15).
+  if (trouble.kind == Kind::notice) line += " message=" + log::quoted(trouble.error.message);
   line += " tenant=" + log::quoted(trouble.tenant);
   return line;
 }

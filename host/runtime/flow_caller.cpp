@@ -9,6 +9,7 @@
 #include "host/flow/flow_step.hpp"
 #include "host/flow/functions/function_turn.hpp"
 #include "host/rules/step_bodies.hpp"
+#include "host/text/json_cursor.hpp"
 
 namespace stepd::runtime {
 
@@ -21,6 +22,11 @@ bool wait_for_database(const std::stop_token& stop) {
   std::unique_lock lock(mutex);
   std::condition_variable_any().wait_for(lock, stop, pause, [] { return false; });
   return !stop.stop_requested();
+}
+
+/// The message may quote arguments, and the daemon's log leaves this field out (D15).
+std::string fields_of(const engine::Error& error) {
+  return R"({"error_message":)" + text::in_quotes(error.message) + '}';
 }
 
 }  // namespace
@@ -44,11 +50,10 @@ engine::Outcome FlowCaller::run_function(const engine::CallRequest& request,
   if (engine::is_workflow_changed(outcome.kind, outcome.error)) {
     ports.log(STEPD_LOG_WARNING,
               "a build of the plugin does not fit this job, so the function continues on a "
-              "replaced build that does, or else parks: " +
-                  outcome.error.message,
-              {});
+              "replaced build that does, or else parks",
+              fields_of(outcome.error));
   } else if (outcome.kind == engine::OutcomeKind::retry && outcome.error.code != "host_trouble") {
-    ports.log(STEPD_LOG_ERROR, "the workflow function has a bug: " + outcome.error.message, {});
+    ports.log(STEPD_LOG_ERROR, "the workflow function has a bug", fields_of(outcome.error));
   }
   return outcome;
 }

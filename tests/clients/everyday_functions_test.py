@@ -85,6 +85,8 @@ def deploy_twice(daemon, language):
         wait_for_state(daemon, invite, "parked")
         require_in(['args.what was "text 1", now "text 2"', "--accept-arguments"],
                    why(daemon, invite))
+        wait_for("stepd logs it", lambda: "workflow_changed" in daemon.log.read_text("utf-8"))
+        require("text 1" not in daemon.log.read_text("utf-8"), "D15: the log has an argument")
         daemon.stepctl("job", "retry", "--state", "parked", "--error", "workflow_changed",
                        "--accept-arguments", "--yes")
         reaches(daemon, invite, 2)

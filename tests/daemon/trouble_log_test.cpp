@@ -49,7 +49,7 @@ TEST_CASE("what needs a person is warned of with job and step and reason") {
   CHECK(logged.text() ==
         "warning job needs a person job=" + stepd::engine::to_text(stepd::engine::JobId{}) +
             R"( step="pay" type="bank.pay" call=3 reason=crashes error="crashed" )" +
-            "message=\"it is gone\" tenant=\"acme\"\n");
+            "tenant=\"acme\"\n");
 }
 
 TEST_CASE("steps that fail again and again do not flood the log") {

@@ -141,6 +141,9 @@ def _(daemon):
                json.dumps(daemon.journal(old["unguarded"])))
     require("workflow_changed" not in json.dumps(daemon.journal(old["guarded"])), "a mismatch")
     daemon.stop()
+    log = daemon.log.read_text(encoding="utf-8")
+    require_in(["has a bug", "does not fit this job", 'error="workflow_changed"'], log)
+    require("no such shelf" not in log and "other arg" not in log, "D15: the log quotes an error")
 
 
 @case("H3 H7: a C++ function goes on with another timeout and with accepted arguments", ("wait",))

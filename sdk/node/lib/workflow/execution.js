@@ -4,7 +4,6 @@
 
 const { guardGetters, toSend } = require("../inferred.js");
 const { parse, stringify } = require("../json.js");
-const { textOfThrown } = require("../outcomes.js");
 const { Attachments } = require("./attachments.js");
 const { Changes } = require("./changes.js");
 const { Conditions } = require("./conditions.js");
@@ -167,8 +166,9 @@ class Execution {
       for (const { error, isTask } of this.lostErrors()) {
         if (!this.#isNew(error)) continue;
         const subject = isTask ? "a background task" : `the operation ${Object(error).operation}`;
-        call.log.error(`${subject} has failed, and nothing awaits it: ${textOfThrown(error)}`,
-          { stack: error });
+        // The message may quote arguments, so only `stack` has it, which stepd's own log omits.
+        const kind = error instanceof Error ? ` with ${error.name}` : "";
+        call.log.error(`${subject} has failed${kind}, and nothing awaits it`, { stack: error });
       }
     }
   }

@@ -83,5 +83,5 @@ def _key_of(wait: Operation[Any]) -> str:
 
 def failure_text(task: Task, error: BaseException) -> str:
     name = getattr(task.get_coro(), "__name__", "").replace("_result_of", "of an operation")
-    return (f"the task {name} has ended with {error!r}, and nothing has awaited it: await the "
-            "task, or catch the exception inside it")
+    return (f"the task {name} has ended with {type(error).__name__}, and nothing has awaited it: "
+            "await the task, or catch the exception inside it")
