@@ -24,10 +24,10 @@ NO_TELEMETRY = {"DO_NOT_TRACK": "1", "LANGSMITH_TRACING": "false", "OTEL_SDK_DIS
 class Project(contextlib.ExitStack):
     """Its `python3` has the package and the frameworks. `port` is free for its server."""
 
-    def __init__(self, daemon, **variables):
+    def __init__(self, daemon, folder="shop", **variables):
         super().__init__()
         self.daemon = daemon
-        self.folder = daemon.place / "shop"
+        self.folder = daemon.place / folder
         (self.folder / "bin").mkdir(parents=True)
         (self.folder / "bin/python3").symlink_to(PYTHON)
         self.port = self.enter_context(reserved_port())

@@ -34,8 +34,9 @@ _OPTIONS = (
 )
 
 
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("target", metavar="MODULE[:NAME]",
+def add_arguments(parser: argparse.ArgumentParser, *, needs_target: bool = True) -> None:
+    optional: dict[str, Any] = {} if needs_target else {"nargs": "?"}
+    parser.add_argument("target", metavar="MODULE[:NAME]", **optional,
                         help="a stepd.Worker or Steps, such as shop:worker (default NAME: worker)")
     parser.add_argument("--reload", action="store_true",
                         help="restart when a Python file changes; for development")

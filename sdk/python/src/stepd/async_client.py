@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from functools import cached_property
@@ -68,8 +69,8 @@ class AsyncOutbox:
     def __init__(self, connection: Any, *, tenant: str | None = None) -> None:
         self._outbox = Outbox(async_database_of(connection), tenant=tenant)
 
-    async def submit(self, job: Mapping[str, Any]) -> str:
-        return await bridged(lambda: self._outbox.submit(job))
+    async def submit(self, job: Mapping[str, Any], *, id: uuid.UUID | None = None) -> str:
+        return await bridged(lambda: self._outbox.submit(job, id=id))
 
     @typed_start
     async def start(self, target: object, /, *values: Any, **args: Any) -> str:

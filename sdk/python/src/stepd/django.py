@@ -3,6 +3,7 @@
 `Client.transaction`, `PreparedJob.write_row` and `Outbox` also take `django.db.connection`.
 """
 
+import uuid
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from typing import Any
@@ -27,13 +28,13 @@ class _AnyMode(Django):
 
 
 def enqueue(job: Mapping[str, Any], *, using: str = DEFAULT_DB_ALIAS,
-            tenant: str | None = None) -> str:
+            tenant: str | None = None, id: uuid.UUID | None = None) -> str:
     """Starts the job if the enclosing `atomic` blocks commit, or at once if there are none.
 
     It writes one row and sends no request, so stepd may be down; see `Outbox.submit`. stepd's
     configuration of the database needs `outbox = true`.
     """
-    return Outbox(_AnyMode(connections[using]), tenant=tenant).submit(job)
+    return Outbox(_AnyMode(connections[using]), tenant=tenant).submit(job, id=id)
 
 
 @typed_start

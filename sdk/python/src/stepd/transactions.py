@@ -344,14 +344,17 @@ class Outbox:
         self._database = database_of(connection)
         self._tenant = tenant
 
-    def submit(self, job: Mapping[str, Any]) -> str:
-        """Returns the id of the message that carries the job."""
+    def submit(self, job: Mapping[str, Any], *, id: uuid.UUID | None = None) -> str:
+        """Returns the id of the row, and of the message that carries the job.
+
+        Pass a new `id` if the job must contain it.
+        """
         for field in ("key", "on_settled", "transaction"):
             if field in job:
                 raise errors.Refused(f"a job in an outbox cannot have `{field}`: remove it",
                                      "not_in_outbox")
-        return self._write(as_sent(job) if isinstance(job, Mapping) else job, kind="job", type=None,
-                           correlation=None)
+        return self._write(as_sent(job) if isinstance(job, Mapping) else job, id, kind="job",
+                           type=None, correlation=None)
 
     @typed_start
     def start(self, target: object, /, *values: Any, **args: Any) -> str:
@@ -363,10 +366,10 @@ class Outbox:
         """Returns the message's id."""
         if not type:
             raise errors.Refused("a message needs a type", "not_in_outbox")
-        return self._write({} if body is None else body, kind="message", type=type,
+        return self._write({} if body is None else body, None, kind="message", type=type,
                            correlation=correlation)
 
-    def _write(self, content: Any, **fields: str | None) -> str:
+    def _write(self, content: Any, id: uuid.UUID | None, **fields: str | None) -> str:
         fields = {name: value or None for name, value in {"tenant": self._tenant, **fields}.items()}
         for name, value in fields.items():
             if value and (not isinstance(value, str) or len(value.encode()) > 200):
@@ -385,7 +388,7 @@ class Outbox:
         if len(text) > OUTBOX_BYTES_MAX:
             raise errors.Refused(f"the {fields['kind']} has {len(text)} bytes: an outbox takes at "
                                  f"most {OUTBOX_BYTES_MAX}", "not_in_outbox")
-        row_id = str(new_id())
+        row_id = str(id or new_id())
         with self._database.translating():
             self._database.require_transaction()
             if not self._database.insert_outbox(row_id, fields, text):
