@@ -1,10 +1,11 @@
 """Agent frameworks in Python's workflow functions. All models are mocks."""
 
+import socket
 import sys
 
 sys.dont_write_bytecode = True
 from applications import HERE  # noqa: E402
-from case import case, main  # noqa: E402
+from case import case, main, require, submit, wait_for, wait_for_state  # noqa: E402
 from python_projects import Project  # noqa: E402
 
 
@@ -14,6 +15,64 @@ def _(daemon):
     with Project(daemon) as project:
         project.use_libraries("agents")
         project.shell(f"python3 {HERE}/python_library_checks.py")
+
+
+@case("the Pydantic AI guide runs and the adapter works in the kit", ("wait",))
+def _(daemon):
+    daemon.start()
+    with Project(daemon, PYTHONUNBUFFERED="1") as project:
+        project.use_libraries("agents")
+        project.follow("pydantic-ai.md", {})
+        require(project.served().count("cancelled the hotel") == 1, project.served())
+        project.shell(f"python3 {HERE}/python_agent_trip.py")
+
+
+@case("H3 C1: an agent survives kill -9 of its worker and undoes its booking", ("wait",))
+def _(daemon):
+    daemon.start()
+    with Project(daemon) as project:
+        project.use_libraries("agents")
+        project.write("trip.py", (HERE / "python_agent_trip.py").read_text("utf-8"))
+        project.write("effects", "")
+
+        def effects():
+            return (project.folder / "effects").read_text("utf-8").splitlines()
+
+        # Without a supervisor, one signal ends the whole worker.
+        command = "python3 -c 'import trip; trip.worker.run()'"
+        worker = project.launch(command)
+        script = [["book", {"city": "Atlantis"}], ["book", {"city": "Oslo"}], ["hold", {}],
+                  ["pay", {}]]
+        job = submit(daemon, ("trip.plan", {"script": script}))
+        wait_for("the tool runs", lambda: "hold" in effects())
+        worker.kill()
+        worker.wait()
+        project.write("released", "")
+        project.launch(command)
+        # Otherwise stepd would wait 20 s for the dead worker to come back.
+        daemon.stepctl("worker", "bury", f"{socket.gethostname()}:{worker.pid}")
+        ended = wait_for_state(daemon, job, "compensated", "failed", "parked")
+        require(ended["error"]["code"] == "card_declined" and not ended["attention"], ended)
+        require(effects() == ["request 0", "request 1", "book Oslo Ada", "request 2", "hold",
+                              "hold", "request 3", "cancel Oslo Ada room-7"], effects())
+
+        job = submit(daemon, ("trip.plan", {"script": [["book", {"city": "Rome", "nights": 9}]]}))
+        wait_for("a person is asked", lambda: "notify book Rome 9" in effects())
+        daemon.stepctl("event", "send", f"approve/{job}/1", "--data", "true")
+        require(wait_for_state(daemon, job, "succeeded")["output"] == "All done: room-7", effects())
+        require(not daemon.get("/v1/events?kept=true")["events"], "the approval counts as unread")
+        watched = daemon.stepctl("job", "watch", job, "--chunks").stdout
+        require("All done: room-7" in watched, watched)
+        require("Oslo" not in daemon.log.read_text("utf-8"), daemon.last_words())
+
+
+@case("the adapter passes Pydantic AI's conformance suite", ("wait",))
+def _(daemon):
+    daemon.start()
+    with Project(daemon) as project:
+        project.use_libraries("agents")
+        print(project.shell("python3 -m pytest -q -rs --tb=short -p no:cacheprovider --rootdir . "
+                            f"{HERE}/python_agent_conformance.py"))
 
 
 if __name__ == "__main__":

@@ -31,6 +31,8 @@ PAGE_RUN_BY = {
     "guides/asyncio.md": "tests/clients/python_async_test.py",
     "guides/testing-applications.md": "tests/clients/testing_test.py",
     "guides/django.md": "tests/clients/python_django_test.py",
+    "guides/django-tasks.md": "tests/clients/python_django_tasks_test.py",
+    "guides/pydantic-ai.md": "tests/clients/python_agents_test.py",
     "guides/functions.md": "tests/manual/function_guide_test.py",
     "guides/changes.md": "tests/manual/function_guide_test.py",
     "guides/node.md": "tests/clients/projects_test.py",

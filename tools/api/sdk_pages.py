@@ -10,7 +10,7 @@ from pathlib import Path
 from .reference_pages import anchor, page
 
 SDK = Path(__file__).resolve().parents[2] / "sdk"
-PYTHON_MODULES = ("__init__", "steps", "testing", "django")
+PYTHON_MODULES = ("__init__", "steps", "testing", "django", "django_tasks", "pydantic_ai")
 NODE_FILES = {"index": "The client and its errors", "jobs": "Jobs", "worker": "Workers",
               "steps": "Steps and step servers", "workflow": "Workflow functions",
               "values": "Values", "testing": "Testing"}

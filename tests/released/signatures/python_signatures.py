@@ -22,6 +22,8 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 FRAMEWORKS = ("pytest", "django", "django.db", "django.db.migrations.operations.base",
               "django.core.management.base", "asgiref.sync")
+# These run their framework's code when they are imported, so no stand-in will do.
+ADAPTERS = ("stepd.django_tasks", "stepd.pydantic_ai")
 PROTOCOLS = {f"__{name}__" for name in (
     "init call enter exit aenter aexit await iter next aiter anext getitem len contains").split()}
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
@@ -51,7 +53,8 @@ def load(package):
     sys.path[0] = str(source)
     names = [".".join(file.relative_to(source).with_suffix("").parts).removesuffix(".__init__")
              for file in sorted(source.glob("stepd/**/*.py"))]
-    return {name: importlib.import_module(name) for name in names if "._" not in name}
+    return {name: importlib.import_module(name) for name in names
+            if "._" not in name and name not in ADAPTERS}
 
 
 def is_ours(value):

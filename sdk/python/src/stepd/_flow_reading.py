@@ -82,7 +82,8 @@ def _acts_for_function(caller: FrameType) -> bool:
     """A coroutine of asyncio, such as `wait`, returns what it finds to the function."""
     if (package := _package_of(caller)) == "asyncio":
         return bool(caller.f_code.co_flags & inspect.CO_COROUTINE)
-    return package != __package__
+    # A public module, such as the adapter for Pydantic AI, uses a flow as the function does.
+    return package != __package__ or "._" not in caller.f_globals["__name__"]
 
 
 def _has_delivered(collector: Any, future: Watched) -> bool:

@@ -1,0 +1,139 @@
+"""Converts the parameters of Pydantic AI's durable operations to a step's arguments, and back."""
+
+import dataclasses
+import functools
+import typing
+from collections.abc import Callable
+from typing import Any
+
+from pydantic import PydanticUserError, TypeAdapter  # type: ignore[import,attr-defined]
+from pydantic_ai import ModelMessage, ToolDefinition, UserError  # type: ignore[import]
+from pydantic_ai import durable_exec as durable
+from pydantic_ai.models import ModelRequestContext, ModelRequestParameters  # type: ignore[import]
+
+SPEC = durable.DurabilityEngineSpec(
+    engine_name="stepd", durable_unit_noun="step", durable_container_noun="workflow function",
+    codec=durable.JSON_CODEC, tool_config_key="stepd", thread_wakeable_loop=False,
+    serialization_failure=lambda error: UserError(f"a step's result is not JSON: {error}"),
+    # A step may run on another worker, so it opens its own toolset.
+    toolset_lifecycles={"function": "enter-outside-durable", "mcp": "enter-outside-durable",
+                        "dynamic": "enter-never"},
+    unsupported_runtime_toolset_kinds=frozenset({"function", "mcp", "dynamic"}))
+
+_CONTEXTS = ("ctx", "run_context")
+#: `ModelSettings` would drop the fields that only a provider's subclass has.
+_SETTINGS = dict[str, Any] | None
+_REQUEST = {"messages": list[ModelMessage], "model_settings": _SETTINGS,
+            "model_request_parameters": ModelRequestParameters}
+_adapter = functools.cache(TypeAdapter)
+
+
+def _without_function(value: object) -> None:
+    """A tool's metadata may have its compensation, which a step looks up by itself."""
+    if not callable(value):
+        raise TypeError(f"{type(value).__name__} is not JSON, so it cannot reach a step: keep it "
+                        "out of the agent's settings and metadata")
+
+
+def _dump(kind: Any, value: Any) -> Any:
+    return _adapter(kind).dump_python(value, mode="json", by_alias=True, fallback=_without_function)
+
+
+def _load(kind: Any, data: Any) -> Any:
+    return _adapter(kind).validate_python(data)
+
+
+class _Transport:
+    """Carries each field of the dataclass `kind`, and the run's context and deps."""
+
+    def __init__(self, agent: Any, kind: Any, toolset: Any = None) -> None:
+        self._agent, self._kind, self.toolset = agent, kind, toolset
+        hints = typing.get_type_hints(kind) | {"model_settings": _SETTINGS}
+        self._types = {field.name: hints[field.name] for field in dataclasses.fields(kind)}
+
+    def dump(self, params: Any) -> dict[str, Any]:
+        data: dict[str, Any] = {}
+        for name, kind in self._types.items():
+            if (value := getattr(params, name)) is None:
+                data[name] = None
+            elif name in _CONTEXTS:
+                data[name] = _dump(Any, durable.DurableRunContext.serialize_run_context(value))
+                data["deps"] = self._dump_deps(value.deps)
+            elif name == "tool":
+                data[name] = {"definition": _dump(ToolDefinition, value.tool_def),
+                              "original_name": getattr(value, "original_name", None)}
+            elif name == "request_context":
+                data[name] = {field: _dump(each, getattr(value, field)) for field, each in (
+                    _REQUEST | {"model_id": Any, "streaming": bool}).items()}
+            else:
+                data[name] = _dump(kind, value)
+        return data
+
+    def load(self, data: dict[str, Any], *, runtime: object = None) -> Any:
+        """A field that an earlier release has not recorded gets its default."""
+        fields: dict[str, Any] = {}
+        for name in sorted(self._types.keys() & data.keys(), key=lambda name: name == "tool"):
+            if (value := data[name]) is None:
+                fields[name] = None
+            elif name in _CONTEXTS:
+                fields[name] = durable.DurableRunContext.restore(
+                    value, deps=self._load_deps(data["deps"]), agent=self._agent, engine_spec=SPEC)
+            elif name == "tool":
+                fields[name] = self._load_tool(value, fields["ctx"])
+            elif name == "request_context":
+                fields[name] = request = ModelRequestContext(model=None, **{
+                    field: _load(each, value[field]) for field, each in _REQUEST.items()})
+                request.model_id, request.streaming = value["model_id"], value["streaming"]
+            else:
+                fields[name] = _load(self._types[name], value)
+        return self._kind(**fields)
+
+    @property
+    def _deps_type(self) -> Any:
+        return Any if self._agent.deps_type is object else self._agent.deps_type
+
+    def _dump_deps(self, deps: Any) -> Any:
+        try:
+            return _adapter(self._deps_type).dump_python(deps, mode="json", by_alias=True)
+        except (PydanticUserError, ValueError) as error:
+            raise UserError(f"the deps of the agent {self._agent.name} are not JSON, which a step "
+                            "needs: keep clients and connections in a module") from error
+
+    def _load_deps(self, data: Any) -> Any:
+        """A strict model takes JSON text, but not its Python form."""
+        if data is None:
+            return None
+        return _adapter(self._deps_type).validate_json(_adapter(Any).dump_json(data))
+
+    def _load_tool(self, data: dict[str, Any], ctx: Any) -> Any:
+        """A tool that a deploy has removed raises KeyError, so stepd retries the step."""
+        renamed = {"original_name": data["original_name"]} if data["original_name"] else {}
+        return self.toolset.tool_for_tool_def(_load(ToolDefinition, data["definition"]), ctx=ctx,
+                                              **renamed)
+
+
+def _carrying(kind: Any) -> Callable[..., _Transport]:
+    return lambda transports, *_: _Transport(transports.agent, kind)
+
+
+class Transports(durable.ParameterTransports):  # type: ignore[misc]
+    """The transports of one agent."""
+
+    def __init__(self, agent: Any) -> None:
+        self.agent = agent
+
+    model_request = _carrying(durable.ModelRequestParams)
+    compact_messages = _carrying(durable.ModelCompactMessagesParams)
+    cancel_suspended_response = _carrying(durable.ModelCancelSuspendedResponseParams)
+    capability_operation = _carrying(durable.CapabilityOperationParams)
+    workspace_call = _carrying(durable.WorkspaceCallParams)
+    get_tools = get_instructions = dynamic_get_tools = _carrying(durable.ToolsetGetToolsParams)
+    dynamic_call = _carrying(durable.DynamicToolsetCallToolParams)
+
+    def function_call(self, toolset: Any) -> _Transport:
+        return _Transport(self.agent, durable.ToolsetCallToolParams, toolset)
+
+    mcp_call = function_call
+
+    async def prepare_function_call(self, toolset: Any, params: Any) -> Any:
+        return await durable.revalidate_function_call(toolset, params, engine_spec=SPEC)
