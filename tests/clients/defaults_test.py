@@ -189,6 +189,7 @@ def follow_new_project(daemon: Daemon, flags: str) -> None:
         wait_for_output("connected to stepd")
         wait_for("the function is known", lambda: daemon.get("/v1/workflows")["workflows"])
         require_in("receipt for cup", shell(daemon, succeeds))
+        require_in("receipt for", shell(daemon, wait_for_output(r"Run shop\.\w+: +(.*)\n")[1]))
         require_in(["compensated", "sold_out"], shell(daemon, f"! {is_refunded}"))
         require(daemon.get("/v1/step-types/shop.charge")["retry"]["attempts_max"] == 20,
                 "the project does not state defaults")

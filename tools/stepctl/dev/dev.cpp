@@ -9,6 +9,8 @@
 #include <set>
 #include <utility>
 
+#include "host/text/json_value.hpp"
+#include "host/text/schema_example.hpp"
 #include "tools/stepctl/client/job_reader.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/job_input.hpp"
@@ -113,6 +115,21 @@ class DefinitionSync final {
     }
   }
 
+  /// Returns the required arguments with sample values.
+  [[nodiscard]] std::string example_arguments(const std::string& name) const {
+    const auto get = [this](const std::string& path) {
+      return parse_object(session_.client.get(path).body).value_or(json::object());
+    };
+    const json::object workflow = get("/v1/workflows/" + name);
+    const json::object stated = true_at(workflow, "function")
+                                    ? object_at(get("/v1/step-types/" + name), "args_schema")
+                                    : object_at(object_at(workflow, "definition"), "args_schema");
+    // It is parsed again, because the example is computed from the schema's numbers.
+    const json::object schema = text::value_of(one_line(stated)).as_object();
+    const json::value example = text::example_value(schema, schema);
+    return example.is_object() ? text::text_of(example) : "{}";
+  }
+
   /// Returns whether a workflow is new.
   bool announce_workflows() {
     const Answer answer = session_.client.get("/v1/workflows");
@@ -124,7 +141,8 @@ class DefinitionSync final {
       is_any_new = true;
       session_.output.note("Run " + printable(name) + ":  stepctl --server " +
                            for_shell(to_text(session_.client.address())) +
-                           " job submit --workflow " + printable(name) + " --args '{}' --wait\n");
+                           " job submit --workflow " + printable(name) + " --args " +
+                           for_shell(example_arguments(name)) + " --wait\n");
     }
     return is_any_new;
   }
