@@ -1,10 +1,13 @@
 #include "host/call/call_context.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <chrono>
 #include <limits>
 
 #include "host/call/borrowed.hpp"
+#include "host/system/scratch_folder.hpp"
 #include "host/text/json_cursor.hpp"
 
 namespace stepd::plugin {
@@ -36,6 +39,17 @@ CallContext::CallContext(const StepModule& module, const engine::CallRequest& ca
 CallContext::~CallContext() {
   close();
   handle_->give_back();
+  // A copy of the process that the step has forked must leave the folder to the call.
+  if (!scratch_.empty() && scratch_owner_ == ::getpid()) remove_scratch_folder(scratch_);
+}
+
+stepd_str CallContext::scratch() {
+  const std::scoped_lock lock(lent_mutex_);
+  if (scratch_.empty()) {
+    scratch_ = make_scratch_folder(step.scratch);
+    scratch_owner_ = ::getpid();
+  }
+  return lend(scratch_);
 }
 
 void CallContext::close() { handle_->close(stop); }

@@ -49,6 +49,9 @@ class CallContext final {
   /// Stays as it is until the call ends. Any thread.
   [[nodiscard]] stepd_str lend_text(std::string text);
 
+  /// Returns the path of the call's scratch folder. Any thread. Throws std::system_error.
+  [[nodiscard]] stepd_str scratch();
+
   const StepModule& step;
   const engine::CallRequest& request;
   CallPorts& ports;
@@ -64,8 +67,10 @@ class CallContext final {
   void fill_facts();
   void tell_events();
 
-  engine::SteadyPoint started_{};    // known when there is a time-out
-  std::mutex lent_mutex_;            // guards lent_
+  engine::SteadyPoint started_{};  // known when there is a time-out
+  std::mutex lent_mutex_;          // guards lent_ and scratch_
+  std::string scratch_;
+  int scratch_owner_ = 0;            // This is a process id.
   std::list<std::string> lent_;      // unlike a deque, nothing to allocate while it is empty
   std::vector<std::string> events_;  // by ended wait; empty: its time was up
   std::string job_id_;

@@ -94,6 +94,14 @@ stepd_status config(stepd_context* context, stepd_str key, stepd_str* value) {
   });
 }
 
+stepd_status scratch(stepd_context* context, stepd_str* path) {
+  if (path == nullptr) return STEPD_INVALID;
+  return in_call(context, [path](CallContext& call) {
+    *path = call.scratch();
+    return STEPD_OK;
+  });
+}
+
 // Kept on disk.
 
 stepd_status checkpoint_load(stepd_context* context, std::int32_t phase, stepd_str* bytes) {
@@ -488,6 +496,7 @@ constexpr stepd_host_calls make_host_calls() {
   calls.workflow_turn = workflow_turn;
   calls.set_workflow_answer = set_workflow_answer;
   calls.stream = stream;
+  calls.scratch = scratch;
   return calls;
 }
 

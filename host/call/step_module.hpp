@@ -34,6 +34,8 @@ struct StepModule {
   std::shared_ptr<ContainedModule> contained;
   // Shared with copies of this; absent where nobody asks how calls end.
   std::shared_ptr<StepConduct> conduct;
+  // The scratch folders of its calls are created here. If it is empty, they are temporary files.
+  std::string scratch{};
 };
 
 }  // namespace stepd::plugin

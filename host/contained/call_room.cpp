@@ -26,14 +26,23 @@ constexpr std::uint64_t files_of_call = 3;
 
 constexpr std::chrono::seconds after_a_refused_line{1};
 
-/// 0 if it cannot be read.
-std::uint64_t address_space_of(pid_t process) {
-  std::uint64_t pages = 0;
-  std::ifstream("/proc/" + std::to_string(process) + "/statm") >> pages;
-  return pages * static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
+/// Both are in bytes, and zero if they cannot be read.
+struct MemoryUse {
+  std::uint64_t address_space = 0;
+  std::uint64_t resident = 0;
+};
+
+MemoryUse memory_use_of(pid_t process) {
+  MemoryUse pages;
+  std::ifstream("/proc/" + std::to_string(process) + "/statm") >> pages.address_space >>
+      pages.resident;
+  const auto page_bytes = static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
+  return {pages.address_space * page_bytes, pages.resident * page_bytes};
 }
 
 }  // namespace
+
+std::uint64_t LiveProcess::resident_bytes() const { return memory_use_of(process_).resident; }
 
 /// Under an unlimited stack, the C library would give a thread only 2 MiB.
 std::uint64_t thread_stack_bytes() {
@@ -53,7 +62,7 @@ void LiveProcess::measure_room() {
   if (limits_.files)
     calls = std::min(calls, left(*limits_.files, files_of_process) / files_of_call);
   if (limits_.memory_bytes) {
-    const std::uint64_t free = left(*limits_.memory_bytes, address_space_of(process_));
+    const std::uint64_t free = left(*limits_.memory_bytes, memory_use_of(process_).address_space);
     calls = std::min(calls, free / 2 / thread_stack_bytes());
   }
   const std::scoped_lock lock(mutex_);

@@ -48,7 +48,7 @@ std::unique_ptr<plugin::CallsAhead> ProcessModule::send_ahead(
   // A suspect runs alone, and what starts a process is left to the calls themselves.
   const auto runs_alone = [this](const auto* call) { return demand_of(*call).suspect.has_value(); };
   if (std::ranges::any_of(calls, runs_alone)) return nullptr;
-  auto lease = pool_->try_acquire(build_);
+  auto lease = pool_->try_acquire(build_, calls.size());
   if (!lease || !send_calls(lease->seat(), now, calls)) return nullptr;
   return std::make_unique<SentAhead>(*this, *std::move(lease));
 }

@@ -43,6 +43,8 @@ struct OpenModule {
 struct StartPlugin {
   std::string host_version;
   engine::Limits limits;
+  std::string scratch{};  // See StepModule.
+  bool runs_init = true;
 };
 /// With a socket, which serves one call at a time.
 struct OpenLine {

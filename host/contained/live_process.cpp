@@ -122,6 +122,12 @@ void LiveProcess::add_scratch(std::vector<std::string>& environment) {
   set_variable(environment, "TMPDIR=" + folder.string());
 }
 
+std::filesystem::path LiveProcess::scratch() const {
+  if (floor_.settings.scratch.empty()) return {};
+  return std::filesystem::absolute(floor_.settings.scratch) / plugin_ /
+         ("process-" + std::to_string(process_));
+}
+
 /// From here on its end is heard of, whoever has forgotten it.
 void LiveProcess::watch() {
   try {
@@ -291,10 +297,11 @@ std::variant<Described, LiveProcess::Fault> LiveProcess::open(const std::string&
                         "load", limit);
 }
 
-std::optional<LiveProcess::Fault> LiveProcess::start_plugin() {
+std::optional<LiveProcess::Fault> LiveProcess::start_plugin(bool runs_init) {
   const ProcessSettings& settings = floor_.settings;
   auto started =
-      ask<Started>(StartPlugin{settings.host_version, settings.limits}, "start", start_limit());
+      ask<Started>(StartPlugin{settings.host_version, settings.limits, scratch(), runs_init},
+                   "start", start_limit());
   if (auto* fault = std::get_if<Fault>(&started)) return std::move(*fault);
   has_threads_ = std::get<Started>(started).has_threads;
   measure_room();

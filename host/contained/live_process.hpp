@@ -51,7 +51,7 @@ class LiveProcess final : public std::enable_shared_from_this<LiveProcess> {
   [[nodiscard]] std::variant<Described, Fault> open(const std::string& configuration,
                                                     const plugin::SecretPlaces& secrets = {});
   /// Then this, before any call. Nothing: it has started.
-  [[nodiscard]] std::optional<Fault> start_plugin();
+  [[nodiscard]] std::optional<Fault> start_plugin(bool runs_init = true);
 
   /// A call's way to the process.
   class Seat;
@@ -73,6 +73,10 @@ class LiveProcess final : public std::enable_shared_from_this<LiveProcess> {
   [[nodiscard]] pid_t number() const { return process_; }
   /// What it is kept to; its own folder is among what it may write to.
   [[nodiscard]] const plugin::Fence& fence() const { return limits_.fence; }
+  /// Returns the folder that holds the scratch folders of its calls, or an empty path.
+  [[nodiscard]] std::filesystem::path scratch() const;
+  /// Returns zero if it cannot be read.
+  [[nodiscard]] std::uint64_t resident_bytes() const;
   /// Once it has started: it may be at work though no call is.
   [[nodiscard]] bool has_threads() const { return has_threads_; }
   void kill(Death::ByHost why);

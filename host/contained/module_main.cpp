@@ -150,6 +150,7 @@ class ModuleProcess final {
     const auto values = plugin::by_key(configuration);
     for (plugin::StepModule& step : library_->description.steps) {
       step.configuration = values;
+      step.scratch = wish.scratch;
       served_.steps.push_back(step);
     }
     prepare_(served_.steps);
@@ -157,11 +158,13 @@ class ModuleProcess final {
     host_facts_.emplace(wish.host_version, [this](std::int32_t level, std::string_view text) {
       say(Says{level, std::string(text)});
     });
-    if (auto fact = plugin::initialise(*library_->plugin, *host_facts_, configuration_)) {
-      return say(Unfit{*std::move(fact)});
+    if (wish.runs_init) {
+      if (auto fact = plugin::initialise(*library_->plugin, *host_facts_, configuration_)) {
+        return say(Unfit{*std::move(fact)});
+      }
     }
     stops_.emplace([this] { pass_on_stops(); });
-    say(Started{.has_threads = STEPD_HAS_FUNCTION(library_->plugin, quiesce)});
+    say(Started{.has_threads = wish.runs_init && STEPD_HAS_FUNCTION(library_->plugin, quiesce)});
   }
 
   void fulfil(const OpenLine& wish, FileDescriptor socket) {

@@ -43,26 +43,46 @@ std::shared_ptr<ProcessPool> ProcessContainment::pool_of(const std::string& plug
 std::variant<plugin::ContainedPlugin, plugin::BadDescription> ProcessContainment::open(
     const std::filesystem::path& module, const std::string& plugin,
     const boost::json::object& configuration, const plugin::SecretPlaces& secrets) {
+  return open_in(pool_of(plugin), plugin, {module, text::text_of(configuration), secrets, {}});
+}
+
+std::variant<plugin::ContainedPlugin, plugin::BadDescription> ProcessContainment::open_preview(
+    const std::filesystem::path& module, const std::string& plugin,
+    const boost::json::object& configuration, const plugin::SecretPlaces& secrets) {
+  return open_in(std::make_shared<ProcessPool>(floor_, plugin), plugin,
+                 {.module = module,
+                  .configuration = text::text_of(configuration),
+                  .secrets = secrets,
+                  .backoffs = {},
+                  .is_retired = true,  // Such a build starts only the processes that it needs.
+                  .runs_init = !floor_.settings.limits_of(plugin).is_exclusive});
+}
+
+std::variant<plugin::ContainedPlugin, plugin::BadDescription> ProcessContainment::open_in(
+    std::shared_ptr<ProcessPool> pool, const std::string& plugin, ProcessPool::Build planned) {
   const ProcessLimits& limits = floor_.settings.limits_of(plugin);
   if (auto fault = fault_of(limits.fence, landlock_version())) {
     return plugin::BadDescription{std::move(fault->fact), std::move(fault->cure)};
   }
-  KillUnlessKept live(LiveProcess::start(floor_, plugin, module));
-  const std::string as_text = text::text_of(configuration);
-  auto described = live->open(as_text, secrets);
+  KillUnlessKept live(LiveProcess::start(floor_, plugin, planned.module));
+  auto described = live->open(planned.configuration, planned.secrets);
   if (auto* fault = std::get_if<LiveProcess::Fault>(&described)) {
     return plugin::BadDescription{std::move(fault->fact), std::move(fault->cure)};
   }
   auto checked = checked_again(std::get<Described>(described));
   if (auto* bad = std::get_if<plugin::BadDescription>(&checked)) return std::move(*bad);
   plugin::Fence in_force = live->fence();
-  auto build = std::make_shared<ProcessPool::Build>(ProcessPool::Build{
-      module, as_text, secrets, std::vector<ProcessPool::Backoff>(limits.count)});
-  const auto process = std::make_shared<ProcessModule>(floor_.settings, plugin, pool_of(plugin),
+  planned.backoffs.resize(limits.count);
+  const bool is_preview = planned.is_retired;
+  auto build = std::make_shared<ProcessPool::Build>(std::move(planned));
+  const auto process = std::make_shared<ProcessModule>(floor_.settings, plugin, std::move(pool),
                                                        std::move(build), live.keep());
   // A replaced build's processes end even if `idle_after` is off.
   const engine::Duration idle_after = limits.idle_after.value_or(std::chrono::minutes(10));
-  look_for_idleness(floor_, process, std::chrono::ceil<std::chrono::milliseconds>(idle_after));
+  // A preview's pool closes with its module, which the supervisor's thread must therefore not hold.
+  if (!is_preview) {
+    look_for_idleness(floor_, process, std::chrono::ceil<std::chrono::milliseconds>(idle_after));
+  }
   return plugin::ContainedPlugin{
       .description = std::get<plugin::PluginDescription>(std::move(checked)),
       .module = process,

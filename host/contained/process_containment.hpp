@@ -5,12 +5,11 @@
 #include <mutex>
 #include <string>
 
+#include "host/contained/pool/process_pool.hpp"
 #include "host/contained/process_floor.hpp"
 #include "host/plugin/containment.hpp"
 
 namespace stepd::contained {
-
-class ProcessPool;
 
 /// A pool of processes for each plugin. Outlives what it has opened.
 class ProcessContainment final : public plugin::Containment {
@@ -22,12 +21,17 @@ class ProcessContainment final : public plugin::Containment {
   std::variant<plugin::ContainedPlugin, plugin::BadDescription> open(
       const std::filesystem::path& module, const std::string& plugin,
       const boost::json::object& configuration, const plugin::SecretPlaces& secrets) override;
+  std::variant<plugin::ContainedPlugin, plugin::BadDescription> open_preview(
+      const std::filesystem::path& module, const std::string& plugin,
+      const boost::json::object& configuration, const plugin::SecretPlaces& secrets) override;
 
   /// The host is stopping, so no deploy or reload waits any longer for a build to start.
   void cancel_starts();
 
  private:
   [[nodiscard]] std::shared_ptr<ProcessPool> pool_of(const std::string& plugin);
+  [[nodiscard]] std::variant<plugin::ContainedPlugin, plugin::BadDescription> open_in(
+      std::shared_ptr<ProcessPool> pool, const std::string& plugin, ProcessPool::Build planned);
 
   ProcessFloor floor_;
   std::mutex mutex_;

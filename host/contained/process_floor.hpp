@@ -18,6 +18,7 @@
 #include "host/contained/supervisor.hpp"
 #include "host/model/definition.hpp"
 #include "host/plugin/secrets.hpp"
+#include "host/system/scratch_folder.hpp"
 
 namespace stepd::contained {
 
@@ -36,7 +37,7 @@ struct ProcessSettings {
   std::vector<std::string> command;
   std::filesystem::path record{};  // see ProcessRecord; empty: none is kept
   // Where processes that may not write anywhere have a folder of their own, as long as this host is
-  // there; empty: they have none.
+  // there; empty: they have none. The scratch folders of calls are in it too.
   std::filesystem::path scratch{};
   // How many files they may have open where nothing else is configured, if not as many as this
   // process.
@@ -71,8 +72,7 @@ struct ProcessFloor {
   explicit ProcessFloor(ProcessSettings how)
       : settings(std::move(how)), program(open_program(settings.command.front())) {
     if (!settings.record.empty()) record.emplace(settings.record);
-    std::error_code stays;  // then it is used again as it is
-    if (!settings.scratch.empty()) std::filesystem::remove_all(settings.scratch, stays);
+    if (!settings.scratch.empty()) plugin::remove_scratch_folder(settings.scratch);
   }
 
   const ProcessSettings settings;

@@ -29,6 +29,9 @@ struct ProcessLimits {
   std::optional<engine::Duration> start_limit{};
   std::optional<engine::Duration> kill_after{};
   std::vector<std::string> variables{};  // Each is "NAME=value", and may contain "{process}".
+  // A process is replaced after so many calls, or at this resident size. Zero means never (A13).
+  std::uint32_t calls_max = 0;
+  std::uint64_t resident_bytes_max = 0;
   friend bool operator==(const ProcessLimits&, const ProcessLimits&) = default;
 };
 

@@ -92,7 +92,7 @@ std::optional<engine::Outcome> ProcessModule::judged(std::variant<engine::Outcom
                                                      const engine::CallRequest& request,
                                                      plugin::CallPorts& ports) {
   if (auto* outcome = std::get_if<engine::Outcome>(&heard)) {
-    lease.note_answered();
+    lease.note_answered(*outcome);
     set_suspect(request, false);
     return std::move(*outcome);
   }

@@ -7,7 +7,7 @@ stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_grpc stepd_workshop stepd_contai
 file(GLOB tables CONFIGURE_DEPENDS tables/*.cpp)
 target_sources(stepd_daemon PRIVATE
   worker/program_watcher.cpp worker/refused_files.cpp worker/served_plugins.cpp
-  worker/worker_command.cpp
+  worker/init_process.cpp worker/worker_command.cpp
   deploy/file_changes.cpp deploy/plugin_changes.cpp
   egress/cluster_listeners.cpp egress/egress_config.cpp egress/token_free_listeners.cpp
   files/file_plugins.cpp files/job_folders.cpp files/shared_folder.cpp

@@ -180,6 +180,7 @@ void read_call_slots(TomlReader& at, Config& config) {
   const auto workers = at.number("workers", {1, workers_max});
   if (slots && workers) at.note("workers", "is another name for call_slots: keep only one of them");
   if (const auto given = slots ? slots : workers) config.workers = static_cast<std::size_t>(*given);
+  if (slots || workers) config.spare_slots = 0;
 }
 
 void read_all(TomlReader& at, Config& config, const fs::path& base) {
@@ -335,7 +336,10 @@ void override(LoadedConfig& loaded, const Overrides& by) {
   if (by.state_dir) config.state_dir = *by.state_dir;
   if (!by.plugins.empty()) config.plugins = by.plugins;
   if (!by.listen.empty()) config.listen = by.listen;
-  if (by.workers) config.workers = *by.workers;
+  if (by.workers) {
+    config.workers = *by.workers;
+    config.spare_slots = 0;
+  }
   if (by.log_level) config.log_level = *by.log_level;
   if (!by.in_process.empty()) take_in_process(config, by.in_process);
   if (by.real_steps) config.real_steps = true;
@@ -406,7 +410,8 @@ std::vector<std::string> unclaimed(const Config& config,
 
 std::string to_toml(const Config& config) {
   std::string text = places(config);
-  text += "workers = " + std::to_string(config.workers) + "\n";
+  const std::string workers = "workers = " + std::to_string(config.workers);
+  text += config.spare_slots == 0 ? workers + "\n" : "# " + workers + ", and spare slots\n";
   text += "connections_max = " + std::to_string(config.connections_max) + "\n";
   text += "log_level = " + in_quotes(config.log_level) + "\n";
   text += "log_format = " + in_quotes(config.log_format) + "\n";

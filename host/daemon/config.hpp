@@ -125,7 +125,8 @@ struct Config {
   access::SignOnSettings sso{};
   std::shared_ptr<CredentialFile> sso_source{};  // It reads `sso.secret_file`. Copies share it.
   engine::Quotas quotas;
-  std::size_t workers = 64;  // calls at a time
+  std::size_t workers = 64;      // calls at a time
+  std::size_t spare_slots = 16;  // There are none if `workers` is stated (Q8).
   std::string log_level = "info";
   std::string log_format = "text";
   engine::Duration stop_grace = std::chrono::seconds(25);

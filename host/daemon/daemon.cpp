@@ -71,7 +71,8 @@ runtime::FunctionSubmits::Reservation reserve_submit(http::TenantQuotas& quotas,
 
 /// The calls of brokers' sources run beside the configured slots (M26). Threads start on demand.
 std::size_t call_threads(const Config& config) {
-  return config.workers + (config.brokers.empty() ? 0 : engine::source_calls_max);
+  return config.workers + config.spare_slots +
+         (config.brokers.empty() ? 0 : engine::source_calls_max);
 }
 
 constexpr std::chrono::minutes house_is_kept_every{10};
@@ -162,9 +163,9 @@ class Daemon {
                    step_servers_, standing_jobs_, webhooks_.webhooks(), quotas_, access_,
                    job_folders_}),
         problems_({current_config_, host_, storage.survey(), storage.access(), webhooks_.webhooks(),
-                   workers_, [this] { return are_all_hosts_draining(); }}),
-        reports_(
-            {member_.get(), host_, progress_, webhooks_.webhooks(), job_logs_.signals(), workers_}),
+                   workers_, runner_, [this] { return are_all_hosts_draining(); }}),
+        reports_({member_.get(), host_, progress_, webhooks_.webhooks(), job_logs_.signals(),
+                  workers_, plugins_}),
         upkeep_({current_config_, reloader_, host_, retention_, storage.access(), spans_,
                  connections_, problems_, job_folders_, certificate_.get()}),
         server_(host_, access_, server_settings()) {

@@ -144,6 +144,12 @@ inline constexpr FindingText worker_missing{
     "jobs wait for a worker with the step type {needs} (tenant {tenant})",
     "start or resume a worker that can run them, or cancel them; see: stepctl worker list, and "
     "stepctl --tenant {tenant} job why {job}"};
+inline constexpr FindingText slots_held{
+    "slots_held", warning,
+    "calls ({calls}) without a sign of life for {duration} hold every slot of this host, and other "
+    "work waits; most are of {type}",
+    "if they hang, cancel their jobs and give the step a timeout; if they work, let them send "
+    "heartbeats, or raise call_slots; see: stepctl job list --state running --step {type}"};
 inline constexpr FindingText worker_resting{
     "worker_resting", warning, "worker {worker} keeps failing {type}, and gets only trial calls",
     "repair or drain it; its next success ends this; its failed jobs are in: stepctl worker list"};

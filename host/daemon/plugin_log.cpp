@@ -172,4 +172,9 @@ std::vector<plugin::PluginLine> BuildLog::blotted(std::vector<plugin::PluginLine
   return blotted_lines(std::move(lines), secrets_);
 }
 
+void log_restart(const std::string& plugin, const std::string& fault) {
+  if (fault.empty()) return log::info("plugin restarted plugin=" + plugin);
+  log::warn("plugin not restarted plugin=" + plugin + log::field("reason", "it " + fault));
+}
+
 }  // namespace stepd::daemon

@@ -42,4 +42,7 @@ class BuildLog {
   std::map<std::string, access::Deed> last_;  // in the audit, by what it is about
 };
 
+/// `fault` is empty if the new processes have started.
+void log_restart(const std::string& plugin, const std::string& fault);
+
 }  // namespace stepd::daemon

@@ -12,6 +12,7 @@
 #include "host/contained/process_containment.hpp"
 #include "host/daemon/config.hpp"
 #include "host/daemon/deploy/file_changes.hpp"
+#include "host/daemon/deploy/restart_requests.hpp"
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/open_store.hpp"
 #include "host/daemon/plugin_log.hpp"
@@ -62,9 +63,12 @@ class PluginService final : public http::PluginControl {
 
   [[nodiscard]] std::filesystem::path staging_folder() const override;
   [[nodiscard]] std::variant<plugin::DeployPlan, plugin::Refusal> check(
-      const std::filesystem::path& staged) override;
+      const std::filesystem::path& staged, const plugin::Preview& preview) override;
   void rescan() override;
   bool reinstate(const std::string& id) override;
+  [[nodiscard]] std::string restart(const std::string& id) override;
+  /// Another host has asked for the restart. It does not block.
+  void restart_soon(const std::string& id) { restarts_.add(id); }
 
  private:
   [[nodiscard]] plugin::RegistrySettings registry_settings();
@@ -90,6 +94,7 @@ class PluginService final : public http::PluginControl {
   bool has_unoffered_change_ = false;
   bool is_started_ = false;
   bool is_poll_failing_ = false;
+  RestartRequests restarts_;
   cluster::PeriodicThread poller_;
 };
 

@@ -94,6 +94,7 @@ plugin::RegistrySettings registry_settings(const Config& config, plugin::Contain
   settings.in_process = config.in_process;
   settings.all_in_process = config.all_in_process;
   settings.modules = config.state_dir / "modules";
+  settings.scratch = std::filesystem::absolute(config.state_dir / "scratch");
   settings.folders = config.plugins;
   settings.probe.command = {"/proc/self/exe", "--probe-plugin"};
   settings.configuration = plugin_tables(config);
@@ -109,6 +110,7 @@ runtime::HostSettings host_settings(const Config& config,
                                     const std::optional<engine::CallId>& crashed) {
   runtime::HostSettings settings;
   settings.engine.calls_max = config.workers;
+  settings.engine.spare_slots = config.spare_slots;
   settings.engine.worker_lease = config.worker_lease;
   settings.engine.worker_outage = config.worker_outage.value_or(6 * config.worker_lease);
   if (!config.store.url.empty()) {

@@ -39,6 +39,11 @@ void WorkerReports::add_buried(std::span<const engine::CallId> calls) {
   buried_.insert(buried_.end(), calls.begin(), calls.end());
 }
 
+void WorkerReports::add_restart(const std::string& plugin) {
+  const std::scoped_lock lock(mutex_);
+  restarts_.push_back(plugin);
+}
+
 void WorkerReports::set_own(workers::SilentCalls calls, engine::TimePoint now) {
   const std::scoped_lock lock(mutex_);
   std::erase_if(named_, [now](const auto& each) { return each.second.until + kept_for < now; });
@@ -59,11 +64,13 @@ std::string WorkerReports::take(engine::Epoch own, bool everything) {
   const std::size_t unsent = std::min(std::exchange(unsent_left_, 0), left_.size());
   for (std::size_t at = everything ? 0 : left_.size() - unsent; at < left_.size(); ++at)
     left.push_back(left_[at].second);
-  if (!std::exchange(has_own_changed_, false) && !everything && left.empty() && buried_.empty())
+  if (!std::exchange(has_own_changed_, false) && !everything && left.empty() && buried_.empty() &&
+      restarts_.empty())
     return {};
   engine::codec::Writer writer;
   writer(static_cast<std::uint64_t>(own.value), std::exchange(buried_, {}), left, own_.size());
   for (const auto& [id, call] : own_) writer(id, call.worker, call.since, call.until);
+  writer(std::exchange(restarts_, {}));
   return writer.take();
 }
 
@@ -79,6 +86,7 @@ WorkerReports::News WorkerReports::read(std::string_view report) {
     reader(id, call.worker, call.since, call.until);
     calls.emplace(id, std::move(call));
   }
+  if (reader.has_more()) reader(news.restarts);
   const std::scoped_lock lock(mutex_);
   share_names(calls);
   others_[{static_cast<std::int64_t>(sender)}] = std::move(calls);

@@ -22,10 +22,12 @@ class WorkerReports {
   struct News {
     std::vector<engine::CallId> buried{};
     std::vector<engine::SessionLeft> left{};
+    std::vector<std::string> restarts{};  // These are the ids of plugins (A13).
   };
 
   void add(const engine::SessionLeft& left, engine::TimePoint now);
   void add_buried(std::span<const engine::CallId> calls);
+  void add_restart(const std::string& plugin);
   /// Replaces the silent calls of this host.
   void set_own(workers::SilentCalls calls, engine::TimePoint now);
 
@@ -48,6 +50,7 @@ class WorkerReports {
   std::map<engine::Epoch, workers::SilentCalls> others_;
   workers::SilentCalls named_;  // A call never changes its worker, so these cannot become wrong.
   std::vector<engine::CallId> buried_;
+  std::vector<std::string> restarts_;
   std::deque<std::pair<engine::TimePoint, engine::SessionLeft>> left_;
   std::size_t unsent_left_ = 0;  // These are the last of `left_`.
 };

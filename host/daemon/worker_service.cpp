@@ -99,14 +99,21 @@ void WorkerService::bury(std::vector<engine::CallId> calls) {
   hub_.bury(std::move(calls));
 }
 
+void WorkerService::restart_plugin(const std::string& id) {
+  if (member_ != nullptr) reports_.add_restart(id);
+  hub_.restart_plugin(id);
+}
+
 std::string WorkerService::take_report(bool everything) {
   return reports_.take(member_->membership().epoch, everything);
 }
 
-void WorkerService::take_in_report(std::string_view report) {
+std::vector<std::string> WorkerService::take_in_report(std::string_view report) {
   WorkerReports::News news = reports_.read(report);
   for (engine::SessionLeft& left : news.left) hub_.note_left(std::move(left));
   if (!news.buried.empty()) hub_.bury(std::move(news.buried));
+  for (const std::string& plugin : news.restarts) hub_.restart_plugin(plugin);
+  return std::move(news.restarts);
 }
 
 void WorkerService::drain() {

@@ -42,11 +42,13 @@ class WorkerService final : public workers::Workers {
   void follow_drains() override;
   [[nodiscard]] workers::SilentCalls silent_calls() override;
   void bury(std::vector<engine::CallId> calls) override;
+  void restart_plugin(const std::string& id) override;
   [[nodiscard]] engine::Duration return_time() const override { return return_time_; }
 
   /// These two carry WorkerReports between the hosts of a shared store.
   [[nodiscard]] std::string take_report(bool everything);
-  void take_in_report(std::string_view report);
+  /// Returns the plugins that the other host asks this one to restart.
+  [[nodiscard]] std::vector<std::string> take_in_report(std::string_view report);
 
  private:
   [[nodiscard]] workers::Settings settings_of(const Config& config);

@@ -7,13 +7,20 @@
 
 namespace stepd::engine {
 
+CallLanes::Plugin* CallLanes::plugin(std::string_view id) {
+  if (spare_slots_ == 0) return nullptr;
+  const auto known = plugins_.find(id);
+  return known != plugins_.end() ? &known->second : &plugins_[std::string(id)];
+}
+
 void CallLanes::wait(Tenant& tenant, bool quick, ReadyStep step, Turn turn) {
   Share& share = tenant.share(quick);
   const std::int32_t level = turn.first ? priority_max + 1 : turn.priority;
-  Line& line = share.lines[level];
+  Line& line = share.lines[{level, turn.plugin}];
   if (line.steps.empty()) {
     line.share = &share;
     line.level = level;
+    line.plugin = turn.plugin;
     lane(quick).lines.push_back(&line);
   }
   const Place place{!turn.first, turn_of(turn.since, turn.priority), ++places_given_};
@@ -21,6 +28,7 @@ void CallLanes::wait(Tenant& tenant, bool quick, ReadyStep step, Turn turn) {
   while (before != line.steps.begin() && place < std::prev(before)->place) --before;
   line.steps.insert(before, {place, step, turn.priority});
   if (share.waiting++ == 0) share.since = places_given_;
+  if (turn.plugin != nullptr) ++turn.plugin->waiting;
   ++lane(quick).waiting;
 }
 
@@ -30,6 +38,7 @@ void CallLanes::take_back(JobId job) {
       const std::size_t removed =
           line->steps.remove_if([job](const Waiting& waiting) { return waiting.step.job == job; });
       line->share->waiting -= removed;
+      if (line->plugin != nullptr) line->plugin->waiting -= removed;
       each->waiting -= removed;
     }
     std::erase_if(each->lines, [](const Line* line) { return line->steps.empty(); });
@@ -50,7 +59,10 @@ std::size_t CallLanes::waiting_for_quota(const Lane& lane) {
 
 /// Linear in the number of lines, which the jobs in memory bound.
 std::vector<CallLanes::Line*>::iterator CallLanes::next_line(Lane& lane) {
-  const auto may_start = [](const Line* line) { return !line->share->is_at_quota; };
+  const auto may_start = [is_full = lane.taken >= lane.max](const Line* line) {
+    if (line->share->is_at_quota) return false;
+    return !is_full || (line->plugin != nullptr && line->plugin->taken < spare_slots_of_plugin);
+  };
   auto best = std::ranges::find_if(lane.lines, may_start);
   if (lane.lines.size() == 1 || best == lane.lines.end()) return best;
   const auto place_of = [](const Line* line) -> const Place& { return line->steps.front().place; };
@@ -70,7 +82,8 @@ std::vector<CallLanes::Line*>::iterator CallLanes::next_line(Lane& lane) {
 
 std::optional<ReadyStep> CallLanes::next() {
   for (Lane* each : {&quick_, &steady_}) {
-    if (each->lines.empty() || each->taken >= each->max) continue;
+    const std::size_t spare = each == &steady_ ? spare_slots_ : 0;
+    if (each->lines.empty() || each->taken >= each->max + spare) continue;
     const auto chosen = next_line(*each);
     if (chosen == each->lines.end()) continue;
     Line& line = **chosen;
@@ -78,6 +91,7 @@ std::optional<ReadyStep> CallLanes::next() {
     line.steps.pop_front();
     --each->waiting;
     --line.share->waiting;
+    if (line.plugin != nullptr) --line.plugin->waiting;
     line.share->since = ++places_given_;
     if (line.steps.empty()) {
       *chosen = each->lines.back();

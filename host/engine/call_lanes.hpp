@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 #include <tuple>
+#include <utility>
 #include <vector>
 
 #include "host/model/id.hpp"
@@ -18,6 +19,9 @@ namespace stepd::engine {
 
 /// So many calls that read a broker's source run beside the configured slots (M26).
 inline constexpr std::size_t source_calls_max = 512;
+
+/// A plugin with fewer calls than this may take a spare slot (Q8).
+inline constexpr std::size_t spare_slots_of_plugin = 4;
 
 /// A step that is ready and waits for a slot.
 struct ReadyStep {
@@ -31,7 +35,16 @@ struct ReadyStep {
 /// Within a lane (Q8), the first step by turn sets the priority. Of the tenants with a step of that
 /// priority or a higher one, the tenant with the fewest slots gets the next; those with equally
 /// many take turns. A tenant's compensations go before its other steps, whatever their priority.
+/// If the slow lane is full, the same order holds among the plugins that may take a spare slot.
 class CallLanes {
+ public:
+  /// Counts the slow calls of one plugin, without those that read a source.
+  struct Plugin {
+    std::size_t taken = 0;
+    std::size_t waiting = 0;
+  };
+
+ private:
   using Place = std::tuple<bool, TimePoint, std::uint64_t>;  // no compensation, turn, arrival
   struct Waiting {
     Place place{};
@@ -39,18 +52,19 @@ class CallLanes {
     std::int32_t priority = 0;
   };
   struct Share;
-  /// A tenant's compensations, or its other steps of one priority; sorted by place.
+  /// A tenant's compensations, or its other steps of one priority, for one plugin; sorted by place.
   struct Line {
     Share* share = nullptr;
     std::int32_t level = 0;  // the priority; above all priorities for compensations
+    Plugin* plugin = nullptr;
     std::list<Waiting> steps{};
   };
   /// What a tenant has in one lane.
   struct Share {
     std::size_t taken = 0;
     std::size_t waiting = 0;
-    std::uint64_t since = 0;               // its place in the round robin: lowest first
-    std::map<std::int32_t, Line> lines{};  // by level
+    std::uint64_t since = 0;  // its place in the round robin: lowest first
+    std::map<std::pair<std::int32_t, const Plugin*>, Line> lines{};  // by level and plugin
     bool is_at_quota = false;
   };
 
@@ -73,9 +87,11 @@ class CallLanes {
     std::size_t calls_max = 0;
     std::size_t quick_calls_max = 0;
     Duration quick_below{};
+    std::size_t spare_slots = 0;
   };
   explicit CallLanes(Limits limits)
       : calls_max_(limits.calls_max),
+        spare_slots_(limits.spare_slots),
         quick_below_(limits.quick_below),
         steady_{.max = limits.calls_max},
         quick_{.max = limits.quick_calls_max} {}
@@ -96,10 +112,18 @@ class CallLanes {
     }
   }
 
+  /// The result keeps its address. It is null if there are no spare slots.
+  [[nodiscard]] Plugin* plugin(std::string_view id);
+  /// Says whether all ordinary slots are taken, and spare ones are left.
+  [[nodiscard]] bool uses_spare_slots() const {
+    return steady_.taken >= steady_.max && steady_.taken < steady_.max + spare_slots_;
+  }
+
   struct Turn {
     bool first = false;  // a compensation
     TimePoint since{};
     std::int32_t priority = 0;
+    Plugin* plugin = nullptr;  // It is null for a step that cannot take a spare slot.
   };
   void wait(Tenant& tenant, bool quick, ReadyStep step, Turn turn);
 
@@ -109,11 +133,13 @@ class CallLanes {
   /// The next step for which there is a slot.
   [[nodiscard]] std::optional<ReadyStep> next();
 
-  void take(Tenant& tenant, bool quick) {
+  void take(Tenant& tenant, bool quick, Plugin* plugin = nullptr) {
+    if (plugin != nullptr) ++plugin->taken;
     ++lane(quick).taken;
     ++tenant.share(quick).taken;
   }
-  void give_back(Tenant& tenant, bool quick) {
+  void give_back(Tenant& tenant, bool quick, Plugin* plugin = nullptr) {
+    if (plugin != nullptr) --plugin->taken;
     --lane(quick).taken;
     --tenant.share(quick).taken;
     tenant.share(quick).since = ++places_given_;
@@ -141,17 +167,19 @@ class CallLanes {
     std::vector<Line*> lines{};  // those that are not empty, in no order
   };
   [[nodiscard]] Lane& lane(bool quick) { return quick ? quick_ : steady_; }
-  /// Returns the end of the lane's lines if all their tenants are at their quotas.
+  /// Returns the end of the lane's lines if none of them may start a step.
   [[nodiscard]] static std::vector<Line*>::iterator next_line(Lane& lane);
   [[nodiscard]] static std::size_t waiting_for_quota(const Lane& lane);
 
   std::size_t calls_max_;
+  std::size_t spare_slots_;
   Duration quick_below_;
   std::uint64_t places_given_ = 0;
   std::size_t tenants_at_quota_ = 0;
   Lane steady_;
   Lane quick_;
   std::map<std::string, Duration, std::less<>> mean_;
+  std::map<std::string, Plugin, std::less<>> plugins_;
 };
 
 }  // namespace stepd::engine

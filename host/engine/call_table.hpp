@@ -10,6 +10,7 @@
 #include <variant>
 #include <vector>
 
+#include "host/engine/call_lanes.hpp"
 #include "host/engine/engine.hpp"
 #include "host/engine/worker_slots.hpp"
 #include "host/model/id.hpp"
@@ -43,9 +44,10 @@ struct CallTrack {
   std::string asks{};                        // the database, about the job's transaction
   std::unique_ptr<CallReported> reported{};  // kept until its record is on disk
   WorkerSlots::Slot worker_slot{};
-  bool is_own = false;     // Its job is one that stepd runs for itself.
-  bool adds_slot = false;  // It reads a broker's source, in a slot of its own (M26).
-  Duration lease{};        // This is `WorkerCall::lease`.
+  bool is_own = false;                  // Its job is one that stepd runs for itself.
+  bool adds_slot = false;               // It reads a broker's source, in a slot of its own (M26).
+  Duration lease{};                     // This is `WorkerCall::lease`.
+  CallLanes::Plugin* plugin = nullptr;  // The call is counted there, unless this is null.
 
   [[nodiscard]] bool is_over() const { return std::holds_alternative<FinishedCall>(state); }
   [[nodiscard]] const DetachedCall* detached() const { return std::get_if<DetachedCall>(&state); }

@@ -11,7 +11,8 @@ Engine::State::State(EngineSettings given, std::shared_ptr<const Catalogue> type
     : settings(std::move(given)),
       catalogue(std::move(types)),
       ids(settings.highest_id, settings.host_number),
-      lanes({settings.calls_max, settings.quick_calls_max, settings.quick_below}),
+      lanes({settings.calls_max, settings.quick_calls_max, settings.quick_below,
+             settings.spare_slots}),
       checks(settings.calls_max) {
   for (const auto& [name, type] : catalogue->types) offer_type(name);
   workers.set_catalogue(*catalogue);
@@ -25,7 +26,8 @@ Engine::State::State(EngineSettings given, std::shared_ptr<const Catalogue> type
 
 void Engine::State::free_slot(const CallTrack& track, bool has_answered) {
   if (track.worker_slot.type != nullptr) workers.give_back(track.worker_slot);
-  if (!track.is_on_worker()) lanes.give_back(track.tenant->lane_share(track.is_own), track.quick);
+  if (!track.is_on_worker())
+    lanes.give_back(track.tenant->lane_share(track.is_own), track.quick, track.plugin);
   if (track.adds_slot) lanes.remove_slot();
   if (!track.detached() && tenants.quotas()) update_at_quota(*track.tenant);
   if (!track.asks.empty()) checks.over(track.asks, has_answered);

@@ -381,8 +381,9 @@ struct EngineSettings {
   bool shares_work = false;                    // see HostsChanged
   std::vector<Era> eras{};                     // of the store, by first job
   StoreName lineage{};                         // see Store::lineage
-  std::size_t window = 1024;   // jobs of a backlog in memory; without one, half as many again
-  std::size_t calls_max = 64;  // calls under way at most, quick ones apart
+  std::size_t window = 1024;    // jobs of a backlog in memory; without one, half as many again
+  std::size_t calls_max = 64;   // calls under way at most, quick ones apart
+  std::size_t spare_slots = 0;  // These come on top, for plugins that have few calls (Q8).
   std::size_t quick_calls_max = 1024;
   Duration set_aside_after = std::chrono::seconds(5);  // a job idle for longer leaves memory
   std::uint32_t attention_after = 10;                  // attempts of a compensation (C5)

@@ -245,8 +245,10 @@ void Engine::State::accept(Acceptance accepted) {
   const bool is_stored_first = accepted.derivation || !settings.suspects.empty();
   const WorkerSlots::Type* first_type = first_worker_type(accepted);
   const bool has_backlog = first_type != nullptr ? first_type->is_behind : window.is_behind();
-  if (!window.has_room(1) || has_backlog || ending || is_for_others || is_of_message ||
-      is_to_wait || is_stored_first || waits_for_quota(definition)) {
+  const bool must_queue =
+      (!window.has_room(1) || has_backlog || is_for_others) && !fits_spare_slots(definition);
+  if (must_queue || ending || is_of_message || is_to_wait || is_stored_first ||
+      waits_for_quota(definition)) {
     submit_unclaimed(id, std::move(accepted));
     return;
   }

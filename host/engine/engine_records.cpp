@@ -6,6 +6,7 @@
 #include "host/engine/early_timers.hpp"
 #include "host/engine/engine_state.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/shared_catalogue.hpp"
 #include "host/model/tags.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/function_rules.hpp"
@@ -200,7 +201,8 @@ void Engine::State::follow_up(ActiveJob& active) {
                {active.state().id, step},
                {.first = state.phase == Phase::compensate,
                 .since = TimePoint(waits_since),
-                .priority = priority_of(active.state())});
+                .priority = priority_of(active.state()),
+                .plugin = quick ? nullptr : lane_plugin(called_type(active.state(), step))});
   }
   if (!for_workers.empty()) wait_for_workers(active, {for_workers.data(), for_workers.size()});
 }
@@ -268,13 +270,14 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   // The wall clock may have been set back since.
   request->ready_since = now.steady - std::max(now.wall - job.steps[step].ready_since, Duration{});
   bool adds_slot = false;
+  CallLanes::Plugin* plugin = nullptr;
   if (pool != nullptr) {
     complete_for_worker(*request, active.state(), settings);
     workers.take(slot, *request);
     if (barred) request->barred = barred;
   } else {
     adds_slot = is_source(job) && complete_source_call(active, *request, last_build);
-    take_lane_slot(active, *request);
+    plugin = take_lane_slot(active, *request);
   }
   if (tenants.quotas()) update_at_quota(*active.tenant);
   if (lanes.taken() > settings.calls_max + lanes.slots_added()) checks.give_way(now.steady);
@@ -292,17 +295,39 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
                           .worker_slot = slot,
                           .is_own = definition.is_own,
                           .adds_slot = adds_slot,
-                          .lease = job.steps[step].worker.lease});
+                          .lease = job.steps[step].worker.lease,
+                          .plugin = plugin});
   active.draft().effects.push_back(StartCall{std::move(request)});
 }
 
-void Engine::State::take_lane_slot(ActiveJob& active, CallRequest& request) {
+CallLanes::Plugin* Engine::State::take_lane_slot(ActiveJob& active, CallRequest& request) {
   const JobState& job = active.state();
   request.lease_extension = job.steps[request.step_index].worker.lease;
   // Quick calls are sent ahead as they are, before anybody could put a secret in.
   request.quick = request.secrets.empty() && !active.size.is_large() && !is_source(job) &&
                   lanes.is_quick(request.type);
-  lanes.take(active.tenant->lane_share(job.definition->is_own), request.quick);
+  CallLanes::Plugin* plugin = request.quick || is_source(job) ? nullptr : lane_plugin(request.type);
+  lanes.take(active.tenant->lane_share(job.definition->is_own), request.quick, plugin);
+  return plugin;
+}
+
+/// The types that no loaded plugin offers, such as stepd.flow, count as one plugin.
+CallLanes::Plugin* Engine::State::lane_plugin(std::string_view type) {
+  const StepType* loaded = catalogue->find(type);
+  return lanes.plugin(loaded == nullptr ? std::string_view() : plugin_id_of(*loaded));
+}
+
+/// Such a job need not queue behind the backlog of the plugins that hold the slots (Q8).
+bool Engine::State::fits_spare_slots(const JobDefinition& job) {
+  if (!lanes.uses_spare_slots() || draining || job.admission) return false;
+  if (window.places() >= 2 * settings.window) return false;
+  return std::ranges::all_of(job.steps, [this](const StepDefinition& step) {
+    const StepType* loaded = catalogue->find(step.type);
+    if (loaded == nullptr || loaded->is_of_workers() || loaded->elsewhere || step.flow)
+      return false;
+    const CallLanes::Plugin& plugin = *lanes.plugin(plugin_id_of(*loaded));
+    return plugin.taken < spare_slots_of_plugin && plugin.waiting < settings.calls_max;
+  });
 }
 
 void Engine::State::record(ActiveJob& active) {

@@ -333,7 +333,9 @@ struct Engine::State {
   /// A call on a worker comes with its pool and a free slot.
   void start_call(ActiveJob& active, StepIndex step, const StepType* pool = nullptr,
                   const WorkerSlots::Slot& slot = {}, const Rare<BarredWorkers>& barred = {});
-  void take_lane_slot(ActiveJob& active, CallRequest& request);
+  [[nodiscard]] CallLanes::Plugin* take_lane_slot(ActiveJob& active, CallRequest& request);
+  [[nodiscard]] CallLanes::Plugin* lane_plugin(std::string_view type);
+  [[nodiscard]] bool fits_spare_slots(const JobDefinition& job);
   void record(ActiveJob& active);
   void record_new(ActiveJob& active, JobHead head, bool claimed);
   void record_change(ActiveJob& active, std::optional<JobHead> head, bool release);

@@ -195,6 +195,24 @@ BuildLoader::Opened BuildLoader::reopen(const PluginBuild& build) const {
   }
 }
 
+std::string BuildLoader::preview(const Candidate& candidate, const Preview& use) const try {
+  const std::string& id = candidate.note.id;
+  const auto opened = settings_->containment->open_preview(
+      candidate.module.entry(), id, configuration_of(id), settings_->secrets);
+  if (const auto* bad = std::get_if<BadDescription>(&opened)) {
+    return sentence(candidate.file, bad->fact, cure_of(candidate, *bad));
+  }
+  const auto& build = std::get<ContainedPlugin>(opened);
+  if (const auto fact = build.module->start()) {
+    return sentence(candidate.file, *fact, "correct its configuration, or the build");
+  }
+  use(build);
+  return {};
+} catch (const std::system_error& error) {
+  return sentence(candidate.file, std::string("cannot be tried: ") + error.what(),
+                  "free memory and processes");
+}
+
 std::optional<std::string> BuildLoader::refused_for_an_earlier_start(const Candidate& candidate) {
   if (has_ended_a_host(candidate)) {
     return sentence(candidate.file, "has ended stepd", cure_of_crash(candidate));
@@ -238,7 +256,10 @@ std::string BuildLoader::start_here(const std::shared_ptr<PluginBuild>& build,
   }
   const auto& configuration = std::get<boost::json::object>(configured);
   const auto values = by_key(configuration);
-  for (StepModule& step : build->steps) step.configuration = values;
+  for (StepModule& step : build->steps) {
+    step.configuration = values;
+    step.scratch = settings_->scratch;
+  }
   build->host.emplace(settings_->host_version, [settings = settings_, id = build->line.id](
                                                    std::int32_t level, std::string_view text) {
     if (settings->log) settings->log(id, level, text);

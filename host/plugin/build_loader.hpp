@@ -8,6 +8,7 @@
 #include <utility>
 #include <variant>
 
+#include "host/plugin/deploy_plan.hpp"
 #include "host/plugin/plugin_build.hpp"
 #include "host/plugin/registry_settings.hpp"
 
@@ -40,6 +41,10 @@ class BuildLoader final {
   /// A refusal is to be read after the plugin's name.
   [[nodiscard]] std::variant<std::shared_ptr<PluginBuild>, std::string> reopen(
       const PluginBuild& build) const;
+
+  /// Starts a build in processes that serve nothing else, and runs `use`. Empty: it has run; else a
+  /// refusal.
+  [[nodiscard]] std::string preview(const Candidate& candidate, const Preview& use) const;
 
   /// Files that tell of builds that end the process; they stand beside their copies.
   [[nodiscard]] const std::set<std::filesystem::path>& crashed() const { return crashed_; }

@@ -78,6 +78,13 @@ class Containment {
   [[nodiscard]] virtual std::variant<ContainedPlugin, BadDescription> open(
       const std::filesystem::path& module, const std::string& plugin,
       const boost::json::object& configuration, const SecretPlaces& secrets) = 0;
+  /// Does the same for a build that is only to be checked (J15). It disturbs no other build's
+  /// processes, and so an exclusive plugin starts without its init.
+  [[nodiscard]] virtual std::variant<ContainedPlugin, BadDescription> open_preview(
+      const std::filesystem::path& module, const std::string& plugin,
+      const boost::json::object& configuration, const SecretPlaces& secrets) {
+    return open(module, plugin, configuration, secrets);
+  }
 };
 
 }  // namespace stepd::plugin

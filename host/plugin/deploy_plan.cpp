@@ -8,7 +8,8 @@
 
 namespace stepd::plugin {
 
-std::variant<DeployPlan, Refusal> PluginRegistry::plan_deploy(const std::filesystem::path& staged) {
+std::variant<DeployPlan, Refusal> PluginRegistry::plan_deploy(const std::filesystem::path& staged,
+                                                              const Preview& preview) {
   auto read = read_plugin_build(staged, Writers::host_only, [](const auto&) {});
   if (const auto* refusal = std::get_if<Refusal>(&read)) return *refusal;
   auto& file = std::get<PluginFile>(read);
@@ -28,6 +29,12 @@ std::variant<DeployPlan, Refusal> PluginRegistry::plan_deploy(const std::filesys
   }
   if (std::string obstacle = obstacle_to_deploy(candidate, target); !obstacle.empty()) {
     return Refusal{std::move(obstacle)};
+  }
+  if (preview) {
+    std::string refusal = keep_copy(candidate);
+    if (refusal.empty()) refusal = loader_.preview(candidate, preview);
+    tidy();
+    if (!refusal.empty()) return Refusal{std::move(refusal)};
   }
   return DeployPlan{.id = file.note.id,
                     .version = file.note.version,

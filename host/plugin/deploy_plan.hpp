@@ -1,6 +1,7 @@
 #pragma once
 
 #include <filesystem>
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -10,6 +11,10 @@ namespace stepd::plugin {
 
 /// `stepctl plugin deploy` copies builds into this subfolder of the first plugin folder.
 inline constexpr std::string_view staged_builds_name = ".builds";
+
+struct ContainedPlugin;
+/// Makes calls in a staged build, whose processes end afterwards (J15).
+using Preview = std::function<void(const ContainedPlugin&)>;
 
 /// Says which file a staged build must replace in order to take calls (J15).
 struct DeployPlan {

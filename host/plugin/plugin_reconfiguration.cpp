@@ -9,6 +9,18 @@ namespace stepd::plugin {
 
 PluginRegistry::Reconfigured PluginRegistry::reconfigure(const Reconfiguration& change) {
   const std::lock_guard one_at_a_time(loading_);
+  return reconfigure_locked(change);
+}
+
+PluginRegistry::Reconfigured PluginRegistry::restart(const std::string& id) {
+  const std::scoped_lock one_at_a_time(loading_);
+  const RegistrySettings& present = loader_.settings();
+  Reconfiguration same{present.configuration, present.secrets, present.databases, {id}};
+  for (const auto& [name, description] : servers_) same.servers.insert(name);
+  return reconfigure_locked(same);
+}
+
+PluginRegistry::Reconfigured PluginRegistry::reconfigure_locked(const Reconfiguration& change) {
   auto settings = std::make_shared<RegistrySettings>(loader_.settings());
   settings->configuration = change.configuration;
   settings->secrets = change.secrets;

@@ -81,6 +81,9 @@ class PluginRegistry final {
   /// Builds in this process stay as they are. Any thread, as `load`.
   [[nodiscard]] Reconfigured reconfigure(const Reconfiguration& change);
 
+  /// Does the same for one plugin, with the configuration that it has (A13).
+  [[nodiscard]] Reconfigured restart(const std::string& id);
+
   /// Those who call have heard of the catalogue: the processes of builds that were replaced end
   /// once they are idle.
   void retire_replaced();
@@ -105,8 +108,10 @@ class PluginRegistry final {
   /// Notes how an executing call has ended, which may lead to an automatic rollback (J14).
   void ended(const StepModule& step, engine::JobId job, const engine::Outcome& outcome) const;
 
-  /// Checks a build for the first plugin folder, without running its code. Any thread, as `load`.
-  [[nodiscard]] std::variant<DeployPlan, Refusal> plan_deploy(const std::filesystem::path& staged);
+  /// Checks a build for the first plugin folder, and runs its code only for a `preview`. Any
+  /// thread, as `load`.
+  [[nodiscard]] std::variant<DeployPlan, Refusal> plan_deploy(const std::filesystem::path& staged,
+                                                              const Preview& preview = {});
 
   /// Lists the plugins with a build that is on trial or was rolled back, each with the time at
   /// which the first of those was deployed. Any thread, as `load`.
@@ -211,6 +216,7 @@ class PluginRegistry final {
   [[nodiscard]] DescribedTypes add_described(engine::Catalogue& catalogue, Steps& steps) const;
   [[nodiscard]] PluginLine with_described(PluginLine line) const;
   void tidy() const;
+  [[nodiscard]] Reconfigured reconfigure_locked(const Reconfiguration& change);
   [[nodiscard]] Opened successor_of(const PluginBuild& build, const BuildLoader& loader) const;
   [[nodiscard]] std::vector<std::string> ids_with_refused_files(
       const std::set<std::string>& ids) const;

@@ -61,6 +61,7 @@ struct RegistrySettings {
   /// These files are a compiler's output. They take precedence over those in the folders (J15).
   std::set<std::filesystem::path> followed{};
   bool auto_rollback = true;
+  std::filesystem::path scratch{};  // The calls of plugins in this process get their folders here.
   /// Returns the job at the top of a job's tree, or nothing if the store cannot say. Any thread.
   std::function<std::optional<engine::JobId>(engine::JobId)> root_of = [](engine::JobId job) {
     return std::optional(job);

@@ -223,6 +223,8 @@ void HostSession::take(std::string_view line) {
   if (type == "call") return take_call(message);
   if (type == "drain") {
     is_draining_ = true;
+  } else if (type == "restart" && shared_.settings.restart) {
+    shared_.settings.restart(shared_.offer.plugin);
   } else if (type == "stop" && calls_.contains(message.required("call"))) {
     Call& call = *calls_.at(message.required("call"));
     call.is_stopped_by_host = true;

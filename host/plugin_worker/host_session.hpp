@@ -23,6 +23,8 @@ struct Settings {
   runtime::CallSecrets& secrets;  // These are the secrets of the worker's own configuration.
   cluster::Log log{};
   std::function<void(const runtime::CallLogLine&)> log_output{};
+  /// stepd asks for new processes of this plugin (A13). The function must not block.
+  std::function<void(const std::string& plugin)> restart{};
 };
 
 /// One build of a plugin, as a session offers it.

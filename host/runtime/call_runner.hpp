@@ -39,6 +39,10 @@ class CallRunner final : public AttemptRunner {
   void start(std::vector<engine::BoxedCall> requests) override;
   void stop(const engine::CallId& call, engine::StopCause cause) override;
   void shut_down() override;
+  /// See CallWatch.
+  [[nodiscard]] CallsByType silent_since(engine::SteadyPoint time) {
+    return watch_.silent_since(time);
+  }
 
  private:
   void report_unstarted(std::vector<engine::CallId> calls);

@@ -21,6 +21,7 @@ std::stop_token CallSlot::begin(const engine::CallRequest& request, SteadyPoint 
                                 const CallBudget* budget) {
   const std::scoped_lock lock(mutex_);
   call_ = request.id;
+  request_ = &request;
   stop_ = std::stop_source();
   const bool bounded = request.timeout > engine::Duration::zero();
   timeout_at_ = bounded ? later(now, request.timeout) : SteadyPoint::max();
@@ -53,6 +54,14 @@ CallSlot::Seen CallSlot::end() {
 
 void CallSlot::sign_of_life(SteadyPoint now) {
   last_sign_.store(now.time_since_epoch().count(), std::memory_order_relaxed);
+}
+
+std::optional<std::string> CallSlot::type_if_silent_since(SteadyPoint time) {
+  const std::scoped_lock lock(mutex_);
+  if (!call_ || request_->quick) return std::nullopt;
+  if (last_sign_.load(std::memory_order_relaxed) > time.time_since_epoch().count())
+    return std::nullopt;
+  return request_->type;
 }
 
 bool CallSlot::stop(const engine::CallId& call) {

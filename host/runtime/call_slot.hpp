@@ -5,6 +5,7 @@
 #include <mutex>
 #include <optional>
 #include <stop_token>
+#include <string>
 
 #include "host/call/step_call.hpp"
 #include "host/engine/engine.hpp"
@@ -38,6 +39,10 @@ class CallSlot {
   /// Any thread: the call is alive.
   void sign_of_life(engine::SteadyPoint now);
 
+  /// Any thread: returns the type of the call, if it has a slow slot and has given no sign of life
+  /// after that time.
+  [[nodiscard]] std::optional<std::string> type_if_silent_since(engine::SteadyPoint time);
+
   /// Any thread: asks the call to stop. False: this is not the call under way here.
   bool stop(const engine::CallId& call);
 
@@ -56,6 +61,7 @@ class CallSlot {
 
   std::mutex mutex_;  // guards all but last_sign_
   std::optional<engine::CallId> call_;
+  const engine::CallRequest* request_ = nullptr;  // It is valid while `call_` is set.
   std::stop_source stop_{std::nostopstate};
   engine::SteadyPoint timeout_at_ = engine::SteadyPoint::max();
   engine::SteadyPoint stuck_at_ = engine::SteadyPoint::max();

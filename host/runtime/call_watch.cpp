@@ -54,6 +54,14 @@ bool CallWatch::stop_call(const engine::CallId& call) {
   return std::ranges::any_of(all, [&call](const Watched& one) { return one.slot->stop(call); });
 }
 
+CallsByType CallWatch::silent_since(SteadyPoint time) {
+  CallsByType calls;
+  for (const Watched& each : watched()) {
+    if (const auto type = each.slot->type_if_silent_since(time)) ++calls[*type];
+  }
+  return calls;
+}
+
 void CallWatch::run(const std::stop_token& stop) {
   std::unique_lock lock(wake_mutex_);
   while (!stop.stop_requested()) {

@@ -3,8 +3,10 @@
 #include <atomic>
 #include <condition_variable>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
+#include <string>
 #include <thread>
 #include <vector>
 
@@ -14,6 +16,8 @@
 #include "host/runtime/clock.hpp"
 
 namespace stepd::runtime {
+
+using CallsByType = std::map<std::string, std::size_t>;
 
 /// Watches over time-outs, heartbeats and stuck workers with one thread, which sleeps until the
 /// earliest of them. A call that overran is reported and asked to stop; it goes on until it
@@ -40,6 +44,8 @@ class CallWatch {
 
   /// Any thread. False: no slot is at this call.
   bool stop_call(const engine::CallId& call);
+  /// Any thread. Counts by type the slow calls that have given no sign of life after that time.
+  [[nodiscard]] CallsByType silent_since(engine::SteadyPoint time);
 
  private:
   struct Watched {

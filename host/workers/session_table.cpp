@@ -638,6 +638,14 @@ void SessionTable::set_drained(std::set<std::string> names) {
   }
 }
 
+void SessionTable::restart_plugin(const std::string& plugin) {
+  for (auto& [id, session] : sessions_) {
+    if (session.stage != Stage::working || session.hello.plugin.name != plugin) continue;
+    session.channel.post(MessageWriter("restart").take());
+    session.flush();
+  }
+}
+
 void SessionTable::note_change() {
   pending_.slots_may_differ = pending_.members_may_differ = pending_.lines_differ = true;
 }

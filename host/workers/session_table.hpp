@@ -46,6 +46,7 @@ class SessionTable {
   void note_left(const engine::SessionLeft& left);
   /// Only the workers of these names are drained from now on (U22).
   void set_drained(std::set<std::string> names);
+  void restart_plugin(const std::string& plugin);
   /// Applies all time limits.
   void check_times();
   /// Returns `Grant::is_revoked` with the id of each session that has one.

@@ -173,6 +173,10 @@ void WorkerHub::set_drained(std::set<std::string> names) {
   change([&] { sessions_.set_drained(std::move(names)); });
 }
 
+void WorkerHub::restart_plugin(const std::string& id) {
+  change([&] { sessions_.restart_plugin(id); });
+}
+
 void WorkerHub::begin_stop() {
   change([this] {
     sessions_.begin_stop();

@@ -31,6 +31,7 @@ class WorkerHub final : public runtime::AttemptRunner {
   void release_jobs(engine::JobsWanted wanted);
   /// See Workers, but this and `silent_calls` cover only this host.
   void bury(std::vector<engine::CallId> calls);
+  void restart_plugin(const std::string& id);
   /// A worker has begun a new session on another host (U24).
   void note_left(engine::SessionLeft left);
   /// The engine has ended with every result on disk.

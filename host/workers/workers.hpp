@@ -144,6 +144,8 @@ class Workers {
   [[nodiscard]] virtual SilentCalls silent_calls() = 0;
   /// Has every host record those of these calls as lost that are still out of reach (U25).
   virtual void bury(std::vector<engine::CallId> calls) = 0;
+  /// Asks the other hosts and every `stepd worker` to restart this plugin, without waiting (A13).
+  virtual void restart_plugin(const std::string& id) = 0;
   /// A worker that has only met a restart of its host returns within this time.
   [[nodiscard]] virtual engine::Duration return_time() const = 0;
 };

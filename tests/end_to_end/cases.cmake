@@ -206,7 +206,7 @@ foreach(script IN LISTS scripts)
         PROPERTIES TIMEOUT 1200)
       continue()
     endif()
-    if(subject STREQUAL "kafka_server" AND name MATCHES "20000")
+    if((subject STREQUAL "kafka_server" AND name MATCHES "20000") OR name MATCHES "^O5: silent calls")
       stepd_add_system_test("long/${name}" ${script} "${name}" LABELS long release
         PROPERTIES TIMEOUT 1200)
       continue()

@@ -202,5 +202,24 @@ def _(daemon):
         wait_for_state(second, job, "succeeded")
 
 
+@case("A13: a restart reaches the plugin on another host", ())
+def _(daemon):
+    def process() -> int:
+        job = submit(first, ("leaky.work", {"note": "", "then": ""}))
+        return wait_for_state(first, job, "succeeded")["output"]
+
+    with two_hosts(daemon) as cluster:
+        install(cluster.hosts[1], "leaky.so")
+        first, second = cluster.start()
+        wait_for_type(first, "leaky.work")
+        before = process()
+
+        require_in("these hosts were asked", first.stepctl("plugin", "restart", "leaky").stdout)
+
+        wait_for("the other host restarts it",
+                 lambda: "plugin restarted" in second.log.read_text(encoding="utf-8"))
+        require(process() != before, "the process was not replaced")
+
+
 if __name__ == "__main__":
     sys.exit(main())

@@ -146,6 +146,39 @@ def _(daemon):
     require("no such shelf" not in log and "other arg" not in log, "D15: the log quotes an error")
 
 
+@case("J15: a deploy replays the running functions and names those that do not fit", ("wait",),
+      "[process]\nexclusive = true")
+def _(daemon):
+    def deploy(build, *flags):
+        file = daemon.place / "checkout.so"
+        whole = (daemon.build / "tests/checkout.so").read_bytes()
+        file.write_bytes(whole.replace(b"9.77.1", b"9.77.%d" % build))
+        return daemon.stepctl("plugin", "deploy", file, *flags, check=False)
+
+    install(daemon, 1)
+    daemon.start()
+    old, reworded = start(daemon, "approval", "old"), start(daemon, "reworded", "book")
+    wait_until_event_is_awaited(daemon, old, "old")
+    wait_until_event_is_awaited(daemon, reworded, "book")
+
+    refused = deploy(2, "--replay")
+    require(refused.returncode != 0 and reworded not in refused.stdout, refused)
+    require_in([old, "starts checkout.charge#1 where the history has checkout.reserve#1"],
+               refused.stdout)
+    require_in("1 of 2 running functions do not fit", refused.stderr)
+    require({each["version"] for each in daemon.get("/v1/plugins")["plugins"]
+             if each["id"] == "checkout"} == {"9.77.1"}, "the build was deployed")
+
+    require_in("9.77.3", deploy(3, "--replay").stdout)
+    patched = start(daemon, "approval", "new")
+    wait_until_event_is_awaited(daemon, patched, "new")
+    going_back = json.loads(deploy(1, "--dry-run", "--output", "json").stdout)
+    require([each["job"] for each in going_back["unfit"]] == [patched], going_back)
+    approve(daemon, old, "old")
+    require_ledger(daemon, "old", "reserve old")
+    daemon.stop()
+
+
 @case("H3 H7: a C++ function goes on with another timeout and with accepted arguments", ("wait",))
 def _(daemon):
     install(daemon, 1)

@@ -124,3 +124,23 @@ TEST_CASE("Q8: the earliest step sets the priority for slots and higher ones joi
 
   CHECK(drain(lane) == Jobs{11, 31, 12, 13, 21});
 }
+
+TEST_CASE("spare slots go to plugins with few calls and are bounded", "[engine]") {
+  CallLanes::Tenant tenant;
+  CallLanes lane({.calls_max = 5, .quick_calls_max = 3, .quick_below = 100us, .spare_slots = 6});
+  const std::vector<CallLanes::Plugin*> plugins{lane.plugin("a"), lane.plugin("b"),
+                                                lane.plugin("c")};
+  for (std::int64_t job = 0; job < 3; ++job) {
+    CallLanes::Plugin* plugin = plugins[static_cast<std::size_t>(job)];
+    for (StepIndex step = 0; step < 9; ++step)
+      lane.wait(tenant, false, {{job}, step}, {.plugin = plugin});
+  }
+
+  Jobs started;
+  while (const auto next = lane.next()) {
+    lane.take(tenant, false, plugins[static_cast<std::size_t>(next->job.value)]);
+    started.push_back(next->job.value);
+  }
+
+  CHECK(started == Jobs{0, 0, 0, 0, 0, 1, 1, 1, 1, 2, 2});
+}

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <filesystem>
 #include <functional>
 #include <limits>
 #include <memory>
@@ -426,6 +427,19 @@ TEST_CASE("signs of life reach the host") {
   CHECK(seen.log[0].message == "transfer sent");
   CHECK(seen.log[0].fields == R"({"cents":2500})");
   CHECK(seen.log[1].level == STEPD_LOG_ERROR);
+}
+
+TEST_CASE("a rehearsed call has a scratch folder until it ends") {
+  static std::string folder;
+  auto rehearsal = scripted([](stepd::Context& context) {
+    folder = context.scratch();
+    CHECK(std::filesystem::is_directory(folder));
+    CHECK(context.scratch() == folder);
+  });
+
+  CHECK(rehearsal.execute(stepd::Nothing{}).outcome == Outcome::succeeded);
+
+  CHECK_FALSE(std::filesystem::exists(folder));
 }
 
 TEST_CASE("a configuration value is read as the type that is asked for") {

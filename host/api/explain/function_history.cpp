@@ -1,3 +1,5 @@
+#include "host/api/explain/function_history.hpp"
+
 #include <numeric>
 #include <string>
 #include <utility>
@@ -27,6 +29,8 @@ std::string only_function_of(const engine::JobState& job) {
              "lines[3]");
 }
 
+}  // namespace
+
 text::JsonText exported_turn(storage::Reader& reader, const engine::JobDefinition& job,
                              storage::StepOfJob step, const flow::FunctionState& state) {
   constexpr std::size_t arguments_bytes_max = std::size_t{16} << 20U;
@@ -36,8 +40,6 @@ text::JsonText exported_turn(storage::Reader& reader, const engine::JobDefinitio
       flow::turn_json(job, state, "", flow::history_json(reader, step, state)),
       flow::recorded_arguments(reader, step, state, all, arguments_bytes_max).json);
 }
-
-}  // namespace
 
 Answer show_history(const Scope& scope, Request& request) {
   storage::Reader& reader = scope.host.reader();

@@ -1,16 +1,19 @@
 #include <algorithm>
 #include <climits>
+#include <set>
 #include <system_error>
 #include <thread>
 
 #include "host/api/hosts/host_state.hpp"
 #include "host/api/json_body.hpp"
+#include "host/api/plugins/build_replay.hpp"
 #include "host/api/plugins/plugin_control.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/http/text.hpp"
 #include "host/model/plugin_version.hpp"
 #include "host/model/shared_catalogue.hpp"
+#include "host/workers/workers.hpp"
 
 namespace stepd::http {
 namespace {
@@ -73,16 +76,47 @@ void refuse_if_deployed_build_is_refused(const std::vector<plugin::PluginLine>& 
   }
 }
 
+void write_replay(JsonWriter& json, const BuildReplay& replay) {
+  json.member("replayed", replay.functions);
+  json.key("unfit");
+  json.begin_array();
+  for (const UnfitFunction& each : replay.unfit) {
+    json.begin_object();
+    json.member("job", engine::to_text(each.job));
+    json.member("tenant", each.tenant);
+    json.member("step", each.step);
+    json.member("step_type", each.type);
+    json.member("message", each.message);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+void write_names(JsonWriter& json, std::string_view key, const std::set<std::string>& names) {
+  json.key(key);
+  json.begin_array();
+  for (const std::string& name : names) json.text(name);
+  json.end_array();
+}
+
 }  // namespace
 
 Answer check_plugin(const Scope& scope, Request& request) {
-  const std::filesystem::path file = json_body_of(scope, request).needed("file", PATH_MAX);
+  const JsonBody body = json_body_of(scope, request);
+  const std::filesystem::path file = body.needed("file", PATH_MAX);
   PluginControl& plugins = plugin_control(scope);
   if (file.is_absolute() || std::count(file.begin(), file.end(), "..") != 0) {
     invalid("bad_value", "/file",
             "must be a relative path within " + plugins.staging_folder().string());
   }
-  const auto checked = plugins.check(plugins.staging_folder() / file);
+  std::optional<BuildReplay> replay;
+  std::set<std::string> types;
+  const plugin::Preview preview = [&](const plugin::ContainedPlugin& build) {
+    for (const plugin::StepModule& step : build.description.steps) types.insert(step.type.name);
+    replay = replay_in(build, scope.host);
+  };
+  const auto checked = plugins.check(plugins.staging_folder() / file,
+                                     body.member("replay") == "true" ? preview : nullptr);
   if (const auto* refusal = std::get_if<plugin::Refusal>(&checked)) {
     refuse(409, "plugin_refused", refusal->sentence);
   }
@@ -94,6 +128,10 @@ Answer check_plugin(const Scope& scope, Request& request) {
   json.member("version", plan.version);
   json.member("module", to_text(plan.module));
   json.member("file", plan.target.string());
+  if (replay) {
+    write_names(json, "step_types", types);
+    write_replay(json, *replay);
+  }
   json.end_object();
   return reply;
 }
@@ -102,6 +140,46 @@ Answer rescan_plugins(const Scope& scope, Request& request) {
   static_cast<void>(request.body.all(1024));
   plugin_control(scope).rescan();
   return list_plugins(scope, request);
+}
+
+Answer restart_plugin(const Scope& scope, Request& request) {
+  static_cast<void>(json_body_of(scope, request));
+  const std::string& id = request.subject;
+  bool is_here = false;
+  for (const plugin::PluginLine& line : scope.host.plugins()) {
+    if (line.id != id || line.standing == plugin::Standing::refused) continue;
+    if (line.in_process) {
+      refuse(409, "plugin_in_process",
+             "plugin " + id + " runs in_process, so only a restart of stepd restarts it");
+    }
+    is_here = true;
+  }
+  std::set<std::string> hosts;
+  for (BuildOnHost& build : builds_on_other_hosts(scope, id)) hosts.insert(std::move(build.host));
+  std::set<std::string> names;
+  workers::Workers* workers = scope.settings.workers;
+  if (workers != nullptr) {
+    for (const workers::WorkerLine& line : workers->list()) {
+      if (line.plugin.name == id) names.insert(line.name);
+    }
+  }
+  if (!is_here && hosts.empty() && names.empty()) {
+    refuse(404, "no_such_plugin",
+           "no host or worker runs a plugin " + in_quotes(id) + " (see: GET /v1/plugins)");
+  }
+  if (const std::string fault = is_here ? plugin_control(scope).restart(id) : ""; !fault.empty()) {
+    refuse(409, "plugin_refused", "the old processes go on, because plugin " + id + " " + fault);
+  }
+  if (workers != nullptr) workers->restart_plugin(id);
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("id", id);
+  json.member("restarted", is_here);
+  write_names(json, "other_hosts", hosts);
+  write_names(json, "workers", names);
+  json.end_object();
+  return reply;
 }
 
 Answer reinstate_plugin(const Scope& scope, Request& request) {

@@ -17,6 +17,9 @@ constexpr milliseconds ends_threads_within{1000};
 /// After an extra process has failed to start, suspects use the ordinary ones for this long.
 constexpr std::chrono::minutes without_extras_for{1};
 
+/// So many replaced processes of one number may finish their calls beside their successor.
+constexpr std::ptrdiff_t finishing_processes_max = 8;
+
 milliseconds doubled(milliseconds first, std::uint32_t times) {
   return first * (1U << std::min(times, 10U));
 }
@@ -190,6 +193,17 @@ void ProcessPool::drain(Slot& slot) {
   announce();
 }
 
+/// The successor starts at once, because the plugin may work in the background (A13).
+void ProcessPool::replace(Slot& slot, std::int32_t level, const std::string& why) {
+  if (slot.stage != Stage::ready || slot.extra_for) return;
+  floor_.settings.log(
+      plugin_, level,
+      "its process " + std::to_string(slot.process->number()) + " " + why + ", and is replaced");
+  slot.is_replaced = true;
+  drain(slot);
+  if (!slot.build->is_retired) fill(slot.build, Eviction::none);
+}
+
 /// Only an unexpected death of a shared process delays the next one.
 void ProcessPool::note_if_dead(Slot& slot) {
   if (slot.stage != Stage::ready || !slot.process->is_ending()) return;
@@ -223,9 +237,14 @@ bool ProcessPool::works_in_background(const Slot& slot) const {
 
 /// Returns a process that must end before that of the slot starts, or null.
 const ProcessPool::Slot* ProcessPool::predecessor_of(const Slot& slot) const {
-  const auto found = std::ranges::find_if(slots_, [&](const Slot& other) {
+  const auto precedes = [&](const Slot& other) {
     return !other.is_live() && other.stage < Stage::ended && other.number == slot.number &&
            (limits_.is_exclusive || other.build == slot.build);
+  };
+  const bool may_overlap =
+      !limits_.is_exclusive && std::ranges::count_if(slots_, precedes) <= finishing_processes_max;
+  const auto found = std::ranges::find_if(slots_, [&](const Slot& other) {
+    return precedes(other) && !(may_overlap && other.finishes_calls());
   });
   return found == slots_.end() ? nullptr : &*found;
 }
@@ -248,6 +267,7 @@ void ProcessPool::keep(Slot& slot) {
   slot.stage = Stage::ended;
   announce();
   lock.unlock();
+  if (process) plugin::remove_scratch_folder(process->scratch());
   if (has_died && !slot.extra_for) log_death(*process);
   lock.lock();
   slot.stage = Stage::finished;
@@ -291,7 +311,7 @@ std::optional<std::string> ProcessPool::start_process(Slot& slot) try {
     auto described = slot.process->open(build.configuration, build.secrets);
     if (auto* fault = std::get_if<LiveProcess::Fault>(&described)) return std::move(fault->fact);
   }
-  auto fault = slot.process->start_plugin();
+  auto fault = slot.process->start_plugin(build.runs_init);
   return fault ? std::optional(std::move(fault->fact)) : std::nullopt;
 } catch (const std::exception& error) {
   return std::string("cannot be started: ") + error.what() + "; free memory and processes";

@@ -31,6 +31,13 @@ Span patience_for_start(const ProcessPool::Demand& demand) {
   return std::clamp<Span>(demand.timeout / 10, wait_for_room_max, wait_for_start_max);
 }
 
+/// The message of an escaped exception begins with its type, in the plugins of all releases.
+bool is_out_of_memory(const engine::Error& error) {
+  if (error.code != "exception" && error.code != "host_trouble") return false;
+  return error.message.find("bad_alloc") != std::string::npos ||
+         error.message.find("Cannot allocate memory") != std::string::npos;
+}
+
 }  // namespace
 
 ProcessPool::Lease::Lease(ProcessPool& pool, Slot& slot, std::unique_ptr<LiveProcess::Seat> seat)
@@ -41,9 +48,22 @@ ProcessPool::Lease::Lease(ProcessPool& pool, Slot& slot, std::unique_ptr<LivePro
 
 ProcessPool::Lease::~Lease() {
   if (!seat_) return;
+  const std::uint64_t resident_max = pool_.limits_.resident_bytes_max;
+  const std::uint64_t resident = resident_max == 0 ? 0 : seat_->process().resident_bytes();
   seat_.reset();
   const std::scoped_lock lock(pool_.mutex_);
   pool_.release(slot_, was_answered_);
+  if (lacked_memory_) {
+    pool_.replace(slot_, STEPD_LOG_WARNING, "has run out of memory");
+  } else if (resident > resident_max) {
+    pool_.replace(slot_, STEPD_LOG_INFO,
+                  "has " + std::to_string(resident >> 20U) + " MiB, which is over memory_max");
+  }
+}
+
+void ProcessPool::Lease::note_answered(const engine::Outcome& outcome) {
+  was_answered_ = true;
+  lacked_memory_ = lacked_memory_ || is_out_of_memory(outcome.error);
 }
 
 ProcessPool::ProcessPool(ProcessFloor& floor, std::string plugin)
@@ -69,9 +89,10 @@ std::variant<ProcessPool::Lease, NotNow> ProcessPool::acquire(const SharedBuild&
   return NotNow{"asked to stop before it began", {}};
 }
 
-std::optional<ProcessPool::Lease> ProcessPool::try_acquire(const SharedBuild& build) {
+std::optional<ProcessPool::Lease> ProcessPool::try_acquire(const SharedBuild& build,
+                                                           std::size_t calls) {
   const std::scoped_lock lock(mutex_);
-  return place(build, {});
+  return place(build, {.calls = calls});
 }
 
 /// Takes a seat in the process that has the fewest calls.
@@ -102,17 +123,35 @@ std::optional<ProcessPool::Lease> ProcessPool::place(const SharedBuild& build,
     best->held_for_build_until = Clock::now() + std::max(best->start_took, 2 * wait_for_room_max);
   }
   pace_of(*build, demand).note_placed();
+  best->calls_given += demand.calls;
+  if (best->calls_given == limits_.calls_max) {
+    replace(*best, STEPD_LOG_DEBUG, "has reached calls_max");
+  }
   return Lease(*this, *best, std::move(seat));
 }
 
 bool ProcessPool::fits(const Slot& slot, const Demand& demand) const {
   if (slot.stage != Stage::ready || slot.runs_suspect) return false;
+  if (limits_.calls_max != 0 && slot.calls_given + demand.calls > limits_.calls_max) return false;
+  const bool is_full = limits_.concurrency != 0 && !slot.extra_for &&
+                       calls_under_number(slot) >= limits_.concurrency;
+  if (is_full) return false;
   if (demand.suspect) {
     return slot.calls == 0 && (slot.extra_for || !uses_extra(*slot.build, demand));
   }
   const bool is_held = slot.held_for_suspect_until && Clock::now() < *slot.held_for_suspect_until;
-  const bool is_full = limits_.concurrency != 0 && slot.calls >= limits_.concurrency;
-  return !slot.extra_for && !is_held && !is_full;
+  return !slot.extra_for && !is_held;
+}
+
+/// The calls that replaced processes are finishing count against their successor's `concurrency`.
+std::uint32_t ProcessPool::calls_under_number(const Slot& slot) const {
+  std::uint32_t calls = slot.calls;
+  for (const Slot& other : slots_) {
+    if (other.is_replaced && other.build == slot.build && other.number == slot.number) {
+      calls += other.calls;
+    }
+  }
+  return calls;
 }
 
 /// Any other suspect gets one of the ordinary processes to itself.
@@ -203,6 +242,10 @@ std::variant<ProcessPool::Clock::time_point, NotNow> ProcessPool::wait_or_refusa
   }
   const auto until = since + wait_for_room_max;
   if (now < until && waiting_calls_ < waiting_for_room_max) return until;
+  if (awaits_calls && before->is_replaced) {
+    return not_now("a replaced process of plugin " + plugin_ + " must finish its calls first",
+                   pace.delay_while_full(now));
+  }
   const bool awaits_other_build = limits_.is_exclusive && (awaits_calls || !has_process);
   return not_now(awaits_other_build
                      ? "plugin " + plugin_ + " is exclusive, and another build's process must end"
@@ -226,7 +269,9 @@ void ProcessPool::release(Slot& slot, bool was_answered) {
   --slot.calls;
   slot.runs_suspect = false;
   note_if_dead(slot);
-  if (was_answered && slot.stage == Stage::ready) slot.build->backoffs[slot.number].failures = 0;
+  if (was_answered && (slot.stage == Stage::ready || slot.is_replaced)) {
+    slot.build->backoffs[slot.number].failures = 0;
+  }
   if (slot.calls == 0 && (slot.ends_when_idle || slot.stage == Stage::draining)) return drain(slot);
   ++room_changes_;
   if (waiting_calls_ != 0) room_changed_.notify_all();

@@ -51,6 +51,7 @@ class ProcessPool final {
     Clock::time_point no_extra_before{};
     RetryPace pace{};
     RetryPace pace_of_suspects{};
+    const bool runs_init = true;
   };
   /// A build is owned by its module and by the slots that run it.
   using SharedBuild = std::shared_ptr<Build>;
@@ -63,6 +64,7 @@ class ProcessPool final {
   struct Demand {
     std::optional<StepKey> suspect{};  // The call must run alone.
     engine::Duration timeout{};        // It runs while the call waits. Zero means none.
+    std::size_t calls = 1;             // So many are sent ahead together.
   };
 
   /// A call's place in a process.
@@ -76,7 +78,7 @@ class ProcessPool final {
     [[nodiscard]] LiveProcess::Seat& seat() const { return *seat_; }
     /// No other call can enter the process.
     [[nodiscard]] bool is_alone() const { return is_alone_; }
-    void note_answered() { was_answered_ = true; }
+    void note_answered(const engine::Outcome& outcome);
 
    private:
     ProcessPool& pool_;
@@ -84,10 +86,14 @@ class ProcessPool final {
     std::unique_ptr<LiveProcess::Seat> seat_;
     bool is_alone_;
     bool was_answered_ = false;
+    bool lacked_memory_ = false;
   };
 
   /// The floor is borrowed until `close` has returned.
   ProcessPool(ProcessFloor& floor, std::string plugin);
+  ~ProcessPool() { close(); }
+  ProcessPool(const ProcessPool&) = delete;
+  ProcessPool& operator=(const ProcessPool&) = delete;
 
   /// Starts a new build's first process, and returns the fault if that fails. `opened` has
   /// described the build. Under `exclusive`, it first waits for another build's calls to end.
@@ -100,8 +106,8 @@ class ProcessPool final {
   /// Both throw std::exception if the host lacks the means for another call.
   [[nodiscard]] std::variant<Lease, NotNow> acquire(const SharedBuild& build, const Demand& demand,
                                                     const std::stop_token& stop);
-  /// Places an ordinary call only if there is room now.
-  [[nodiscard]] std::optional<Lease> try_acquire(const SharedBuild& build);
+  /// Places so many ordinary calls on one seat, but only if there is room now.
+  [[nodiscard]] std::optional<Lease> try_acquire(const SharedBuild& build, std::size_t calls);
 
   /// See plugin::ContainedModule for these three.
   void retire(const SharedBuild& build);
@@ -120,7 +126,8 @@ class ProcessPool final {
   using Lock = std::unique_lock<std::mutex>;
 
   /// A slot only moves forward through these. From `draining` on, it takes no calls and its number
-  /// can be given to a successor, which starts once the slot has `ended`.
+  /// can be given to a successor, which starts once the slot has `ended`. Only the successor of a
+  /// replaced process may start while that finishes its calls.
   enum class Stage : std::uint8_t { starting, ready, draining, died, ended, finished };
 
   /// One process, and the thread that starts and ends it.
@@ -131,6 +138,8 @@ class ProcessPool final {
     std::shared_ptr<LiveProcess> process{};
     Stage stage = Stage::starting;
     std::uint32_t calls = 0;
+    std::uint64_t calls_given = 0;
+    bool is_replaced = false;
     bool runs_suspect = false;
     bool has_served = false;
     bool ends_when_idle = false;
@@ -140,6 +149,7 @@ class ProcessPool final {
     std::optional<Clock::time_point> held_for_suspect_until{};
     std::jthread thread{};
 
+    [[nodiscard]] bool finishes_calls() const { return is_replaced && calls != 0; }
     [[nodiscard]] bool is_live() const { return stage <= Stage::ready; }
     [[nodiscard]] bool serves(const SharedBuild& wanted) const {
       return is_live() && build == wanted;
@@ -162,6 +172,7 @@ class ProcessPool final {
                                                                         const Demand& demand,
                                                                         Clock::time_point since);
   [[nodiscard]] std::string why_full(const Demand& demand) const;
+  [[nodiscard]] std::uint32_t calls_under_number(const Slot& slot) const;
   void release(Slot& slot, bool was_answered);
 
   [[nodiscard]] Slot* holder_of(const SharedBuild& build, std::uint32_t number);
@@ -170,6 +181,7 @@ class ProcessPool final {
   void fill(const SharedBuild& build, Eviction eviction);
   void launch(Slot planned);
   void drain(Slot& slot);
+  void replace(Slot& slot, std::int32_t level, const std::string& why);
   void note_if_dead(Slot& slot);
   void note_failed_start(Slot& slot, std::string fault);
   void announce();

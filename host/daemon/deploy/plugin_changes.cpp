@@ -41,9 +41,9 @@ std::filesystem::path PluginService::staging_folder() const {
 }
 
 std::variant<plugin::DeployPlan, plugin::Refusal> PluginService::check(
-    const std::filesystem::path& staged) {
+    const std::filesystem::path& staged, const plugin::Preview& preview) {
   rescan();
-  return registry_.plan_deploy(staged);
+  return registry_.plan_deploy(staged, preview);
 }
 
 void PluginService::rescan() {
@@ -89,6 +89,17 @@ bool PluginService::reinstate(const std::string& id) {
   return true;
 }
 
+std::string PluginService::restart(const std::string& id) {
+  const std::scoped_lock one_after_the_other(offering_);
+  const auto result = registry_.restart(id);
+  std::string fault =
+      result.refusals.empty() ? "" : at_.secrets->blotted(result.refusals.front().fact);
+  if (fault.empty()) announce(result.loading);
+  if (std::ranges::count(registry_.lines(), id, &plugin::PluginLine::id) != 0)
+    log_restart(id, fault);
+  return fault;
+}
+
 /// It reads the store only while a build is on trial or rolled back.
 void PluginService::follow_reinstatements() {
   if (at_.storage.hosts() == nullptr) return;
@@ -113,6 +124,7 @@ engine::Duration PluginService::poll() {
       std::erase_if(links, [](const auto& file) { return !links_to_staged_build(file); });
       load_changed(std::move(links));
     }
+    for (const std::string& id : restarts_.take()) static_cast<void>(restart(id));
     follow_reinstatements();
     is_poll_failing_ = false;
   } catch (const std::exception& error) {

@@ -80,7 +80,9 @@ void HostReports::receive(std::string_view report) {
   }
   std::string of_workers;
   if (reader.has_more()) reader(of_workers);
-  if (!of_workers.empty()) at_.workers.take_in_report(of_workers);
+  if (of_workers.empty()) return;
+  for (const auto& plugin : at_.workers.take_in_report(of_workers))
+    at_.plugins.restart_soon(plugin);
 }
 
 /// A post stays in `received_` until the webhooks could be read from the store.

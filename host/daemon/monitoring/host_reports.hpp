@@ -8,6 +8,7 @@
 #include "host/api/webhooks/webhooks.hpp"
 #include "host/cluster/member.hpp"
 #include "host/cluster/periodic_thread.hpp"
+#include "host/daemon/plugin_service.hpp"
 #include "host/daemon/worker_service.hpp"
 #include "host/runtime/live_host.hpp"
 #include "host/runtime/logs/stream_signals.hpp"
@@ -27,6 +28,7 @@ class HostReports {
     http::Webhooks& webhooks;
     runtime::StreamSignals& streams;
     WorkerService& workers;
+    PluginService& plugins;
   };
   /// The member must not have started yet.
   explicit HostReports(Parts parts);

@@ -9,6 +9,7 @@
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/monitoring/backup_schedule.hpp"
 #include "host/daemon/standing_jobs.hpp"
+#include "host/http/text.hpp"
 #include "host/model/quota.hpp"
 #include "host/model/worker_label.hpp"
 #include "host/model/worker_pool.hpp"
@@ -111,6 +112,7 @@ std::vector<http::Finding> Problems::list(Report report) {
     std::ranges::move(some, std::back_inserter(all));
   };
   add(unserved_backlogs(report));
+  add(held_slots());
   add(troubled_workers());
   add(awaited_workers());
   add(stalled_standing_jobs(*at_.config.snapshot(), at_.host.reader(), at_.host.now().wall,
@@ -171,6 +173,27 @@ std::vector<http::Finding> Problems::unserved_backlogs(Report report) {
     findings.push_back(unserved_finding(*catalogue, line));
   }
   return findings;
+}
+
+/// The time is five minutes by default. Like that of the other problems, it scales with the lease.
+std::vector<http::Finding> Problems::held_slots() const {
+  const engine::Now now = at_.host.now();
+  const engine::Duration silence = 5 * restart_time();
+  const runtime::CallsByType silent = at_.runner.silent_since(now.steady - silence);
+  std::size_t calls = 0;
+  for (const auto& [type, count] : silent) calls += count;
+  if (calls < at_.config.snapshot()->workers) return {};
+  const auto in_memory = at_.host.jobs_in_memory();
+  if (!in_memory) return {};
+  const auto due =
+      in_memory->waiting_since ? in_memory->waiting_since : at_.survey.earliest_due(in_memory->ids);
+  // A job that has just become due may be on its way to a spare slot or to another host.
+  if (!due || *due > now.wall - silence / 30) return {};
+  const auto most = std::ranges::max_element(silent, {}, &runtime::CallsByType::value_type::second);
+  return {finding_of("plugins", found::slots_held,
+                     {{"calls", std::to_string(calls)},
+                      {"type", most->first},
+                      {"duration", http::to_text(silence)}})};
 }
 
 /// Workers that share a folder refuse the same files, so only the first of them is named.

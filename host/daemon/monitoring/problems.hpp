@@ -14,6 +14,7 @@
 #include "host/api/webhooks/webhooks.hpp"
 #include "host/cluster/periodic_thread.hpp"
 #include "host/daemon/reload/current_config.hpp"
+#include "host/runtime/call_runner.hpp"
 #include "host/runtime/host.hpp"
 #include "host/workers/workers.hpp"
 #include "storage/access_store.hpp"
@@ -41,6 +42,7 @@ class Problems {
     storage::AccessStore& audit;
     http::Webhooks& webhooks;
     workers::Workers& workers;
+    runtime::CallRunner& runner;
     std::function<bool()> are_all_hosts_draining;  // It must not block.
   };
   explicit Problems(Parts parts) : at_(std::move(parts)) {}
@@ -52,6 +54,7 @@ class Problems {
 
  private:
   [[nodiscard]] std::vector<http::Finding> unserved_backlogs(Report report);
+  [[nodiscard]] std::vector<http::Finding> held_slots() const;
   [[nodiscard]] std::vector<http::Finding> troubled_workers() const;
   [[nodiscard]] std::vector<http::Finding> awaited_workers() const;
   [[nodiscard]] std::vector<http::Finding> refusing_webhooks() const;

@@ -1,7 +1,10 @@
 #include "host/daemon/tables/process_config.hpp"
 
 #include <algorithm>
+#include <cctype>
+#include <charconv>
 #include <chrono>
+#include <cmath>
 #include <limits>
 #include <utility>
 
@@ -45,6 +48,12 @@ void read_pool(TomlReader& at, ProcessLimits& limits) {
       static_cast<std::uint32_t>(at.number("processes", {1, processes_max}).value_or(limits.count));
   limits.concurrency = at.count_or_unlimited("concurrency").value_or(limits.concurrency);
   limits.is_exclusive = at.truth("exclusive").value_or(limits.is_exclusive);
+  limits.calls_max = at.count_or_unlimited("calls_max").value_or(limits.calls_max);
+  if (const auto size = at.text("memory_max")) {
+    const auto bytes = *size == "unlimited" ? std::optional<std::uint64_t>(0) : parse_size(*size);
+    if (!bytes) at.note("memory_max", "must be " + std::string(size_form) + ", or \"unlimited\"");
+    limits.resident_bytes_max = bytes.value_or(0);
+  }
   if (const auto span = at.span("start_limit", seconds(1))) limits.start_limit = span;
   if (const auto span = at.span("kill_after")) limits.kill_after = span;
   for (const std::string& variable : at.environment("variables")) {
@@ -80,6 +89,23 @@ std::string text_of(const plugin::Fence& fence) {
     text += std::exchange(between, ", ") + in_quotes(place);
   }
   return text + "]\n";
+}
+
+/// A limit that is off is left out, unless it overrides one under [process].
+std::string replacement_text(const ProcessLimits& limits, const ProcessLimits& inherited) {
+  std::string text;
+  if (limits.calls_max != 0 || inherited.calls_max != 0) {
+    text += "calls_max = " +
+            (limits.calls_max == 0 ? in_quotes("unlimited") : std::to_string(limits.calls_max)) +
+            "\n";
+  }
+  if (const std::uint64_t kib = limits.resident_bytes_max >> 10U;
+      kib != 0 || inherited.resident_bytes_max != 0) {
+    const std::string size =
+        kib % 1024 == 0 ? std::to_string(kib / 1024) + "MB" : std::to_string(kib) + "KB";
+    text += "memory_max = " + in_quotes(kib == 0 ? "unlimited" : size) + "\n";
+  }
+  return text;
 }
 
 std::string pool_text(const ProcessLimits& limits) {
@@ -119,6 +145,23 @@ std::string process_table(const std::string& name, const ProcessLimits& limits) 
 
 }  // namespace
 
+std::optional<std::uint64_t> parse_size(std::string_view size) {
+  constexpr std::string_view units = "kmgt";
+  double number = 0;
+  const auto [end, error] =
+      std::from_chars(size.data(), size.data() + size.size(), number, std::chars_format::fixed);
+  std::string unit(end, size.data() + size.size());
+  std::erase(unit, ' ');
+  for (char& letter : unit)
+    letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+  const std::size_t power = unit.empty() ? units.npos : units.find(unit.front());
+  if (error != std::errc() || power == units.npos) return std::nullopt;
+  if (unit.size() > 1 && unit.substr(1) != "b" && unit.substr(1) != "ib") return std::nullopt;
+  const double kib = std::ldexp(number, 10 * static_cast<int>(power));
+  if (kib >= 1 && kib < 1e15) return static_cast<std::uint64_t>(kib) << 10U;
+  return std::nullopt;
+}
+
 void read_processes(TomlReader& at, Config& config, const std::filesystem::path& base) {
   read_process(at, config.process, base);
   at.each_table([&](const std::string& id, const toml::table&) {
@@ -157,9 +200,10 @@ void check_fences(LoadedConfig& loaded) {
 }
 
 std::string process_tables(const Config& config) {
-  std::string text = process_table("process", config.process);
+  std::string text =
+      process_table("process", config.process) + replacement_text(config.process, {});
   for (const auto& [id, limits] : config.process_of) {
-    text += process_table(table_of(id), limits);
+    text += process_table(table_of(id), limits) + replacement_text(limits, config.process);
   }
   return text;
 }

@@ -20,4 +20,8 @@ void check_fences(LoadedConfig& loaded);
 /// As a file would say it that could be read again.
 [[nodiscard]] std::string process_tables(const Config& config);
 
+inline constexpr std::string_view size_form = "a size with a unit, such as 512MB or 2GB";
+/// Returns bytes. The units are powers of 1024, as in the workers' `--memory-max`.
+[[nodiscard]] std::optional<std::uint64_t> parse_size(std::string_view size);
+
 }  // namespace stepd::daemon

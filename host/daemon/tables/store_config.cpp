@@ -226,6 +226,7 @@ std::string shared_settings_hash(const Config& config) {
   for (const auto& [name, table] : config.connections) {
     shared.connections[name]["tenants"] = table.at("tenants");
   }
+  shared.spare_slots = 0;  // The text stays that of release 1.3.
   return access::hash_of(to_toml(shared));
 }
 

@@ -44,7 +44,8 @@ ServedPlugins::ServedPlugins(const Config& config, const WorkerOptions& options)
                 .labels = options.labels,
                 .secrets = *secrets_,
                 .log = [](const cluster::LogLine& line) { log_line(line); },
-                .log_output = log_of_calls(secrets_)},
+                .log_output = log_of_calls(secrets_),
+                .restart = std::bind_front(&RestartRequests::add, &restarts_)},
       containment_(process_settings(config, files_.before(), secrets_)),
       folders_(config.plugins),
       registry_(settings_of_registry()) {
@@ -60,6 +61,7 @@ void ServedPlugins::start() {
   follow_builds();
   folders_.also_poll([this] {
     forget_ended();
+    for (const std::string& id : restarts_.take()) log_restart(id, restart(id));
     secret_watch_.check(config_, std::bind_front(&ServedPlugins::restart, this));
     return registry_.files_with_changed_libraries();
   });

@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "host/contained/process_containment.hpp"
+#include "host/daemon/deploy/restart_requests.hpp"
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/plugin_log.hpp"
 #include "host/daemon/reload/secret_watch.hpp"
@@ -64,6 +65,7 @@ class ServedPlugins {
   const RaisedFileLimit files_;
   const SharedSecrets secrets_;
   SecretWatch secret_watch_{config_};
+  RestartRequests restarts_;
   const plugin_worker::Settings settings_;
   contained::ProcessContainment containment_;
   plugin::FolderWatch folders_;

@@ -18,7 +18,9 @@
 #include "host/daemon/log.hpp"
 #include "host/daemon/service_manager.hpp"
 #include "host/daemon/settings.hpp"
+#include "host/daemon/tables/process_config.hpp"
 #include "host/daemon/token_file.hpp"
+#include "host/daemon/worker/init_process.hpp"
 #include "host/daemon/worker/program_watcher.hpp"
 #include "host/daemon/worker/served_plugins.hpp"
 #include "host/model/worker_label.hpp"
@@ -40,6 +42,8 @@ struct WorkerFlags {
   std::string config_file{};
   std::string state_dir{};
   std::string grace = "20";
+  std::optional<std::uint32_t> calls_max{};
+  std::string memory_max{};
 };
 
 void add_worker_flags(CLI::App& app, WorkerFlags& to) {
@@ -62,6 +66,13 @@ void add_worker_flags(CLI::App& app, WorkerFlags& to) {
   app.add_option("--concurrency", to.overrides.workers,
                  "The most calls at a time for each plugin (default: 64)")
       ->check(CLI::Range(std::size_t{1}, workers_max));
+  app.add_option("--calls-max", to.calls_max, "Replace a plugin's process after this many calls")
+      ->check(CLI::Range(1, 1'000'000'000));
+  app.add_option("--memory-max", to.memory_max,
+                 "Replace a plugin's process at this resident size, such as 512MB")
+      ->check([](const std::string& size) {
+        return parse_size(size) ? "" : "use " + std::string(size_form);
+      });
   app.add_option("--grace", to.grace, "Seconds that calls get to finish on SIGTERM (default: 20)");
   app.add_option("--config", to.config_file, "The configuration file (default: none)");
   app.add_option("--state-dir", to.state_dir,
@@ -113,11 +124,17 @@ Config config_from(const WorkerFlags& flags, Surroundings at) {
   overrides.config_file = flags.config_file;
   overrides.plugins.assign(flags.plugins.begin(), flags.plugins.end());
   if (!flags.state_dir.empty()) overrides.state_dir = flags.state_dir;
-  const LoadedConfig loaded = load_config(overrides, at);
+  LoadedConfig loaded = load_config(overrides, at);
   if (!loaded.problems.empty()) throw std::runtime_error(to_text(loaded.problems.front()));
   if (loaded.config.all_in_process || !loaded.config.in_process.empty()) {
     throw std::runtime_error("a worker runs each plugin in its own process; remove in_process");
   }
+  const auto apply_flags = [&flags](contained::ProcessLimits& limits) {
+    limits.calls_max = flags.calls_max.value_or(limits.calls_max);
+    limits.resident_bytes_max = parse_size(flags.memory_max).value_or(limits.resident_bytes_max);
+  };
+  apply_flags(loaded.config.process);
+  for (auto& [id, limits] : loaded.config.process_of) apply_flags(limits);
   return loaded.config;
 }
 
@@ -175,6 +192,7 @@ int worker_main(int argc, const char* const* argv) {
     const WorkerOptions options = options_from(flags, at);
     const Config config = config_from(flags, at);
     ::umask(077);
+    continue_under_init();
     log::set_up({.level = config.log_level, .format = config.log_format});
     return serve_plugins(config, options);
   } catch (const CLI::ParseError& error) {

@@ -146,6 +146,14 @@ class Context {
     return configuration<Labels>("stepd.worker_labels").value_or(Labels{});
   }
 
+  /// Returns the path of a folder for this call's temporary files. stepd deletes it however the
+  /// call ends. It needs ABI 1.7.
+  [[nodiscard]] std::string scratch() const {
+    stepd_str path{};
+    detail::granted(detail::ask(*call_, &stepd_host_calls::scratch, &path), "a scratch folder");
+    return std::string(text_of(path));
+  }
+
   /// Not finished, and nothing is wrong: call the step again, from its beginning, when the time has
   /// come; the wait survives restarts and holds no thread. Neither returns; what the step is to
   /// know then, it saves first.

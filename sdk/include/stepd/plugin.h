@@ -294,6 +294,11 @@ typedef struct stepd_host_calls {
    * it is not JSON of at most 64 KiB, and they get a gap in its place. */
   stepd_status (*stream)(stepd_context*, stepd_str chunk_json);
   /* end of 1.6 */
+
+  /* The absolute path of a folder for this call alone, which is created at the first request. The
+   * host deletes it when the call ends, also by a crash. UNAVAILABLE: it cannot be created. */
+  stepd_status (*scratch)(stepd_context*, stepd_str* path);
+  /* end of 1.7 */
 } stepd_host_calls;
 
 /* What a step asks its host by, and answers by. */

@@ -329,6 +329,18 @@ export type DeployPlan = {
   module: string;
   /** The file to create or replace. */
   file: string;
+  /** Only with `replay`. */
+  step_types?: Array<string>;
+  /** With `replay`: the number of running functions that were checked. */
+  replayed?: number;
+  /** With `replay`: the functions that the build cannot continue. */
+  unfit?: Array<{
+    job: string;
+    tenant: string;
+    step: string;
+    step_type: string;
+    message: string;
+  }>;
 };
 
 /**
@@ -1291,6 +1303,16 @@ export type Plan = {
     longest: Longest;
   };
   warnings: Array<Remark>;
+};
+
+export type PluginRestart = {
+  id: string;
+  /** This host runs the plugin, and has restarted it. */
+  restarted: boolean;
+  /** The other hosts that were asked to restart it. */
+  other_hosts: Array<string>;
+  /** The workers that were asked to restart it. */
+  workers: Array<string>;
 };
 
 export type Plugins = {

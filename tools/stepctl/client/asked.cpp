@@ -138,7 +138,8 @@ Answer send(const Client& client, const Asked& asked, const Asked& typed) {
   if (method == "GET") return client.get(target);
   try {
     if (id == "backfill_schedule" || id == "replay_letters" || id == "reload_config" ||
-        id == "reinstate_plugin" || id == "erase_data" || asked.text("failed") == "true") {
+        id == "reinstate_plugin" || id == "restart_plugin" || id == "erase_data" ||
+        asked.text("failed") == "true") {
       return client.post_patiently(target, body_of(asked));
     }
     if (id == "send_event" || id == "publish_message" || id == "send_to_instance") {

@@ -123,6 +123,7 @@ constexpr auto operation_views = std::to_array<std::pair<std::string_view, View>
     {"end_subscription", view_ended},
     {"list_plugins", view_plugins},
     {"reinstate_plugin", view_reinstated},
+    {"restart_plugin", view_restarted},
     {"list_step_types", view_step_types},
     {"show_step_type", view_step_type},
     {"show_status", view_status},

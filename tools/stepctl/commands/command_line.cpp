@@ -346,12 +346,16 @@ void Parser::add_what_asks_nothing() {
       ->type_name("");
   CLI::App* deploy = command(
       plugin, "deploy", "Copy a build into the local plugin folder, and wait until it takes calls",
-      "  stepctl plugin deploy build/bank.so\n");
+      "  stepctl plugin deploy build/bank.so\n"
+      "  stepctl plugin deploy build/bank.so --replay\n");
+  DeployPlugin& deployed = stands_for(deploy, DeployPlugin{});
   deploy
-      ->add_option("FILE", stands_for(deploy, DeployPlugin{}).file,
-                   "The plugin; its libraries and signatures are copied too")
+      ->add_option("FILE", deployed.file, "The plugin; its libraries and signatures are copied too")
       ->required()
       ->type_name("");
+  deploy->add_flag("--replay", deployed.replay,
+                   "Replay the running functions in the build first, and deploy only if all fit");
+  deploy->add_flag("--dry-run", deployed.dry_run, "Check and replay, but do not deploy");
   add_trust_commands(
       [plugin](const std::string& name, const std::string& description,
                const std::string& examples) {

@@ -139,6 +139,8 @@ struct SignPlugin {
 struct LockPlugins {};
 struct DeployPlugin {
   std::string file;
+  bool replay = false;
+  bool dry_run = false;
 };
 struct NewPlugin {
   std::string name;

@@ -1,3 +1,4 @@
+#include <set>
 #include <system_error>
 
 #include "tools/stepctl/client/json_text.hpp"
@@ -33,17 +34,71 @@ Answer rescan_plugin_folders(const Session& session) try {
                        "; the file may be in the plugin folder (see: stepctl plugin list)");
 }
 
-ExitCode deploy_into(const Session& session, const BuildFiles& build, const fs::path& staging) {
+std::set<std::string> types_of_workers(const Session& session) {
+  const Answer answer = session.client.get("/v1/step-types");
+  const json::object listing = parse_object(answer.body).value_or(json::object());
+  std::set<std::string> types;
+  for (const json::value& entry : list_at(listing, "step_types")) {
+    if (true_at(entry.as_object(), "workers")) types.insert(text_at(entry.as_object(), "type"));
+  }
+  return types;
+}
+
+void say_taken_types(const Session& session, const json::object& build,
+                     const std::set<std::string>& of_workers, const std::string& verb) {
+  json::array taken;
+  for (const json::value& type : list_at(build, "step_types")) {
+    if (of_workers.contains(std::string(type.as_string()))) taken.push_back(type);
+  }
+  if (taken.empty()) return;
+  session.output.say("plugin " + text_at(build, "id") + " " + verb +
+                     " these step types from workers: " + comma_list(taken) + "\n");
+}
+
+/// Returns an exit code if the deploy ends with the replay.
+std::optional<ExitCode> report_replay(const Session& session, const json::object& plan,
+                                      bool is_dry_run) {
+  const json::array& unfit = list_at(plan, "unfit");
+  const std::string functions = one_line(plan.at("replayed")) + " running functions";
+  if (session.json && (is_dry_run || !unfit.empty())) {
+    session.output.print(indented(one_line(plan)));
+  } else {
+    for (const json::value& entry : unfit) {
+      const json::object& function = entry.as_object();
+      const std::string tenant = text_at(function, "tenant");
+      session.output.print(text_at(function, "job") + " " + text_at(function, "step_type") +
+                           (tenant == "default" ? "" : " (tenant " + tenant + ")") + ": " +
+                           printable(text_at(function, "message")) + "\n");
+    }
+  }
+  if (!unfit.empty()) {
+    return not_deployed(session, std::to_string(unfit.size()) + " of " + functions +
+                                     " do not fit this build, and would park unless a replaced "
+                                     "build continues them; guard the change with flow.patched(), "
+                                     "or deploy without --replay");
+  }
+  session.output.note("0 of " + functions + " would park\n");
+  return is_dry_run ? std::optional(ExitCode::done) : std::nullopt;
+}
+
+ExitCode deploy_into(const Session& session, const DeployPlugin& command, const BuildFiles& build,
+                     const fs::path& staging) {
   StagedBuild staged(staging);
   const fs::path root = staged.write(build);
   std::map<std::string, std::string> sources{{root.string(), build.root.string()}};
-  const json::object request{{"file", (root / build.plugin).lexically_relative(staging).string()}};
+  json::object request{{"file", (root / build.plugin).lexically_relative(staging).string()}};
+  if (command.replay || command.dry_run) request["replay"] = true;
+  const std::set<std::string> of_workers = types_of_workers(session);
   const Answer checked = session.client.post_patiently("/v1/plugins:check", one_line(request));
   const json::object plan = parse_object(checked.body).value_or(json::object());
   if (text_at(plan, "code") == "plugin_refused") {
     return not_deployed(session, with_source_paths(text_at(plan, "detail"), sources));
   }
   if (!checked.is_good()) return refuse(session, checked);
+  if (command.dry_run) say_taken_types(session, plan, of_workers, "would take");
+  if (plan.contains("replayed")) {
+    if (const auto end = report_replay(session, plan, command.dry_run)) return *end;
+  }
 
   const std::string target = text_at(plan, "file");
   Answer scanned;
@@ -62,6 +117,7 @@ ExitCode deploy_into(const Session& session, const BuildFiles& build, const fs::
     const json::object& line = entry.as_object();
     if (text_at(line, "state") == "loaded" && text_at(line, "module") == text_at(plan, "module")) {
       session.output.print(session.json ? indented(one_line(line)) : loaded_build_text(line));
+      say_taken_types(session, line, of_workers, "takes");
       return ExitCode::done;
     }
     if (text_at(line, "state") == "refused" && text_at(line, "file") == target) {
@@ -93,7 +149,7 @@ ExitCode run(const Session& session, const DeployPlugin& command) {
     return not_deployed(session, "this stepd is too old; copy the file into its plugin folder");
   }
   try {
-    return deploy_into(session, build, staging);
+    return deploy_into(session, command, build, staging);
   } catch (const std::system_error& error) {
     return not_deployed(session, "cannot write to " + staging.parent_path().string() + ": " +
                                      error.code().message() +

@@ -38,4 +38,20 @@ ExitCode view_reinstated(const Session& session, const Answered& answered) {
   return ExitCode::done;
 }
 
+ExitCode view_restarted(const Session& session, const Answered& answered) {
+  const std::string plugin = "plugin " + text_at(answered.document, "id");
+  if (true_at(answered.document, "restarted")) {
+    session.output.print(plugin + " is restarted; running calls finish in the old processes\n");
+  }
+  const auto print_asked = [&](std::string_view field, const std::string& who) {
+    const json::array& names = list_at(answered.document, field);
+    if (names.empty()) return;
+    session.output.print(who + " were asked to restart " + plugin + ": " + comma_list(names) +
+                         "\n");
+  };
+  print_asked("other_hosts", "these hosts");
+  print_asked("workers", "these workers");
+  return ExitCode::done;
+}
+
 }  // namespace stepd::stepctl

@@ -8,5 +8,6 @@ namespace stepd::stepctl {
 [[nodiscard]] std::string loaded_build_text(const json::object& plugin);
 
 [[nodiscard]] ExitCode view_reinstated(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_restarted(const Session& session, const Answered& answered);
 
 }  // namespace stepd::stepctl

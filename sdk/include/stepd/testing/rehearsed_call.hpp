@@ -7,8 +7,10 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <cstdlib>
 #include <deque>
 #include <exception>
+#include <filesystem>
 #include <limits>
 #include <mutex>
 #include <optional>
@@ -55,6 +57,10 @@ class RehearsedCall final : public stepd_context {
         started_(stage.record.now) {
     describe();
   }
+  ~RehearsedCall() {
+    std::error_code stays;
+    if (!scratch_.empty()) std::filesystem::remove_all(scratch_, stays);
+  }
   RehearsedCall(const RehearsedCall&) = delete;
   RehearsedCall& operator=(const RehearsedCall&) = delete;
 
@@ -91,6 +97,17 @@ class RehearsedCall final : public stepd_context {
     return around.job_id + "/" + around.step_id + "/" +
            std::to_string(static_cast<std::int32_t>(phase)) +
            (mail_.is_saga() && letter ? "/" + letter->id : "");
+  }
+
+  [[nodiscard]] stepd_status lend_scratch(stepd_str* path) {
+    if (scratch_.empty()) {
+      std::error_code absent;
+      std::string name = std::filesystem::temp_directory_path(absent) / "stepd-call-XXXXXX";
+      if (absent || ::mkdtemp(name.data()) == nullptr) return STEPD_UNAVAILABLE;
+      scratch_ = std::move(name);
+    }
+    *path = borrowed(scratch_);
+    return STEPD_OK;
   }
 
   void describe() {
@@ -430,6 +447,7 @@ class RehearsedCall final : public stepd_context {
   bool over_ = false;
   bool has_returned_ = false;
   std::deque<std::string> lent_;
+  std::string scratch_;
 };
 
 }  // namespace stepd::testing

@@ -220,6 +220,9 @@ class RehearsedHost {
         return STEPD_OK;
       });
     };
+    table.scratch = [](stepd_context* c, stepd_str* path) {
+      return of(c).asked("scratch", STEPD_FENCED, [&] { return of(c).lend_scratch(path); });
+    };
     table.log = [](stepd_context* c, std::int32_t level, stepd_str message, stepd_str fields) {
       of(c).asked("log " + std::string(text_of(message)), STEPD_FENCED, [&]() -> stepd_status {
         of(c).stage_.observed.log.push_back(

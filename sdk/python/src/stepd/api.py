@@ -1972,12 +1972,26 @@ class Plugins(TypedDict):
     plugins: list[Plugins_plugins]
 
 
+class DeployPlan_unfit(TypedDict):
+    job: str
+    tenant: str
+    step: str
+    step_type: str
+    message: str
+
+
 class DeployPlan(TypedDict):
     id: str
     version: str
     module: str
     # The file to create or replace.
     file: str
+    # Only with `replay`.
+    step_types: NotRequired[list[str]]
+    # With `replay`: the number of running functions that were checked.
+    replayed: NotRequired[int]
+    # With `replay`: the functions that the build cannot continue.
+    unfit: NotRequired[list[DeployPlan_unfit]]
 
 
 class Reinstatement_other_hosts(TypedDict):
@@ -1994,6 +2008,16 @@ class Reinstatement(TypedDict):
     plugins: list[dict[str, Any]]
     # The build that takes calls on each other host that has the plugin.
     other_hosts: list[Reinstatement_other_hosts]
+
+
+class PluginRestart(TypedDict):
+    id: str
+    # This host runs the plugin, and has restarted it.
+    restarted: bool
+    # The other hosts that were asked to restart it.
+    other_hosts: list[str]
+    # The workers that were asked to restart it.
+    workers: list[str]
 
 
 class StepTypes_step_types(TypedDict):

@@ -1,0 +1,30 @@
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <vector>
+
+#include "host/plugin/containment.hpp"
+#include "host/runtime/host.hpp"
+
+namespace stepd::http {
+
+/// A running function that a build could not continue.
+struct UnfitFunction {
+  engine::JobId job{};  // This is the outermost job.
+  std::string tenant{};
+  std::string step{};
+  std::string type{};
+  std::string message{};
+};
+
+struct BuildReplay {
+  std::size_t functions = 0;
+  std::vector<UnfitFunction> unfit{};
+};
+
+/// Replays the histories of all tenants' running functions in a staged build (J15). It runs no step
+/// and changes no job. Throws StoreError.
+[[nodiscard]] BuildReplay replay_in(const plugin::ContainedPlugin& build, runtime::Host& host);
+
+}  // namespace stepd::http
