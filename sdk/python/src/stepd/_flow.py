@@ -298,9 +298,7 @@ class Flow(Operations):
     The function is replayed, so it must not read a clock, draw random numbers or do I/O itself.
     """
 
-    def __init__(self, replay: Replay, function: "Workflow[Any, Any]") -> None:
-        super().__init__(replay)
-        self._function = function
+    _function: "Workflow[Any, Any]"
 
     @property
     def job(self) -> str:

@@ -83,7 +83,8 @@ class Workflow(Step[Any, Any], Generic[_P, _R]):
                 args = replay.memo.keep_defaults(
                     "defaults", args, given, self._load_arguments, self._defaults,
                     replay.warner(f"the arguments of {self._type}"))
-            replay.loop.flow = Flow(replay, self)
-            return self._function(replay.loop.flow, **args)
+            replay.loop.flow = flow = Flow(replay)
+            flow._function = self
+            return self._function(flow, **args)
 
         return Replay(call, main)
