@@ -7,6 +7,7 @@
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/definition/function_job.hpp"
+#include "host/definition/type_settings.hpp"
 #include "host/model/cause_digest.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/http_connection.hpp"
@@ -63,6 +64,7 @@ Judged judge(engine::ParsedJob parsed, const Rules& rules) {
   parsed.definition.tenant = rules.tenant;
   parsed.definition.submitter = rules.scope.caller.actor;
   parsed.definition.trace = rules.scope.trace;
+  engine::add_type_settings(parsed, *rules.catalogue);
   engine::Validated validated =
       engine::validate_submitted(std::move(parsed.definition), *rules.catalogue, settings.defaults,
                                  settings.limits, rules.sender);

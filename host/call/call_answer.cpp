@@ -9,6 +9,7 @@
 #include "host/call/call_limits.hpp"
 #include "host/call/json_object.hpp"
 #include "host/call/message_functions.hpp"
+#include "host/model/submit_child.hpp"
 #include "host/text/json_check.hpp"
 #include "host/text/utf8.hpp"
 
@@ -164,6 +165,19 @@ stepd_status CallAnswer::add(engine::Spawn spawn) {
   return STEPD_OK;
 }
 
+bool CallAnswer::has_room_for_submit(std::size_t bytes) const {
+  return submits_.size() < submits_max && submitted_bytes_ + bytes < published_bytes_max;
+}
+
+stepd_status CallAnswer::add_submit(std::shared_ptr<const engine::JobDefinition> child,
+                                    std::size_t bytes) {
+  if (!has_room_for_submit(bytes)) return STEPD_TOO_BIG;
+  submitted_bytes_ += bytes + 1;  // A worker sends them as one list.
+  submits_.push_back(
+      {.key = engine::submit_key(phase_, submits_.size() + 1), .definition = std::move(child)});
+  return STEPD_OK;
+}
+
 stepd_status CallAnswer::set_checkpoint(stepd_str bytes) {
   if (bytes.ptr == nullptr && bytes.len != 0) return STEPD_INVALID;
   if (bytes.len > limits_.output_bytes_max) return STEPD_TOO_BIG;
@@ -243,6 +257,7 @@ engine::Outcome CallAnswer::succeeded(std::string_view step_type) && {
     return std::move(*this).bad_answer(
         std::move(code), std::string(step_type) + " succeeded but " + output_problem_.message);
   }
+  for (engine::Spawn& submit : submits_) spawns_.push_back(std::move(submit));
   return {.kind = OutcomeKind::succeeded,
           .output = std::move(output_),
           .spawns = std::move(spawns_),

@@ -36,6 +36,10 @@ class CallAnswer final {
                                        std::shared_ptr<const engine::JobDefinition> job);
   [[nodiscard]] stepd_status add_undo(std::string key,
                                       std::shared_ptr<const engine::DerivedJob> undo);
+  /// Takes the child that submits a job of so many bytes. Only a success starts it (H8).
+  [[nodiscard]] stepd_status add_submit(std::shared_ptr<const engine::JobDefinition> child,
+                                        std::size_t bytes);
+  [[nodiscard]] bool has_room_for_submit(std::size_t bytes) const;
   [[nodiscard]] bool starts_jobs() const { return !spawns_.empty(); }
   [[nodiscard]] stepd_status set_checkpoint(stepd_str bytes);
   /// A later checkpoint has been saved at once, and the last one counts.
@@ -72,6 +76,8 @@ class CallAnswer final {
   bool no_effect_ = false;
   std::optional<engine::Wait> wait_;
   std::vector<engine::Spawn> spawns_;
+  std::vector<engine::Spawn> submits_;
+  std::size_t submitted_bytes_ = 0;
   std::optional<std::string> checkpoint_;
   std::vector<engine::Publish> messages_;
   std::size_t published_bytes_ = 0;  // of their bodies

@@ -100,6 +100,9 @@ void CallContext::fill_facts() {
   facts_.job_id = lend(job_id_);
   if (request.outermost != engine::JobId{}) outermost_job_id_ = engine::to_text(request.outermost);
   facts_.outermost_job_id = lend(outermost_job_id_);
+  if (request.first_job != engine::JobId{}) first_job_id_ = engine::to_text(request.first_job);
+  const std::string& submitted = outermost_job_id_.empty() ? job_id_ : outermost_job_id_;
+  facts_.first_job_id = lend(first_job_id_.empty() ? submitted : first_job_id_);
   facts_.job_name = lend(request.job_name);
   facts_.step_id = lend(request.step);
   facts_.step_type = lend(request.type);

@@ -75,6 +75,7 @@ class CallContext final {
   std::vector<std::string> events_;  // by ended wait; empty: its time was up
   std::string job_id_;
   std::string outermost_job_id_;
+  std::string first_job_id_;  // It is empty unless the job has been resumed.
   std::string idempotency_key_;
   std::string execute_key_;  // empty: it is the same
   std::string traceparent_;

@@ -8,6 +8,7 @@
 #include "host/call/message_functions.hpp"
 #include "host/call/stream_chunk.hpp"
 #include "host/text/json_check.hpp"
+#include "host/text/json_cursor.hpp"
 #include "host/text/utf8.hpp"
 
 namespace stepd::plugin {
@@ -33,6 +34,12 @@ bool is_lacking(stepd_context* context, const char* feature) {
   if (visit.call() == nullptr || visit.call()->request.worker_labels.empty()) return false;
   visit.call()->missing_feature = feature;
   return true;
+}
+
+bool lacks_memos(stepd_context* context) {
+  const Visit visit(context);
+  return visit.call() != nullptr && visit.call()->request.lacks_memos &&
+         is_lacking(context, "memos with a stepd before release 1.4");
 }
 
 /// The worker protocol carries a checkpoint as a JSON value.
@@ -102,6 +109,16 @@ stepd_status scratch(stepd_context* context, stepd_str* path) {
   });
 }
 
+stepd_status files(stepd_context* context, stepd_str* path) {
+  if (path == nullptr) return STEPD_INVALID;
+  return in_call(context, [path](CallContext& call) {
+    JobFolder folder = call.ports.ask(TellFiles{});
+    const bool exists = folder.trouble.empty();
+    *path = call.lend_text(std::move(exists ? folder.path : folder.trouble));
+    return exists ? STEPD_OK : STEPD_INVALID;
+  });
+}
+
 // Kept on disk.
 
 stepd_status checkpoint_load(stepd_context* context, std::int32_t phase, stepd_str* bytes) {
@@ -121,13 +138,13 @@ stepd_status checkpoint_save(stepd_context* context, stepd_str bytes) {
 
 stepd_status memo_load(stepd_context* context, std::int32_t phase, stepd_str key,
                        stepd_str* bytes) {
-  if (is_lacking(context, "memos")) return STEPD_UNAVAILABLE;
+  if (lacks_memos(context)) return STEPD_UNAVAILABLE;
   return in_call(context,
                  [=](CallContext& call) { return call.records.load_memo(phase, key, bytes); });
 }
 
 stepd_status memo_save(stepd_context* context, stepd_str key, stepd_str bytes) {
-  if (is_lacking(context, "memos")) return STEPD_UNAVAILABLE;
+  if (lacks_memos(context)) return STEPD_UNAVAILABLE;
   return in_step_call(context,
                       [=](CallContext& call) { return call.records.save_memo(key, bytes); });
 }
@@ -259,6 +276,30 @@ stepd_status spawn(stepd_context* context, stepd_str child_key, stepd_str job_js
     const std::lock_guard lock(call.answer_mutex);
     using Job = std::shared_ptr<const engine::JobDefinition>;
     return call.answer.add_child(std::move(key), std::get<Job>(std::move(checked)));
+  });
+}
+
+stepd_status submit(stepd_context* context, stepd_str job_json, stepd_str* refusal) {
+  if (refusal == nullptr || !is_sound(job_json)) return STEPD_INVALID;
+  return in_call(context, [=](CallContext& call) -> stepd_status {
+    const auto refuse = [&](std::string why) {
+      *refusal = call.lend_text(std::move(why));
+      return STEPD_INVALID;
+    };
+    const engine::CallRequest& request = call.request;
+    if (request.phase == engine::Phase::probe || request.handles_letters || request.is_function)
+      return refuse("only a step or its compensation can submit jobs");
+    if (const std::scoped_lock lock(call.answer_mutex);
+        !call.answer.has_room_for_submit(job_json.len)) {
+      return STEPD_TOO_BIG;
+    }
+    if (!is_json_object(view(job_json), call.limits.json_depth_max))
+      return refuse("a job is a JSON object in UTF-8, nested no deeper than json_depth_max");
+    CheckedJob child =
+        call.ports.ask(CheckJob{.json = text::without_blanks(view(job_json)), .is_submit = true});
+    if (auto* why = std::get_if<std::string>(&child)) return refuse(std::move(*why));
+    const std::scoped_lock lock(call.answer_mutex);
+    return call.answer.add_submit(std::get<0>(std::move(child)), job_json.len);
   });
 }
 
@@ -497,6 +538,8 @@ constexpr stepd_host_calls make_host_calls() {
   calls.set_workflow_answer = set_workflow_answer;
   calls.stream = stream;
   calls.scratch = scratch;
+  calls.files = files;
+  calls.submit = submit;
   return calls;
 }
 

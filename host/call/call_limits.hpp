@@ -13,6 +13,7 @@ namespace stepd::plugin::call_limits {
 inline constexpr std::size_t code_bytes_max = 200;            // of an error
 inline constexpr std::size_t message_bytes_max = 16U << 10U;  // likewise
 inline constexpr std::size_t spawns_max = 1000;               // jobs that one call starts
+inline constexpr std::size_t submits_max = 10'000;  // independent jobs that one call submits
 inline constexpr std::int64_t retry_after_ms_max = std::int64_t{366} * 24 * 3600 * 1000;
 inline constexpr std::size_t record_bytes_max = 1U << 20U;  // a checkpoint or a memo
 inline constexpr std::size_t memo_key_bytes_max = 200;

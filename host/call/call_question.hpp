@@ -8,6 +8,7 @@
 #include <variant>
 #include <vector>
 
+#include "host/call/job_folder.hpp"
 #include "host/engine/engine.hpp"
 #include "host/model/definition.hpp"
 #include "host/rules/derived_job.hpp"
@@ -69,7 +70,7 @@ struct CheckJob {
   using Answer = CheckedJob;
   std::string json;
   std::string compensation{};  // If set, this job compensates the first step of that one (G1).
-  bool is_submit = false;      // The answer is to be the body that submits this job (H8).
+  bool is_submit = false;      // The answer is to be the child that submits this job (H8).
   std::string step_type{};     // If set, the job is one such step, and `json` its arguments.
 };
 /// Of the jobs that the step has started, as they are on disk.
@@ -96,8 +97,13 @@ struct TellUndo {
   std::string key;
 };
 
+/// The job's folder is created if it is missing.
+struct TellFiles {
+  using Answer = JobFolder;
+};
+
 using CallQuestion = std::variant<SaveRecord, TellRecords, SendEvent, CheckJob, TellChild,
-                                  TellSettled, CheckUndo, TellUndo>;
+                                  TellSettled, CheckUndo, TellUndo, TellFiles>;
 
 template <class Question>
 using AnswerTo = typename Question::Answer;
@@ -114,6 +120,9 @@ struct EmptyHost {
   AnswerTo<TellSettled> operator()(const TellSettled&) const { return {}; }
   CheckedUndo operator()(const CheckUndo&) const { return NothingToUndo{}; }
   AnswerTo<TellUndo> operator()(const TellUndo&) const { return {}; }
+  JobFolder operator()(const TellFiles&) const {
+    return {.trouble = "a job has no files here; in a job test, give an output for this step"};
+  }
 };
 
 /// Answers by the one of the host's functions that takes the question, which may keep what is in

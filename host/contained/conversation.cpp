@@ -17,7 +17,8 @@ namespace stepd::contained {
 namespace {
 
 /// A name that is given once more is checked once more, and so many are enough.
-constexpr std::size_t checks_max = 4 * plugin::call_limits::spawns_max;
+constexpr std::size_t checks_max =
+    (4 * plugin::call_limits::spawns_max) + plugin::call_limits::submits_max;
 
 /// One call, as its process speaks of it.
 class Conversation final {

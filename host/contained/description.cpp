@@ -25,7 +25,7 @@ static_assert(boost::pfr::tuple_size_v<engine::Connector> == 4);  // Only the ho
 static_assert(boost::pfr::tuple_size_v<engine::Hears> == 8);
 static_assert(boost::pfr::tuple_size_v<engine::RetryOverrides> == 5);
 static_assert(boost::pfr::tuple_size_v<stepd_plugin> == 11);
-static_assert(boost::pfr::tuple_size_v<stepd_step> == 34);
+static_assert(boost::pfr::tuple_size_v<stepd_step> == 35);
 static_assert(boost::pfr::tuple_size_v<stepd_hears> == 6);
 static_assert(boost::pfr::tuple_size_v<stepd_retry_policy> == 6);
 
@@ -107,6 +107,7 @@ class Image final {
     if (connector.is_configurable) step.request_flags |= STEPD_REQUESTS_CONFIGURABLE;
     if (connector.has_barrier) step.request_flags |= STEPD_REQUESTS_BARRIER;
     step.outage_ms = in_ms(type.outage);
+    if (type.declared) step.settings_json = plugin::lend(type.declared->settings.view());
     pointers_.push_back(&step);
   }
 

@@ -55,7 +55,7 @@ concept OneOf = (std::same_as<std::remove_const_t<T>, Ts> || ...);
 
 template <class A, OneOf<Limits, CallId, StoreName, EarlierOutput, CallRequest, Outcome, StepBlob,
                          ChildOutcome, StepType, Connector, Hears, Publish, TimeoutWish,
-                         BarredWorkers, WorkerKey>
+                         BarredWorkers, WorkerKey, Declarations>
                        T>
 void fields(A& archive, T& value) {
   contained::each_field(archive, value);
@@ -68,8 +68,8 @@ inline void fields(Reader& reader, Epoch& epoch) {
   epoch.value = bits.count();
 }
 
-/// Another process has no use for this host's clock, never runs stepd.flow, and is no worker.
-template <class A, OneOf<SteadyPoint, FlowOutcome, Declarations> T>
+/// Another process has no use for this host's clock, and never runs stepd.flow.
+template <class A, OneOf<SteadyPoint, FlowOutcome> T>
 void fields(A&, T&) {}
 
 /// What it stands for stays with the host that has checked it; so below.

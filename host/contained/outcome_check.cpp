@@ -8,6 +8,7 @@
 #include "host/call/call_limits.hpp"
 #include "host/call/json_object.hpp"
 #include "host/call/message_functions.hpp"
+#include "host/model/submit_child.hpp"
 #include "host/text/json_check.hpp"
 #include "host/text/utf8.hpp"
 
@@ -78,10 +79,14 @@ void require_possible(const engine::Wait& wait, const engine::Limits& limits) {
 
 void require_possible(const std::vector<engine::Spawn>& spawns, Phase phase,
                       const engine::Limits& limits) {
-  require(spawns.size() <= limit::spawns_max, "too many jobs to start");
+  std::size_t submits = 0;
   require(spawns.empty() || phase != Phase::probe, "a probe that starts jobs");
   std::set<std::string_view> keys;
   for (const engine::Spawn& spawn : spawns) {
+    if (spawn.definition && engine::submits_for_call(*spawn.definition)) {
+      require(spawn.key == engine::submit_key(phase, ++submits), "a submit out of order");
+      continue;
+    }
     const bool undoes = engine::is_name_of_undo(spawn.key);
     require(undoes == (phase == Phase::compensate) && undoes == (spawn.undo != nullptr) &&
                 undoes == (spawn.definition == nullptr),
@@ -90,6 +95,8 @@ void require_possible(const std::vector<engine::Spawn>& spawns, Phase phase,
     require(undoes || is_name(spawn.key, limits), "a job to start that has no key");
     require(keys.insert(spawn.key).second, "two jobs to start with one key");
   }
+  require(keys.size() <= limit::spawns_max && submits <= limit::submits_max,
+          "too many jobs to start");
 }
 
 void require_possible(const std::vector<engine::Publish>& messages, const engine::Limits& limits) {
@@ -158,6 +165,12 @@ void require_possible(const plugin::SendEvent& wish, const engine::Limits& limit
   require(is_name(wish.key, limits), "an event of no key");
   require(wish.data.empty() || is_json(wish.data.view(), limits),
           "an event with data that are none");
+}
+
+/// The host judges any other job itself.
+void require_possible(const plugin::CheckJob& wish, const engine::Limits& limits) {
+  require(!wish.is_submit || plugin::is_json_object(wish.json, limits.json_depth_max),
+          "a job to submit that is no object");
 }
 
 /// What asks about jobs by whatever name there is or is not: the host looks, or judges it itself.

@@ -7,10 +7,10 @@ stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_grpc stepd_workshop stepd_contai
 file(GLOB tables CONFIGURE_DEPENDS tables/*.cpp)
 target_sources(stepd_daemon PRIVATE
   worker/program_watcher.cpp worker/refused_files.cpp worker/served_plugins.cpp
-  worker/init_process.cpp worker/worker_command.cpp
+  worker/init_process.cpp worker/worker_command.cpp worker/health_checks.cpp
   deploy/file_changes.cpp deploy/plugin_changes.cpp
   egress/cluster_listeners.cpp egress/egress_config.cpp egress/token_free_listeners.cpp
-  files/file_plugins.cpp files/job_folders.cpp files/shared_folder.cpp
+  files/file_plugins.cpp files/files_groups.cpp files/job_folders.cpp files/shared_folder.cpp
   functions/function_registry.cpp functions/hello_gate.cpp sources/source_router.cpp
   downgrade/downgrade.cpp downgrade/newer_records.cpp
   downgrade/newer_steps.cpp downgrade/stripped_definitions.cpp

@@ -13,6 +13,7 @@
 
 #include "host/daemon/config_variables.hpp"
 #include "host/daemon/egress/egress_config.hpp"
+#include "host/daemon/files/files_groups.hpp"
 #include "host/daemon/tables/broker_config.hpp"
 #include "host/daemon/tables/connection_config.hpp"
 #include "host/daemon/tables/database_config.hpp"
@@ -132,6 +133,7 @@ void read_places(TomlReader& at, Config& config, const fs::path& base) {
       at.note("files", "names " + config.files.string() + ", which is not a folder: create it");
     }
   }
+  read_files_groups(at, config);
   if (const auto addresses = at.texts("listen")) config.listen = *addresses;
   if (const auto file = at.text("token_file")) config.token_file = from_here(*file);
   if (const auto file = at.text("plugins_lock")) config.trust.lock = from_here(*file);
@@ -296,6 +298,7 @@ std::string places(const Config& config) {
   std::string text = "state_dir = " + in_quotes(config.state_dir.string()) + "\n";
   text += "plugins = " + text_list(folders) + "\n";
   if (!config.files.empty()) text += "files = " + in_quotes(config.files.string()) + "\n";
+  text += files_groups_line(config);
   text += "listen = " + text_list(config.listen) + "\n";
   if (!config.token_file.empty()) {
     text += "token_file = " + in_quotes(config.token_file.string()) + "\n";

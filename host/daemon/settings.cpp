@@ -117,6 +117,7 @@ runtime::HostSettings host_settings(const Config& config,
     settings.engine.place_token =
         static_cast<std::uint32_t>(std::hash<std::string>{}(cluster::place_of(config.state_dir)));
   }
+  settings.files = config.files;
   settings.engine.quotas = config.quotas;
   settings.engine.limits = config.limits;
   settings.engine.defaults = config.retry;

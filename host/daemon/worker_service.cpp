@@ -33,6 +33,8 @@ workers::Settings WorkerService::settings_of(const Config& config) {
                              .stop_grace = config.stop_grace,
                              .limits = config.limits,
                              .budgets = config.budgets,
+                             .files = config.files,
+                             .files_groups = config.files_groups,
                              .host_state = [this] { return host_state(); },
                              .on_pools = [this](auto types) { offer_pools(std::move(types)); }};
   if (member_ == nullptr) return settings;

@@ -5,6 +5,7 @@
 
 #include "host/definition/document.hpp"
 #include "host/definition/reference.hpp"
+#include "host/definition/type_settings.hpp"
 #include "host/text/json_value.hpp"
 
 namespace stepd::engine {
@@ -46,7 +47,8 @@ text::JsonText literal_arguments(const JobDefinition& job, const Limits& limits)
 
 void add_queue_arguments(JobDefinition& job, const Catalogue& catalogue, const Limits& limits) {
   if (!job.admission || job.admission->queue.empty()) return;
-  if (is_task(job) || is_made_from_function(job, catalogue)) {
+  if (is_task(job) || is_made_from_function(job, catalogue) ||
+      (job.args.empty() && type_with_settings(job, catalogue) != nullptr)) {
     job.args = literal_arguments(job, limits);
   }
 }

@@ -96,6 +96,7 @@ bool JobReader::take_of_job(std::string_view name, const Sent& sent) {
     job.steps = steps(sent);
   } else if (name == "priority") {
     job.priority = priority(sent);
+    parsed_.states_priority = true;
   } else if (name == "pin") {
     job.pin = pin(sent);
   } else if (name == "runs_on") {

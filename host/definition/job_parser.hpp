@@ -38,7 +38,8 @@ struct ParsedJob {
   JobDefinition definition{};
   bool rerun_unsuccessful = false;  // "on_settled": "rerun_unsuccessful" (J3)
   bool is_keyed_for_good = false;   // The job states "idempotency": "key" (A14).
-  std::string canonical{};          // what a content hash is made of; empty when there is no key
+  bool states_priority = false;
+  std::string canonical{};  // what a content hash is made of; empty when there is no key
   std::vector<text::Problem> problems{};  // any: the rest is not to be used
   std::vector<WorkflowName> workflows{};  // those it names as written, also through sub-workflows
   std::vector<text::Problem> warnings{};  // They concern fields that `definition` does not keep.
@@ -47,6 +48,9 @@ struct ParsedJob {
 /// Workflows that the job names are copied into it (V3, V4).
 [[nodiscard]] ParsedJob parse_job(std::string_view text, const Limits& limits,
                                   const WorkflowLookup& lookup = {});
+
+/// Of two tags with one name, that in `more` counts.
+[[nodiscard]] text::JsonText merged_tags(const text::JsonText& tags, const text::JsonText& more);
 
 /// Reads a `kind: workflow` document. The definition has no arguments yet, so `validate` does not
 /// check references to them. Its version is the stated one, or 0.

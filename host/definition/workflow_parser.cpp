@@ -21,7 +21,8 @@ constexpr std::array<std::string_view, 16> workflow_members{
     "steps",   "output",  "deadline",        "priority",    "pin",         "queue",
     "finally", "runs_on", "expected_errors", "defaults"};
 
-/// Of two tags with one name, that in `more` counts.
+}  // namespace
+
 text::JsonText merged_tags(const text::JsonText& tags, const text::JsonText& more) {
   if (tags.empty() || more.empty()) return tags.empty() ? more : tags;
   std::string merged = more.text();
@@ -36,8 +37,6 @@ text::JsonText merged_tags(const text::JsonText& tags, const text::JsonText& mor
   }
   return text::JsonText(merged + '}');
 }
-
-}  // namespace
 
 std::optional<WorkflowName> parse_workflow_name(std::string_view text) {
   const std::size_t at = text.find('@');

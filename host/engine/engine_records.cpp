@@ -62,7 +62,6 @@ void complete_for_worker(CallRequest& call, const JobState& job, const EngineSet
   call.has_compensation = static_cast<bool>(job.definition->steps[call.step_index].compensation);
   const auto& enclosure = job.definition->enclosure;
   call.precedes_cleanup = finally_of(*job.definition) || (enclosure && enclosure->precedes_finally);
-  call.first_job = job.definition->first_id;
   call.is_last_attempt = call.attempts_max != 0 && call.attempt >= call.attempts_max &&
                          !is_retried_past_limit(job, call.step_index);
 }

@@ -94,9 +94,10 @@ struct CallRequest {
   std::uint32_t depth = 0;    // So many steps with bodies are above a function's job.
   text::JsonText turn{};      // The host adds what the function is given, just before it runs (H2).
   JobId outermost{};  // The job is a body in the tree of this job. Zero: it is no body (F7).
-  Duration lease_extension{};  // The host's own request may outlast its lease by so long (N4).
-  JobId first_job{};           // Only a worker is told this and the next. See `first_id`.
-  bool is_last_attempt = false;
+  Duration lease_extension{};    // The host's own request may outlast its lease by so long (N4).
+  JobId first_job{};             // See `first_id`.
+  bool is_last_attempt = false;  // Only a worker is told this.
+  bool lacks_memos = false;      // `stepd worker` has the call from a daemon before release 1.4.
   // Only `stepd worker` sets this JSON list of its labels. Such a call has no store (U14).
   text::JsonText worker_labels{};
   Rare<BarredWorkers> barred{};

@@ -80,11 +80,12 @@ struct PoolWorkers {
   friend bool operator==(const PoolWorkers&, const PoolWorkers&) = default;
 };
 
-/// A worker's step type brings these definitions along, under its own name (U19).
+/// A step type brings these definitions along, under its own name (U19).
 struct Declarations {
   text::JsonText limit{};  // This and the next are whole documents, or empty.
   text::JsonText queue{};
   std::vector<std::string> queue_tenants{};
+  text::JsonText settings{};  // This is a plugin's `settings_json`, which other hosts are told too.
   friend bool operator==(const Declarations&, const Declarations&) = default;
 };
 
@@ -114,7 +115,7 @@ struct StepType {
   PoolState pool = PoolState::none;
   PoolWorkers workers{};
   bool is_function = false;              // It is a workflow function (H1).
-  std::optional<Connector> connector{};  // Other hosts are not told of this and the next.
+  std::optional<Connector> connector{};  // Other hosts are not told of this.
   Rare<Declarations> declared{};
   Duration outage{};  // A call outlasts at most so long an outage (N4, U15). Zero: none is stated.
   Defaults defaults = Defaults::unstated;

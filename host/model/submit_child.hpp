@@ -9,6 +9,7 @@
 #include "host/model/call_request.hpp"
 #include "host/model/definition.hpp"
 #include "host/model/flow.hpp"
+#include "host/model/names.hpp"
 
 /// A child of one step submits the job of `flow.submit` or `call.submit` (H8).
 namespace stepd::engine {
@@ -23,6 +24,11 @@ namespace stepd::engine {
                          .args = text::JsonText(std::string(job)),
                          .snapshot = StepTypeSnapshot{.retry = {.max = std::chrono::seconds(10)}}});
   return std::make_shared<const JobDefinition>(std::move(child));
+}
+
+/// Names the child for the call's job of this number, counted from 1.
+[[nodiscard]] inline std::string submit_key(Phase phase, std::size_t number) {
+  return std::string(name_of(phase)) + "/submit/" + std::to_string(number);
 }
 
 /// Unlike a function's operation, the child of `call.submit` is no body.

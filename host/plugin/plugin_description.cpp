@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "host/definition/message_check.hpp"
+#include "host/definition/type_settings.hpp"
 #include "host/text/json_pointer.hpp"
 #include "host/text/schema.hpp"
 #include "host/text/utf8.hpp"
@@ -287,6 +288,17 @@ engine::Defaults defaults_of(const stepd_step& step, const std::string& name) {
               ", which this stepd does not know: use " + std::string(engine::known_defaults));
 }
 
+void take_settings(const stepd_step& step, const std::string& name, engine::StepType& type) try {
+  if (!STEPD_HAS(&step, settings_json) || step.settings_json.len == 0) return;
+  boost::system::error_code error;
+  const auto settings = boost::json::parse(
+      text_of(step.settings_json, name + "'s settings_json", prose_bytes_max), error);
+  if (error) throw Unfit(name + "'s settings_json is not JSON: " + error.message());
+  engine::declare_settings(type, settings);
+} catch (const engine::BadSetting& error) {
+  throw Unfit(error.what());
+}
+
 StepModule step_of(const stepd_step* step, std::size_t index) {
   const std::string place = "its step number " + std::to_string(index + 1);
   if (step == nullptr) throw Unfit(place + " is NULL");
@@ -321,6 +333,7 @@ StepModule step_of(const stepd_step* step, std::size_t index) {
   type.connector = connector_of(*step, name);
   if (STEPD_HAS(step, outage_ms)) type.outage = span_of(step->outage_ms, name + "'s outage_ms");
   type.defaults = defaults_of(*step, name);
+  take_settings(*step, name, type);
   take_messages(*step, name, module);
   type.is_function = STEPD_HAS(step, is_workflow) && step->is_workflow != 0;
   if (type.is_function && (type.kind != engine::StepKind::plain || type.offers_probe ||

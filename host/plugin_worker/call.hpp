@@ -36,7 +36,9 @@ struct Call {
   std::string ticket{};
   Clock::time_point arrived_at = Clock::now();
   engine::CallRequest request{};
-  std::vector<engine::StepBlob> checkpoints{};
+  std::vector<engine::StepBlob> records{};   // These are its checkpoints and memos.
+  std::string files{};                       // The daemon has the job's folder there.
+  std::optional<std::int64_t> files_user{};  // It is absent if the folder is open to a group.
   std::shared_ptr<const plugin::StepModule> step{};
   std::stop_source stop{};
 

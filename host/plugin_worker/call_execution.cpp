@@ -1,11 +1,14 @@
 #include "host/plugin_worker/call_execution.hpp"
 
+#include <unistd.h>
+
 #include <boost/json.hpp>
 #include <set>
 #include <stdexcept>
 #include <utility>
 
 #include "host/flow/functions/recorded_arguments.hpp"
+#include "host/model/submit_child.hpp"
 #include "host/plugin_worker/session.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/runtime/clock.hpp"
@@ -13,6 +16,7 @@
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
 #include "host/text/schema.hpp"
+#include "host/workers/memo_json.hpp"
 
 namespace stepd::plugin_worker {
 namespace {
@@ -22,14 +26,30 @@ using workers::MessageWriter;
 class SessionPorts final : public plugin::CallPorts {
  public:
   SessionPorts(Session& session, Call& call) : session_(session), call_(call) {}
+  ~SessionPorts() override {
+    if (!files_.empty() && !call_.files_user) plugin::share_contents(files_);
+  }
+  SessionPorts(const SessionPorts&) = delete;
+  SessionPorts& operator=(const SessionPorts&) = delete;
 
-  /// The plugin's process asks only for checkpoints, and refuses all else itself (U14).
+  /// The plugin's process itself refuses what a worker cannot do (U14).
   plugin::HostAnswer answer(plugin::CallQuestion question) override {
-    if (std::holds_alternative<plugin::TellRecords>(question)) return call_.checkpoints;
+    if (std::holds_alternative<plugin::TellRecords>(question)) return call_.records;
+    if (std::holds_alternative<plugin::TellFiles>(question)) return files();
+    if (const auto* job = std::get_if<plugin::CheckJob>(&question);
+        job != nullptr && job->is_submit)
+      return plugin::CheckedJob(engine::submit_child(call_.request, job->json));
     const auto* record = std::get_if<plugin::SaveRecord>(&question);
     if (record == nullptr) return plugin::answered_by(plugin::EmptyHost{}, question);
-    const std::string reply =
-        session_.ask(call_, MessageWriter("ask").json("checkpoint", record->bytes));
+    MessageWriter ask("ask");
+    if (record->kind == engine::StepBlob::Kind::memo) {
+      ask.json("memo",
+               workers::json_of_memo(
+                   {.phase = call_.request.phase, .key = record->key, .bytes = record->bytes}));
+    } else {
+      ask.json("checkpoint", record->bytes);
+    }
+    const std::string reply = session_.ask(call_, std::move(ask));
     return workers::Message(reply).flag("saved") ? engine::BlobStatus::stored
                                                  : engine::BlobStatus::fenced;
   }
@@ -51,8 +71,25 @@ class SessionPorts final : public plugin::CallPorts {
   engine::Now now() override { return runtime::SystemClock().now(); }
 
  private:
+  /// The worker's own `files` says where it has mounted the daemon's folder.
+  [[nodiscard]] plugin::JobFolder files() {
+    if (call_.files_user && *call_.files_user != ::geteuid()) {
+      return {.trouble =
+                  "the worker does not run as stepd's user, so stepd could not delete its "
+                  "files: name its group for the tenant " +
+                  call_.request.tenant + " in files_groups, in stepd's configuration"};
+    }
+    std::filesystem::path folder = call_.files;
+    if (const auto& own = session_.settings().files; !own.empty() && !folder.empty())
+      folder = own / folder.lexically_relative(folder.parent_path().parent_path().parent_path());
+    plugin::JobFolder created = plugin::create_job_folder(folder);
+    files_ = created.path;
+    return created;
+  }
+
   Session& session_;
   Call& call_;
+  std::string files_;  // It is empty until the call has asked for it.
 };
 
 /// Returns the function's history, or the recorded arguments of the listed operations.

@@ -242,10 +242,20 @@ void HostSession::take_welcome(const Message& welcome) {
   const auto states_defaults = [](const auto& entry) {
     return entry.second->type.defaults != engine::Defaults::unstated;
   };
-  if (std::ranges::any_of(shared_.offer.steps, states_defaults) &&
-      welcome.json_unless_null("features").find(R"("defaults")") == std::string_view::npos) {
+  const auto has_settings = [](const auto& entry) { return bool(entry.second->type.declared); };
+  const auto knows = [&welcome](std::string_view feature) {
+    return welcome.json_unless_null("features").find(text::in_quotes(feature)) !=
+           std::string_view::npos;
+  };
+  if (std::ranges::any_of(shared_.offer.steps, states_defaults) && !knows("defaults")) {
     return give_up("the server does not know the plugin's defaults; upgrade it to stepd 1.4");
   }
+  if (std::ranges::any_of(shared_.offer.steps, has_settings) && !knows("settings")) {
+    return give_up(
+        "the server does not know the settings of the plugin's steps, such as a queue; upgrade it "
+        "to stepd 1.4");
+  }
+  has_memos_ = knows("memos");
   has_call_leases_ = welcome.flag("call_leases");
   if (welcome.flag("resumed")) {
     outbox_.acknowledge(welcome.required("received"));
@@ -283,6 +293,7 @@ void HostSession::take_error(const Message& error) {
 void HostSession::take_call(const Message& message) {
   const SharedCall call = read_call(message, shared_.offer.steps);
   call->request.worker_labels = shared_.labels;
+  call->request.lacks_memos = !has_memos_;
   last_call_ = call->number;
   if (shared_.is_leaving || is_draining_ || !has_lease())
     return end_call(*call, {.kind = engine::OutcomeKind::not_started});

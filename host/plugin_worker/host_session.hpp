@@ -1,6 +1,7 @@
 #pragma once
 
 #include <condition_variable>
+#include <filesystem>
 #include <functional>
 #include <mutex>
 #include <optional>
@@ -20,6 +21,7 @@ namespace stepd::plugin_worker {
 struct Settings {
   std::string name{};
   std::vector<std::string> labels{};
+  std::filesystem::path files{};  // If it is empty, the folder is where the daemon has it.
   runtime::CallSecrets& secrets;  // These are the secrets of the worker's own configuration.
   cluster::Log log{};
   std::function<void(const runtime::CallLogLine&)> log_output{};
@@ -64,6 +66,7 @@ struct SharedState {
   std::string refusals = "[]";  // This is the field `files` of the message `refusals`.
   std::map<const Call*, Clock::time_point> dropped{};  // Each of these must have ended by its time.
   std::map<std::uint64_t, Ask> asks{};
+  std::set<std::string> unsupported{};  // The log has named these calls that it cannot serve.
   /// It ends the worker, and with it all calls, if the worker is stopped and cannot end one in
   /// time.
   plugin::KillTimer kill_timer{};
@@ -124,6 +127,9 @@ class HostSession {
   [[nodiscard]] Clock::time_point exit_at(const Call& call) const;
   [[nodiscard]] bool is_open() const { return !id_.empty(); }
   [[nodiscard]] bool is_connected() const { return link_ != Link::down; }
+  [[nodiscard]] bool takes_calls() const {
+    return link_ == Link::up && !is_draining_ && has_lease();
+  }
   [[nodiscard]] bool is_draining() const { return is_draining_; }
 
  private:
@@ -149,7 +155,8 @@ class HostSession {
   Link link_ = Link::down;
   bool is_draining_ = false;
   bool has_call_leases_ = false;  // stepd then decides when the session is over.
-  std::string id_;                // It is empty between two sessions of the protocol.
+  bool has_memos_ = false;
+  std::string id_;  // It is empty between two sessions of the protocol.
   Clock::duration lease_ = engine::worker_lease;
   Clock::time_point renewed_at_{};
   Clock::time_point greeted_at_{};

@@ -7,7 +7,9 @@
 #include "host/model/names.hpp"
 #include "host/model/worker_pool.hpp"
 #include "host/runtime/clock.hpp"
+#include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
+#include "host/workers/memo_json.hpp"
 
 namespace stepd::plugin_worker {
 namespace {
@@ -44,6 +46,7 @@ boost::json::object describe(const engine::StepType& type) {
                              {"timeout_ms", whole_ms(type.timeout)},
                              {"compensate_timeout_ms", whole_ms(type.compensate_timeout)}};
   if (type.defaults != engine::Defaults::unstated) fields["defaults"] = name_of(type.defaults);
+  if (type.declared) fields["settings"] = text::value_of(type.declared->settings.view());
   if (type.heartbeat.count() != 0) fields["heartbeat_ms"] = whole_ms(type.heartbeat);
   if (type.outage.count() != 0) fields["outage_ms"] = whole_ms(type.outage);
   if (!type.args_schema.empty()) fields["args_schema"] = type.args_schema.value();
@@ -72,6 +75,7 @@ engine::CallRequest read_request(const workers::Message& message) {
   engine::CallRequest request;
   request.id = {job("job"), message.required("job_call")};
   request.outermost = job("outermost_job");
+  request.first_job = job("first_job");
   request.epoch.value = message.integer("fencing_token").value_or(0);
   request.tenant = message.string("tenant");
   request.job_name = message.string("job_name");
@@ -129,6 +133,14 @@ std::string published_list(const std::vector<engine::Publish>& messages) {
   return list.empty() ? list : list + ']';
 }
 
+/// A worker's call has no other children than those that submit its jobs.
+std::string submitted_list(const std::vector<engine::Spawn>& children) {
+  std::string list;
+  for (const engine::Spawn& each : children)
+    list.append(list.empty() ? "[" : ",") += each.definition->steps.front().args.view();
+  return list.empty() ? list : list + ']';
+}
+
 std::string_view outcome_word(const Call& call, const engine::Outcome& outcome) {
   const OutcomeKind kind = outcome.kind;
   const bool has_only_stopped = kind == OutcomeKind::cancelled || kind == OutcomeKind::retry ||
@@ -175,11 +187,15 @@ SharedCall read_call(const workers::Message& message, const Steps& steps) {
   call->request.module = call->step->type.module;
   const auto add_checkpoint = [&](std::string_view name, Phase phase) {
     const std::string_view json = message.json(name);
-    if (!json.empty()) call->checkpoints.push_back({.phase = phase, .bytes = std::string(json)});
+    if (!json.empty()) call->records.push_back({.phase = phase, .bytes = std::string(json)});
   };
   add_checkpoint("checkpoint", call->request.phase);
   add_checkpoint("execute_checkpoint", Phase::execute);
-  call->request.has_blobs = !call->checkpoints.empty();
+  text::JsonCursor memos(message.json_unless_null("memos"));
+  for (memos.open(); memos.more();) call->records.push_back(workers::read_memo(memos.take()));
+  call->request.has_blobs = !call->records.empty();
+  call->files = message.string("files");
+  call->files_user = message.integer("files_user");
   return call;
 }
 
@@ -205,6 +221,7 @@ std::string result_message(const Call& call, const engine::Outcome& outcome) {
   return result.json("output", outcome.output.view())
       .json("workflow", outcome.turn.view())
       .json("messages", published_list(outcome.messages))
+      .json("jobs", submitted_list(outcome.spawns))
       .take();
 }
 

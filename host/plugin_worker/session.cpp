@@ -97,6 +97,11 @@ void Session::set_refusals(const std::string& files) {
   shared_.refusals = files;
 }
 
+bool Session::takes_calls() {
+  const std::scoped_lock lock(shared_.mutex);
+  return !shared_.is_leaving && std::ranges::any_of(shared_.sessions, &HostSession::takes_calls);
+}
+
 void Session::leave() {
   const std::scoped_lock lock(shared_.mutex);
   if (std::exchange(shared_.is_leaving, true)) return;
@@ -180,6 +185,11 @@ std::string Session::ask(const Call& call, MessageWriter question) {
 void Session::finish(Call& call, engine::Outcome outcome) {
   shared_.settings.secrets.blot(outcome.error);
   const std::scoped_lock lock(shared_.mutex);
+  const engine::Error& error = outcome.error;
+  if (outcome.kind == engine::OutcomeKind::bad_answer && error.code == "unsupported_on_worker" &&
+      shared_.unsupported.insert(call.request.type).second) {
+    shared_.report(cluster::LogLine::Level::warning, "step not served", error.message);
+  }
   if (call.session == nullptr) {
     shared_.dropped.erase(&call);
   } else {

@@ -24,6 +24,8 @@ class Session {
   };
   /// Applies the time limits. The owner calls it every few milliseconds.
   [[nodiscard]] State tick();
+  /// Returns whether stepd has welcomed it, and may send it calls.
+  [[nodiscard]] bool takes_calls();
   /// Takes no more calls, and leaves when the running ones have ended (U7).
   void leave();
   void interrupt_calls();

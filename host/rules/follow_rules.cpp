@@ -503,6 +503,7 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
   }
   request.executed_in = undone;
   if (definition.enclosure) request.outermost = definition.enclosure->outermost;
+  request.first_job = definition.first_id;
   if (const auto& own = definition.enclosure) request.is_typed = own->turn && own->turn->is_typed;
   request.key_root = key_root_of_step(definition, step);
   request.is_function = is_turn_next(state, type);

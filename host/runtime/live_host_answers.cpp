@@ -10,6 +10,7 @@
 #include "host/flow/child_undo.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
+#include "host/model/submit_child.hpp"
 #include "host/runtime/live_host.hpp"
 #include "host/runtime/postings/function_submits.hpp"
 #include "host/runtime/sent_event.hpp"
@@ -103,6 +104,7 @@ class LiveHost::Answers final {
 
   plugin::CheckedJob operator()(const plugin::CheckJob& wish) const {
     const engine::EngineSettings& rules = host_.settings_.engine;
+    if (wish.is_submit && !call_.is_function) return engine::submit_child(call_, wish.json);
     if (wish.is_submit) {
       return FunctionSubmits(host_, rules.limits, rules.defaults).body_for(call_, wish.json);
     }
@@ -194,6 +196,10 @@ class LiveHost::Answers final {
       lend_permit(reader_, host_.ask_jobs(), call_.id.job, child->job);
     }
     return undo;
+  }
+
+  plugin::JobFolder operator()(const plugin::TellFiles&) const {
+    return plugin::create_job_folder(plugin::job_folder_of(host_.settings_.files, call_));
   }
 
  private:

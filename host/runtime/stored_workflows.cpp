@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "host/definition/type_settings.hpp"
 #include "host/model/damage.hpp"
 #include "host/text/json_cursor.hpp"
 
@@ -33,6 +34,7 @@ text::JsonText workflow_of_function(const engine::StepType& function) {
   if (!function.args_schema.empty()) {
     json.append(R"(,"args_schema":)").append(function.args_schema.view());
   }
+  json += engine::job_fields_of(function);
   json.append(R"(,"steps":[{"id":)").append(text::in_quotes(last_word.empty() ? name : last_word));
   json.append(R"(,"step":)").append(text::in_quotes(name));
   return text::JsonText(json + R"(,"args":{"$ref":"/args"}}]})");

@@ -7,6 +7,7 @@
 #include "host/definition/document.hpp"
 #include "host/definition/function_job.hpp"
 #include "host/definition/reference.hpp"
+#include "host/definition/type_settings.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_pointer.hpp"
 #include "host/text/json_value.hpp"
@@ -181,6 +182,7 @@ engine::Validated job_of(const engine::DefinitionKey& key, const Schedule& sched
   parsed.definition.tenant = key.tenant;
   parsed.definition.admission.ensure().schedule =
       engine::ScheduleLink{key.name, firing.scheduled_at, schedule.overlap, firing.patient};
+  engine::add_type_settings(parsed, context.catalogue);
   engine::add_queue_arguments(parsed.definition, context.catalogue, context.limits);
   engine::Validated job = engine::validate(std::move(parsed.definition), context.catalogue,
                                            context.defaults, context.limits);

@@ -1,5 +1,7 @@
 #include "host/workers/call_messages.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
 #include <chrono>
@@ -66,7 +68,7 @@ std::vector<engine::Spawn> read_submits(std::string_view jobs, const engine::Cal
     }
     std::string key(engine::name_of(request.phase));
     if (jobs.starts_with('[')) {
-      key.append("/submit/").append(std::to_string(children.size() + 1));
+      key = engine::submit_key(request.phase, children.size() + 1);
     } else {
       const std::string name = text::unquoted(cursor.key());
       if (name.empty() || name.size() > name_bytes_max || !engine::is_printable(name)) {
@@ -254,7 +256,12 @@ std::string call_message(const engine::CallRequest& request, const Placement& pl
   if (request.letter && !request.letter->correlation.empty()) {
     call.string("correlation", request.letter->correlation);
   }
+  if (!placement.files.empty()) {
+    call.string("files", placement.files);
+    if (!placement.has_files_group) call.integer("files_user", ::geteuid());
+  }
   if (placement.is_for_plugin) {
+    if (!placement.memos.empty()) call.json("memos", '[' + std::string(placement.memos) + ']');
     add_plugin_fields(call.json("execute_checkpoint", placement.execute_checkpoint), request);
   } else if (request.checkpoint.empty()) {
     call.json("checkpoint", placement.execute_checkpoint);

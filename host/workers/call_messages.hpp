@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "host/call/call_limits.hpp"
 #include "host/model/call_request.hpp"
 #include "host/model/definition.hpp"
 #include "host/model/outcome.hpp"
@@ -16,7 +17,7 @@
 namespace stepd::workers {
 
 /// One result can submit so many jobs (H8).
-inline constexpr std::size_t submitted_jobs_max = 10'000;
+inline constexpr std::size_t submitted_jobs_max = plugin::call_limits::submits_max;
 
 /// What a session adds to a request.
 struct Placement {
@@ -26,7 +27,10 @@ struct Placement {
   std::string ticket{};  // It is empty unless the worker keeps its calls.
   std::span<const std::string> labels{};
   bool is_for_plugin = false;
-  std::string_view execute_checkpoint{};  // See PreparedCall.
+  std::string_view execute_checkpoint{};  // See PreparedCall for this and the next.
+  std::string_view memos{};
+  std::string files{};  // This is the job's folder, if one is configured.
+  bool has_files_group = false;
 };
 
 [[nodiscard]] std::string call_message(const engine::CallRequest& request,

@@ -5,6 +5,7 @@
 #include "host/model/damage.hpp"
 #include "host/text/json_check.hpp"
 #include "host/workers/call_ticket.hpp"
+#include "host/workers/memo_json.hpp"
 
 namespace stepd::workers {
 namespace {
@@ -14,8 +15,9 @@ constexpr std::size_t stored_depth_max = 1000;
 void load_checkpoints(runtime::AttemptSink& sink, PreparedCall& call) {
   plugin::HostAnswer answer = sink.answer(*call.request, plugin::TellRecords{});
   for (engine::StepBlob& blob : std::get<std::vector<engine::StepBlob>>(answer)) {
-    if (blob.kind != engine::StepBlob::Kind::checkpoint) continue;
-    if (blob.phase == call.request->phase) {
+    if (blob.kind == engine::StepBlob::Kind::memo) {
+      call.memos.append(call.memos.empty() ? "" : ",") += json_of_memo(blob);
+    } else if (blob.phase == call.request->phase) {
       call.request->checkpoint = std::move(blob.bytes);
     } else if (blob.phase == engine::Phase::execute) {
       call.execute_checkpoint = std::move(blob.bytes);

@@ -18,6 +18,7 @@ struct PreparedCall {
   std::uint64_t secrets_digest = 0;            // See CallTicket.
   // This is the checkpoint of execute, in another phase. The request has only that of its own.
   std::string execute_checkpoint{};
+  std::string memos{};  // These are the elements of a JSON list.
 };
 
 [[nodiscard]] inline bool needs_preparing(const engine::CallRequest& request) {

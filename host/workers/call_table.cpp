@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "host/call/call_limits.hpp"
+#include "host/call/job_folder.hpp"
 #include "host/call/json_object.hpp"
 #include "host/call/stream_chunk.hpp"
 #include "host/model/assertion.hpp"
@@ -16,6 +17,7 @@
 #include "host/workers/call_messages.hpp"
 #include "host/workers/call_placement.hpp"
 #include "host/workers/function_wake.hpp"
+#include "host/workers/memo_json.hpp"
 
 namespace stepd::workers {
 namespace {
@@ -43,6 +45,18 @@ bool continues_from_checkpoint(const Call& call, const engine::Outcome& outcome)
       call.stop_cause && !call.has_overrun && call.stop_cause != StopCause::shutdown;
   return !is_given_up && outcome.kind != OutcomeKind::succeeded &&
          outcome.kind != OutcomeKind::refused && outcome.kind != OutcomeKind::failed;
+}
+
+engine::BlobOffered take_next_record(Call& call) {
+  std::string next = std::exchange(call.checkpoints.next, {});
+  if (!call.checkpoints.is_memo) {
+    return {.call = call.request->id, .bytes = std::move(next), .spawns = call.checkpoints.jobs};
+  }
+  engine::StepBlob memo = read_memo(next);
+  return {.call = call.request->id,
+          .kind = memo.kind,
+          .key = std::move(memo.key),
+          .bytes = std::move(memo.bytes)};
 }
 
 /// Returns the level as CallLogLine numbers it.
@@ -79,7 +93,12 @@ void CallTable::send(PreparedCall prepared, const Pools& pools) {
                       .is_isolated = request.is_suspect && session->hello.isolated_slots != 0,
                       .labels = session->hello.labels,
                       .is_for_plugin = session->hello.runs_plugin,
-                      .execute_checkpoint = prepared.execute_checkpoint};
+                      .execute_checkpoint = prepared.execute_checkpoint,
+                      .memos = prepared.memos};
+  if (!settings_.files.empty() && !request.is_function) {
+    placement.files = plugin::job_folder_of(settings_.files, request);
+    placement.has_files_group = settings_.files_groups.contains(request.tenant);
+  }
   if (session->hello.keeps_calls) {
     placement.ticket = ticket_text({request.id, request.session_token, prepared.secrets_digest});
   }
@@ -336,8 +355,12 @@ void CallTable::take_ask(Session& session, Call* call, const Message& ask) {
   if (call != nullptr && call->turn && !call->reads_history && ask.flag("history")) {
     return read_history(*call, number, ask.json_unless_null("arguments"));
   }
-  if (call == nullptr || call->checkpoints.next_for.size() >= open_asks_max ||
-      !take_jobs(*call, ask) || !take_checkpoint(*call, ask)) {
+  const auto take = [&] {
+    const std::string_view memo = ask.json_unless_null("memo");
+    return memo.empty() ? take_jobs(*call, ask) && take_checkpoint(*call, ask)
+                        : take_memo(*call, memo);
+  };
+  if (call == nullptr || call->checkpoints.next_for.size() >= open_asks_max || !take()) {
     return answer(session, ask.required("call"), {number}, false);
   }
   call->beat_at = now_.steady;
@@ -413,7 +436,24 @@ bool CallTable::take_checkpoint(Call& call, const Message& message) const {
   }
   if (call.fault) return false;
   call.checkpoints.next = checkpoint;
+  call.checkpoints.is_memo = false;
   call.checkpoints.skips = call.checkpoints.skips || message.json("skips") == "true";
+  return true;
+}
+
+/// A plugin saves one record at a time, so its memo never has to wait behind a checkpoint.
+bool CallTable::take_memo(Call& call, std::string_view json) {
+  Checkpoints& checkpoints = call.checkpoints;
+  if (call.fault || call.turn || !checkpoints.next.empty() || !checkpoints.jobs.empty())
+    return false;
+  const engine::StepBlob memo = read_memo(json);
+  if (call.secrets.blotted(memo.key) != memo.key ||
+      call.secrets.blotted(memo.bytes) != memo.bytes) {
+    call.fault = runtime::secret_handed_back("a memo", {}).error;
+    return false;
+  }
+  checkpoints.next = json;
+  checkpoints.is_memo = true;
   return true;
 }
 
@@ -433,10 +473,7 @@ bool CallTable::take_jobs(Call& call, const Message& ask) const {
 void CallTable::save_last(Call& call) {
   Checkpoints& checkpoints = call.checkpoints;
   if (checkpoints.next.empty()) return;
-  at_.host.save_then({.call = call.request->id,
-                      .bytes = std::move(checkpoints.next),
-                      .spawns = std::move(checkpoints.jobs)},
-                     [](engine::BlobStatus) {});
+  at_.host.save_then(take_next_record(call), [](engine::BlobStatus) {});
 }
 
 void CallTable::save_next(Call& call) {
@@ -447,8 +484,7 @@ void CallTable::save_next(Call& call) {
   if (call.has_own_lease()) checkpoints.saving = checkpoints.next;
   checkpoints.is_saving_jobs = !checkpoints.jobs.empty();
   checkpoints.is_saving = at_.host.save_then(
-      {.call = id, .bytes = std::exchange(checkpoints.next, {}), .spawns = checkpoints.jobs},
-      [this, id](engine::BlobStatus status) { on_saved_(id, status); });
+      take_next_record(call), [this, id](engine::BlobStatus status) { on_saved_(id, status); });
   if (!checkpoints.is_saving) saved(id, engine::BlobStatus::fenced);
 }
 
@@ -539,7 +575,7 @@ void CallTable::finish(Call& call, engine::Outcome outcome, engine::Duration too
     const bool goes_on =
         outcome.kind == OutcomeKind::suspended ||
         (outcome.kind == OutcomeKind::succeeded && call.request->phase == engine::Phase::execute);
-    if (goes_on && !call.stopped_at && call.checkpoints.jobs.empty()) {
+    if (goes_on && !call.stopped_at && call.checkpoints.jobs.empty() && !call.checkpoints.is_memo) {
       outcome.checkpoint = std::move(call.checkpoints.next);
     } else {
       save_last(call);

@@ -28,7 +28,8 @@ struct Checkpoints {
   /// These jobs go with every checkpoint until one of those is on disk (W3).
   std::vector<engine::Spawn> jobs{};
   bool is_saving_jobs = false;
-  bool skips = false;  // A checkpoint lies beyond jobs or messages that need the call's success.
+  bool is_memo = false;  // The latest is no checkpoint, but the JSON of a memo.
+  bool skips = false;    // A checkpoint lies beyond jobs or messages that need the call's success.
 };
 
 /// A call that was sent to a worker.
@@ -130,6 +131,7 @@ class CallTable {
   void take_log(Call& call, const Message& line);
   void take_chunk(Call& call, const Message& chunk);
   bool take_checkpoint(Call& call, const Message& message) const;
+  static bool take_memo(Call& call, std::string_view json);
   bool take_jobs(Call& call, const Message& ask) const;
   void save_next(Call& call);
   void save_last(Call& call);

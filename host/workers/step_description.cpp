@@ -13,8 +13,7 @@
 #include <utility>
 
 #include "host/contained/description.hpp"
-#include "host/definition/semaphore_definition.hpp"
-#include "host/model/name_check.hpp"
+#include "host/definition/type_settings.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
 #include "host/text/schema.hpp"
@@ -24,7 +23,6 @@ namespace stepd::workers {
 namespace {
 
 constexpr std::size_t described_name_bytes_max = 200;
-constexpr std::size_t declared_tenants_max = 100;
 constexpr std::int64_t described_ms_max = std::int64_t{365} * 24 * 3600 * 1000;
 constexpr std::chrono::seconds described_timeout_default{30};
 
@@ -158,51 +156,14 @@ void add_worker_fields(engine::StepType& type, const DescribedFields& fields) {
   }
 }
 
-/// Returns the document of the queue or limit that a type declares with these fields.
-text::JsonText declared_document(engine::DefinitionKind kind, const std::string& type,
-                                 boost::json::value fields) {
-  const std::string owner = "the " + std::string(kind_name(kind)) + " of " + type_in_words(type);
-  boost::json::object* document = fields.if_object();
-  if (document == nullptr) throw InvalidType("describes " + owner + ", which is not an object");
-  (*document)["kind"] = kind_name(kind);
-  (*document)["name"] = type;
-  if (kind == engine::DefinitionKind::limit) (*document)["step"] = type;
-  if (kind == engine::DefinitionKind::queue) document->erase("tenants");
-  text::JsonText json(text::text_of(fields));
-  const auto problems = engine::parse_semaphore(kind, json.view()).problems;
-  if (problems.empty()) return json;
-  throw InvalidType("describes " + owner + ", whose " + problems.front().pointer + " " +
-                    problems.front().message);
-}
-
-std::vector<std::string> declared_tenants(const std::string& type,
-                                          const boost::json::value& queue) {
-  const boost::json::value* tenants = queue.as_object().if_contains("tenants");
-  if (tenants == nullptr) return {"default"};
-  const auto is_tenant = [](const boost::json::value& name) {
-    return name.is_string() && engine::is_word(name.get_string()) &&
-           name.get_string().size() <= described_name_bytes_max;
-  };
-  if (!tenants->is_array() || tenants->get_array().size() > declared_tenants_max ||
-      !std::ranges::all_of(tenants->get_array(), is_tenant)) {
-    throw InvalidType("describes the queue of " + type_in_words(type) +
-                      ", whose tenants is not a list of at most 100 tenants");
-  }
-  std::vector<std::string> names;
-  for (const boost::json::value& name : tenants->get_array()) names.emplace_back(name.get_string());
-  return names;
-}
-
-void add_declarations(engine::StepType& type, const DescribedFields& fields) {
-  if (const auto* limit = fields.find("limit")) {
-    type.declared.ensure().limit =
-        declared_document(engine::DefinitionKind::limit, type.name, *limit);
-  }
-  if (const auto* queue = fields.find("queue")) {
-    type.declared.ensure().queue =
-        declared_document(engine::DefinitionKind::queue, type.name, *queue);
-    type.declared->queue_tenants = declared_tenants(type.name, *queue);
-  }
+/// Only `stepd worker` sends `settings`. Other workers put a job's fields into it themselves.
+void add_declarations(engine::StepType& type, const DescribedFields& fields) try {
+  if (const auto* settings = fields.find("settings"))
+    return engine::declare_settings(type, *settings);
+  if (const auto* limit = fields.find("limit")) engine::declare_limit(type, *limit);
+  if (const auto* queue = fields.find("queue")) engine::declare_queue(type, *queue);
+} catch (const engine::BadSetting& error) {
+  throw InvalidType(error.what());
 }
 
 /// Throws InvalidType.

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstdint>
+#include <filesystem>
 #include <functional>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -34,6 +36,8 @@ struct Settings {
   engine::Duration stop_grace{};
   engine::Limits limits{};
   runtime::CallBudgets budgets{};
+  std::filesystem::path files{};  // This is the configured folder, or empty (J21).
+  std::map<std::string, std::string> files_groups{};  // The keys are tenants.
   std::string host_name{};
   std::function<HostState()> host_state{};
   /// Gets the step types of all pools whenever they change.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "host/model/submit_child.hpp"
+
 namespace stepd::workshop {
 
 void TrialRecords::save(engine::StepBlob blob) {
@@ -20,6 +22,11 @@ void TrialRecords::save(engine::StepBlob blob) {
 std::vector<engine::StepBlob> TrialRecords::all() const {
   const std::scoped_lock lock(mutex_);
   return blobs_;
+}
+
+std::string TrialRecords::files() const {
+  const std::scoped_lock lock(mutex_);
+  return files_.path();
 }
 
 class TrialPorts::Answers final : public plugin::EmptyHost {
@@ -41,7 +48,11 @@ class TrialPorts::Answers final : public plugin::EmptyHost {
     if (ports_.listener_.event) ports_.listener_.event(event);
     return plugin::SendStatus::stored;
   }
-  plugin::CheckedJob operator()(const plugin::CheckJob&) const {
+  plugin::JobFolder operator()(const plugin::TellFiles&) const {
+    return {.path = ports_.records_.files()};
+  }
+  plugin::CheckedJob operator()(const plugin::CheckJob& wish) const {
+    if (wish.is_submit) return engine::submit_child({}, wish.json);
     return "there is no daemon here that could run the jobs a step starts; submit a job of this "
            "step to a stepd";
   }

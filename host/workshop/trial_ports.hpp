@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <mutex>
+#include <stepd/testing/job_files.hpp>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -12,14 +13,17 @@
 
 namespace stepd::workshop {
 
-/// What is on record for the one step of a trial, in memory. Any thread.
+/// What is on record for the one step of a trial, in memory, and its job's files. Any thread.
 class TrialRecords final {
  public:
   void save(engine::StepBlob blob);
   [[nodiscard]] std::vector<engine::StepBlob> all() const;
+  /// The folder is temporary. Throws std::system_error.
+  [[nodiscard]] std::string files() const;
 
  private:
-  mutable std::mutex mutex_;  // guards blobs_
+  mutable std::mutex mutex_;  // guards the rest
+  testing::JobFiles files_;
   std::vector<engine::StepBlob> blobs_;
 };
 
@@ -32,7 +36,7 @@ struct Listener {
 };
 
 /// The host of one call where there is no daemon: records are kept, events reach nobody, and no job
-/// is started.
+/// is started or submitted.
 class TrialPorts final : public plugin::CallPorts {
  public:
   /// Both are borrowed and outlive it.

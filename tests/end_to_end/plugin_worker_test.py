@@ -23,8 +23,8 @@ def deploy(daemon: Daemon, worker: Worker, source: str, name: str) -> None:
 def _(daemon: Daemon) -> None:
     daemon.start()
     with Scenario(daemon) as test:
-        test.worker()
-        for command, feature in dict(memo="memos", output_of="output_of", event="events",
+        worker = test.worker()
+        for command, feature in dict(output_of="output_of", event="events",
                                      named_wait="named waits", child="child jobs",
                                      save_bytes="a checkpoint that is not JSON").items():
             job, call = test.begin("saga")
@@ -34,6 +34,8 @@ def _(daemon: Daemon) -> None:
             test.ends(job, "parked", "bad_answer")
             why = " ".join(daemon.stepctl("job", "why", job).stdout.split())
             require_in([f"check.saga uses {feature},", "move its plugin to the daemon"], why)
+        wait_for("the worker logs it", lambda: "check.saga uses output_of" in worker.output())
+        require(worker.output().count("step not served") == 1, worker.output())
 
         daemon.stepctl("job", "retry", job, "it")
         test.next_call(job, phase="execute").end()

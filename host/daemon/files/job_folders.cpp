@@ -10,6 +10,7 @@
 #include <system_error>
 
 #include "host/daemon/files/file_plugins.hpp"
+#include "host/daemon/files/files_groups.hpp"
 #include "host/daemon/files/shared_folder.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/remembered_store.hpp"
@@ -87,6 +88,7 @@ std::string delete_claimed(const fs::path& folder) {
 
 JobFolders::JobFolders(Parts parts)
     : at_(parts), file_(claimed_folders_file(at_.config.snapshot()->state_dir)) {
+  open_files_to_groups(*at_.config.snapshot());
   std::ifstream file(file_);
   for (std::string line; std::getline(file, line);) claims_.emplace(line);
 }

@@ -33,6 +33,7 @@ class JobFolders final : public http::JobFiles {
     const StoreRetention& retention;
     cluster::Member* member = nullptr;  // It is null on SQLite.
   };
+  /// Applies `files_groups`. Throws std::runtime_error.
   explicit JobFolders(Parts parts);
 
   /// Call it once the host has started.

@@ -33,7 +33,7 @@ void add_declared(FunctionRegistry::Documents& documents, const engine::StepType
 }
 
 bool is_served_here(const engine::StepType& type) {
-  return type.pool == engine::PoolState::serving && !type.elsewhere;
+  return type.pool != engine::PoolState::vacant && !type.elsewhere;
 }
 
 FunctionRegistry::Documents declared_by(const engine::Catalogue& catalogue) {
@@ -44,7 +44,7 @@ FunctionRegistry::Documents declared_by(const engine::Catalogue& catalogue) {
   return documents;
 }
 
-/// A limit goes when the newest workers no longer declare it. A queue stays, since jobs may name
+/// A limit goes when the newest build no longer declares it. A queue stays, since jobs may name
 /// it.
 FunctionRegistry::Documents documents_of(const engine::Catalogue& catalogue) {
   FunctionRegistry::Documents documents = declared_by(catalogue);

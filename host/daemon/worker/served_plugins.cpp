@@ -42,6 +42,7 @@ ServedPlugins::ServedPlugins(const Config& config, const WorkerOptions& options)
       secrets_(std::make_shared<runtime::CallSecrets>(config.secrets, nullptr)),
       settings_{.name = options.name,
                 .labels = options.labels,
+                .files = config.files,
                 .secrets = *secrets_,
                 .log = [](const cluster::LogLine& line) { log_line(line); },
                 .log_output = log_of_calls(secrets_),
@@ -185,6 +186,16 @@ void ServedPlugins::leave() {
   const std::scoped_lock lock(mutex_);
   if (!grace_ends_at_) grace_ends_at_ = plugin_worker::Clock::now() + options_.grace;
   for (Served& each : served_) each.session.leave();
+}
+
+std::string ServedPlugins::unreadiness() {
+  const std::scoped_lock lock(mutex_);
+  if (grace_ends_at_) return "the worker is leaving";
+  for (Served& each : served_) {
+    if (each.is_current && !each.session.takes_calls())
+      return "the plugin " + each.session.offer().plugin + " is not connected to stepd";
+  }
+  return std::ranges::any_of(served_, &Served::is_current) ? "" : "the worker has no step to serve";
 }
 
 std::optional<int> ServedPlugins::tick() {

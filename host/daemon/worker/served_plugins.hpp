@@ -22,6 +22,7 @@ struct WorkerOptions {
   std::string name{};
   std::vector<std::string> labels{};
   engine::Duration grace{};
+  std::string health{};  // This is HOST:PORT, or empty.
 };
 
 /// Keeps a session for each loaded build, and drains it when the build is replaced (U14). The main
@@ -38,6 +39,8 @@ class ServedPlugins {
   void start();
   /// Begins the orderly end (U7).
   void leave();
+  /// Returns why the worker takes no calls, or an empty text.
+  [[nodiscard]] std::string unreadiness();
   /// Applies the time limits. Returns an exit code once the process is to end.
   [[nodiscard]] std::optional<int> tick();
 

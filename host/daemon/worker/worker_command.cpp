@@ -20,6 +20,7 @@
 #include "host/daemon/settings.hpp"
 #include "host/daemon/tables/process_config.hpp"
 #include "host/daemon/token_file.hpp"
+#include "host/daemon/worker/health_checks.hpp"
 #include "host/daemon/worker/init_process.hpp"
 #include "host/daemon/worker/program_watcher.hpp"
 #include "host/daemon/worker/served_plugins.hpp"
@@ -74,6 +75,8 @@ void add_worker_flags(CLI::App& app, WorkerFlags& to) {
         return parse_size(size) ? "" : "use " + std::string(size_form);
       });
   app.add_option("--grace", to.grace, "Seconds that calls get to finish on SIGTERM (default: 20)");
+  app.add_option("--health", to.options.health,
+                 "HOST:PORT at which to answer GET /live and /ready");
   app.add_option("--config", to.config_file, "The configuration file (default: none)");
   app.add_option("--state-dir", to.state_dir,
                  "The folder for copies of plugins and core dumps (default: the daemon's, with "
@@ -160,6 +163,8 @@ int serve_plugins(const Config& config, const WorkerOptions& options) try {
   std::filesystem::create_directories(config.state_dir / "plugins");
   export_egress_rules(config, TokenFreeListeners(config));
   EndWatch ends;
+  std::optional<HealthChecks> health;
+  if (!options.health.empty()) health.emplace(options.health);
   ServedPlugins plugins = load_unless_ended(config, options, ends);
   plugins.start();
   notify_service_manager("READY=1");
@@ -169,6 +174,7 @@ int serve_plugins(const Config& config, const WorkerOptions& options) try {
       ends.let_signals_kill();
       plugins.leave();
     }
+    if (health) health->report(plugins.unreadiness());
     if (const auto code = plugins.tick()) {
       log::flush();
       std::_Exit(*code);

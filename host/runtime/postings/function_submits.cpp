@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "host/definition/function_job.hpp"
+#include "host/definition/type_settings.hpp"
 #include "host/model/cause_digest.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/submit_child.hpp"
@@ -93,6 +94,7 @@ FunctionSubmits::Checked FunctionSubmits::check(const std::string& tenant, std::
                                                 engine::Sender sender) const {
   engine::ParsedJob parsed = parse_with_workflows(job, limits_, host_.reader(), tenant);
   parsed.definition.tenant = tenant;
+  engine::add_type_settings(parsed, *host_.catalogue());
   engine::Validated valid{.definition = std::move(parsed.definition),
                           .problems = std::move(parsed.problems)};
   // With `on_settled`, a repeated call could start a second job that has the first one's keys.

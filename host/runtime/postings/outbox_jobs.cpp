@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "host/definition/function_job.hpp"
+#include "host/definition/type_settings.hpp"
 #include "host/definition/validate.hpp"
 #include "host/model/damage.hpp"
 #include "host/runtime/live_host.hpp"
@@ -39,6 +40,7 @@ struct OutboxCheck {
     engine::JobDefinition& job = parsed.definition;
     if (!parsed.problems.empty() || !job.key.empty() || job.transaction) return nullptr;
     job.tenant = tenant;
+    engine::add_type_settings(parsed, catalogue);
     engine::Validated valid = engine::validate_submitted(std::move(job), catalogue, rules.defaults,
                                                          rules.limits, engine::Sender::knows_code);
     if (!valid.problems.empty() || !engine::check_queues(valid.definition, queues).empty()) {

@@ -35,6 +35,10 @@ class CallFacts {
     const bool is_body = STEPD_HAS(facts_, outermost_job_id) && facts_->outermost_job_id.len != 0;
     return is_body ? text_of(facts_->outermost_job_id) : job_id();
   }
+  /// Like outermost_job_id, but the same through all resumes. It is empty before stepd 1.4.
+  [[nodiscard]] std::string_view first_job_id() const noexcept {
+    return STEPD_HAS(facts_, first_job_id) ? text_of(facts_->first_job_id) : std::string_view{};
+  }
   /// As the job's file has it; empty when it has none.
   [[nodiscard]] std::string_view job_name() const noexcept { return text_of(facts_->job_name); }
   /// Unique within the job.

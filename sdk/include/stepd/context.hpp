@@ -6,12 +6,15 @@
 #include <chrono>
 #include <cmath>
 #include <cstdint>
+#include <filesystem>
 #include <functional>
 #include <limits>
 #include <map>
+#include <memory>
 #include <optional>
 #include <stepd/call_facts.hpp>
 #include <stepd/child.hpp>
+#include <stepd/described.hpp>
 #include <stepd/event.hpp>
 #include <stepd/host_table.hpp>
 #include <stepd/json_reader.hpp>
@@ -31,6 +34,18 @@ namespace stepd {
 
 struct Letter;
 struct PublishOptions;
+
+namespace detail {
+
+class CurrentCall;
+struct StepRecord;
+using PluginSteps = std::vector<std::unique_ptr<StepRecord>>;
+
+/// Its `Type` is the step class of a step function or workflow function.
+template <auto Function, class Signature = decltype(Function)>
+struct ClassOfFunction;
+
+}  // namespace detail
 
 /// One call of one step, as its code sees it. Lives until the step returns; until then its
 /// functions may be called from any thread. A function whose work the host refuses throws what the
@@ -152,6 +167,25 @@ class Context {
     stepd_str path{};
     detail::granted(detail::ask(*call_, &stepd_host_calls::scratch, &path), "a scratch folder");
     return std::string(text_of(path));
+  }
+
+  /// Returns the job's folder `job.files`, and creates it if it is missing. Throws Retry if no
+  /// folder is configured or reachable. It needs stepd 1.4.
+  [[nodiscard]] std::filesystem::path files() const;
+
+  /// Submits an independent job, once and only if this call succeeds. `job` is a job document, such
+  /// as client::Job::json() returns. It needs stepd 1.4.
+  void submit(const boost::json::object& job);
+  /// Submits a job of a step class of this plugin. `fields` are further fields of the job:
+  /// `context.submit<Remind>({.order = 42}, {{"delay", "3d"}})`.
+  template <class S>
+  void submit(const typename S::Arguments& arguments = {}, boost::json::object fields = {}) {
+    submit_step(&detail::type_key<S>, detail::json_text_of(arguments), std::move(fields));
+  }
+  /// Submits a job of a step function or workflow function of this plugin.
+  template <auto Function, class S = typename detail::ClassOfFunction<Function>::Type>
+  void submit(const typename S::Arguments& arguments = {}, boost::json::object fields = {}) {
+    submit<S>(arguments, std::move(fields));
   }
 
   /// Not finished, and nothing is wrong: call the step again, from its beginning, when the time has
@@ -396,7 +430,11 @@ class Context {
   [[nodiscard]] stepd_context& abi() const noexcept { return *call_; }
 
  private:
+  friend class detail::CurrentCall;
   static constexpr std::int64_t without_timeout = -1;
+
+  /// It is defined in step_definition.hpp.
+  void submit_step(const char* step_class, const std::string& arguments, boost::json::object job);
 
   /// How the next wait for the key ended.
   [[nodiscard]] stepd_status ended(std::string_view key, stepd_str* event);
@@ -465,6 +503,7 @@ class Context {
 
   stepd_context* call_;
   const stepd_call* facts_;
+  const detail::PluginSteps* steps_ = nullptr;
   std::map<std::string, std::uint32_t, std::less<>> waits_;  // of this call so far, by key
 };
 
@@ -473,6 +512,24 @@ class Context {
 STEPD_INLINE Context::~Context() = default;
 
 STEPD_INLINE Context::Context(stepd_context& call) : call_(&call), facts_(call.host->call(&call)) {}
+
+STEPD_INLINE std::filesystem::path Context::files() const {
+  stepd_str text{};
+  const auto status = detail::ask(*call_, &stepd_host_calls::files, &text);
+  if (status == STEPD_INVALID) throw Retry{"no_files_folder", std::string(text_of(text))};
+  detail::granted(status, "the job's files");
+  return text_of(text);
+}
+
+STEPD_INLINE void Context::submit(const boost::json::object& job) {
+  const auto text = detail::text_of_value(job);
+  stepd_str refusal{};
+  const auto status = detail::ask(*call_, &stepd_host_calls::submit, borrowed(text), &refusal);
+  if (status == STEPD_INVALID && refusal.len != 0) {
+    throw Failed{"job_refused", "the job is not submitted: " + std::string(text_of(refusal))};
+  }
+  detail::granted(status, "the submit of a job");
+}
 
 STEPD_INLINE void Context::undo_children() {
   bool is_one_refused = false;

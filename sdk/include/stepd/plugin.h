@@ -132,6 +132,8 @@ typedef struct stepd_call {
 
   int64_t step_timeout_ms; /* the timeout that the job sets for this call; 0: it sets none */
   /* end of 1.5 */
+
+  stepd_str first_job_id; /* the job that was submitted first: the same through all its resumes */
 } stepd_call;
 
 /* Why a step did not succeed; built by the plugin, copied by the host. */
@@ -298,6 +300,12 @@ typedef struct stepd_host_calls {
   /* The absolute path of a folder for this call alone, which is created at the first request. The
    * host deletes it when the call ends, also by a crash. UNAVAILABLE: it cannot be created. */
   stepd_status (*scratch)(stepd_context*, stepd_str* path);
+  /* The absolute path of the folder `job.files`, which is created if it is missing. INVALID: there
+   * is none, and *path says why. */
+  stepd_status (*files)(stepd_context*, stepd_str* path);
+  /* Submits an independent job together with a success of this call, or not at all. Not in a probe,
+   * a message saga or a workflow function. INVALID: *refusal says why. */
+  stepd_status (*submit)(stepd_context*, stepd_str job_json, stepd_str* refusal);
   /* end of 1.7 */
 } stepd_host_calls;
 
@@ -396,6 +404,11 @@ typedef struct stepd_step {
   /* The release whose defaults it was written for, "1.4"; absent: those of 1.0. A plugin that
    * states it needs the minor version 7, so that an older host refuses the plugin. */
   stepd_str defaults;
+
+  /* An object, or absent. `limit` has the fields of a limit on its calls. A job whose only step it
+   * is gets `queue`, `priority`, `tags` and `runs_on`, unless it states them. `queue` is a name, or
+   * has the fields of a queue. A plugin that states any of them needs the minor version 7. */
+  stepd_str settings_json;
 } stepd_step;
 
 /* The host as a whole, for init; it and what it hands out live as long as the process. Its

@@ -55,6 +55,12 @@ class Plugin {
   /// step is retried for about an hour instead of 15 s. The plugin then needs stepd 1.4.
   void defaults(std::string_view release) { defaults_ = detail::checked_defaults(release); }
 
+  /// Sets the retry policy of all its steps and consumers. A field that a step states wins.
+  void retry(const RetryPolicy& policy) { retry_ = detail::abi_of(policy); }
+  /// Sets the timeout of all its steps and consumers that state neither one nor a heartbeat, and
+  /// of their compensations.
+  void timeout(std::chrono::milliseconds span) { timeout_ = span; }
+
   /// A step type from a function: `plugin.step<greet>("demo.greet")`.
   template <auto Function>
   StepDefinition<false> step(std::string_view type) {
@@ -196,11 +202,14 @@ class Plugin {
   }
   detail::StepRecord& add_record(std::string_view type);
 
+  void add_policies(detail::StepRecord& record) const;
   [[nodiscard]] static const stepd_step& completed(detail::StepRecord& record);
 
   std::string id_;
   std::string version_;
   std::string defaults_;
+  stepd_retry_policy retry_{};  // Its size is zero unless it is stated.
+  std::chrono::milliseconds timeout_{};
   std::vector<std::unique_ptr<detail::StepRecord>> records_;  // the ABI points into them
   std::vector<const stepd_step*> steps_;
   std::function<void(Plugin&, std::string_view)> configure_;
@@ -220,6 +229,8 @@ STEPD_INLINE const stepd_plugin& Plugin::abi() {
   if (abi_.struct_size != 0) return abi_;
   for (const auto& record : records_) {
     record->abi.defaults = borrowed(defaults_);
+    if (record->abi.is_workflow == 0 && record->abi.is_message_saga == 0) add_policies(*record);
+    if (!record->settings.empty() && abi_.abi_minor_needed < 7) abi_.abi_minor_needed = 7;
     steps_.push_back(&completed(*record));
   }
   if (!defaults_.empty() && abi_.abi_minor_needed < 7) abi_.abi_minor_needed = 7;
@@ -234,7 +245,26 @@ STEPD_INLINE const stepd_plugin& Plugin::abi() {
 
 STEPD_INLINE detail::StepRecord& Plugin::add_record(std::string_view type) {
   records_.emplace_back(std::make_unique<detail::StepRecord>())->type = type;
+  records_.back()->steps = &records_;
   return *records_.back();
+}
+
+STEPD_INLINE void Plugin::add_policies(detail::StepRecord& record) const {
+  stepd_step& step = record.abi;
+  if (timeout_.count() != 0 && step.heartbeat_ms == 0 && !record.states_timeout) {
+    step.timeout_ms = timeout_.count();
+    if (step.kind == STEPD_KIND_SAGA && !record.states_compensate_timeout)
+      step.compensate_timeout_ms = timeout_.count();
+  }
+  if (retry_.struct_size == 0) return;
+  stepd_retry_policy& own = record.retry;
+  if (step.retry == nullptr) own = retry_;
+  step.retry = &own;
+  if (own.attempts_max == 0) own.attempts_max = retry_.attempts_max;
+  if (own.initial_ms < 0) own.initial_ms = retry_.initial_ms;
+  if (own.max_ms < 0) own.max_ms = retry_.max_ms;
+  if (own.multiplier_milli < 0) own.multiplier_milli = retry_.multiplier_milli;
+  if (own.jitter_permille < 0) own.jitter_permille = retry_.jitter_permille;
 }
 
 STEPD_INLINE const stepd_step& Plugin::completed(detail::StepRecord& record) {
@@ -243,6 +273,8 @@ STEPD_INLINE const stepd_step& Plugin::completed(detail::StepRecord& record) {
     record.arguments_schema = record.given_arguments_schema;
   }
   if (!record.given_output_schema.empty()) record.output_schema = record.given_output_schema;
+  if (!record.settings.empty()) record.settings_json = detail::text_of_value(record.settings);
+  record.abi.settings_json = borrowed(record.settings_json);
   record.abi.type = borrowed(record.type);
   record.abi.title = borrowed(record.title);
   record.abi.description = borrowed(record.description);

@@ -145,5 +145,10 @@ class FunctionStep<Function, O (*)(Context&)> : public Step<void, O> {
   O execute(Context& context, const Nothing&) { return Function(context); }
 };
 
+template <auto Function, class Signature>
+struct ClassOfFunction {
+  using Type = FunctionStep<Function>;
+};
+
 }  // namespace detail
 }  // namespace stepd

@@ -6,6 +6,7 @@
 #include <functional>
 #include <optional>
 #include <stepd/context.hpp>
+#include <stepd/current_call.hpp>
 #include <stepd/defaults.hpp>
 #include <stepd/json_reader.hpp>
 #include <stepd/json_text.hpp>
@@ -100,6 +101,7 @@ struct StepSource {
   Defaults defaults;
   Migration migration;
   std::tuple<Parts...> parts;
+  const PluginSteps* steps = nullptr;
 
   [[nodiscard]] StepClass make() const {
     return std::apply([](const Parts&... part) { return StepClass(part...); }, parts);
@@ -115,6 +117,7 @@ class StepCallbacks {
   static stepd_outcome execute(void* self, stepd_context* call) noexcept {
     return answer_of<Phase::execute>(*call, [&](Context& context) {
       const auto& source = *static_cast<const Source*>(self);
+      const CurrentCall current(context, source.steps);
       const auto arguments = arguments_of<S>(*call, source.defaults, source.migration);
       auto step = source.make();
       if constexpr (std::is_void_v<typename S::Output>) {
@@ -129,6 +132,7 @@ class StepCallbacks {
   static stepd_outcome compensate(void* self, stepd_context* call) noexcept {
     return answer_of<Phase::compensate>(*call, [&](Context& context) {
       const auto& source = *static_cast<const Source*>(self);
+      const CurrentCall current(context, source.steps);
       const auto arguments = arguments_of<S>(*call, source.defaults, source.migration);
       const auto output = own_output(*call);
       auto step = source.make();
@@ -140,6 +144,7 @@ class StepCallbacks {
   static stepd_outcome probe(void* self, stepd_context* call) noexcept {
     return answer_of<Phase::probe>(*call, [&](Context& context) {
       const auto& source = *static_cast<const Source*>(self);
+      const CurrentCall current(context, source.steps);
       const auto arguments = arguments_of<S>(*call, source.defaults, source.migration);
       auto step = source.make();
       return answer_of_probe(*call, step.probe(context, arguments));

@@ -4,6 +4,7 @@
 
 #include <boost/json/object.hpp>
 #include <chrono>
+#include <concepts>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -72,6 +73,11 @@ struct StepRecord {
   Formats formats;
   std::vector<HeardMessage> heard;
   std::vector<const stepd_hears*> hears;  // into `heard`, once that is complete
+  boost::json::object settings;           // They become `settings_json`.
+  std::string settings_json;
+  bool states_timeout = false;
+  bool states_compensate_timeout = false;
+  const PluginSteps* steps = nullptr;  // These are all of its plugin.
   void (*write_schemas)(StepRecord&) = nullptr;
   const char* step_class = nullptr;  // A workflow function finds the step type by this type_key.
 };
@@ -92,7 +98,7 @@ template <class S, class... Parts>
 void describe_step(StepRecord& record, Parts... parts) {
   using Source = StepSource<S, Parts...>;
   using Callbacks = StepCallbacks<S, Source>;
-  auto* const source = new Source{{}, {}, {std::move(parts)...}};
+  auto* const source = new Source{{}, {}, {std::move(parts)...}, record.steps};
   begin_record(record, source, [](void* owned) { delete static_cast<Source*>(owned); });
   record.step_class = &type_key<S>;
   record.defaults = &source->defaults;
@@ -125,6 +131,34 @@ STEPD_INLINE void begin_record(StepRecord& record, void* source, void (*destroy)
 #endif
 
 }  // namespace detail
+
+#if STEPD_DEFINITIONS
+
+/// The job has the form that the clients give it.
+STEPD_INLINE void Context::submit_step(const char* step_class, const std::string& arguments,
+                                       boost::json::object job) {
+  std::vector<const detail::StepRecord*> found;
+  for (std::size_t index = 0; steps_ != nullptr && index < steps_->size(); ++index) {
+    if ((*steps_)[index]->step_class == step_class) found.push_back((*steps_)[index].get());
+  }
+  if (found.size() != 1 || job.contains("steps")) {
+    throw Failed{"job_refused",
+                 "submit<...> needs a step that the plugin registers exactly once, and no field "
+                 "steps; correct that, or pass a job document"};
+  }
+  const std::string& type = found.front()->type;
+  const bool may_look_like_reference = arguments.find(R"("$)") != std::string::npos;
+  boost::json::object step;
+  step["id"] = found.front()->abi.is_workflow != 0 ? type.substr(type.rfind('.') + 1) : "task";
+  step["step"] = type;
+  (may_look_like_reference ? step["args"].emplace_object()["$literal"] : step["args"]) =
+      detail::value_of(detail::JsonView(arguments), {});
+  job.emplace("name", type);
+  job["steps"].emplace_array().emplace_back(std::move(step));
+  submit(job);
+}
+
+#endif
 
 /// What a plugin says of one step type; every function returns the definition, to go on with.
 template <bool is_saga_step>
@@ -202,6 +236,7 @@ class StepDefinition {
   /// Of one call. Afterwards it is asked to stop.
   StepDefinition& timeout(std::chrono::milliseconds span) {
     record_->abi.timeout_ms = span.count();
+    record_->states_timeout = true;
     return *this;
   }
   /// A call that shows no sign of life for longer has timed out.
@@ -238,6 +273,27 @@ class StepDefinition {
     return *this;
   }
 
+  /// Defines a limit on its calls, under the type's name: `limit({{"concurrency", 4}})`. A plugin
+  /// that uses this or one of the next five needs stepd 1.4.
+  StepDefinition& limit(const boost::json::object& fields) { return set("limit", fields); }
+  /// Names the queue of its jobs, which are those that have it as their only step. A job's own
+  /// fields win over this and the next four.
+  template <std::convertible_to<std::string_view> Name>
+  StepDefinition& queue(const Name& name) {
+    return set("queue", boost::json::string(std::string_view(name)));
+  }
+  /// Defines a queue for its jobs, under the type's name: `queue({{"concurrency", 2}})`.
+  StepDefinition& queue(const boost::json::object& fields) { return set("queue", fields); }
+  /// Sets the priority of its jobs, from -100 to 100.
+  StepDefinition& priority(int value) { return set("priority", boost::json::value(value)); }
+  /// Sets tags of its jobs: `tags({{"team", "imaging"}})`.
+  StepDefinition& tags(const boost::json::object& values) { return set("tags", values); }
+  /// Only workers with this label run its jobs, and the operations of this plugin's functions that
+  /// name it. A plugin of the daemon ignores the label.
+  StepDefinition& runs_on(std::string_view label) {
+    return set("runs_on", boost::json::string(label));
+  }
+
   /// How compensate is tried again.
   StepDefinition& compensate_retry(const RetryPolicy& policy) {
     static_assert(is_saga_step,
@@ -253,10 +309,16 @@ class StepDefinition {
                   "stepd: a plain step has no compensation that could be tried again or time out; "
                   "a saga step is offered with plugin.saga<...>(...)");
     record_->abi.compensate_timeout_ms = span.count();
+    record_->states_compensate_timeout = true;
     return *this;
   }
 
  private:
+  StepDefinition& set(std::string_view setting, const boost::json::value& value) {
+    record_->settings[setting] = value;
+    return *this;
+  }
+
   detail::StepRecord* record_;
 };
 

@@ -74,7 +74,8 @@ json::object facts_of(const stepd_call& call) {
           STEPD_TEST_FACT(fencing_token),    STEPD_TEST_FACT(deadline_unix_ms),
           STEPD_TEST_FACT(idempotency_key),  STEPD_TEST_FACT(execute_key),
           STEPD_TEST_FACT(traceparent),      STEPD_TEST_FACT(tracestate),
-          STEPD_TEST_FACT(outermost_job_id), STEPD_TEST_FACT(step_timeout_ms)};
+          STEPD_TEST_FACT(outermost_job_id), STEPD_TEST_FACT(step_timeout_ms),
+          STEPD_TEST_FACT(first_job_id)};
 }
 
 // Records the result of a host function, and the text that it wrote to `out`.
@@ -138,6 +139,8 @@ json::object ask_host(stepd::Context& context) {
   STEPD_TEST_ASK(workflow_turn, &out);
   STEPD_TEST_ASK(set_workflow_answer, text("{}"));
   STEPD_TEST_ASK(stream, text("[1]"));
+  STEPD_TEST_ASK(files, &out);
+  STEPD_TEST_ASK(submit, text("[]"), &out);
   return answers;
 }
 
@@ -167,6 +170,11 @@ void describe_steps(stepd::Plugin& plugin) {
   plugin.step<echo>("features.link")
       .title("Link")
       .description("Returns its arguments.")
+      .limit({{"concurrency", 9}})
+      .queue({{"concurrency", 9}})
+      .priority(3)
+      .tags({{"team", "links"}})
+      .runs_on("gpu")
       .format(&Link::url, "http-url")
       .default_value(&Link::count, 3)
       .read_only_if("url", {"http://example.org/", "http://example.com/"})

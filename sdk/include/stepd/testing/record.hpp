@@ -8,6 +8,7 @@
 #include <map>
 #include <optional>
 #include <stepd/call_facts.hpp>
+#include <stepd/testing/job_files.hpp>
 #include <stepd/testing/rehearsed_message.hpp>
 #include <string>
 #include <vector>
@@ -95,6 +96,8 @@ struct Surroundings {
   std::string outermost_job_id{};  // If it is empty, the step does not run in a body.
   bool retries = true;  // If it is false, Rehearsal::run returns after each failed attempt.
   std::size_t args_bytes_max = 1'048'576;  // It holds only for a plugin that states `defaults`.
+  std::string first_job_id{};              // If it is empty, the job has not been resumed.
+  JobFiles files{};                        // All calls and runs of a test share this folder.
 };
 
 /// What the step logged at once.
@@ -127,7 +130,8 @@ struct Observed {
   bool went_on_when_dead = false;
   /// It called its host through a call that had returned, where the rehearsal can tell.
   bool went_on_when_over = false;
-  std::vector<std::string> chunks{};  // What it has streamed, as JSON and in order.
+  std::vector<std::string> chunks{};     // What it has streamed, as JSON and in order.
+  std::vector<std::string> submitted{};  // The jobs of its successful calls, as JSON.
 };
 
 }  // namespace stepd::testing

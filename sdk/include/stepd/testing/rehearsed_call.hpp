@@ -130,6 +130,8 @@ class RehearsedCall final : public stepd_context {
     facts_.idempotency_key = borrowed(key_);
     facts_.execute_key = borrowed(execute_key_);
     facts_.outermost_job_id = borrowed(around.outermost_job_id);
+    facts_.first_job_id = borrowed(
+        around.first_job_id.empty() ? CallFacts(facts_).outermost_job_id() : around.first_job_id);
   }
 
   [[nodiscard]] Outcome outcome_of(stepd_outcome answer) {
@@ -297,6 +299,9 @@ class RehearsedCall final : public stepd_context {
     for (StartedJob& job : stage_.record.children) {
       if (is_to_undo(job)) job.undo = "asked";
     }
+    if (ending_.outcome == Outcome::succeeded) {
+      for (std::string& job : submitted_) stage_.observed.submitted.push_back(std::move(job));
+    }
     if (checkpoint_) stage_.record.of(phase_).checkpoint = *checkpoint_;
     mail_.keep(ending_.outcome == Outcome::suspended, key_, stage_.record, stage_.observed);
   }
@@ -335,6 +340,16 @@ class RehearsedCall final : public stepd_context {
     if (named(stage_.record.children, key) == nullptr && named(spawned_, key) == nullptr) {
       spawned_.push_back({.key = std::string(text_of(key)), .job = std::string(text_of(job))});
     }
+    return STEPD_OK;
+  }
+  [[nodiscard]] stepd_status submit(stepd_str job, stepd_str* refusal) {
+    constexpr std::size_t jobs_max = 10'000;
+    if (phase_ == Phase::probe || mail_.is_saga() || stage_.record.turn) {
+      *refusal = lend("only a step or its compensation can submit jobs");
+      return STEPD_INVALID;
+    }
+    if (submitted_.size() == jobs_max) return STEPD_TOO_BIG;
+    submitted_.emplace_back(text_of(job));
     return STEPD_OK;
   }
   [[nodiscard]] bool children_open() const {
@@ -440,6 +455,7 @@ class RehearsedCall final : public stepd_context {
   bool output_refused_ = false;
   std::size_t output_bytes_ = 0;
   std::vector<StartedJob> spawned_;
+  std::vector<std::string> submitted_;
   std::vector<std::string> to_undo_;
   std::optional<std::string> checkpoint_;
 

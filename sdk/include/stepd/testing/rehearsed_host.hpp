@@ -60,6 +60,11 @@ class RehearsedHost {
         return of(c).lend_found(of(c).stage_.surroundings.configuration, key, value);
       });
     };
+    table.files = [](stepd_context* c, stepd_str* path) {
+      return of(c).asked("files", STEPD_FENCED, [&] {
+        return of(c).lend_if(of(c).stage_.surroundings.files.path().string(), path);
+      });
+    };
     table.extension = [](stepd_context*, const char*) -> const void* { return nullptr; };
     table.now_unix_ms = [](stepd_context* c) {
       return of(c).asked("now_unix_ms", std::int64_t{0}, [c] {
@@ -134,6 +139,9 @@ class RehearsedHost {
     table.spawn = [](stepd_context* c, stepd_str key, stepd_str job, stepd_str* refusal) {
       return of(c).asked("spawn " + std::string(text_of(key)), STEPD_FENCED,
                          [&] { return of(c).spawn(key, job, refusal); });
+    };
+    table.submit = [](stepd_context* c, stepd_str job, stepd_str* refusal) {
+      return of(c).asked("submit", STEPD_FENCED, [&] { return of(c).submit(job, refusal); });
     };
     table.child_result = [](stepd_context* c, stepd_str key, stepd_str* json) {
       return of(c).asked("child_result " + std::string(text_of(key)), STEPD_FENCED, [&] {

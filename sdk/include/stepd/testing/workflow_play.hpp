@@ -209,6 +209,7 @@ class WorkflowPlay final {
 
   void attempt(Body& body) {
     const StepPlay::Attempt made = body.step->attempt(now_);
+    body.step->move_submitted(run_->submitted);
     if (made.is_last) return end(body, made.ending, made.at);
     body.ending = made.ending;
     if (!body.step->is_hopeless()) plan(body, made.at, [this, &body] { attempt(body); });
@@ -264,7 +265,8 @@ class WorkflowPlay final {
                  body.prefix() + key,
                  with_secrets(*script_, body.asked),
                  {.started_at_ms = now_.time_since_epoch().count(), .features = features_of_kit()},
-                 around.outermost_job_id};
+                 around.outermost_job_id,
+                 around.first_job_id};
     body.turn.workflow.instance = script_->instance;
     call(body);
   }
@@ -492,6 +494,7 @@ class WorkflowPlay final {
                "the compensation of " + body.name);
     } else {
       body.step->compensate();
+      body.step->move_submitted(run_->submitted);
     }
     run_->compensated.push_back(body.name);
   }

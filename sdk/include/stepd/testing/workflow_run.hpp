@@ -37,7 +37,7 @@ struct WorkflowRun {
   std::string failed_operation{};  // The operation that WorkflowRehearsal::rollbacks made fail.
   std::string history{};           // The run in the format of `stepctl job operations`.
   boost::json::object values{};    // The last values of Flow::set, without those of sub-workflows.
-  std::vector<boost::json::object> submitted{};  // The jobs of Flow::submit, which do not run.
+  std::vector<boost::json::object> submitted{};  // The submitted jobs, which do not run.
   std::vector<std::string> deferred{};  // The names of the deferred steps, as they have run.
   std::vector<std::string> warnings{};  // What may go wrong in production. Each is also printed.
   boost::json::object replies{};        // The values of Flow::reply, by event: "event-1" and so on.

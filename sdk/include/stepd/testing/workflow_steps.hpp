@@ -146,6 +146,13 @@ class StepPlay final {
     throw testing::WorkflowFault("the compensation of " + name_ + " " + undone.sentence());
   }
 
+  /// Moves the jobs that the step has submitted to the end of the list.
+  void move_submitted(std::vector<boost::json::object>& jobs) {
+    if (!real_) return;
+    for (const std::string& job : std::exchange(real_->observed.submitted, {}))
+      jobs.push_back(JsonText(job).value().as_object());
+  }
+
   [[nodiscard]] bool has_compensation() const {
     return stub_ != nullptr ? stub_->compensate != nullptr : type_->kind == STEPD_KIND_SAGA;
   }

@@ -30,10 +30,11 @@ struct ExportedTurn {
   JsonText args = JsonText();
   Turn workflow{};
   std::string outermost_job{};
+  std::string first_job{};
 };
 BOOST_DESCRIBE_STRUCT(ExportedTurn, (),
-                      (step_type, job, step, tenant, idempotency_key, args, workflow,
-                       outermost_job))
+                      (step_type, job, step, tenant, idempotency_key, args, workflow, outermost_job,
+                       first_job))
 
 /// The fields of a retry policy that an operation sets. The kit applies no jitter.
 struct AskedRetry {
@@ -125,6 +126,7 @@ struct TakenTurn {
   testing::Rehearsal call(function);
   call.surroundings.job_id = turn.job;
   call.surroundings.outermost_job_id = turn.outermost_job;
+  call.surroundings.first_job_id = turn.first_job;
   call.surroundings.step_id = turn.step;
   call.surroundings.tenant = turn.tenant;
   call.surroundings.execute_key = turn.idempotency_key;

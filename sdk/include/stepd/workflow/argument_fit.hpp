@@ -16,8 +16,6 @@
 
 namespace stepd::detail {
 
-using PluginSteps = std::vector<std::unique_ptr<StepRecord>>;
-
 /// Finds where an operation's arguments may differ from the recorded ones and still fit (H3): in
 /// the order of a set, and in new fields at their defaults. It is used only if the digests differ.
 class ArgumentFit final {

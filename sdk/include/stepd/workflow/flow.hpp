@@ -53,6 +53,11 @@ struct WorkflowStep<Function, O (*)(Flow&)> : Step<void, O> {
   static O call(Flow& flow, const Nothing&) { return Function(flow); }
 };
 
+template <auto Function, class O, class... A>
+struct ClassOfFunction<Function, O (*)(Flow&, A...)> {
+  using Type = WorkflowStep<Function>;
+};
+
 template <auto Function>
 using StepArguments = typename FunctionStep<Function>::Arguments;
 template <auto Function>
@@ -384,6 +389,15 @@ class Flow {
   /// Returns the id of the job that was submitted. It differs from job_id in a sub-workflow.
   [[nodiscard]] std::string_view outermost_job_id() const {
     return replay_->origin() != nullptr ? job_id() : context_->facts().outermost_job_id();
+  }
+  /// Like outermost_job_id, but the same through all resumes. It needs stepd 1.4.
+  [[nodiscard]] std::string_view first_job_id() const {
+    const CallFacts facts = context_->facts();
+    if (facts.first_job_id().empty()) {
+      replay_->fail("host_too_old", "flow.first_job_id() needs stepd 1.4; upgrade stepd");
+    }
+    const bool is_resumed = facts.first_job_id() != facts.outermost_job_id();
+    return is_resumed ? facts.first_job_id() : outermost_job_id();
   }
   /// Returns the name of the instance that Client::send has started the job for, or an empty text.
   [[nodiscard]] std::string_view instance() const { return replay_->instance(); }

@@ -87,7 +87,7 @@ class FlowRequests final {
       replay_->require_feature("within", "the option within of operation " + name);
       settings += ",\"within\":" + json_text(bounded_duration_text(*options.within));
     }
-    settings += runs_on_field(options);
+    settings += runs_on_field(options, target == Target::step ? type : "");
     if (type == submit_type) check_submit(name, arguments, settings);
     const std::string subject = subject_of(target, type);
     const std::string digest = digest_of(subject, arguments, options.id);
@@ -119,7 +119,7 @@ class FlowRequests final {
     Compensation made;
     made.fields_ = subject_of(Target::step, type) +
                    written("the compensation ", type, given).fields() + policy_fields(options) +
-                   runs_on_field(options);
+                   runs_on_field(options, type);
     return made;
   }
 
@@ -142,9 +142,9 @@ class FlowRequests final {
     replay_->add_to_checksum(hash_of(arguments.canonical(), hash_of(subject + name)));
     if (!replay_->is_live()) ++deferred_before_;
     deferred_ += deferred_.empty() ? '[' : ',';
-    deferred_ +=
-        request_of(name, digest_of(subject, arguments, options.id),
-                   subject + arguments.fields() + policy_fields(options) + runs_on_field(options));
+    deferred_ += request_of(
+        name, digest_of(subject, arguments, options.id),
+        subject + arguments.fields() + policy_fields(options) + runs_on_field(options, type));
     if (deferred_names_.size() > count_max || deferred_.size() >= bytes_max) {
       refuse(what + " exceeds the limit of 100 steps and 1 MiB; defer it in a sub-workflow");
     }
@@ -291,10 +291,22 @@ class FlowRequests final {
       values_bytes_ -= name.size() + old.mapped().text().size();
   }
 
-  [[nodiscard]] std::string runs_on_field(const OperationOptions& options) {
-    if (options.runs_on.empty()) return {};
+  [[nodiscard]] std::string runs_on_field(const OperationOptions& options, std::string_view type) {
+    const std::string label = options.runs_on.empty() ? defined_label(type) : options.runs_on;
+    if (label.empty()) return {};
     replay_->require_feature("runs_on", "the option runs_on");
-    return ",\"runs_on\":" + json_text(options.runs_on);
+    return ",\"runs_on\":" + json_text(label);
+  }
+
+  /// The daemon refuses a label for its own steps, so that of a definition counts only on a worker.
+  [[nodiscard]] std::string defined_label(std::string_view type) const {
+    for (const auto& record : *steps_) {
+      if (record->settings.empty() || record->type != type) continue;
+      const boost::json::value* const label = record->settings.if_contains("runs_on");
+      if (label != nullptr && context_->configuration<std::string>("stepd.worker_labels"))
+        return std::string(label->get_string());
+    }
+    return {};
   }
 
   [[nodiscard]] static bool has_control_character(std::string_view text) {
