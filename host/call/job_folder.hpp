@@ -5,7 +5,7 @@
 
 #include "host/model/call_request.hpp"
 
-/// The folder `job.files` as a step's own code sees it (J21).
+/// The folder `job.files` as a step's own code sees it (J22).
 namespace stepd::plugin {
 
 /// A folder that exists, or else why there is none.

@@ -110,7 +110,7 @@ struct Config {
   std::filesystem::path state_dir;
   std::vector<std::filesystem::path> plugins;
   std::filesystem::path files{};  // It is the default of the bundled plugins' `files` (J19).
-  std::map<std::string, std::string> files_groups{};  // These are groups, by tenant (J21).
+  std::map<std::string, std::string> files_groups{};  // These are groups, by tenant (J22).
   std::vector<std::string> listen;
   std::string listen_dtm_grpc;                     // for DTM's gRPC clients; empty: nowhere
   std::string listen_dtm;                          // for clients of DTM, over tcp; empty: nowhere

@@ -28,7 +28,7 @@ struct HostSettings {
   // The epoch, the highest id, the eras and how long events are kept are filled in; likewise below.
   engine::EngineSettings engine;
   CommitterSettings committer;
-  std::filesystem::path files;             // This is the configured folder, or empty (J21).
+  std::filesystem::path files;             // This is the configured folder, or empty (J22).
   std::size_t submits_waiting_max = 8192;  // jobs; whoever brings more waits
 };
 

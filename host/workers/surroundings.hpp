@@ -36,7 +36,7 @@ struct Settings {
   engine::Duration stop_grace{};
   engine::Limits limits{};
   runtime::CallBudgets budgets{};
-  std::filesystem::path files{};  // This is the configured folder, or empty (J21).
+  std::filesystem::path files{};  // This is the configured folder, or empty (J22).
   std::map<std::string, std::string> files_groups{};  // The keys are tenants.
   std::string host_name{};
   std::function<HostState()> host_state{};

@@ -77,7 +77,8 @@ def check_submits_and_settings(daemon: Daemon) -> None:
     job = wait_for_state(daemon, submit(daemon, ("imaging.fan_out", {})), "succeeded")
     require(job["output"] == 1, f"the memo of the first attempt is lost: {job}")
 
-    [thumbnail], [study] = (jobs_named(daemon, f"imaging.{name}") for name in ("thumbnail", "study"))
+    [thumbnail] = jobs_named(daemon, "imaging.thumbnail")
+    [study] = jobs_named(daemon, "imaging.study")
     require(thumbnail["output"] == {"name": "$ref"}, thumbnail)
     require(settings_of(thumbnail) == ("imaging.thumbnail", 0, {"team": "imaging"}), thumbnail)
     own = submit(daemon, {"tags": {"by": "hand"},
@@ -89,7 +90,7 @@ def check_submits_and_settings(daemon: Daemon) -> None:
     require_in("imaging.thumbnail", daemon.stepctl("limit", "list").stdout)
 
 
-@case("J21 U19 H8: a C++ step has files and settings, and submits jobs", (), FILES)
+@case("J22 U19 H8: a C++ step has files and settings, and submits jobs", (), FILES)
 def _(daemon: Daemon) -> None:
     install(daemon, daemon.place / "plugins")
     daemon.start()
@@ -106,7 +107,7 @@ def _(daemon: Daemon) -> None:
     require(run_stepd(daemon, "--downgrade", "--dry-run").returncode == 0, "it bars a downgrade")
 
 
-@case("J21 U14 U19: a step on `stepd worker` has them too, and memos", (),
+@case("J22 U14 U19: a step on `stepd worker` has them too, and memos", (),
       f"{FILES}\nfiles_groups.default = {os.getegid()}")
 def _(daemon: Daemon) -> None:
     daemon.start()
@@ -130,7 +131,7 @@ def _(daemon: Daemon) -> None:
     daemon.stop()
 
 
-@case("J21: a step waits until a files folder is configured", ())
+@case("J22: a step waits until a files folder is configured", ())
 def _(daemon: Daemon) -> None:
     install(daemon, daemon.place / "plugins")
     daemon.start()

@@ -5,7 +5,7 @@
 #include "host/daemon/config.hpp"
 #include "host/daemon/toml_reader.hpp"
 
-/// The key `files_groups` opens a tenant's files folder to the workers of another user (J21).
+/// The key `files_groups` opens a tenant's files folder to the workers of another user (J22).
 namespace stepd::daemon {
 
 /// Call it after `files` has been read.

@@ -59,6 +59,10 @@ class Call {
     return this.#running?.signal() ?? (this.#signal ??= new AbortController().signal);
   }
 
+  get files() {
+    return this.#onWorker("files").files();
+  }
+
   get log() {
     /** @type {(level: Level) => Declared["log"][Level]} */
     const at = (level) => (message, fields) => {

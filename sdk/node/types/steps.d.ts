@@ -81,6 +81,11 @@ export interface ActiveCall<Output = unknown> extends Call<Output> {
    * first waits up to 30 s for the answers to its HTTP requests that may write.
    */
   readonly signal: Signal;
+  /**
+   * The absolute path of the job's folder `job.files`, which is created if it is missing. Throws
+   * `Retry` if no folder is configured, or if this worker cannot use it. Needs a worker and stepd 1.4.
+   */
+  readonly files: string;
   /** Writes to stepd's log, with the job and step. A step server writes to the console. */
   readonly log: Logger;
   /** Shows that the call is alive, or throws `Cancelled`. A step server ignores it. */

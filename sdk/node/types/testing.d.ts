@@ -108,6 +108,8 @@ export interface WorkflowRun<Output = unknown> {
 export class WorkflowKit {
   /** `worker` has the steps that are run by name, and the functions for `replay`. */
   constructor(worker?: Registry, options?: KitOptions);
+  /** The steps' `call.files` in all runs: a temporary folder that is deleted at exit. */
+  readonly files: string;
   stub<Args, Output>(step: StepHandle<Args, Output>, stub: Stub<Args, Output>): this;
   /** `type` is a step type or the name of a workflow. */
   stub<Args = Record<string, unknown>>(type: string, stub: Stub<Args, unknown>): this;
@@ -160,6 +162,8 @@ export class TaskKit {
   constructor(worker: Registry, options?: TaskKitOptions);
   /** It runs the workflow functions, and takes their stubs and events. */
   readonly workflows: WorkflowKit;
+  /** The tasks' `call.files`: a temporary folder that is deleted at exit. */
+  readonly files: string;
   /** The checkpoints that tasks have saved, in order. */
   readonly checkpoints: unknown[];
   /** What tasks have given to `call.stream`, in order. */

@@ -1,6 +1,7 @@
 "use strict";
 // Tests workflow functions without a daemon. types/testing.d.ts documents it.
 
+const { temporaryFiles } = require("../job_files.js");
 const { parse } = require("../json.js");
 const { checkOptions } = require("../options.js");
 const { toSend, warnProcess } = require("../inferred.js");
@@ -79,7 +80,12 @@ class WorkflowKit {
     }
     checkOptions("WorkflowKit", options, ["secrets", "now", "tenant", "instance", "limits",
       "continueAfter"]);
-    this.#setup = { ...options, worker, stubs: new Map(), delays: new Map(), events: [] };
+    this.#setup = { ...options, worker, stubs: new Map(), delays: new Map(), events: [],
+      files: temporaryFiles() };
+  }
+
+  get files() {
+    return this.#setup.files();
   }
 
   /**

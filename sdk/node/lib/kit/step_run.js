@@ -140,6 +140,7 @@ class StepRun {
     };
     /** @type {any} */
     const running = { stopReason() {}, signal() {}, log: world.log, save,
+      files: world.setup.files,
       stream: (/** @type {unknown} */ chunk) => world.report.chunks.push(copyOf(chunk ?? null)),
       beat: (/** @type {any} */ { checkpoint }) => save(checkpoint),
       submit: (/** @type {object} */ job) => jobs.push(copyOf(job)),

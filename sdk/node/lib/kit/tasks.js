@@ -66,6 +66,10 @@ class TaskKit {
       wroteOutbox: (id, row) => this.#outboxRows.set(id, row) };
   }
 
+  get files() {
+    return this.workflows.files;
+  }
+
   close() {
     if (Transport.standIn?.kit === this) Transport.standIn = undefined;
   }
@@ -116,8 +120,8 @@ class TaskKit {
       if (run.succeeded) return run.output;
       throw run.error;
     }
-    const world = new World(
-      { ...this.#options, stubs: new Map(), delays: new Map(), events: [] }, entry.defaults);
+    const world = new World({ ...this.#options, stubs: new Map(), delays: new Map(), events: [],
+      files: () => this.files }, entry.defaults);
     world.checkpoints = this.checkpoints;
     const request = { ...fields,
       last_attempt: lastAttempt ?? (fields.attempt ?? 1) === entry.step.retry?.attemptsMax };

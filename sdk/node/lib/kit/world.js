@@ -15,6 +15,7 @@ const { exactCopyOf } = require("./replays.js");
 /**
  * @typedef {import("../../types/testing.js").KitOptions & { worker?: Registry, injected?: string,
  *   stubs: Map<string, Entry["step"]>, delays: Map<string, number>, plainNames?: string[],
+ *   files: () => string,
  *   events: { key: string, data: unknown, afterMs: number, id?: string }[] }} Setup
  */
 /** @typedef {import("../../types/testing.js").WorkflowRun} Report */

@@ -2,6 +2,7 @@
 // One call on the main thread, from its start to the text of its result.
 
 const { inspect } = require("node:util");
+const { createJobFolder, shareContents } = require("../job_files.js");
 const { Cancelled, Failed, Outcome, Retry, namesOf, thrown } = require("../outcomes.js");
 const { encode, messageOf } = require("../transport.js");
 const { OpenRequests } = require("./open_requests.js");
@@ -84,6 +85,8 @@ class RunningCall {
   #jobs;
   /** @type {OpenRequests | undefined} */
   #requests;
+  /** @type {string | undefined} */
+  #files;
 
   /**
    * @param {import("./runner.js").Runner} runner
@@ -216,6 +219,10 @@ class RunningCall {
     if (this.#paging === "checkpoint") this.#paging = "sent after it";
   }
 
+  files() {
+    return this.#files = createJobFolder(this.#place.request);
+  }
+
   /**
    * Libraries wrap an abort in errors of their own, so after a stop any exception counts as it.
    * @param {unknown} error
@@ -245,6 +252,7 @@ class RunningCall {
     if (wasSpared && answer.outcome === "succeeded") answer = { outcome: "cancelled" };
     if (this.#requests?.count) this.#warnOfRequest("ended without a response");
     this.#hasEnded = true;
+    if (this.#files && this.#place.request.files_user === undefined) shareContents(this.#files);
     this.#requests?.close();
     this.abort();
     try {

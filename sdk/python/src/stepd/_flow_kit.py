@@ -14,6 +14,7 @@ from ._flow_errors import OperationError, StepFailed, StepInDoubt, WorkflowChang
 from ._flow_function import Workflow
 from ._flow_kit_calls import Caller, Stub
 from ._flow_simulation import CONTINUE_AFTER, START_MS, Simulation, WaitsForEver, take_turn
+from ._job_files import TemporaryFiles
 from ._kit_limits import Limits
 from ._step_job import checked_arguments
 from ._steps_outcomes import Outcome
@@ -99,6 +100,12 @@ class WorkflowKit:
         self._secrets = dict(secrets or {})
         self._stubs: dict[str, Stub] = {}
         self._events: list[tuple[int, str, Any]] = []
+        self._files = TemporaryFiles()
+
+    @property
+    def files(self) -> Path:
+        """The steps' `call.files` in all runs: a temporary folder that is deleted with the kit."""
+        return self._files.path
 
     def stub(self, step: Step[Any, Any] | str, function: Callable[..., Any] | None = None, *,
              compensate: Callable[..., Any] | None = None, takes: Duration = 0) -> None:
@@ -169,7 +176,7 @@ class WorkflowKit:
         # A counter would repeat in another process, and tests often seed `random`.
         key_prefix = self._key_prefix or f"test-{os.urandom(8).hex()}"
         caller = Caller(self._worker, self._stubs, self._secrets, key_prefix,
-                        root._type in self._worker._defaults_of, self._limits)
+                        root._type in self._worker._defaults_of, self._limits, self._files)
         return Simulation(caller, self._events, failing, plain_paths, self._instance,
                           self._continue_after)
 

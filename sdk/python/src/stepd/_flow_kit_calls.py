@@ -7,12 +7,14 @@ import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any, NoReturn
 
 from . import errors
 from ._flow_arguments import SUBMIT, seconds_of, with_secrets
 from ._flow_errors import WorkflowBug
 from ._flow_function import Workflow
+from ._job_files import TemporaryFiles
 from ._kit_limits import Limits
 from ._steps_call import Call, Channel, already_saved, call_of
 from ._steps_outcomes import Outcome, Refused
@@ -63,6 +65,9 @@ class _Channel(Channel):
     def submit(self, job: Mapping[str, Any]) -> None:
         self.jobs.append(literal(job))
 
+    def files(self) -> Path:
+        return self._caller.files.path
+
 
 @functools.cache
 def _step_loop() -> asyncio.AbstractEventLoop:
@@ -95,6 +100,7 @@ class Caller:
     #: The function or task under test states `defaults`, which its operations inherit.
     has_defaults: bool
     limits: Limits
+    files: TemporaryFiles
     messages: list[Json] = field(default_factory=list)
     submitted: list[Json] = field(default_factory=list)
     checkpoints: list[Any] = field(default_factory=list)

@@ -8,9 +8,11 @@ from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
 from contextvars import ContextVar
 from dataclasses import dataclass, fields
+from pathlib import Path
 from typing import Any, ClassVar
 
 from . import _capture
+from ._job_files import TemporaryFiles
 from ._step_job import as_sent
 from ._steps_outcomes import Failed
 from ._value_notes import without_notes
@@ -60,6 +62,10 @@ class Channel:
         raise Failed("needs_worker", "call.submit works only in a worker: run the step in a "
                      "stepd.Worker, or submit with a Client")
 
+    def files(self) -> Path:
+        raise Failed("needs_worker", "call.files works only in a worker: run the step in a "
+                     "stepd.Worker, or pass it job.files as an argument")
+
 
 def already_saved() -> Future[None]:
     saved: Future[None] = Future()
@@ -69,6 +75,8 @@ def already_saved() -> Future[None]:
 
 class _TestChannel(Channel):
     """The channel of a `Call()` that a test has made. Only an active TaskKit keeps what it gets."""
+
+    _files = TemporaryFiles()
 
     def save(self, checkpoint: Any, jobs: Mapping[str, Any]) -> Future[None]:
         capture = self._capture("save")
@@ -86,6 +94,10 @@ class _TestChannel(Channel):
     def stream(self, chunk: Any) -> None:
         if capture := _capture.current():
             capture.chunks.append(literal(chunk))
+
+    def files(self) -> Path:
+        self._capture("files")
+        return self._files.path
 
     def _capture(self, verb: str) -> _capture.Capture:
         if current_call():  # A step has called another one directly, and the work would be lost.
@@ -202,6 +214,14 @@ class Call:
     @property
     def log(self) -> CallLog:
         return CallLog(self)
+
+    @property
+    def files(self) -> Path:
+        """The job's folder `job.files`, which is created if it is missing. It needs stepd 1.4.
+
+        Raises Retry if no folder is configured, or if this worker cannot use it.
+        """
+        return self._channel.files()
 
     def heartbeat(self, progress: float | None = None, note: str | None = None,
                   checkpoint: Any = None) -> None:

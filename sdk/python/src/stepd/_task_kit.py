@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any, Self
 
 from . import _capture, errors
@@ -94,6 +95,11 @@ class TaskKit:
     def chunks(self) -> list[Any]:
         """What the tasks have given to `call.stream`, in order."""
         return list(self._capture.chunks)
+
+    @property
+    def files(self) -> Path:
+        """The tasks' `call.files`: a temporary folder that is deleted with the kit."""
+        return self.workflows.files
 
     def run(self, task: Step[Any, Any], /, *values: Any, **args: Any) -> Any:
         """Calls a task once, as a worker would, and returns its output or raises its exception.

@@ -12,12 +12,14 @@ import traceback
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import Future
+from pathlib import Path
 from typing import Any, NoReturn
 
 from . import errors
 from ._flow_errors import BlockTimedOut, WorkflowBug, WorkflowChanged
 from ._flow_fit import HistoryUnavailable
 from ._flow_function import Workflow
+from ._job_files import create_job_folder, share_contents
 from ._steps_call import Call, Cancelled, Channel, call_of, logging_channel, names_of
 from ._steps_outcomes import Outcome, Retry
 from ._steps_registry import (
@@ -91,6 +93,7 @@ class WorkerCall(Channel):
     _stopped: threading.Event | None = None
     _beat: dict[bytes, bytes] | None = None  # the fields of the heartbeat that is not sent yet
     _coroutine: object = None
+    _files: Path | None = None
     _jobs: list[bytes] | None = None
     _spared: list[object] | None = None  # It holds what the step awaited when a rollback came.
     _next_beat = _cancel_by = 0.0
@@ -279,6 +282,10 @@ class WorkerCall(Channel):
         with self._link.lock:
             self._jobs = self._jobs or []
             self._jobs.append(text)
+
+    def files(self) -> Path:
+        self._files = create_job_folder(self.request)
+        return self._files
 
     def _for_result(self, verb: str, noun: str, value: Mapping[str, Any]) -> bytes:
         if self._link.is_forked:
@@ -478,6 +485,8 @@ class WorkerCall(Channel):
     def _fields(self, answer: Json, began: float) -> bytes:
         if self._link.is_forked:
             _exit_forked_child(None)
+        if self._files and "files_user" not in self.request:
+            share_contents(self._files)
         duration = b',"duration_us":%d' % ((now() - began) * 1e6)
         try:
             return self._encode_answer(answer) + duration

@@ -1,0 +1,56 @@
+"""The folder of `call.files`, in a worker and in a test (J22)."""
+
+import contextlib
+import functools
+import os
+import shutil
+import stat
+import tempfile
+import weakref
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from ._steps_outcomes import Retry
+
+_CODE = "no_files_folder"
+
+
+def create_job_folder(request: Mapping[str, Any]) -> Path:
+    """It never creates the configured folder itself, which may not be mounted."""
+    if "files" not in request:
+        raise Retry(_CODE, "no folder is configured for files: set files at the top of the "
+                    "configuration of stepd 1.4 or later")
+    if request.get("files_user", os.geteuid()) != os.geteuid():
+        raise Retry(_CODE, "the worker does not run as stepd's user, so stepd could not delete its "
+                    f"files: name its group for the tenant {request['tenant']} in files_groups, in "
+                    "stepd's configuration")
+    folder = Path(request["files"])
+    for each in (folder.parent.parent, folder.parent, folder):
+        try:
+            each.mkdir(0o770, exist_ok=True)
+        except OSError as error:
+            raise Retry(_CODE, f"cannot create {each}: {error.strerror}; mount stepd's files "
+                        "folder there, and let this user enter it") from None
+    return folder
+
+
+def share_contents(folder: Path) -> None:
+    """An explicit mode, as of `mkdtemp`, masks the inherited rights of stepd and the group."""
+    for parent, folders, files in os.walk(folder):
+        for path in (Path(parent, name) for name in folders + files):
+            with contextlib.suppress(OSError):  # It is gone, or another user owns it.
+                mode = path.lstat().st_mode
+                wanted = stat.S_IRWXG if stat.S_ISDIR(mode) else stat.S_IRGRP
+                if not stat.S_ISLNK(mode) and mode & wanted != wanted:
+                    path.chmod(stat.S_IMODE(mode) | wanted)
+
+
+class TemporaryFiles:
+    """The folder is created at its first use, and deleted with this object."""
+
+    @functools.cached_property
+    def path(self) -> Path:
+        name = tempfile.mkdtemp(prefix="stepd-files-")
+        weakref.finalize(self, shutil.rmtree, name, ignore_errors=True)
+        return Path(name)
