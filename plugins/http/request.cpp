@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "plugins/http/connections/aws_signature.hpp"
 #include "plugins/http/connections/named_connection.hpp"
 #include "plugins/http/outgoing.hpp"
 #include "plugins/http/redirects.hpp"
@@ -123,6 +124,10 @@ void sign(Outgoing& outgoing, const std::string& secret, const Client& client, I
     throw stepd::RetryAfter{*delay, code, message, details_of(incoming), no_effect};
   }
   if (no_effect) throw stepd::Retry{code, message, details_of(incoming), true};
+  // AWS answers a slow upload with 400, and its SDKs retry that.
+  if (status == 400 && aws_error_code(incoming).starts_with("RequestTimeout")) {
+    throw stepd::Retry{code, message + ", because the request timed out", details_of(incoming)};
+  }
   if (is_permanent_error(status)) {
     if (wants_retry) throw stepd::Retry{code, message, details_of(incoming), true};
     throw stepd::Refused{code, message, details_of(incoming)};
@@ -314,7 +319,7 @@ void describe(stepd::Plugin& plugin, const SharedClient& client) {
   // Tokens live in the plugin's process, and the host ends an idle one without on_quiesce (X92).
   plugin.on_configuration<SettingsWithConnections>(
       [](stepd::Plugin& configured, const SettingsWithConnections& settings) {
-        const auto has_tokens = [](const auto& each) { return fetches_tokens(each.second.login); };
+        const auto has_tokens = [](const auto& each) { return fetches_tokens(each.second); };
         if (std::ranges::any_of(settings.connections, has_tokens)) {
           configured.on_quiesce([](std::chrono::milliseconds) {});
         }

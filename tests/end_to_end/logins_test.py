@@ -145,6 +145,70 @@ def _(daemon):
     require("the-token" not in daemon.log.read_text(), "its output is logged")
 
 
+@case("X92: Google's ID token is kept until the expiry in its claims", ("http",))
+def _(daemon):
+    def id_token(expiry: int) -> str:
+        claims = base64.urlsafe_b64encode(json.dumps({"aud": "??>", "exp": expiry}).encode())
+        return f"e30.{claims.decode().rstrip('=')}.signature"
+
+    expired, lasting = id_token(1), id_token(int(time.time()) + 3600)
+    tokens = [lasting, expired]
+    login, api = Service(lambda _: (200, {"id_token": tokens.pop()})), Service()
+    (daemon.place / "google.json").write_text(json.dumps({
+        "private_key": openssl(daemon.place, "genrsa", "2048"),
+        "client_email": "shop@example.org", "token_uri": login.url}))
+    configure(daemon, f"""connection.run = {{url = "{api.url}", login = "jwt", \
+        secret_file = "google.json", jwt_claims.target_audience = "https://floor.example"}}""")
+    daemon.start()
+
+    for _ in range(3):
+        ended(daemon, begin(daemon, "run"))
+
+    sent = [seen["Authorization"] for seen in api.seen]
+    require(sent == [f"Bearer {each}" for each in (expired, lasting, lasting)], sent)
+
+
+@case("X92: a command can be kubectl's credential plugin or AWS's credential_process", ("http",))
+def _(daemon):
+    api = Service(lambda seen: (403, {"__type": "ExpiredToken"})
+                  if seen["path"] == f"/{seen.get('X-Amz-Security-Token')}" else (200, {}))
+    aws = (f'connection.aws = {{url = "{api.url}", login = "aws", region = "eu-west-1", '
+           'service = "events", command = ["./login"]')
+    configure(daemon, aws + ', access_key_id = "A"}')
+    require_in("aws.access_key_id", run_stepd(daemon, "--check-config").stderr)
+    configure(daemon, f"""{aws}}}
+        connection.kube = {{url = "{api.url}", login = "command", command = ["./login"]}}""")
+    script, given = daemon.place / "login", daemon.place / "given"
+    daemon.start()
+
+    def call(connection: str, output: dict, path: str = "/", *error: str) -> dict:
+        script.write_text(f'#!/bin/sh\necho "$KUBERNETES_EXEC_INFO" >"{given}"\n'
+                          f"echo '{json.dumps(output)}'\n")
+        script.chmod(0o700)
+        result = ended(daemon, begin(daemon, connection, path), *error)
+        return result if error else api.seen[-1]
+
+    def kube(**status: str) -> dict:
+        return {"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential",
+                "status": status}
+
+    def keys(name: str, **more: object) -> dict:
+        return {"Version": 1, "AccessKeyId": name.upper(), "SecretAccessKey": "made/up+key",
+                "SessionToken": name, **more}
+
+    past = "2018-03-05T17:30:20-08:00"
+    sent = [call("kube", output)["Authorization"] for output in (
+        kube(token="a", expirationTimestamp=past), kube(token="b"), kube(token="c"))]
+    require(sent == ["Bearer a", "Bearer b", "Bearer b"], sent)
+    require(json.loads(given.read_text())["spec"] == {"interactive": False}, given.read_text())
+
+    sent = [call("aws", output, path)["X-Amz-Security-Token"] for output, path in (
+        (keys("a", Expiration=past), "/"), (keys("b"), "/"), (keys("c"), "/"), (keys("d"), "/b"))]
+    require(sent == ["a", "b", "b", "d"], sent)
+    require_in("Credential=D/", api.seen[-1]["Authorization"])
+    require_in("Version 1", call("aws", keys("e", Version=2), "/d", "login_failed")["message"])
+
+
 @case("X92: a token outlasts an idle plugin, but not its own lifetime", ("http", "wait"))
 def _(daemon):
     lifetimes = [-1, 0]
@@ -306,6 +370,7 @@ def _(daemon):
     graphql = {"errors": [{"message": "x"}, {"extensions": {"code": "THROTTLED"}}]}
     retried = [(400, {"__type": "com.amazonaws.dynamodb.v20120810#ThrottlingException"}),
                (400, {"message": "Rate exceeded"}, "X-Amzn-ErrorType: LimitExceededException"),
+               (400, {}, "X-Amzn-ErrorType: RequestTimeout"),
                (403, google("userRateLimitExceeded")), (200, graphql),
                (400, {"code": "17"}), (200, {}, "X-Busy: yes"), (409, "try again later")]
     refused = [(400, {"__type": "LimitExceededException", "message": "Too many tables"}),

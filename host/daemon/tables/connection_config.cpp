@@ -80,7 +80,7 @@ class ConnectionReader {
     if (const auto kind = at_.text("login")) {
       table_["login"] = *kind;
       login(*kind);
-      if (kind != "command") secret(environment);
+      if (kind != "command" && !has_aws_command()) secret(environment);
     }
     return table_;
   }
@@ -106,9 +106,21 @@ class ConnectionReader {
     } else if (kind == "aws") {
       required("region");
       required("service");
+      if (has_aws_command()) return aws_command();
       copy("access_key_id");
     } else {
       at_.note("login", "must be bearer, basic, oauth2, jwt, command or aws");
+    }
+  }
+
+  [[nodiscard]] bool has_aws_command() const {
+    return source_["login"] == "aws" && source_.contains("command");
+  }
+
+  void aws_command() {
+    command();
+    for (const char* key : {"access_key_id", "secret", "secret_env", "secret_file"}) {
+      if (at_.any(key)) at_.note(key, "is not used, because command prints the keys: remove one");
     }
   }
 

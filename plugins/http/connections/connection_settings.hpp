@@ -12,11 +12,6 @@ namespace http {
 enum class Login : std::uint8_t { none, bearer, basic, oauth2, aws, jwt, command };
 BOOST_DESCRIBE_ENUM(Login, none, bearer, basic, oauth2, aws, jwt, command)
 
-/// Says whether the login gets a token, which serves many requests.
-[[nodiscard]] constexpr bool fetches_tokens(Login login) {
-  return login == Login::oauth2 || login == Login::jwt || login == Login::command;
-}
-
 /// This is a table [connection.NAME], which the host has checked. An empty text is an absent key.
 struct ConnectionSettings {
   std::string url;
@@ -53,5 +48,11 @@ BOOST_DESCRIBE_STRUCT(ConnectionSettings, (),
                        secret_file, secret_env, token_header, user, token_url, client_id,
                        token_parameters, region, service, access_key_id, secret, jwt_claims,
                        jwt_header, command, retry_if, hidden, missing_secret))
+
+/// Says whether the login gets a token or temporary keys, which serve many requests.
+[[nodiscard]] inline bool fetches_tokens(const ConnectionSettings& settings) {
+  return settings.login == Login::oauth2 || settings.login == Login::jwt ||
+         !settings.command.empty();
+}
 
 }  // namespace http

@@ -256,8 +256,8 @@ std::string NamedConnection::current_secret() {
 
 Grant NamedConnection::fetch_token(const std::string& secret, const Call& call) {
   const Instant now = call.context.now();
-  if (settings_.login == Login::command) {
-    Grant grant = run_token_command(settings_.command, call.remaining(), now);
+  if (!settings_.command.empty()) {
+    Grant grant = run_token_command(settings_, call.remaining(), now);
     const std::string& line = grant.last_error_line;
     log_once("command", line.empty() ? "" : "its command has failed: " + line);
     return grant;
@@ -284,7 +284,7 @@ Grant NamedConnection::renew_early(const std::string& secret, const Call& call) 
 
 std::string NamedConnection::credential(const Call& call) {
   auto secret = current_secret();
-  if (!fetches_tokens(settings_.login)) return secret;
+  if (!fetches_tokens(settings_)) return secret;
   const auto fetch = [&](bool is_early) {
     return is_early ? renew_early(secret, call) : fetch_token(secret, call);
   };
@@ -295,7 +295,7 @@ std::string NamedConnection::credential(const Call& call) {
     if (failed.cause() == ExchangeFailed::Cause::stopped) {
       throw ExchangeFailed{failed.cause(), failed.what(), ExchangeFailed::Sent::never};
     }
-    const std::string source = settings_.login == Login::command ? "its command" : "its token_url";
+    const std::string source = settings_.command.empty() ? "its token_url" : "its command";
     throw LoginFailed{source + " did not answer: " + failed.what()};
   }
 }

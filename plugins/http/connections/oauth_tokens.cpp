@@ -1,5 +1,6 @@
 #include "plugins/http/connections/oauth_tokens.hpp"
 
+#include <algorithm>
 #include <stepd/plugin.hpp>
 #include <utility>
 
@@ -84,6 +85,16 @@ namespace {
               std::to_string(status) + (status / 100 == 2 ? " without an access_token" : "")};
 }
 
+/// Google answers the claim `target_audience` with only an ID token, whose `exp` is its expiry
+/// (AIP-4116).
+[[nodiscard]] Grant id_token_grant(const Incoming& answer, Instant now) {
+  const std::string token = fields_in(answer.body)["id_token"];
+  if (answer.head.status / 100 != 2 || !fits_header(token)) return {};
+  const auto expiry = seconds_in(claims_in(token)["exp"]);
+  if (!expiry) return {.token = token, .lifetime = std::chrono::minutes{5}};
+  return {.token = token, .lifetime = std::max(Instant{*expiry}, now) - now};
+}
+
 [[nodiscard]] bool is_outage(const Incoming& answer) { return answer.head.status >= 429; }
 
 }  // namespace
@@ -94,6 +105,9 @@ Grant OAuthTokens::fetch(const std::string& secret, std::chrono::sys_seconds now
   const Incoming answer = send(jwt_request(settings_, signing_key_in(secret), now));
   Grant grant = grant_in(answer);
   if (!grant.token.empty()) return grant;
+  if (settings_.jwt_claims.contains("target_audience")) {
+    if (Grant identity = id_token_grant(answer, now); !identity.token.empty()) return identity;
+  }
   const char* const advice = "; check the key, jwt_claims, token_parameters and this host's clock";
   return {.refusal = "its token_url answered " + grant.refusal + (is_outage(answer) ? "" : advice)};
 } catch (const BadUrl& error) {

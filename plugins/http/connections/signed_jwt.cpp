@@ -9,6 +9,7 @@
 #include <array>
 #include <boost/json/serialize.hpp>
 #include <stdexcept>
+#include <stepd/once.hpp>
 #include <stepd/plugin.hpp>
 #include <vector>
 
@@ -123,6 +124,13 @@ std::string signed_jwt(const SigningKey& key, Headers header, const Headers& cla
   const auto text = base64url(stepd::detail::json_text_of(header)) + "." +
                     base64url(boost::json::serialize(payload));
   return text + "." + base64url(jwt_signature(key, text));
+}
+
+Headers claims_in(const std::string& jwt) {
+  const auto begin = jwt.find('.') + 1;
+  auto digits = Poco::translate(jwt.substr(begin, jwt.find('.', begin) - begin), "-_", "+/");
+  digits.resize((digits.size() + 3) / 4 * 4, '=');
+  return fields_in(stepd::once_output(digits).value_or(""));
 }
 
 }  // namespace http

@@ -35,4 +35,7 @@ struct SigningKey {
 [[nodiscard]] std::string signed_jwt(const SigningKey& key, Headers header, const Headers& claims,
                                      std::chrono::sys_seconds now);
 
+/// Returns the claims of a JWT without checking its signature, or none if the text is no JWT.
+[[nodiscard]] Headers claims_in(const std::string& jwt);
+
 }  // namespace http
