@@ -76,6 +76,12 @@ engine::LetterAsked asked_of(const storage::LetterLine& letter, const std::strin
           .published_at = message.at};
 }
 
+engine::LetterAsked discard_of(const storage::LetterLine& letter, const std::string& tenant) {
+  engine::LetterAsked asked = asked_of(letter, tenant);
+  asked.forget = true;
+  return asked;
+}
+
 /// Logs what the host has recorded, and returns whether the letter is dead once more.
 bool note_answer(const Scope& scope, const engine::LetterAsked& letter,
                  const runtime::EventAnswer& answer, const std::string& asked_by) {
@@ -167,7 +173,7 @@ Replayed redelivered(const Scope& scope, const engine::LetterAsked& asked,
   const bool dead =
       note_answer(scope, asked, answer,
                   " actor=" + in_quotes(verb.actor) + " reason=" + in_quotes(verb.reason));
-  return {.dead = dead, .new_keys = !dead && asked.keys_spent};
+  return {.dead = dead, .new_keys = !dead && !asked.forget && asked.keys_spent};
 }
 
 Replayed redeliver(const Scope& scope, const std::string& tenant, const storage::LetterLine& letter,
@@ -181,16 +187,17 @@ constexpr std::size_t letters_replayed_max = 100'000;
 /// A cancel leaves this error code in the letter, where it outlasts the job.
 constexpr std::string_view cancelled_code = "cancelled";
 
-/// Holds the letters that a bulk replay has matched.
+/// Holds the letters that a bulk replay or discard has matched.
 struct ReplaySelection {
   std::vector<engine::EventNumber> letters;
   bool is_carried_out = false;  // Otherwise the replay only reports the counts.
   bool skips_cancelled = true;
   std::size_t skipped = 0;
+  bool discards = false;
 };
 
-/// Replays letters in order, a few in each turn, and writes the result for each. It stops early if
-/// the host accepts no more requests, the daemon stops or the client leaves.
+/// Replays or discards letters in order, a few in each turn, and writes the result for each. It
+/// stops early if the host accepts no more requests, the daemon stops or the client leaves.
 class BulkReplay final : public Pending {
  public:
   BulkReplay(const Scope& scope, std::string tenant, engine::Verb verb, ReplaySelection selection)
@@ -198,6 +205,7 @@ class BulkReplay final : public Pending {
         tenant_(std::move(tenant)),
         verb_(std::move(verb)),
         skips_cancelled_(selection.skips_cancelled),
+        discards_(selection.discards),
         skipped_(selection.skipped) {
     json_.begin_object();
     json_.member("request_id", verb_.request_id);
@@ -238,6 +246,7 @@ class BulkReplay final : public Pending {
   [[nodiscard]] Plan plan_letter(engine::EventNumber number) const try {
     const auto letter = scope_->host.reader().dead_letter(tenant_, number);
     if (!letter) refuse(404, "no_such_letter", "it has been replayed or discarded meanwhile");
+    if (discards_) return discard_of(*letter, tenant_);
     if (skips_cancelled_ && letter->error.code == cancelled_code) return Skipped{};
     if (const auto job = job_to_rerun(*scope_, *letter, verb_)) return *job;
     return redelivery_of(*scope_, tenant_, *letter);
@@ -338,6 +347,7 @@ class BulkReplay final : public Pending {
   const std::string tenant_;
   const engine::Verb verb_;
   const bool skips_cancelled_;
+  const bool discards_;
   std::size_t skipped_;
   Reply reply_;
   JsonWriter json_{reply_.body};
@@ -400,6 +410,25 @@ std::size_t count_cancelled(storage::Survey& survey, storage::DeadLetterFilter f
   return survey.dead_letter_numbers(filter, {}, letters_replayed_max).size();
 }
 
+/// Selects the matching letters, oldest first. `done` is "replayed" or "discarded".
+ReplaySelection select_letters(storage::Survey& survey, const storage::DeadLetterFilter& filter,
+                               std::optional<std::int64_t> expected, const std::string& done) {
+  auto numbers = survey.dead_letter_numbers(filter, {}, letters_replayed_max + 1);
+  if (numbers.size() > letters_replayed_max) {
+    refuse(422, "too_many_letters",
+           "more than " + std::to_string(letters_replayed_max) +
+               " dead letters match: narrow the filter, for example to a period");
+  }
+  if (expected && std::cmp_not_equal(numbers.size(), *expected)) {
+    refuse(409, "count_differs",
+           "the number of matching dead letters is " + std::to_string(numbers.size()) + ", not " +
+               std::to_string(*expected) + "; nothing was " + done +
+               ": ask again with the new count");
+  }
+  std::ranges::reverse(numbers);
+  return {.letters = std::move(numbers), .is_carried_out = expected.has_value()};
+}
+
 }  // namespace
 
 Answer list_dead_letters(const Scope& scope, Request& request) {
@@ -452,22 +481,19 @@ Answer replay_letters(const Scope& scope, Request& request) {
   const auto expected = body.whole_number("expect");
   storage::Survey& survey = *scope.settings.survey;
   const auto filter = dead_letter_filter_in(body, request.tenant, scope.host.now().wall);
-  auto numbers = survey.dead_letter_numbers(filter, {}, letters_replayed_max + 1);
-  if (numbers.size() > letters_replayed_max) {
-    refuse(422, "too_many_letters",
-           "more than " + std::to_string(letters_replayed_max) +
-               " dead letters match: narrow the filter, or replay them by number");
-  }
-  if (expected && std::cmp_not_equal(numbers.size(), *expected)) {
-    refuse(409, "count_differs",
-           "the number of matching dead letters is " + std::to_string(numbers.size()) + ", not " +
-               std::to_string(*expected) + "; nothing was replayed: ask again with the new count");
-  }
-  std::ranges::reverse(numbers);
-  ReplaySelection selection{.letters = std::move(numbers),
-                            .is_carried_out = expected.has_value(),
-                            .skips_cancelled = body.member("even_if_cancelled") != "true"};
+  ReplaySelection selection = select_letters(survey, filter, expected, "replayed");
+  selection.skips_cancelled = body.member("even_if_cancelled") != "true";
   if (!expected && selection.skips_cancelled) selection.skipped = count_cancelled(survey, filter);
+  return Later{std::make_shared<BulkReplay>(scope, request.tenant, verb, std::move(selection))};
+}
+
+Answer discard_letters(const Scope& scope, Request& request) {
+  const JsonBody body = json_body_of(scope, request);
+  const engine::Verb verb = verb_in(scope, body, engine::Verb::Kind::cancel);
+  const auto filter = dead_letter_filter_in(body, request.tenant, scope.host.now().wall);
+  ReplaySelection selection =
+      select_letters(*scope.settings.survey, filter, body.whole_number("expect"), "discarded");
+  selection.discards = true;
   return Later{std::make_shared<BulkReplay>(scope, request.tenant, verb, std::move(selection))};
 }
 
@@ -483,8 +509,7 @@ Answer replay_letter(const Scope& scope, Request& request) {
 Answer discard_letter(const Scope& scope, Request& request) {
   const std::string actor = actor_of(scope, request);
   const storage::LetterLine letter = find_letter(scope, request);
-  engine::LetterAsked asked = asked_of(letter, request.tenant);
-  asked.forget = true;
+  const engine::LetterAsked asked = discard_of(letter, request.tenant);
   note_answer(scope, asked, scope.host.see_to(asked), " actor=" + in_quotes(actor));
   return answer_about(letter, "discard", {});
 }

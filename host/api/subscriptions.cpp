@@ -10,27 +10,12 @@
 #include "host/http/text.hpp"
 #include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
+#include "host/runtime/tenant_subscriptions.hpp"
 
 namespace stepd::http {
 namespace {
 
 using engine::Subscription;
-
-/// Those that count for a tenant: what it says of a subscriber goes before what the plugin says for
-/// every one, also that it has ended it.
-std::vector<Subscription> subscriptions_of(const Scope& scope, const std::string& tenant) {
-  const auto all = scope.host.reader().subscriptions();
-  const auto counts = [&](const Subscription& each) {
-    if (each.silenced || !(each.tenant.empty() || each.tenant == tenant)) return false;
-    return !each.tenant.empty() || std::ranges::none_of(all, [&](const Subscription& other) {
-      return other.tenant == tenant && other.hears.type == each.hears.type &&
-             other.subscriber == each.subscriber;
-    });
-  };
-  std::vector<Subscription> found;
-  std::ranges::copy_if(all, std::back_inserter(found), counts);
-  return found;
-}
 
 struct Name {
   std::string_view type;
@@ -39,7 +24,7 @@ struct Name {
 
 std::optional<Subscription> find_subscription(const Scope& scope, const std::string& tenant,
                                               const Name& name) {
-  const auto all = subscriptions_of(scope, tenant);
+  const auto all = runtime::subscriptions_of(scope.host.reader(), tenant);
   const auto found = std::ranges::find_if(all, [&](const Subscription& each) {
     return each.hears.type == name.type && each.subscriber == name.subscriber;
   });
@@ -102,7 +87,7 @@ Answer list_subscriptions(const Scope& scope, Request& request) {
   json.begin_object();
   json.key("subscriptions");
   json.begin_array();
-  for (const Subscription& each : subscriptions_of(scope, request.tenant)) {
+  for (const Subscription& each : runtime::subscriptions_of(scope.host.reader(), request.tenant)) {
     write_subscription(json, each);
   }
   json.end_array();

@@ -51,6 +51,15 @@ struct SourceRoute {
   std::string key{};  // With a key, a message becomes an event.
 };
 
+/// What a source states besides its route. An empty text is an absent key.
+struct SourceOptions {
+  std::string condition{};  // A message for which this expression is false is ignored (M30).
+  std::string format{};
+  std::string start{};
+  bool waits_for_subscription = false;
+  friend bool operator==(const SourceOptions&, const SourceOptions&) = default;
+};
+
 /// A broker of messages.
 struct BrokerConfig {
   std::string name;
@@ -62,6 +71,7 @@ struct BrokerConfig {
   std::vector<std::string> tenants{"default"};
   std::map<std::string, std::string> receive{};  // the type of the messages, by their source
   std::map<std::string, SourceRoute> routes{};   // These sources have `unrouted_type` in `receive`.
+  std::map<std::string, SourceOptions> options{};  // Only sources that state one are here.
 };
 
 struct AuditConfig {

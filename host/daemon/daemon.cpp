@@ -127,7 +127,7 @@ class Daemon {
             storage.member_for(host_, retention_, [this] { plugins_.look_at_refused_plugins(); })),
         modules_(plugins_.registry(), config.limits),
         caller_(modules_, *secrets_),
-        sources_(caller_, config),
+        sources_(caller_, reader_, config),
         quotas_(config.quotas, storage.survey(), clock_,
                 std::bind_front(&runtime::LiveHost::quotas_changed, &host_)),
         flows_(sources_, reader_, clock_, config.limits,

@@ -218,6 +218,10 @@ inline constexpr FindingText reading_job_fails{
     "reading_job_fails", fault,
     "{name} (tenant {tenant}): job {job}, which reads {source}, fails: {error}",
     "fix the cause, then see: stepctl --tenant {tenant} job why {job}"};
+inline constexpr FindingText source_waits{
+    "source_waits", warning,
+    "{name} (tenant {tenant}): {source} is not read until something subscribes to {type}",
+    "apply its subscription, or see: stepctl --tenant {tenant} subscription list"};
 inline constexpr FindingText records_lost{
     "records_lost", warning,
     "{name} (tenant {tenant}): records of {source} were lost before stepd read them",

@@ -107,6 +107,7 @@ void OpenStore::open_postgres(const Config& config) {
   // A receiver keeps its connection, and unconfirmed messages, from one call to the next.
   for (const BrokerConfig& broker : config.brokers) {
     single_host_types_.push_back(broker.driver + ".receive");
+    single_host_types_.push_back(broker.driver + ".rewind");  // It uses that connection (M32).
   }
   identity_ = {.name = config.store.host_name,
                .place = cluster::place_of(config.state_dir),

@@ -174,15 +174,16 @@ export function letterCommand(verb, letter) {
 }
 
 /** `filter` as the address of the list of dead letters has it. */
-export function replayAllCommand({ subscriber, type, correlation, early, error, since, until }) {
+export function allLettersCommand(verb,
+  { subscriber, type, correlation, early, error, since, until }) {
   const isEarly = early === "true";
   const given = Object.entries({ subscriber, type, correlation, error, since, until })
     .filter(([, each]) => each);
   const filter = { ...Object.fromEntries(given), early: isEarly };
-  const post = (body) => change("POST", "/v1/dead-letters:replay", { ...filter, ...body });
+  const post = (body) => change("POST", `/v1/dead-letters:${verb}`, { ...filter, ...body });
   return {
     count: (id) => post(bodyOf({}, id)),
-    line: (values, expect) => line(["message", "replay-all"], { "--subscriber": subscriber,
+    line: (values, expect) => line(["message", `${verb}-all`], { "--subscriber": subscriber,
       "--type": type, "--correlation": correlation, "--early": isEarly, "--no-early": !isEarly,
       "--error": error, "--since": since, "--until": until,
       "--even-if-cancelled": values.even_if_cancelled, "--expect": expect, ...flagsOf(values) }),

@@ -41,13 +41,13 @@ export function lettersTable(rows, filter, ticks) {
 /** @param {LetterPage} shown @param {Filter} filter @param {Ticks} ticks */
 function toolbar(shown, filter, ticks) {
   const hasTicks = ticks.rows.length > 0;
-  /** @type {(verb: string, obstacle: ?string) => Element} */
-  const button = (verb, obstacle) => verbButton("letter_verb", verb, hasTicks ? null : obstacle,
+  const obstacle = !hasTicks && showsAllTenants() ? "many.one_tenant" : null;
+  /** @type {(verb: string) => Element} */
+  const button = (verb) => verbButton("letter_verb", verb, obstacle,
     () => askAboutMany("letters", verb, filter, ticks));
   return ticks.toolbar(shown.letters,
     say("many.letters", { n: shown.total, count: countText(shown.total, shown) }),
-    [button("replay", showsAllTenants() ? "many.one_tenant" : null),
-      button("discard", "many.tick_first")]);
+    [button("replay"), button("discard")]);
 }
 
 /** @param {import("./tables.js").Page} page */

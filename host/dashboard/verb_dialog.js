@@ -5,7 +5,7 @@ import { address, hasRole, read } from "./access.js";
 import { causesOf, causesTable } from "./causes.js";
 import { fit, inOrder, make } from "./dom.js";
 import {
-  definitionCommand, eachCommand, jobCommand, letterCommand, manyCommand, replayAllCommand,
+  allLettersCommand, definitionCommand, eachCommand, jobCommand, letterCommand, manyCommand,
   replayEachCommand, stepCommand,
 } from "./commands.js";
 import { number, say } from "./language.js";
@@ -287,7 +287,7 @@ export async function askAboutMany(kind, verb, filter, ticks) {
     return;
   }
   const id = freshId();
-  const command = kind === "letters" ? replayAllCommand(filter) : manyCommand(verb, filter);
+  const command = (kind === "letters" ? allLettersCommand : manyCommand)(verb, filter);
   const page = location.href;
   const usual = await command.count(id);
   const wider = verb === "rerun" && usual.left_out?.already_rerun > 0 &&
@@ -298,7 +298,7 @@ export async function askAboutMany(kind, verb, filter, ticks) {
   ask(withCancelled({ ...words, id, outcome,
     fields: [...(wider ? ["even_if_rerun"] : []), ...words.fields],
     reword: (values) => countedWords(kind, verb, countOf(values), filter),
-    unsure: kind === "letters" ? say("letters.unsure") : undefined,
+    unsure: verb === "replay" ? say("letters.unsure") : undefined,
     command: { line: (values) => command.line(values, countOf(values).matched),
       send: (values) => command.send(values, id, countOf(values).matched) } }, usual.skipped));
 }

@@ -348,7 +348,7 @@ export default {
   "list.tick_all": "Select all rows of this page", "list.ticked": "{n} selected:",
   "many.jobs": ["The {count} matching job:", "All {count} matching jobs:"],
   "many.letters": ["The {count} matching dead letter:", "All {count} matching dead letters:"],
-  "many.each": "For each:", "many.tick_first": "Select the rows first.",
+  "many.each": "For each:",
   "many.one_tenant": "Select rows, or choose one tenant to act on all that match.",
   "many.bodies": ["{n} body is left out.", "{n} bodies are left out."],
   "many.already_rerun": ["{n} job is left out because it was already rerun.",

@@ -251,7 +251,7 @@ export default {
   "list.first": "第一页", "list.next": "下一页", "list.tick": "勾选 {id}",
   "list.tick_all": "勾选本页所有行", "list.ticked": "已勾选 {n} 项：",
   "many.jobs": "全部 {count} 个符合条件的任务：", "many.letters": "全部 {count} 条符合条件的死信：",
-  "many.each": "对每一项：", "many.tick_first": "请先勾选要操作的行。",
+  "many.each": "对每一项：",
   "many.one_tenant": "请勾选要操作的行，或选择一个租户后对所有符合条件的项操作。",
   "many.bodies": "已排除 {n} 个执行体。", "many.already_rerun": "已排除 {n} 个任务，因为它们已经重新运行过。",
   "field.accept_arguments": "接受已更改的参数，并保留已记录的结果",

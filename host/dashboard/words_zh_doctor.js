@@ -117,6 +117,8 @@ export default {
   "finding.reading_job_paused": "{name}（租户 {tenant}）：读取 {source} 的任务 {job} 已暂停",
   "finding.reading_job_fails": "{name}（租户 {tenant}）：读取 {source} 的任务 {job} 失败：{error}",
   "remedy.reading_job_fails": "排除原因后查看：stepctl --tenant {tenant} job why {job}",
+  "finding.source_waits": "{name}（租户 {tenant}）：在 {type} 有订阅之前，不会读取 {source}",
+  "remedy.source_waits": "请应用其订阅，或查看：stepctl --tenant {tenant} subscription list",
   "finding.records_lost": "{name}（租户 {tenant}）：{source} 的记录在 stepd 读取之前已丢失",
   "remedy.records_lost":
     "恢复这些记录，然后丢弃此命令列出的死信：stepctl --tenant {tenant} message dead --error records_lost",

@@ -35,6 +35,14 @@ text::JsonText ValueEvaluator::json_of(const expression::Expression& source,
   return std::get<text::JsonText>(std::move(metered.result));
 }
 
+bool ValueEvaluator::holds(const expression::Expression& condition) const {
+  const text::JsonText result = json_of(condition, "if");
+  if (result.view() != "true" && result.view() != "false") {
+    throw BadComputedValue("if", "is neither true nor false");
+  }
+  return result.view() == "true";
+}
+
 std::string ValueEvaluator::evaluated(const expression::Expression& source,
                                       std::string_view field) const {
   const text::JsonText result = json_of(source, field);

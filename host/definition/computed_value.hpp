@@ -36,6 +36,8 @@ class ValueEvaluator {
   [[nodiscard]] std::string needed(const ComputedValue& value, std::string_view field) const;
   [[nodiscard]] text::JsonText json_of(const expression::Expression& source,
                                        std::string_view field) const;
+  /// An error does not count as false, or a mistake in the condition would drop everything.
+  [[nodiscard]] bool holds(const expression::Expression& condition) const;
 
  private:
   [[nodiscard]] std::string evaluated(const expression::Expression& source,

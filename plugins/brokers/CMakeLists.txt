@@ -1,6 +1,7 @@
 # What is the same for every broker.
 stepd_add_plugin_library(stepd_broker_steps
-  metadata.cpp names.cpp places.cpp receive.cpp send_queue.cpp settings.cpp steps.cpp url.cpp)
+  body_format.cpp metadata.cpp names.cpp places.cpp receive.cpp rewind.cpp send_queue.cpp
+  settings.cpp steps.cpp url.cpp)
 set_source_files_properties(url.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # shadows `mark`
 target_link_libraries(stepd_broker_steps PUBLIC stepd_build_options stepd::sdk Boost::headers
   PRIVATE OpenSSL::Crypto)
@@ -25,7 +26,8 @@ stepd_add_broker(redis LIBRARY PkgConfig::hiredis redis.cpp)
 target_link_libraries(stepd_redis PRIVATE stepd_broker_line)
 stepd_add_broker(nats LIBRARY PkgConfig::libnats nats.cpp nats_headers.cpp)
 stepd_add_broker(mqtt LIBRARY stepd_broker_line mqtt.cpp mqtt_connection.cpp mqtt_packet.cpp)
-stepd_add_broker(kafka LIBRARY PkgConfig::rdkafka kafka.cpp kafka_client.cpp kafka_receiver.cpp)
+stepd_add_broker(kafka LIBRARY PkgConfig::rdkafka kafka.cpp kafka_client.cpp kafka_receiver.cpp
+  kafka_rewound_range.cpp)
 
 # All but the entry points, so that tests reach it without loading a module.
 add_library(stepd_brokers INTERFACE)

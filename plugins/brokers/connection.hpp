@@ -3,6 +3,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -45,6 +46,9 @@ struct Patience {
   std::chrono::milliseconds message{10'000};  // for the next one to come
   int stop = -1;  // A driver may give up opening a receiver once this descriptor is readable.
   std::chrono::sys_seconds opened_at{};  // A receiver without a saved place reads from this time.
+  SourceOptions source{};
+  /// A driver that can rewind ends its wait for a message once this, if it is set, returns true.
+  std::function<bool()> is_rewind_waiting{};
 };
 
 using OutgoingHeaders = std::map<std::string, std::string>;
@@ -100,6 +104,8 @@ class Sender {
   /// Verifies what connecting has not, without an effect on the broker, as the last use of the
   /// connection. Throws BrokerError.
   virtual void check() = 0;
+  /// Returns, once, the id of each message that the broker has confirmed after `send` returned.
+  [[nodiscard]] virtual std::vector<std::string> take_late_confirmations() { return {}; }
 };
 
 /// More is no message of stepd's.
@@ -135,6 +141,18 @@ struct Incoming {
   [[nodiscard]] bool is_too_large() const { return bytes > body_bytes_max; }
 };
 
+/// An operator's request to read a source again (M32).
+struct Rewind {
+  std::int64_t to_unix_ms = 0;  // Zero stands for the oldest message.
+  std::string id{};             // It has no blank. If it is empty, the messages are only counted.
+};
+
+/// How far a receiver has read, for a broker at which other programs can move that place.
+struct ReadPosition {
+  std::int64_t offsets_sum = 0;
+  bool is_set_by_others = false;  // The receiver has started at a place that stepd did not save.
+};
+
 /// Takes messages from one source, for one thread at a time. What is not confirmed when it ends
 /// comes again. All throw BrokerError, and then it is of no use.
 class Receiver {
@@ -157,6 +175,12 @@ class Receiver {
   virtual void pause() {}
   /// During a pause, says whether another host waits for this receiver to end.
   [[nodiscard]] virtual bool has_successor() { return false; }
+  [[nodiscard]] virtual std::optional<ReadPosition> position() const { return std::nullopt; }
+  /// Moves the saved place back, and returns how many messages will come again. Unless it only
+  /// counts, it is the last use of the receiver.
+  [[nodiscard]] virtual std::int64_t rewind(const Rewind& /*rewind*/, int /*stop*/) {
+    throw BrokerError{Trouble::refused, "only a Kafka source can be rewound"};
+  }
 };
 
 /// Whether the descriptor can be read; -1 never can.

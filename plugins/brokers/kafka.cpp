@@ -2,6 +2,7 @@
 #include <memory>
 #include <set>
 #include <utility>
+#include <variant>
 
 #include "plugins/brokers/kafka_client.hpp"
 #include "plugins/brokers/kafka_receiver.hpp"
@@ -10,13 +11,20 @@
 namespace brokers {
 namespace {
 
+/// A record stays with its producer for so long, as with `delivery.timeout.ms` in Kafka's own
+/// client. Only that producer can send it again without doubling it.
+constexpr std::chrono::milliseconds delivery_timeout = std::chrono::minutes{2};
+/// This is a record's result until its delivery report comes.
+constexpr rd_kafka_resp_err_t in_flight = RD_KAFKA_RESP_ERR__IN_PROGRESS;
+
 [[nodiscard]] KafkaSettings producer_settings(const Patience& patience) {
-  return {{"enable.idempotence", "true"},  // This implies acks=all.
-          {"partitioner", "murmur2_random"},
-          {"linger.ms", "1"},
-          {"message.timeout.ms", std::to_string(std::max<long>(patience.answer.count(), 2))},
-          {"message.max.bytes", "104857600"},  // The topic's limit decides.
-          {"topic.metadata.propagation.max.ms", "0"}};
+  return {
+      {"enable.idempotence", "true"},  // This implies acks=all.
+      {"partitioner", "murmur2_random"},
+      {"linger.ms", "1"},
+      {"message.timeout.ms", std::to_string(std::max(patience.answer, delivery_timeout).count())},
+      {"message.max.bytes", "104857600"},  // The topic's limit decides.
+      {"topic.metadata.propagation.max.ms", "0"}};
 }
 
 /// Kafka refuses a whole batch for one bad record, so only a record that failed alone is refused.
@@ -38,39 +46,88 @@ namespace {
   }
 }
 
+/// A record that outlasts its `send` stays in flight, and its retry awaits it (M33).
 class KafkaSender final : public Sender {
  public:
   KafkaSender(const Broker& broker, const Patience& patience)
       : client_{RD_KAFKA_PRODUCER, broker, patience, producer_settings(patience)} {}
 
   std::vector<Refusal> send(const std::vector<const Outgoing*>& messages) override {
-    results_.assign(messages.size(), RD_KAFKA_RESP_ERR__MSG_TIMED_OUT);
+    // A failed client is kept only for its records in flight, and then it is replaced.
+    const bool takes_records = !client_.has_failed();
     const auto unusable = look_up_topics(messages);
-    for (std::size_t at = 0; at < messages.size(); ++at) {
-      if (const auto found = unusable.find(messages[at]->to); found != unusable.end()) {
-        results_[at] = found->second;
+    for (const Outgoing* message : messages) {
+      if (!takes_records || results_.contains(message->id)) continue;
+      rd_kafka_resp_err_t& result = results_[message->id] = in_flight;
+      if (const auto found = unusable.find(message->to); found != unusable.end()) {
+        result = found->second;
       } else {
-        produce(*messages[at], results_[at]);
+        produce(*message, result);
       }
     }
-    // A record that is still on its way keeps its initial result, and ends with this producer.
-    static_cast<void>(rd_kafka_flush(client_.get(), client_.timeout()));
-    std::vector<Refusal> refusals(messages.size());
-    for (std::size_t at = 0; at < messages.size(); ++at) {
-      const rd_kafka_resp_err_t error = results_[at];
-      if (error == RD_KAFKA_RESP_ERR_NO_ERROR) continue;
-      const Trouble trouble = trouble_of(error, std::ranges::count(results_, error) == 1);
-      is_stale_ = is_stale_ || trouble == Trouble::lost;
-      known_topics_.erase(messages[at]->to);
-      refusals[at].emplace(trouble, "topic " + messages[at]->to + ": " + client_.explain(error));
+    await_reports(messages);
+    std::vector<Refusal> refusals;
+    refusals.reserve(messages.size());
+    for (const Outgoing* message : messages) refusals.push_back(refusal_of(*message));
+    for (const Outgoing* message : messages) {
+      if (!is_in_flight(message)) results_.erase(message->id);
     }
     return refusals;
   }
-  [[nodiscard]] bool is_usable() const override { return !is_stale_ && !client_.has_failed(); }
+  [[nodiscard]] bool is_usable() const override {
+    return (!client_.has_failed() && !is_stale_) || has_records_in_flight();
+  }
+  /// A record that has failed late is forgotten, so its retry produces it again.
+  std::vector<std::string> take_late_confirmations() override {
+    std::vector<std::string> confirmed;
+    for (const auto& [id, result] : results_) {
+      if (result == RD_KAFKA_RESP_ERR_NO_ERROR) confirmed.push_back(id);
+    }
+    std::erase_if(results_, [](const auto& entry) { return entry.second != in_flight; });
+    return confirmed;
+  }
   /// The constructor has already logged in and read the cluster's metadata.
   void check() override {}
 
  private:
+  [[nodiscard]] bool has_records_in_flight() const {
+    return std::ranges::any_of(results_,
+                               [](const auto& entry) { return entry.second == in_flight; });
+  }
+
+  [[nodiscard]] bool is_in_flight(const Outgoing* message) const {
+    const auto found = results_.find(message->id);
+    return found != results_.end() && found->second == in_flight;
+  }
+
+  /// A flush waits for the records of earlier calls too, so each one is short.
+  void await_reports(const std::vector<const Outgoing*>& messages) const {
+    using Clock = std::chrono::steady_clock;
+    const auto until = Clock::now() + std::chrono::milliseconds{client_.timeout()};
+    const auto is_awaited = [this](const Outgoing* message) { return is_in_flight(message); };
+    while (std::ranges::any_of(messages, is_awaited) && Clock::now() < until) {
+      static_cast<void>(rd_kafka_flush(client_.get(), 20));
+    }
+  }
+
+  [[nodiscard]] Refusal refusal_of(const Outgoing& message) {
+    const auto found = results_.find(message.id);
+    if (found == results_.end()) {
+      return BrokerError{Trouble::unreachable, client_.explain(RD_KAFKA_RESP_ERR__TRANSPORT)};
+    }
+    const rd_kafka_resp_err_t error = found->second;
+    if (error == RD_KAFKA_RESP_ERR_NO_ERROR) return std::nullopt;
+    const std::string topic = "topic " + message.to + ": ";
+    if (error == in_flight) {
+      return BrokerError{Trouble::lost, topic + client_.explain(RD_KAFKA_RESP_ERR__TIMED_OUT)};
+    }
+    const auto is_alike = [error](const auto& entry) { return entry.second == error; };
+    const Trouble trouble = trouble_of(error, std::ranges::count_if(results_, is_alike) == 1);
+    is_stale_ = is_stale_ || trouble == Trouble::lost;
+    known_topics_.erase(message.to);
+    return BrokerError{trouble, topic + client_.explain(error)};
+  }
+
   /// Returns the error of each topic that is missing or forbidden. By itself, the library takes a
   /// second to fail a record for such a topic, and then remembers the error for minutes.
   [[nodiscard]] std::map<std::string, rd_kafka_resp_err_t> look_up_topics(
@@ -78,7 +135,8 @@ class KafkaSender final : public Sender {
     std::map<std::string, rd_kafka_resp_err_t> unusable;
     for (const Outgoing* message : messages) {
       const std::string& name = message->to;
-      if (known_topics_.contains(name) || unusable.contains(name)) continue;
+      if (known_topics_.contains(name) || unusable.contains(name) || is_in_flight(message))
+        continue;
       const KafkaOwned<rd_kafka_topic_t> topic{
           rd_kafka_topic_new(client_.get(), name.c_str(), nullptr)};
       if (!topic) continue;
@@ -117,21 +175,30 @@ class KafkaSender final : public Sender {
     result = error;
   }
 
-  std::vector<rd_kafka_resp_err_t> results_;  // The client's delivery reports write these.
+  /// The key is a message's id. The client's delivery reports write the values.
+  std::map<std::string, rd_kafka_resp_err_t> results_;
   KafkaClient client_;
   std::set<std::string> known_topics_;
-  bool is_stale_ = false;  // A late delivery report would write another record's result.
+  bool is_stale_ = false;  // The client has lost a record.
 };
 
 struct ToKafka {
   std::string broker;
   std::string topic;
-  std::optional<std::string> key;
+  std::optional<std::variant<std::string, std::int64_t>> key;
   std::optional<stepd::JsonText> body;
   std::optional<OutgoingHeaders> headers;
   std::optional<bool> tombstone;
+  std::optional<BodyEncoding> body_encoding;
 };
-BOOST_DESCRIBE_STRUCT(ToKafka, (), (broker, topic, key, body, headers, tombstone))
+BOOST_DESCRIBE_STRUCT(ToKafka, (), (broker, topic, key, body, headers, tombstone, body_encoding))
+
+/// A number is sent as its decimal digits, so that 7 and "7" reach the same partition.
+[[nodiscard]] std::string key_of(const ToKafka& target) {
+  if (!target.key) return {};
+  const auto* number = std::get_if<std::int64_t>(&*target.key);
+  return number != nullptr ? std::to_string(*number) : std::get<std::string>(*target.key);
+}
 
 void check_record(const ToKafka& target) {
   const auto refuse = [](const std::string& reason) { throw stepd::Refused{"bad_record", reason}; };
@@ -143,15 +210,15 @@ void check_record(const ToKafka& target) {
   }
   if (!target.tombstone.value_or(false)) {
     if (!target.body) refuse("the record has no body: give one, or set tombstone to true");
-  } else if (target.body || target.key.value_or("").empty()) {
+  } else if (target.body || key_of(target).empty()) {
     refuse("a tombstone deletes a key: give it a key and no body");
   }
 }
 
 [[nodiscard]] Outgoing outgoing_of(const ToKafka& target) {
   check_record(target);
-  Outgoing message =
-      outgoing(target.body.value_or(stepd::JsonText{"\"\""}), target.key, target.headers);
+  Outgoing message = outgoing(target.body.value_or(stepd::JsonText{"\"\""}), target.body_encoding,
+                              key_of(target), target.headers);
   for (const auto& [name, value] : message.headers) {
     if (name.find('\0') != std::string::npos) refuse_header(name, "its name has a zero byte");
   }

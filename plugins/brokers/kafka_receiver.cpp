@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "plugins/brokers/kafka_client.hpp"
+#include "plugins/brokers/kafka_rewound_range.hpp"
 
 namespace brokers {
 namespace {
@@ -49,6 +50,11 @@ constexpr std::chrono::milliseconds confirm_within = 2s;
 
 [[nodiscard]] std::string_view bytes_at(const void* data, std::size_t size) {
   return {static_cast<const char*>(data), size};
+}
+
+[[nodiscard]] std::span<rd_kafka_topic_partition_t> entries_of(
+    const rd_kafka_topic_partition_list_t& list) {
+  return {list.elems, static_cast<std::size_t>(list.cnt)};
 }
 
 /// A binary key, such as a serialized number, becomes "base64:..." and so still orders jobs.
@@ -104,26 +110,34 @@ std::size_t read_headers(const rd_kafka_message_t& record, Metadata& metadata) {
   return message;
 }
 
+/// The message gets a new id, so that it is no duplicate. A route finds the rewind in the headers.
+void mark_as_rewound(Incoming& message, const std::string& rewind) {
+  message.mark += " in rewind " + rewind;
+  message.metadata.facts["rewind"] = rewind;
+}
+
 class KafkaReceiver final : public Receiver {
  public:
   KafkaReceiver(const Broker& broker, std::string topic, const Patience& patience)
       : topic_{std::move(topic)},
         group_{broker.client},
         stop_{patience.stop},
+        is_rewind_waiting_{patience.is_rewind_waiting},
         client_{RD_KAFKA_CONSUMER, broker, patience, consumer_settings(broker)},
         handle_{rd_kafka_topic_new(client_.get(), topic_.c_str(), nullptr)},
         records_{rd_kafka_queue_get_consumer(client_.get())} {
     if (!handle_) client_.require(rd_kafka_last_error(), "use the topic " + topic_);
-    Offsets offsets = committed_offsets(partition_count());
+    const Offsets all = committed_offsets(partition_count());
+    Offsets offsets = all;
     // The partitions after the last committed one were added while stepd did not read.
     while (!offsets.empty() && offsets.rbegin()->second < 0) offsets.erase(offsets.rbegin()->first);
-    start(offsets);
+    start(offsets.empty() ? first_offsets(all, patience.source) : offsets);
   }
 
   std::vector<Incoming> take(std::chrono::milliseconds wait, int stop) override {
     stop_ = stop;
     const auto until = Clock::now() + wait;
-    while (!is_asked_to_stop(stop)) {
+    while (!is_asked_to_stop(stop) && !(is_rewind_waiting_ && is_rewind_waiting_())) {
       if (Clock::now() >= next_search_) search_partitions();
       if (!added_.empty() && has_passed(barrier_)) start(std::exchange(added_, {}));
       // The first commit shows at once whether stepd may use the group.
@@ -143,6 +157,35 @@ class KafkaReceiver final : public Receiver {
   }
 
   void close(Clock::time_point /*until*/) override { require_no_overdue_commit(); }
+
+  [[nodiscard]] std::optional<ReadPosition> position() const override {
+    ReadPosition position{.is_set_by_others = is_set_by_others_};
+    for (const auto& entry : next_) position.offsets_sum += entry.second;
+    return position;
+  }
+
+  std::int64_t rewind(const Rewind& rewind, int stop) override {
+    stop_ = stop;
+    Offsets offsets;
+    auto ranges = rewound_;
+    std::int64_t records = 0;
+    for (const auto& [partition, target] : offsets_at(next_, rewind.to_unix_ms)) {
+      RewoundRange& range = ranges[partition];
+      const std::int64_t next = next_.at(partition);
+      // The new range includes what an earlier rewind has not reached yet.
+      range = {rewind.id, std::min(target, std::max(next, range.from)),
+               std::max(next, range.until)};
+      records += std::max<std::int64_t>(range.until - range.from, 0);
+      // The records after the last commit may not be stored, so the offset never moves forward.
+      const auto stored = committed_.find(partition);
+      offsets[partition] = std::min(target, stored == committed_.end() ? next : stored->second);
+    }
+    if (rewind.id.empty()) return records;
+    next_ = std::move(offsets);
+    rewound_ = std::move(ranges);
+    if (!commit(std::chrono::milliseconds{client_.timeout()})) require_no_overdue_commit();
+    return records;
+  }
 
  private:
   [[nodiscard]] std::string committing() const {
@@ -179,7 +222,7 @@ class KafkaReceiver final : public Receiver {
   [[nodiscard]] Offsets offsets_in(const rd_kafka_topic_partition_list_t& list,
                                    const std::string& action) const {
     Offsets offsets;
-    for (const auto& one : std::span{list.elems, static_cast<std::size_t>(list.cnt)}) {
+    for (const auto& one : entries_of(list)) {
       client_.require(one.err, action);
       offsets[one.partition] = one.offset;
     }
@@ -200,18 +243,36 @@ class KafkaReceiver final : public Receiver {
     return found->topics->partition_cnt;
   }
 
-  /// A partition without a committed offset gets a negative one.
-  [[nodiscard]] Offsets committed_offsets(std::int32_t count) const {
+  /// A partition without a committed offset gets a negative one. This also reads the metadata.
+  [[nodiscard]] Offsets committed_offsets(std::int32_t count) {
     Offsets all;
     for (std::int32_t partition = 0; partition < count; ++partition) all[partition] = -1;
     const Partitions list = list_of(all);
     const std::string action = "read the offsets of the consumer group " + group_;
     ask(action, [&](int wait) { return rd_kafka_committed(client_.get(), list.get(), wait); });
+    for (const auto& one : entries_of(*list)) {
+      const auto range = rewound_range_in(bytes_at(one.metadata, one.metadata_size));
+      if (range) rewound_[one.partition] = *range;
+      is_set_by_others_ = is_set_by_others_ || (!range && one.offset >= 0);
+    }
     return offsets_in(*list, action);
   }
 
+  [[nodiscard]] Partitions list_to_commit() {
+    Partitions list = list_of(next_);
+    for (auto& one : entries_of(*list)) {
+      const RewoundRange& range = rewound_[one.partition];
+      const std::string metadata =
+          offset_metadata(one.offset < range.until ? range : RewoundRange{});
+      one.metadata = rd_kafka_mem_malloc(nullptr, metadata.size());  // The list frees it.
+      one.metadata_size = metadata.copy(static_cast<char*>(one.metadata), metadata.size());
+    }
+    return list;
+  }
+
   /// Returns the offset at one end of each partition: RD_KAFKA_OFFSET_BEGINNING or _END, which
-  /// the protocol's ListOffsets takes as timestamps.
+  /// the protocol's ListOffsets takes as timestamps. For a real timestamp, an offset may be
+  /// negative.
   [[nodiscard]] Offsets ends_of(Offsets partitions, std::int64_t end) const {
     if (partitions.empty()) return {};
     for (auto& entry : partitions) entry.second = end;
@@ -220,6 +281,24 @@ class KafkaReceiver final : public Receiver {
     ask(action,
         [&](int wait) { return rd_kafka_offsets_for_times(client_.get(), list.get(), wait); });
     return offsets_in(*list, action);
+  }
+
+  /// Returns the offset of each partition's first record at or after the time, or else its end.
+  [[nodiscard]] Offsets offsets_at(const Offsets& partitions, std::int64_t unix_ms) const {
+    if (unix_ms <= 0) return ends_of(partitions, RD_KAFKA_OFFSET_BEGINNING);
+    // The ends are read first, so that a record that comes meanwhile is not skipped.
+    Offsets offsets = ends_of(partitions, RD_KAFKA_OFFSET_END);
+    for (const auto& [partition, offset] : ends_of(partitions, unix_ms)) {
+      if (offset >= 0) offsets[partition] = offset;
+    }
+    return offsets;
+  }
+
+  /// Returns where a group without any committed offset starts (M31).
+  [[nodiscard]] Offsets first_offsets(const Offsets& partitions,
+                                      const SourceOptions& stated) const {
+    return stated.starts_at_end ? ends_of(partitions, RD_KAFKA_OFFSET_END)
+                                : offsets_at(partitions, stated.start_unix_ms);
   }
 
   void require(rd_kafka_error_t* error) const {
@@ -265,9 +344,9 @@ class KafkaReceiver final : public Receiver {
   bool commit(std::chrono::milliseconds wait) {
     const std::string action = committing();
     const KafkaOwned<rd_kafka_queue_t> results{rd_kafka_queue_new(client_.get())};
-    client_.require(
-        rd_kafka_commit_queue(client_.get(), list_of(next_).get(), results.get(), nullptr, nullptr),
-        action);
+    client_.require(rd_kafka_commit_queue(client_.get(), list_to_commit().get(), results.get(),
+                                          nullptr, nullptr),
+                    action);
     const auto until = Clock::now() + wait;
     KafkaOwned<rd_kafka_event_t> result;
     do {
@@ -302,6 +381,8 @@ class KafkaReceiver final : public Receiver {
         messages.push_back(skip_unreadable(*record));
       } else {
         messages.push_back(message_of(*record, topic_));
+        const RewoundRange& range = rewound_[record->partition];
+        if (range.contains(record->offset)) mark_as_rewound(messages.back(), range.rewind);
         next_[record->partition] = record->offset + 1;
         bytes += record->len + record->key_len + read_headers(*record, messages.back().metadata);
       }
@@ -335,17 +416,20 @@ class KafkaReceiver final : public Receiver {
 
   std::string topic_;
   std::string group_;
-  int stop_;            // This descriptor belongs to the current call.
+  int stop_;  // This descriptor belongs to the current call.
+  std::function<bool()> is_rewind_waiting_;
   KafkaClient client_;  // It must outlive the library's other objects.
   KafkaOwned<rd_kafka_topic_t> handle_;
   KafkaOwned<rd_kafka_queue_t> records_;
   Offsets next_;  // Everything before these offsets has been handed out.
   Offsets committed_;
+  std::map<std::int32_t, RewoundRange> rewound_;
   Offsets added_;  // These partitions start once `next_` has passed `barrier_`.
   Offsets barrier_;
   Clock::time_point next_search_{};
   Clock::time_point next_commit_{};
   bool is_commit_overdue_ = false;
+  bool is_set_by_others_ = false;
 };
 
 }  // namespace

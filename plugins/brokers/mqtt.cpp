@@ -249,8 +249,9 @@ struct ToMqtt {
   bool retain = false;
   std::optional<OutgoingHeaders> headers;
   std::optional<MqttProperties> properties;
+  std::optional<BodyEncoding> body_encoding;
 };
-BOOST_DESCRIBE_STRUCT(ToMqtt, (), (broker, topic, body, retain, headers, properties))
+BOOST_DESCRIBE_STRUCT(ToMqtt, (), (broker, topic, body, retain, headers, properties, body_encoding))
 
 /// Over a bad string, the broker would end the connection with all others that are on it.
 [[nodiscard]] std::string encoded_properties(const ToMqtt& target) {
@@ -299,7 +300,7 @@ BOOST_DESCRIBE_STRUCT(ToMqtt, (), (broker, topic, body, retain, headers, propert
                          "/topic: must not be empty and has no + and no #, which "
                          "stand for others where one subscribes"};
   }
-  Outgoing message = outgoing(target.body);
+  Outgoing message = outgoing(target.body, target.body_encoding);
   message.to = target.topic;
   message.is_retained = target.retain;
   message.mqtt_properties = encoded_properties(target);

@@ -453,8 +453,9 @@ struct ToNats {
   stepd::JsonText body;
   std::optional<std::string> correlation;
   std::optional<OutgoingHeaders> headers;
+  std::optional<BodyEncoding> body_encoding;
 };
-BOOST_DESCRIBE_STRUCT(ToNats, (), (broker, subject, body, correlation, headers))
+BOOST_DESCRIBE_STRUCT(ToNats, (), (broker, subject, body, correlation, headers, body_encoding))
 
 /// The library turns a line end into a blank and stops at a zero byte, and readers trim blanks.
 void check_header(const std::string& name, const std::string& text) {
@@ -479,7 +480,8 @@ void check_header(const std::string& name, const std::string& text) {
                          "/subject: must be words with dots between them, without blanks and "
                          "without * and >, which stand for others where one subscribes"};
   }
-  Outgoing message = outgoing(target.body, target.correlation, target.headers);
+  Outgoing message =
+      outgoing(target.body, target.body_encoding, target.correlation, target.headers);
   if (!message.correlation.empty()) check_header(correlation_header, message.correlation);
   for (const auto& [name, text] : message.headers) {
     if (name == id_header || name == correlation_header) {

@@ -26,7 +26,9 @@ std::pair<Places::Standing, Reception> Places::enter(const Claim& claim) {
   Reception deserted;  // closed after the lock
   const std::scoped_lock lock{mutex_};
   Place& place = places_[claim.source];
-  if (place.is_in_use && place.owner.job == claim.job) return {Standing::later, Reception{}};
+  const bool is_its_turn = place.owner.job.empty() || place.owner.job == claim.job;
+  if (place.borrowers > 0 || (place.is_in_use && is_its_turn))
+    return {Standing::later, Reception{}};
   if (place.owner.job != claim.job) {
     const bool is_free =
         place.owner.job.empty() || (!place.is_in_use && Clock::now() - place.left > deserted_after);
@@ -42,6 +44,22 @@ std::pair<Places::Standing, Reception> Places::enter(const Claim& claim) {
   return {place.successor.job.empty() ? Standing::own : Standing::last, std::move(place.reception)};
 }
 
+std::optional<Reception> Places::borrow(const std::string& source, std::chrono::milliseconds wait) {
+  std::unique_lock lock{mutex_};
+  Place& place = places_[source];
+  ++place.borrowers;
+  const bool is_vacant = vacated_.wait_for(lock, wait, [&place] { return !place.is_in_use; });
+  --place.borrowers;
+  if (!is_vacant) return std::nullopt;
+  place.is_in_use = true;
+  return std::move(place.reception);
+}
+
+bool Places::has_borrower(const std::string& source) {
+  const std::scoped_lock lock{mutex_};
+  return places_[source].borrowers > 0;
+}
+
 void Places::leave(const Claim& claim, Reception reception) noexcept {
   const std::scoped_lock lock{mutex_};
   Place& place = places_.find(claim.source)->second;
@@ -53,6 +71,7 @@ void Places::leave(const Claim& claim, Reception reception) noexcept {
   place.reception.is_paused = false;
   place.is_in_use = false;
   place.left = Clock::now();
+  vacated_.notify_all();
 }
 
 void Places::pause_when_unused() {

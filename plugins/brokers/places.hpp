@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <thread>
 #include <utility>
@@ -25,6 +26,11 @@ struct Reception {
   bool is_paused = false;
 };
 
+/// Returns the name of a source's place.
+[[nodiscard]] inline std::string place_of(const std::string& broker, const std::string& source) {
+  return broker + "/" + source;
+}
+
 /// Who receives from each source: one job at a time, and the one that goes on for longer when there
 /// are two. For any thread.
 class Places {
@@ -42,6 +48,11 @@ class Places {
   };
   /// With `own` and `last`, what the job has left there.
   [[nodiscard]] std::pair<Standing, Reception> enter(const Claim& claim);
+  /// Takes the place between two calls of its owner, to be given back with leave(). Returns nothing
+  /// if it is still in use after `wait`.
+  [[nodiscard]] std::optional<Reception> borrow(const std::string& source,
+                                                std::chrono::milliseconds wait);
+  [[nodiscard]] bool has_borrower(const std::string& source);
   /// A job that waits gets the place, and the open receiver, once all messages are confirmed.
   void leave(const Claim& claim, Reception reception) noexcept;
   /// From now on, a thread pauses each receiver whose job is not called any more. A plugin is not
@@ -54,6 +65,7 @@ class Places {
     Claim owner{};
     Reception reception{};
     bool is_in_use = false;
+    int borrowers = 0;  // These calls wait in borrow().
     Claim successor{};  // waits for the place; without a job: none does
     Clock::time_point left{};
   };
@@ -62,7 +74,24 @@ class Places {
 
   std::mutex mutex_;
   std::map<std::string, Place> places_;
+  std::condition_variable vacated_;
   std::jthread watcher_;
+};
+
+/// A call's stay at the place of its source.
+class Stay {
+ public:
+  Stay(Places& places, const Places::Claim& claim, Reception left)
+      : reception{std::move(left)}, places_{places}, claim_{claim} {}
+  ~Stay() { places_.leave(claim_, std::move(reception)); }
+  Stay(const Stay&) = delete;
+  Stay& operator=(const Stay&) = delete;
+
+  Reception reception;
+
+ private:
+  Places& places_;
+  const Places::Claim& claim_;
 };
 
 }  // namespace brokers

@@ -421,10 +421,11 @@ struct ToRabbitmq {
   std::optional<std::string> content_type;
   std::optional<AmqpProperties> properties;
   bool mandatory = true;
+  std::optional<BodyEncoding> body_encoding;
 };
 BOOST_DESCRIBE_STRUCT(ToRabbitmq, (),
                       (broker, exchange, key, body, correlation, headers, content_type, properties,
-                       mandatory))
+                       mandatory, body_encoding))
 
 void check_properties(const AmqpProperties& given) {
   for (const auto* text : {&given.reply_to, &given.type, &given.message_id, &given.app_id,
@@ -441,7 +442,8 @@ void check_properties(const AmqpProperties& given) {
 }
 
 [[nodiscard]] Outgoing outgoing_of(const ToRabbitmq& target) {
-  Outgoing message = outgoing(target.body, target.correlation, target.headers);
+  Outgoing message =
+      outgoing(target.body, target.body_encoding, target.correlation, target.headers);
   message.exchange = target.exchange;
   message.to = target.key;
   message.is_mandatory = target.mandatory;

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "plugins/brokers/addresses.hpp"
+#include "plugins/brokers/body_format.hpp"
 #include "plugins/brokers/names.hpp"
 
 namespace brokers {
@@ -27,10 +28,11 @@ constexpr milliseconds pause_max = 2s;
 
 /// What a call leaves for the next one.
 struct Received {
-  std::string batch;          // that is on record together with this; empty: none
-  std::int64_t pause_ms = 0;  // before the next call
+  std::string batch;                          // that is on record together with this; empty: none
+  std::int64_t pause_ms = 0;                  // before the next call
+  std::optional<std::int64_t> offsets_sum{};  // This is the receiver's position after the batch.
 };
-BOOST_DESCRIBE_STRUCT(Received, (), (batch, pause_ms))
+BOOST_DESCRIBE_STRUCT(Received, (), (batch, pause_ms, offsets_sum))
 
 /// What could not be published as it is. Each plugin has a type of messages for them.
 template <Kind kind>
@@ -53,26 +55,23 @@ constexpr std::string_view stepd_message_type(std::type_identity<Unreadable<kind
 
 /// Of what could not be published; more would not fit into a message either.
 constexpr std::size_t content_max = 65'536;
+/// A message in the wrong format is kept as far as it fits, because its broker may forget it.
+constexpr std::size_t misformatted_content_max = 750'000;
 
 /// A call publishes no further message beyond this. A host refuses more than 16 MiB from one call,
 /// and Redis and NATS hand out messages by count, whatever their size.
 constexpr std::size_t call_bytes_max = 3'000'000;
 
-/// Without a byte order mark and leading blanks; empty if it cannot be a JSON object.
-[[nodiscard]] std::string_view object_text(std::string_view body) {
-  if (body.starts_with("\xef\xbb\xbf")) body.remove_prefix(3);
-  body.remove_prefix(std::min(body.find_first_not_of(" \t\r\n"), body.size()));
-  return body.starts_with('{') ? body : std::string_view{};
-}
-
 /// Publishes what has come from one source.
 class Publisher {
  public:
-  Publisher(stepd::Context& context, const Receiving& asked, std::string type, std::string plugin)
-      : context_{context}, asked_{asked}, type_{std::move(type)}, plugin_{std::move(plugin)} {}
+  Publisher(stepd::Context& context, const Receiving& asked, const Source& source,
+            std::string plugin)
+      : context_{context}, asked_{asked}, source_{source}, plugin_{std::move(plugin)} {}
 
   /// `name` is the message's own where the broker has none for it.
-  void publish(const Incoming& message, const std::string& name) {
+  void publish(Incoming message, const std::string& name) {
+    if (source_.options.format == Format::confluent) add_schema_id(message);
     const std::string id =
         plugin_ + "-" +
         fingerprint({asked_.broker, asked_.source, message.mark.empty() ? name : message.mark,
@@ -95,11 +94,10 @@ class Publisher {
       warn("broker messages are lost: " + message.problem, id);
       return tell_of(message, options);
     }
-    const std::string& body = message.json.empty() ? message.body : message.json;
-    if (!message.is_too_large() && is_published_in_some_form(body, options)) return;
+    if (!message.is_too_large() && is_published_in_some_form(message, options)) return;
     // A correlation id that stepd cannot keep is worth less than the message.
     options.correlation.clear();
-    if (message.is_too_large() || !is_published_in_some_form(body, options)) {
+    if (message.is_too_large() || !is_published_in_some_form(message, options)) {
       return tell_of(message, options);
     }
     warn("broker message has a correlation id that is too long or not UTF-8; it is not used", id);
@@ -108,12 +106,6 @@ class Publisher {
   [[nodiscard]] bool is_full() const { return bytes_ > call_bytes_max; }
 
  private:
-  [[nodiscard]] static std::string wrapped(std::string_view member, std::string_view text) {
-    std::string json = "{\"" + std::string{member} + "\":";
-    stepd::detail::append_string(json, text);
-    return json + "}";
-  }
-
   [[nodiscard]] std::string order_remedy() const {
     return plugin_ == "nats"
                ? "to keep the order, give the consumer an ack_wait of at most two minutes, no "
@@ -126,11 +118,11 @@ class Publisher {
     context_.warning(event, {{"broker", asked_.broker}, {"source", asked_.source}, {"id", id}});
   }
 
-  [[nodiscard]] bool is_published_in_some_form(const std::string& body,
+  [[nodiscard]] bool is_published_in_some_form(const Incoming& message,
                                                const stepd::PublishOptions& options) {
     const auto is_published = [&](std::string_view json) {
       try {
-        context_.publish_as(type_, stepd::JsonText{json}, options);
+        context_.publish_as(source_.type, stepd::JsonText{json}, options);
         bytes_ += json.size();
         return true;
       } catch (const stepd::BadValue&) {
@@ -139,24 +131,36 @@ class Publisher {
         return false;  // no message that a host keeps
       }
     };
-    const std::string_view object = object_text(body);
-    return (!object.empty() && is_published(object)) || is_published(wrapped("text", body)) ||
-           is_published(wrapped("base64", stepd::detail::base64_of(body)));
+    return publish_in_format(message, source_.options.format, is_published);
+  }
+
+  [[nodiscard]] bool is_misformatted(const Incoming& message) const {
+    return message.problem.empty() && !message.is_too_large() &&
+           !expected_by(source_.options.format).empty();
+  }
+
+  [[nodiscard]] std::string problem_of(const Incoming& message) const {
+    const std::string source = asked_.source + " of the broker " + asked_.broker;
+    if (!message.problem.empty()) {
+      return "messages from " + source + " are lost: " + message.problem;
+    }
+    if (is_misformatted(message)) {
+      return "a message from " + source + " is not " +
+             std::string{expected_by(source_.options.format)} +
+             ", or its body would exceed 1 MiB: correct its sender, or the source's format";
+    }
+    return "a message from " + source + " has " + std::to_string(message.bytes) +
+           " bytes, which is more than stepd keeps: " + message.left_where;
   }
 
   /// In a message that nobody can handle: so it is among the dead letters, and holds up no other.
   void tell_of(const Incoming& message, const stepd::PublishOptions& options) {
-    const std::string source = asked_.source + " of the broker " + asked_.broker;
-    const std::string problem =
-        message.problem.empty()
-            ? "a message from " + source + " has " + std::to_string(message.bytes) +
-                  " bytes, which is more than stepd keeps: " + message.left_where
-            : "messages from " + source + " are lost: " + message.problem;
+    const std::size_t kept = is_misformatted(message) ? misformatted_content_max : content_max;
     const Unreadable<Kind::rabbitmq> told{
         // they differ in their types alone
 
-        asked_.broker, asked_.source, problem,
-        stepd::detail::base64_of(std::string_view{message.body}.substr(0, content_max)),
+        asked_.broker, asked_.source, problem_of(message),
+        stepd::detail::base64_of(std::string_view{message.body}.substr(0, kept)),
         message.problem.empty() ? std::nullopt : std::optional{true}};
     context_.publish_as(plugin_ + ".unreadable", told, options);
     bytes_ += stepd::json_text(told).size();
@@ -164,25 +168,9 @@ class Publisher {
 
   stepd::Context& context_;
   const Receiving& asked_;
-  std::string type_;
+  const Source& source_;
   std::string plugin_;
   std::size_t bytes_ = 0;  // published by this call
-};
-
-/// A call's stay at the place of its source.
-class Stay {
- public:
-  Stay(Places& places, const Places::Claim& claim, Reception left)
-      : reception{std::move(left)}, places_{places}, claim_{claim} {}
-  ~Stay() { places_.leave(claim_, std::move(reception)); }
-  Stay(const Stay&) = delete;
-  Stay& operator=(const Stay&) = delete;
-
-  Reception reception;
-
- private:
-  Places& places_;
-  const Places::Claim& claim_;
 };
 
 /// A call's share in the threads that may wait.
@@ -203,10 +191,14 @@ class WaitingPlace {
 class ReceiveCall {
  public:
   ReceiveCall(Brokers& brokers, stepd::Context& context, const Receiving& asked)
-      : brokers_{brokers}, context_{context}, asked_{asked}, broker_{broker_of()} {}
+      : brokers_{brokers},
+        context_{context},
+        asked_{asked},
+        source_{find_source(brokers.settings, asked.broker, asked.source,
+                            std::string{context.facts().tenant()})} {}
 
   void run() {
-    const Places::Claim claim{.source = broker_.name + "/" + asked_.source,
+    const Places::Claim claim{.source = place_of(asked_.broker, asked_.source),
                               .job = std::string{context_.job_id()},
                               .until = asked_.until_unix_ms};
     auto [standing, left] = brokers_.places.enter(claim);
@@ -224,21 +216,10 @@ class ReceiveCall {
       if (has_successor || is_over) return;
       if (is_last) context_.suspend_for(pause_min);
     }
-    receive(stay.reception, milliseconds{before.pause_ms});
+    receive(stay.reception, before);
   }
 
  private:
-  [[nodiscard]] const Broker& broker_of() {
-    const std::string tenant{context_.facts().tenant()};
-    const Broker* const broker = find_broker(brokers_.settings, asked_.broker, tenant);
-    if (broker != nullptr) type_ = type_from(*broker, asked_.source, tenant).value_or("");
-    if (!type_.empty()) return *broker;
-    throw stepd::Refused{"not_received", "the configuration does not say that the tenant " +
-                                             tenant + " receives from " + asked_.source +
-                                             " of the broker " + asked_.broker +
-                                             ": see [broker.NAME.receive]"};
-  }
-
   /// What is not on record comes again, and so does what can be confirmed no more.
   void confirm(Reception& reception, const std::string& recorded) {
     if (!reception.receiver) {
@@ -270,38 +251,50 @@ class ReceiveCall {
     }
   }
 
-  [[noreturn]] void receive(Reception& reception, milliseconds pause) {
+  [[noreturn]] void receive(Reception& reception, const Received& before) {
+    const milliseconds pause{before.pause_ms};
     // Named before it is taken: whatever ends this call, no other confirms it unseen.
     reception.batch = new_name();
-    auto messages = reception.rest.empty() ? taken(reception) : std::exchange(reception.rest, {});
+    auto messages =
+        reception.rest.empty() ? taken(reception, before) : std::exchange(reception.rest, {});
     if (messages.empty()) reception.batch.clear();
-    const Received received{.batch = reception.batch,
-                            .pause_ms = !messages.empty() || has_waited_
-                                            ? pause_min.count()
-                                            : std::clamp(2 * pause, pause_min, pause_max).count()};
-    Publisher publisher{context_, asked_, type_, std::string{brokers_.driver.plugin}};
+    const auto position = reception.receiver->position();
+    const Received received{
+        .batch = reception.batch,
+        .pause_ms = !messages.empty() || has_waited_
+                        ? pause_min.count()
+                        : std::clamp(2 * pause, pause_min, pause_max).count(),
+        .offsets_sum = position ? std::optional{position->offsets_sum} : std::nullopt};
+    Publisher publisher{context_, asked_, source_, std::string{brokers_.driver.plugin}};
     for (std::size_t at = 0; at < messages.size(); ++at) {
       if (publisher.is_full()) {
         reception.rest.push_back(std::move(messages[at]));
       } else {
-        publisher.publish(messages[at], received.batch + std::to_string(at));
+        publisher.publish(std::move(messages[at]), received.batch + std::to_string(at));
       }
     }
     context_.checkpoint_with_answer(received);
     context_.suspend_for(milliseconds{received.pause_ms});
   }
 
-  [[nodiscard]] std::vector<Incoming> taken(Reception& reception) {
+  /// Tools such as kafka-consumer-groups can set the offsets back, but that runs nothing again.
+  void warn_of_reset(const Receiver& opened, const Received& before) {
+    const auto position = opened.position();
+    if (!position || !position->is_set_by_others) return;
+    if (position->offsets_sum >= before.offsets_sum.value_or(0)) return;
+    context_.warning(
+        "the consumer group's offsets were set back, and records that stepd already has are "
+        "dropped as duplicates; to run them again, use stepctl broker rewind",
+        {{"broker", asked_.broker}, {"source", asked_.source}});
+  }
+
+  [[nodiscard]] std::vector<Incoming> taken(Reception& reception, const Received& before) {
     const WaitingPlace waiting{brokers_.waiting};
     has_waited_ = waiting.is_free();
     try {
       if (!reception.receiver) {
-        Patience patience = brokers_.patience;
-        patience.stop = context_.stop_fd();
-        patience.opened_at = std::chrono::floor<std::chrono::seconds>(context_.now());
-        reception.receiver = open_in_turn(broker_, 0, [&](const Broker& one) {
-          return brokers_.driver.open_receiver(one, asked_.source, patience);
-        });
+        reception.receiver = open_source(brokers_, context_, source_, asked_.source);
+        warn_of_reset(*reception.receiver, before);
       }
       auto messages = reception.receiver->take(has_waited_ ? brokers_.patience.message : 0ms,
                                                context_.stop_fd());
@@ -322,8 +315,7 @@ class ReceiveCall {
   Brokers& brokers_;
   stepd::Context& context_;
   const Receiving& asked_;
-  std::string type_;
-  const Broker& broker_;
+  const Source source_;
   bool has_waited_ = false;
 };
 
@@ -339,6 +331,21 @@ void describe_unreadable(stepd::Plugin& plugin, const std::string& type) {
 }
 
 }  // namespace
+
+std::unique_ptr<Receiver> open_source(Brokers& brokers, stepd::Context& context,
+                                      const Source& source, const std::string& name) {
+  Patience patience = brokers.patience;
+  patience.stop = context.stop_fd();
+  patience.opened_at = std::chrono::floor<std::chrono::seconds>(context.now());
+  patience.source = source.options;
+  patience.is_rewind_waiting = [&places = brokers.places,
+                                place = place_of(source.broker.name, name)] {
+    return places.has_borrower(place);
+  };
+  return open_in_turn(source.broker, 0, [&](const Broker& one) {
+    return brokers.driver.open_receiver(one, name, patience);
+  });
+}
 
 void Receive::execute(stepd::Context& context, const Receiving& asked) {
   // Only RabbitMQ goes on assigning messages to a connection that another one has replaced.

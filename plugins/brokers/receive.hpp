@@ -32,6 +32,10 @@ class Receive : public stepd::Step<Receiving> {
   SharedBrokers brokers_;
 };
 
+/// Connects to the source of this name. Throws BrokerError.
+[[nodiscard]] std::unique_ptr<Receiver> open_source(Brokers& brokers, stepd::Context& context,
+                                                    const Source& source, const std::string& name);
+
 /// X.receive, and X.unreadable, which tells of what is too large to be a message.
 void describe_receive(stepd::Plugin& plugin, const SharedBrokers& brokers);
 

@@ -287,11 +287,13 @@ struct ToRedis {
   stepd::JsonText body;
   std::optional<std::string> correlation;
   std::optional<OutgoingHeaders> headers;
+  std::optional<BodyEncoding> body_encoding;
 };
-BOOST_DESCRIBE_STRUCT(ToRedis, (), (broker, stream, body, correlation, headers))
+BOOST_DESCRIBE_STRUCT(ToRedis, (), (broker, stream, body, correlation, headers, body_encoding))
 
 [[nodiscard]] Outgoing outgoing_of(const ToRedis& target) {
-  Outgoing message = outgoing(target.body, target.correlation, target.headers);
+  Outgoing message =
+      outgoing(target.body, target.body_encoding, target.correlation, target.headers);
   for (const char* name : {"id", "correlation", "body"}) {
     if (message.headers.contains(name)) refuse_header(name, "stepd writes this field; rename it");
   }

@@ -29,7 +29,7 @@ void SendQueue::send(const Outgoing& message) {
   if (!own.is_over) {
     const std::vector<Place*> places = next_group();
     lock.unlock();
-    auto refusals = send_all(places);
+    auto refusals = send_unconfirmed(places);
     lock.lock();
     for (std::size_t at = 0; at < places.size(); ++at) {
       places[at]->refusal = std::move(refusals[at]);
@@ -91,13 +91,34 @@ void SendQueue::refuse_missing() {
   std::erase_if(waiting_, [](const Place* place) { return place->is_over; });
 }
 
-std::vector<Refusal> SendQueue::send_all(const std::vector<Place*>& places) {
+std::vector<Refusal> SendQueue::send_unconfirmed(const std::vector<Place*>& places) {
+  if (sender_) {
+    // A sender is usable while it awaits a confirmation, so this order loses none.
+    const bool is_usable = sender_->is_usable();
+    if (confirmed_late_.size() >= suspects_max) confirmed_late_.clear();
+    for (std::string& id : sender_->take_late_confirmations())
+      confirmed_late_.insert(std::move(id));
+    if (!is_usable) sender_.reset();
+  }
   std::vector<const Outgoing*> messages;
-  for (const Place* place : places) messages.push_back(place->message);
+  std::vector<std::size_t> positions;
+  for (std::size_t at = 0; at < places.size(); ++at) {
+    if (confirmed_late_.erase(places[at]->message->id) != 0) continue;
+    messages.push_back(places[at]->message);
+    positions.push_back(at);
+  }
+  std::vector<Refusal> refusals(places.size());
+  if (messages.empty()) return refusals;
+  auto answers = send_all(messages);
+  for (std::size_t at = 0; at < answers.size(); ++at)
+    refusals[positions[at]] = std::move(answers[at]);
+  return refusals;
+}
+
+std::vector<Refusal> SendQueue::send_all(const std::vector<const Outgoing*>& messages) {
   bool is_open = false;
   try {
-    if (!sender_ || !sender_->is_usable()) {
-      sender_.reset();
+    if (!sender_) {
       // A node may let stepd in and still take no message, as a replica of Redis does.
       sender_ = open_in_turn(broker_, connections_opened_++, [this](const Broker& one) {
         return driver_.open_sender(one, patience_);
@@ -110,10 +131,10 @@ std::vector<Refusal> SendQueue::send_all(const std::vector<Place*>& places) {
     // A step takes `unreachable` to mean that its message was never sent.
     Trouble trouble = error.trouble() == Trouble::unreachable ? Trouble::lost : error.trouble();
     if (!is_open) trouble = Trouble::unreachable;
-    return std::vector<Refusal>(places.size(), BrokerError{trouble, error.what()});
+    return std::vector<Refusal>(messages.size(), BrokerError{trouble, error.what()});
   } catch (const std::exception& error) {  // no call may be left waiting
     sender_.reset();
-    return std::vector<Refusal>(places.size(), BrokerError{Trouble::lost, error.what()});
+    return std::vector<Refusal>(messages.size(), BrokerError{Trouble::lost, error.what()});
   }
 }
 

@@ -45,14 +45,17 @@ class SendQueue {
   void note_outcome(const Place& place);
   /// Ends the call of each waiting message whose destination was missing a moment ago.
   void refuse_missing();
-  [[nodiscard]] std::vector<Refusal> send_all(const std::vector<Place*>& places);
+  /// Sends the messages, except those that the broker has confirmed after an earlier attempt.
+  [[nodiscard]] std::vector<Refusal> send_unconfirmed(const std::vector<Place*>& places);
+  [[nodiscard]] std::vector<Refusal> send_all(const std::vector<const Outgoing*>& messages);
 
   const Driver& driver_;
   const Broker& broker_;
   const Patience patience_;
 
-  std::unique_ptr<Sender> sender_;      // the first call's alone
-  std::size_t connections_opened_ = 0;  // likewise
+  std::unique_ptr<Sender> sender_;        // the first call's alone
+  std::size_t connections_opened_ = 0;    // likewise
+  std::set<std::string> confirmed_late_;  // These ids outlast `sender_`, until their retries come.
 
   std::mutex mutex_;
   std::deque<Place*> waiting_;  // each until its call returns

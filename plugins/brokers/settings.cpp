@@ -29,14 +29,20 @@ const Broker* find_broker(const Settings& settings, std::string_view name,
   return found == settings.brokers.end() ? nullptr : &*found;
 }
 
-std::optional<std::string> type_from(const Broker& broker, std::string_view source,
-                                     std::string_view tenant) {
-  for (const auto& [from, type] : broker.receive) {
-    const bool is_of_each = from.find(mark) != from.npos;
-    if (!is_of_each && tenant != broker.tenants.front()) continue;
-    if (filled(from, tenant) == source) return type;
+Source find_source(const Settings& settings, const std::string& broker, const std::string& source,
+                   const std::string& tenant) {
+  if (const Broker* const found = find_broker(settings, broker, tenant)) {
+    for (const auto& [from, type] : found->receive) {
+      const bool is_of_each = from.find(mark) != from.npos;
+      if (!is_of_each && tenant != found->tenants.front()) continue;
+      if (filled(from, tenant) != source) continue;
+      const auto stated = found->options.find(from);
+      return {*found, type, stated == found->options.end() ? SourceOptions{} : stated->second};
+    }
   }
-  return std::nullopt;
+  throw stepd::Refused{"not_received", "the configuration does not say that the tenant " + tenant +
+                                           " receives from " + source + " of the broker " + broker +
+                                           ": see [broker.NAME.receive]"};
 }
 
 std::string password_of(const Broker& broker) {

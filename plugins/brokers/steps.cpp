@@ -4,9 +4,11 @@
 
 #include <algorithm>
 #include <stdexcept>
+#include <stepd/once.hpp>
 
 #include "plugins/brokers/addresses.hpp"
 #include "plugins/brokers/receive.hpp"
+#include "plugins/brokers/rewind.hpp"
 #include "plugins/brokers/url.hpp"
 
 namespace brokers {
@@ -128,14 +130,25 @@ std::shared_ptr<SendQueue> Brokers::queue(const Broker& broker, std::chrono::mil
   return made;
 }
 
-Outgoing outgoing(const stepd::JsonText& body, const std::optional<std::string>& correlation,
+Outgoing outgoing(const stepd::JsonText& body, std::optional<BodyEncoding> encoding,
+                  const std::optional<std::string>& correlation,
                   const std::optional<OutgoingHeaders>& headers) {
   const std::string& json = body.text();
   const bool is_text = json.starts_with('"');
-  return {.body = is_text ? std::string{body.value().get_string()} : json,
-          .correlation = correlation.value_or(""),
-          .headers = headers.value_or(OutgoingHeaders{}),
-          .content_type = is_text ? "text/plain" : "application/json"};
+  Outgoing message{.body = is_text ? std::string{body.value().get_string()} : json,
+                   .correlation = correlation.value_or(""),
+                   .headers = headers.value_or(OutgoingHeaders{}),
+                   .content_type = is_text ? "text/plain" : "application/json"};
+  if (!encoding) return message;
+  auto bytes = message.body.empty() ? message.body : stepd::once_output(message.body);
+  if (!is_text || !bytes) {
+    throw stepd::Refused{"bad_body",
+                         "/body: is not a string in base64 with its padding: encode it, or remove "
+                         "body_encoding"};
+  }
+  message.body = *std::move(bytes);
+  message.content_type = "application/octet-stream";
+  return message;
 }
 
 void refuse_header(const std::string& name, std::string_view rule) {
@@ -160,6 +173,7 @@ void describe(stepd::Plugin& plugin, const SharedBrokers& brokers) {
   plugin.on_init<Settings>([brokers](const Settings& settings) { brokers->configure(settings); });
   brokers->driver.describe_publish(plugin, brokers);
   describe_receive(plugin, brokers);
+  if (brokers->driver.kind == Kind::kafka) describe_rewind(plugin, brokers);
   plugin.step<CheckBroker>(std::string{brokers->driver.plugin} + ".check", brokers)
       .title("Check that a broker can be reached")
       .description("Connects and authenticates, and changes nothing at the broker.")

@@ -45,8 +45,12 @@ using SharedBrokers = std::shared_ptr<Brokers>;
 void publish(Brokers& brokers, stepd::Context& context, const std::string& broker,
              Outgoing message);
 
-/// The body as it is sent: a text bare, all else as JSON.
-[[nodiscard]] Outgoing outgoing(const stepd::JsonText& body,
+enum class BodyEncoding : std::uint8_t { base64 };
+BOOST_DESCRIBE_ENUM(BodyEncoding, base64)
+
+/// The body as it is sent: a text bare, or decoded if it has an encoding, and all else as JSON.
+/// Throws stepd::Refused if it does not have that encoding.
+[[nodiscard]] Outgoing outgoing(const stepd::JsonText& body, std::optional<BodyEncoding> encoding,
                                 const std::optional<std::string>& correlation = {},
                                 const std::optional<OutgoingHeaders>& headers = {});
 

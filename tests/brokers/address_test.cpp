@@ -188,11 +188,14 @@ TEST_CASE("a tenant sends and receives where the configuration says so") {
 
   office.entry.tenants = {"default", "acme"};
   office.entry.receive = {{"orders", "shop.ordered"}, {"mails-{tenant}", "shop.mail"}};
-  using brokers::type_from;
-  CHECK(type_from(office.entry, "orders", "default") == "shop.ordered");
-  CHECK(type_from(office.entry, "orders", "acme") == std::nullopt);
-  CHECK(type_from(office.entry, "mails-acme", "acme") == "shop.mail");
-  CHECK(type_from(office.entry, "mails-default", "acme") == std::nullopt);
+  const brokers::Settings settings{{office.entry}};
+  const auto type_from = [&](const std::string& source, const std::string& tenant) {
+    return brokers::find_source(settings, "events", source, tenant).type;
+  };
+  CHECK(type_from("orders", "default") == "shop.ordered");
+  CHECK_THROWS_AS(type_from("orders", "acme"), stepd::Refused);
+  CHECK(type_from("mails-acme", "acme") == "shop.mail");
+  CHECK_THROWS_AS(type_from("mails-default", "acme"), stepd::Refused);
 }
 
 TEST_CASE("what stands for the wildcards of a pattern is known") {

@@ -7,6 +7,7 @@ import shutil
 import socket
 import struct
 import subprocess
+from urllib.parse import quote
 
 from case import Skip, require, shown, step, submit, wait_for, wait_for_state
 from ports import reserved_port
@@ -62,7 +63,7 @@ def received(daemon, count):
 
     wait_for(f"{count} messages have come", lambda: len(listed()) >= count)
     require(len(listed()) == count, listed())
-    return [daemon.get(f"/v1/messages/{one['id']}") for one in reversed(listed())]
+    return [daemon.get("/v1/messages/" + quote(one["id"], safe="")) for one in reversed(listed())]
 
 
 def nats_server(daemon, port, *options):

@@ -4,6 +4,7 @@
 import collections
 import json
 import sys
+from datetime import datetime, timezone
 from urllib.parse import quote
 
 sys.dont_write_bytecode = True
@@ -12,6 +13,7 @@ from broker_servers import (publish, received, require_outcome, start_with,  # n
 from case import case, main, require, step, submit, wait_for  # noqa: E402
 from kafka_servers import Kafka, Producer, succeed, wait_for_commits  # noqa: E402
 from kafka_test import require_equal, wait_for_dead_letter, wait_for_source_error  # noqa: E402
+from shared_topic_test import numbered, numbers_received, rewind, start_source  # noqa: E402
 
 
 @case("Apache Kafka: TLS and SASL work, and a wrong login or topic is named", ("kafka",))
@@ -89,6 +91,32 @@ def _(daemon):
         wait_for_dead_letter(daemon, "from offset 10 of partition 0 to offset 11 ")
         wait_for_dead_letter(daemon, "offset 13 of partition 0 cannot be decompressed")
         wait_for_dead_letter(daemon, "2000000 bytes", "offset 16 of partition 0")
+
+
+@case("M31, M32: Apache Kafka: a source starts at a time, and is rewound to one", ("kafka",))
+def _(daemon):
+    def now() -> str:
+        return datetime.now(timezone.utc).isoformat()
+
+    with Kafka(daemon.place) as kafka:
+        kafka.create("orders", 2)
+        kafka.send("orders", numbered(0), partition=1)
+        times = []
+        for number in (1, 2, 3):
+            times.append(now())
+            kafka.send("orders", numbered(number), partition=0)
+        start_source(daemon, kafka.servers, f'start = "{times[1]}"')
+        require_equal(numbers_received(daemon, 2), [2, 3])
+        wait_for_commits(kafka.servers, "orders", [3, 1])
+
+        require_equal([rewind(daemon, to, "--quiet") for to in (now(), *times, "1h", "earliest")],
+                      [f"{count}\n" for count in (0, 3, 2, 1, 4, 4)])
+        rewind(daemon, times[2], "--execute")
+        require_equal(numbers_received(daemon, 3), [2, 3, 3])
+
+        kafka.grow("orders", 3)
+        kafka.send("orders", numbered(4), partition=2)
+        require_equal(numbers_received(daemon, 4), [2, 3, 3, 4])
 
 
 def records(first, last):

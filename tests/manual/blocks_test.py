@@ -102,6 +102,7 @@ NOT_RUN = {
     ("reference/sdk.md", "succeeded"): "output",
     ("reference/steps/databases.md", "cpp"): "fragments",
     ("reference/steps/brokers.md", "yaml"): "applied by tests/end_to_end/broker_publish_test.py",
+    ("reference/steps/brokers.md", "sh"): "needs Kafka; see tests/end_to_end/shared_topic_test.py",
     ("reference/webhooks.md", "yaml"): "applied by tests/end_to_end/webhooks_test.py",
 }
 DATABASES = "reference/steps/databases.md"

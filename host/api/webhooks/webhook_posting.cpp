@@ -63,14 +63,6 @@ text::JsonText checked_json(std::string_view raw, const engine::Limits& limits) 
              "): set the sender's content type to application/json");
 }
 
-/// An error does not count as false, or a mistake in the condition would drop every request.
-bool holds(const engine::ValueEvaluator& values, const expression::Expression& condition) {
-  const text::JsonText result = values.json_of(condition, "if");
-  if (result.view() != "true" && result.view() != "false")
-    throw engine::BadComputedValue("if", "is neither true nor false");
-  return result.view() == "true";
-}
-
 /// Names a request that is not stored, and therefore needs no valid id.
 std::string description(const engine::ValueEvaluator& values, const WebhookValue& id) try {
   return "the delivery " + values.needed(id, "id");
@@ -131,7 +123,7 @@ WebhookPosting webhook_posting(const WebhookDefinition& definition, const Signed
   const engine::ValueEvaluator values(
       [&variables](std::string_view name) { return variables.variable(name); }, body.view().size(),
       limits);
-  if (definition.condition && !holds(values, *definition.condition)) {
+  if (definition.condition && !values.holds(*definition.condition)) {
     return IgnoredRequest{.reason =
                               "the condition is false for " + description(values, definition.id)};
   }

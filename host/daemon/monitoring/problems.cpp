@@ -8,6 +8,7 @@
 #include "host/api/workers/worker_figures.hpp"
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/monitoring/backup_schedule.hpp"
+#include "host/daemon/sources/subscription_wait.hpp"
 #include "host/daemon/standing_jobs.hpp"
 #include "host/http/text.hpp"
 #include "host/model/quota.hpp"
@@ -117,6 +118,7 @@ std::vector<http::Finding> Problems::list(Report report) {
   add(awaited_workers());
   add(stalled_standing_jobs(*at_.config.snapshot(), at_.host.reader(), at_.host.now().wall,
                             report == Report::at_once ? 1 : 3));
+  add(waiting_sources(*at_.config.snapshot(), at_.host.reader()));
   add(lost_records(*at_.config.snapshot(), at_.survey, at_.host.reader()));
   add(refusing_webhooks());
   if (at_.config.snapshot()->store.url.empty()) add(overdue_backup(at_.audit, at_.host.now().wall));

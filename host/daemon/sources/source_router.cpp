@@ -1,8 +1,10 @@
 #include "host/daemon/sources/source_router.hpp"
 
 #include <algorithm>
+#include <charconv>
 #include <utility>
 
+#include "host/daemon/sources/subscription_wait.hpp"
 #include "host/daemon/tables/broker_config.hpp"
 #include "host/definition/message_check.hpp"
 #include "host/model/cause_digest.hpp"
@@ -17,6 +19,43 @@ namespace {
 engine::ComputedValue parsed_pattern(const std::string& pattern) {
   if (!has_placeholder(pattern)) return pattern;
   return std::get<expression::Expression>(expression::Expression::parse_text(pattern));
+}
+
+std::optional<expression::Expression> parsed_condition(const std::string& condition) {
+  if (condition.empty()) return std::nullopt;
+  return std::get<expression::Expression>(expression::Expression::parse(condition));
+}
+
+/// Gives a message's variables to expressions. The message outlives it.
+class MessageVariables {
+ public:
+  explicit MessageVariables(const engine::Publish& message)
+      : message_(message), correlation_(text::in_quotes(message.correlation)) {}
+
+  std::string_view operator()(std::string_view name) const {
+    if (name == "body") return message_.body.view();
+    if (name == "correlation") return correlation_;
+    return message_.headers.empty() ? "{}" : message_.headers.view();
+  }
+
+ private:
+  const engine::Publish& message_;
+  std::string correlation_;
+};
+
+engine::Outcome waiting_outcome(engine::TimePoint now) {
+  constexpr std::chrono::seconds look_every{2};
+  return {.kind = engine::OutcomeKind::suspended,
+          .wait = engine::Wait{.due = engine::Due{now + look_every, look_every}}};
+}
+
+/// Says whether a source's call will take no new messages, and only closes or ends its job (M25).
+bool is_closing(const engine::CallRequest& request, engine::TimePoint now) {
+  const std::string_view until = text::child(request.args.view(), "until_unix_ms");
+  std::int64_t unix_ms = 0;
+  std::from_chars(until.data(), until.data() + until.size(), unix_ms);
+  return text::child(request.args.view(), "is_last") == "true" ||
+         std::chrono::floor<std::chrono::milliseconds>(now.time_since_epoch()).count() >= unix_ms;
 }
 
 /// Returns an empty string unless the object has such a string.
@@ -56,8 +95,9 @@ std::string routing_problem(const std::string& broker, const std::string& source
 
 }  // namespace
 
-SourceRouter::SourceRouter(runtime::StepCaller& caller, const Config& config)
-    : caller_(caller), limits_(config.limits) {
+SourceRouter::SourceRouter(runtime::StepCaller& caller, storage::Reader& reader,
+                           const Config& config)
+    : caller_(caller), reader_(reader), limits_(config.limits) {
   for (const BrokerConfig& broker : config.brokers) {
     // A source with a fixed type may have dead letters from a time when it had a route.
     for (const auto& [source, type] : broker.receive) add_routes(broker, source);
@@ -70,6 +110,8 @@ void SourceRouter::add_routes(const BrokerConfig& broker, const std::string& sou
   const SourceRoute given = broker.routes.contains(source)
                                 ? broker.routes.at(source)
                                 : SourceRoute{.type = broker.receive.at(source)};
+  const SourceOptions options =
+      broker.options.contains(source) ? broker.options.at(source) : SourceOptions{};
   for (const std::string& tenant : broker.tenants) {
     const std::string place = engine::for_tenant(source, tenant);
     routes_.emplace(TenantBrokerSource{tenant, broker.name, place},
@@ -80,7 +122,9 @@ void SourceRouter::add_routes(const BrokerConfig& broker, const std::string& sou
                           .type = parsed_pattern(given.type),
                           .id = parsed_pattern(given.id),
                           .correlation = parsed_pattern(given.correlation),
-                          .key = parsed_pattern(given.key)});
+                          .key = parsed_pattern(given.key),
+                          .condition = parsed_condition(options.condition),
+                          .awaited_type = options.waits_for_subscription ? given.type : ""});
     // A source that names no tenant belongs to the first one.
     if (source.find(engine::tenant_mark) == std::string::npos) return;
   }
@@ -100,12 +144,53 @@ engine::Outcome SourceRouter::run(const engine::CallRequest& request, plugin::Ca
       text::child(request.args.view(), "body").starts_with('{')) {
     return reroute(*route, request);
   }
+  if (route == nullptr || request.type == route->unreadable_type) {
+    return caller_.run(request, ports, std::move(stop));
+  }
+  return receive(*route, request, ports, std::move(stop));
+}
+
+bool SourceRouter::must_wait(const Route& route, const engine::CallRequest& request) const try {
+  return !route.awaited_type.empty() &&
+         !has_subscription(reader_, request.tenant, route.awaited_type);
+} catch (const storage::StoreError&) {
+  return true;  // No message could be stored either.
+}
+
+engine::Outcome SourceRouter::receive(const Route& route, const engine::CallRequest& request,
+                                      plugin::CallPorts& ports, std::stop_token stop) {
+  // Each job connects once even while it waits. That fixes a start at the end, and makes the broker
+  // keep the source's session or offsets.
+  const bool has_connected = request.id.number > 1 && request.attempt == 1;
+  if (has_connected && must_wait(route, request) && !is_closing(request, ports.now().wall)) {
+    return waiting_outcome(ports.now().wall);
+  }
   engine::Outcome outcome = caller_.run(request, ports, std::move(stop));
-  if (route == nullptr) return outcome;
-  for (engine::Publish& message : outcome.messages) {
-    if (message.type == unrouted_type) message = routed_or_kept(*route, std::move(message));
+  // Without the call's checkpoint, the plugin confirms nothing, and the broker sends the messages
+  // again.
+  if (!outcome.messages.empty() && must_wait(route, request)) {
+    return waiting_outcome(ports.now().wall);
+  }
+  for (engine::Publish& message : std::exchange(outcome.messages, {})) {
+    if (message.type != unrouted_type) {
+      if (!ignores_unreadable(route, message)) outcome.messages.push_back(std::move(message));
+    } else if (auto kept = routed_or_kept(route, std::move(message))) {
+      outcome.messages.push_back(*std::move(kept));
+    }
   }
   return outcome;
+}
+
+/// Of an oversized or misformatted message, a condition can see only the headers.
+bool SourceRouter::ignores_unreadable(const Route& route, const engine::Publish& report) const try {
+  const auto is_header = [](const expression::Read& read) {
+    return read.path.front() == "headers";
+  };
+  return route.condition && std::ranges::all_of(route.condition->reads(), is_header) &&
+         text::child(report.body.view(), "is_lost") != "true" &&
+         !engine::ValueEvaluator(MessageVariables(report), 0, limits_).holds(*route.condition);
+} catch (const engine::BadComputedValue&) {
+  return false;  // The message becomes a dead letter anyway.
 }
 
 runtime::StepCaller::Share SourceRouter::send_ahead(
@@ -116,17 +201,18 @@ runtime::StepCaller::Share SourceRouter::send_ahead(
   return caller_.send_ahead({calls.begin(), own}, now);
 }
 
-engine::Publish SourceRouter::routed(const Route& route, const engine::Publish& received) const {
-  const std::string correlation = text::in_quotes(received.correlation);
-  const auto variable = [&](std::string_view name) -> std::string_view {
-    if (name == "body") return received.body.view();
-    if (name == "correlation") return correlation;
-    return received.headers.empty() ? "{}" : received.headers.view();
-  };
-  const engine::ValueEvaluator values(variable, received.body.view().size(), limits_);
+std::optional<engine::Publish> SourceRouter::routed(const Route& route,
+                                                    const engine::Publish& received) const {
+  const engine::ValueEvaluator values(MessageVariables(received), received.body.view().size(),
+                                      limits_);
+  if (route.condition && !values.holds(*route.condition)) return std::nullopt;
   engine::Publish message = received;
   if (const std::string id = values.text_of(route.id, "id"); !id.empty()) {
     message.id = id_prefix(route.broker, route.source) + id;
+    // A rewound record runs again, so it must not count as a duplicate (M32).
+    const std::string rewind =
+        received.headers.empty() ? "" : string_in(received.headers.view(), "rewind");
+    if (!rewind.empty()) message.id += "/rewind-" + rewind;
   }
   if (route.sends_events) {
     message.type = engine::event_message_type;
@@ -145,7 +231,8 @@ engine::Publish SourceRouter::routed(const Route& route, const engine::Publish& 
 
 /// A message that cannot be routed goes whole to the consumer of the plugin's unreadable messages.
 /// `reroute` answers for that consumer, so the message becomes a dead letter that can be replayed.
-engine::Publish SourceRouter::routed_or_kept(const Route& route, engine::Publish received) const {
+std::optional<engine::Publish> SourceRouter::routed_or_kept(const Route& route,
+                                                            engine::Publish received) const {
   try {
     return routed(route, received);
   } catch (const engine::BadComputedValue& error) {
@@ -175,10 +262,11 @@ engine::Outcome SourceRouter::reroute(const Route& route,
     if (const auto problems = engine::problems_of(received, {}, limits_); !problems.empty()) {
       throw engine::BadComputedValue(problems.front().pointer.substr(1), problems.front().message);
     }
-    engine::Publish message = routed(route, received);
+    auto message = routed(route, received);
+    if (!message) return {.output = text::JsonText("{}")};
     // Otherwise the message would inherit the correlation id of the dead letter (M4).
-    if (message.correlation.empty()) message.correlation = message.id;
-    return {.output = text::JsonText("{}"), .messages = {std::move(message)}};
+    if (message->correlation.empty()) message->correlation = message->id;
+    return {.output = text::JsonText("{}"), .messages = {*std::move(message)}};
   } catch (const engine::BadComputedValue& error) {
     return {.kind = engine::OutcomeKind::refused,
             .error = {"not_routed", routing_problem(route.broker, route.source, error)}};

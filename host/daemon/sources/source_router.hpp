@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <tuple>
@@ -8,15 +9,17 @@
 #include "host/daemon/config.hpp"
 #include "host/definition/computed_value.hpp"
 #include "host/runtime/step_caller.hpp"
+#include "storage/store.hpp"
 
 namespace stepd::daemon {
 
-/// Applies the routes of the brokers' sources to what their plugins publish (M23, M24), and has
-/// another caller run the calls. Any thread may call it.
+/// Applies the routes of the brokers' sources to what their plugins publish (M23, M24, M30), and
+/// has another caller run the calls. Any thread may call it.
 class SourceRouter final : public runtime::StepCaller {
  public:
-  /// `caller` is borrowed and outlives the router. The routes in `config` have been checked.
-  SourceRouter(runtime::StepCaller& caller, const Config& config);
+  /// `caller` and `reader` are borrowed and outlive the router. The routes in `config` have been
+  /// checked.
+  SourceRouter(runtime::StepCaller& caller, storage::Reader& reader, const Config& config);
 
   [[nodiscard]] engine::Outcome run(const engine::CallRequest& request, plugin::CallPorts& ports,
                                     std::stop_token stop) override;
@@ -39,18 +42,27 @@ class SourceRouter final : public runtime::StepCaller {
     engine::ComputedValue id;
     engine::ComputedValue correlation;
     engine::ComputedValue key;
+    std::optional<expression::Expression> condition;
+    std::string awaited_type;  // The source is read only while this type has a subscription.
   };
   using TenantBrokerSource = std::tuple<std::string, std::string, std::string>;
 
   void add_routes(const BrokerConfig& broker, const std::string& source);
   [[nodiscard]] const Route* route_of(const engine::CallRequest& request) const;
-  /// Throws BadComputedValue.
-  [[nodiscard]] engine::Publish routed(const Route& route, const engine::Publish& received) const;
-  [[nodiscard]] engine::Publish routed_or_kept(const Route& route, engine::Publish received) const;
+  [[nodiscard]] bool must_wait(const Route& route, const engine::CallRequest& request) const;
+  [[nodiscard]] engine::Outcome receive(const Route& route, const engine::CallRequest& request,
+                                        plugin::CallPorts& ports, std::stop_token stop);
+  /// Returns nothing for a message that the route ignores. Throws BadComputedValue.
+  [[nodiscard]] std::optional<engine::Publish> routed(const Route& route,
+                                                      const engine::Publish& received) const;
+  [[nodiscard]] bool ignores_unreadable(const Route& route, const engine::Publish& report) const;
+  [[nodiscard]] std::optional<engine::Publish> routed_or_kept(const Route& route,
+                                                              engine::Publish received) const;
   [[nodiscard]] engine::Outcome reroute(const Route& route,
                                         const engine::CallRequest& request) const;
 
   runtime::StepCaller& caller_;
+  storage::Reader& reader_;
   const engine::Limits limits_;
   std::set<std::string> step_types_;  // The router looks at the calls of these types.
   std::map<TenantBrokerSource, Route> routes_;

@@ -3,6 +3,7 @@
 #include <boost/json/array.hpp>
 #include <sstream>
 
+#include "host/api/render_access.hpp"
 #include "host/daemon/toml_reader.hpp"
 #include "host/definition/message_check.hpp"
 #include "host/expression/expression.hpp"
@@ -10,9 +11,8 @@
 namespace stepd::daemon {
 namespace {
 
-/// Returns what is wrong with a text that has placeholders, or an empty string.
-std::string fault_in(const std::string& pattern) {
-  const auto parsed = expression::Expression::parse_text(pattern);
+/// Returns what is wrong with an expression of a source, or an empty string.
+std::string fault_in(const std::variant<expression::Expression, expression::SyntaxError>& parsed) {
   if (const auto* error = std::get_if<expression::SyntaxError>(&parsed)) {
     return "has an error at byte " + std::to_string(error->offset + 1) + ": " + error->message;
   }
@@ -27,7 +27,9 @@ std::string fault_in(const std::string& pattern) {
 
 std::string read_pattern(TomlReader& at, std::string_view key) {
   std::string pattern = at.text(key).value_or("");
-  if (std::string fault = fault_in(pattern); !fault.empty()) at.note(key, std::move(fault));
+  if (std::string fault = fault_in(expression::Expression::parse_text(pattern)); !fault.empty()) {
+    at.note(key, std::move(fault));
+  }
   return pattern;
 }
 
@@ -64,12 +66,60 @@ SourceRoute read_route(TomlReader& at, const toml::table& given) {
   return route;
 }
 
+std::string read_condition(TomlReader& at) {
+  const auto condition = at.text("if");
+  if (!condition) return {};
+  if (std::string fault = fault_in(expression::Expression::parse(*condition)); !fault.empty()) {
+    at.note("if", std::move(fault));
+  }
+  return *condition;
+}
+
+std::string read_format(TomlReader& at) {
+  const auto format = at.text("format");
+  if (format && format != "json" && format != "text" && format != "bytes" &&
+      format != "confluent") {
+    at.note("format", R"(must be "json", "text", "bytes" or "confluent")");
+  }
+  return format.value_or("");
+}
+
+/// TOML has times without quotes too, which `any` returns as text.
+std::string read_start(TomlReader& at, const std::string& driver) {
+  const auto given = at.any("start");
+  if (!given) return {};
+  std::string start = given->is_string() ? std::string(given->get_string()) : "";
+  if (driver != "kafka") {
+    at.note("start", "is only for Kafka topics: remove it");
+  } else if (start != "earliest" && start != "latest" && !http::instant_or_date(start)) {
+    at.note("start", R"(must be "earliest", "latest", a date such as "2030-12-31" or a time )"
+                     R"(with its zone such as "2030-12-31T08:00:00Z")");
+  }
+  return start;
+}
+
+SourceOptions read_options(TomlReader& at, const SourceRoute& route, const std::string& driver) {
+  SourceOptions options{
+      .condition = read_condition(at),
+      .format = read_format(at),
+      .start = read_start(at, driver),
+      .waits_for_subscription = at.truth("wait_for_subscription").value_or(false)};
+  if (options.waits_for_subscription && (!route.key.empty() || has_placeholder(route.type))) {
+    at.note("wait_for_subscription", "needs a fixed type, whose subscription it waits for");
+  }
+  return options;
+}
+
 void read_sources(TomlReader& at, const toml::table& sources, BrokerConfig& broker) {
   for (const auto& [key, node] : sources) {
     const std::string source(key.str());
     SourceRoute route;
     if (const toml::table* given = node.as_table()) {
-      at.table(source, [&](TomlReader& table) { route = read_route(table, *given); });
+      at.table(source, [&](TomlReader& table) {
+        route = read_route(table, *given);
+        SourceOptions options = read_options(table, route, broker.driver);
+        if (options != SourceOptions{}) broker.options.emplace(source, std::move(options));
+      });
     } else {
       route.type = read_type(at, source);
     }
@@ -86,6 +136,13 @@ boost::json::object route_table(const SourceRoute& route) {
   if (!route.correlation.empty()) table["correlation"] = route.correlation;
   if (!route.key.empty()) table["key"] = route.key;
   return table;
+}
+
+void add_options(boost::json::object& table, const SourceOptions& options) {
+  if (!options.condition.empty()) table["if"] = options.condition;
+  if (!options.format.empty()) table["format"] = options.format;
+  if (!options.start.empty()) table["start"] = options.start;
+  if (options.waits_for_subscription) table["wait_for_subscription"] = true;
 }
 
 /// The plugin gets several addresses as lines of one text.
@@ -148,8 +205,26 @@ boost::json::object broker_table(const BrokerConfig& broker) {
   boost::json::object receive;
   for (const auto& [source, type] : broker.receive) receive[source] = type;
   for (const auto& [source, route] : broker.routes) receive[source] = route_table(route);
+  for (const auto& [source, options] : broker.options) {
+    add_options(receive[source].as_object(), options);
+  }
   table["receive"] = std::move(receive);
   return table;
+}
+
+boost::json::object options_for_plugin(const BrokerConfig& broker) {
+  boost::json::object all;
+  for (const auto& [source, options] : broker.options) {
+    boost::json::object table;
+    if (!options.format.empty()) table["format"] = options.format;
+    if (options.start == "latest") table["starts_at_end"] = true;
+    if (const auto time = http::instant_or_date(options.start)) {
+      table["start_unix_ms"] =
+          std::chrono::floor<std::chrono::milliseconds>(time->time_since_epoch()).count();
+    }
+    if (!table.empty()) all[source] = std::move(table);
+  }
+  return all;
 }
 
 }  // namespace stepd::daemon

@@ -24,4 +24,7 @@ void read_brokers(TomlReader& at, Config& config, const std::filesystem::path& b
 /// Returns what stands in the table.
 [[nodiscard]] boost::json::object broker_table(const BrokerConfig& broker);
 
+/// Returns `format` and `start` of the sources that state them, as the broker's plugin reads them.
+[[nodiscard]] boost::json::object options_for_plugin(const BrokerConfig& broker);
+
 }  // namespace stepd::daemon

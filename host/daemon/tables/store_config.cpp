@@ -219,7 +219,8 @@ std::string shared_settings_hash(const Config& config) {
                               .client = each.client,
                               .tenants = each.tenants,
                               .receive = each.receive,
-                              .routes = each.routes});
+                              .routes = each.routes,
+                              .options = each.options});
   }
   shared.sso = {.groups = config.sso.groups, .users = config.sso.users};
   for (const auto& [name, place] : config.secrets) shared.secrets[name].grant = place.grant;

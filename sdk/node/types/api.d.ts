@@ -1712,6 +1712,20 @@ export type SemaphoreLine = {
   attention: boolean;
 };
 
+export type SourceRewound = {
+  request_id: string;
+  source: string;
+  /**
+   * The number of offsets that are read again. Fewer records run if the source ignores some, or the
+   * topic is compacted or has transactions.
+   */
+  records: number;
+  /** False: the records were only counted. */
+  carried_out: boolean;
+  /** The job that has asked Kafka. Each rewound message has this id in its header `rewind`. */
+  job: string;
+};
+
 /** How many calls took how long, in classes of at most a quarter. */
 export type Spans = Array<{
   below_us: number;

@@ -45,7 +45,9 @@ std::string actor() {
 
 /// The flag under which the same request can be sent again, and what it was given.
 std::string repeat_of(const Asked& asked) {
-  if (asked.operation->id == "replay_letters") return "see: stepctl message dead";
+  if (asked.operation->id == "replay_letters" || asked.operation->id == "discard_letters") {
+    return "see: stepctl message dead";
+  }
   if (asked.operation->id == "erase_data") return "repeat the command";
   for (const operations::Flag& flag : asked.operation->command.flags) {
     const Member* member = asked.operation->find(flag.member);
@@ -138,8 +140,8 @@ Answer send(const Client& client, const Asked& asked, const Asked& typed) {
   if (method == "GET") return client.get(target);
   try {
     if (id == "backfill_schedule" || id == "replay_letters" || id == "reload_config" ||
-        id == "reinstate_plugin" || id == "restart_plugin" || id == "erase_data" ||
-        asked.text("failed") == "true") {
+        id == "discard_letters" || id == "rewind_source" || id == "reinstate_plugin" ||
+        id == "restart_plugin" || id == "erase_data" || asked.text("failed") == "true") {
       return client.post_patiently(target, body_of(asked));
     }
     if (id == "send_event" || id == "publish_message" || id == "send_to_instance") {

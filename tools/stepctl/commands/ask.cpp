@@ -78,7 +78,9 @@ constexpr auto operation_views = std::to_array<std::pair<std::string_view, View>
     {"show_reply", view_value},
     {"send_to_instance", view_sent_to_instance},
     {"replay_letters", view_letters_replayed},
+    {"discard_letters", view_letters_replayed},
     {"list_brokers", view_brokers},
+    {"rewind_source", view_source_rewound},
     {"list_connections", view_connections},
     {"send_event", view_sent_event},
     {"list_events", view_events},
@@ -194,7 +196,7 @@ ExitCode run(const Session& session, const Ask& command) {
     return code;
   }
   session.output.print(indented(answer.body));
-  const bool is_partial = asked.operation->id == "replay_letters" &&
+  const bool is_partial = view == view_letters_replayed &&
                           number_at(*document, "refused") + number_at(*document, "left") > 0;
   return is_partial || tells_of_fault(*document) ? ExitCode::refused : ExitCode::done;
 }

@@ -154,7 +154,7 @@ CLI::App* Parser::group(const std::string& name) {
       {"saga", "Inspect the instances of functions and message sagas, and send to them"},
       {"subscription", "Manage message subscriptions"},
       {"database", "List and test application databases"},
-      {"broker", "List message brokers"},
+      {"broker", "List message brokers, and rewind their sources"},
       {"connection", "List named HTTP connections"},
       {"health", "Check liveness or readiness; the exit code is 0 if the check passes"},
       {"host", "List, drain and bury the hosts that share a PostgreSQL store"},

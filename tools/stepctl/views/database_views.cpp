@@ -64,6 +64,21 @@ ExitCode view_brokers(const Session& session, const Answered& answered) {
   return print_configured(session, "broker", table, names);
 }
 
+ExitCode view_source_rewound(const Session& session, const Answered& answered) {
+  const std::int64_t count = number_at(answered.document, "records");
+  const std::string records =
+      counted(count, "record") + " of " + printable(text_at(answered.document, "source"));
+  if (session.output.quiet()) {
+    session.output.print(std::to_string(count) + "\n");
+  } else if (true_at(answered.document, "carried_out")) {
+    session.output.print("rewound: " + records + " will run again\n");
+  } else {
+    session.output.print(records + " would run again" +
+                         (count == 0 ? "\n" : "; to rewind, add --execute\n"));
+  }
+  return ExitCode::done;
+}
+
 ExitCode view_connections(const Session& session, const Answered& answered) {
   Table table({"CONNECTION", "URL", "LOGIN", "TENANTS", "CALLS", "FAILED"});
   std::string names;

@@ -217,14 +217,15 @@ ExitCode view_letters_replayed(const Session& session, const Answered& answered)
         "\n");
   }
   const std::string letters = counted(matched, "dead letter");
+  const std::string verb = answered.asked.operation->id == "discard_letters" ? "discard" : "replay";
   if (session.output.quiet()) {
     session.output.print(std::to_string(matched) + "\n");
   } else if (!true_at(result, "carried_out")) {
     session.output.print(
         "found " + letters +
-        (matched == 0 ? "" : "; to replay, add --expect " + std::to_string(matched)) + "\n");
+        (matched == 0 ? "" : "; to " + verb + ", add --expect " + std::to_string(matched)) + "\n");
   } else {
-    session.output.print("replayed " + text_at(result, "accepted") + " of " + letters +
+    session.output.print(verb + "ed " + text_at(result, "accepted") + " of " + letters +
                          (dead == 0 ? "" : "; " + std::to_string(dead) + " failed again") + "\n");
   }
   if (const std::int64_t skipped = number_at(result, "skipped"); skipped > 0) {

@@ -57,6 +57,7 @@ class TenantTable {
 [[nodiscard]] ExitCode view_failures(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_job_message(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_letters_replayed(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_source_rewound(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_brokers(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_connections(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_sent_to_instance(const Session& session, const Answered& answered);

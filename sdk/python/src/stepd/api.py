@@ -1554,6 +1554,18 @@ class Brokers(TypedDict):
     brokers: list[Brokers_brokers]
 
 
+class SourceRewound(TypedDict):
+    request_id: str
+    source: str
+    # The number of offsets that are read again. Fewer records run if the source ignores some, or
+    # the topic is compacted or has transactions.
+    records: int
+    # False: the records were only counted.
+    carried_out: bool
+    # The job that has asked Kafka. Each rewound message has this id in its header `rewind`.
+    job: str
+
+
 class NamedConnections_connections(TypedDict):
     name: str
     # The base address.
