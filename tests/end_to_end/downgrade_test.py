@@ -122,6 +122,21 @@ def _(daemon):
     require("format 22" not in said, said)
 
 
+@case("D17: a publish with bytes or with a number as its key is named", ("kafka",))
+def _(daemon):
+    daemon.start()
+    for name, args in {"bytes": {"body_encoding": "base64"}, "number": {"key": 7},
+                       "usual": {"key": "7"}}.items():
+        every_record.apply(daemon, {"kind": "workflow", "name": name, "steps": [
+            step("it", "kafka.publish", {"broker": "b", "topic": "t", "body": "", **args})]})
+    daemon.stop()
+
+    said = refusal(daemon)
+
+    require_in(["workflow bytes@1", '"body_encoding"', "workflow number@1", "Kafka's key"], said)
+    require("usual" not in said, said)
+
+
 @case("D17: steps that read files are named in jobs and bodies and workflows", ("sqlite",))
 def _(daemon):
     daemon.start()

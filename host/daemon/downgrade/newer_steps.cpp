@@ -1,5 +1,8 @@
 #include "host/daemon/downgrade/newer_steps.hpp"
 
+#include <algorithm>
+#include <array>
+
 #include "host/model/flow.hpp"
 #include "host/text/json_cursor.hpp"
 
@@ -20,10 +23,22 @@ bool has_statement_with_file(std::string_view args, std::string_view list) {
   return false;
 }
 
+std::string_view newer_in_publish(std::string_view type, std::string_view args) {
+  constexpr auto types = std::to_array<std::string_view>(
+      {"kafka.publish", "rabbitmq.publish", "redis.publish", "nats.publish", "mqtt.publish"});
+  if (std::ranges::count(types, type) == 0) return {};
+  if (has_field(args, "body_encoding")) return R"("body_encoding" in a publish)";
+  const bool has_number_key =
+      type == "kafka.publish" && has_field(args, "key") &&
+      text::JsonCursor(text::child(args, "key")).kind() == text::JsonCursor::Kind::number;
+  return has_number_key ? "a number as Kafka's key" : "";
+}
+
 std::string_view newer_in_step(const engine::StepDefinition& step) {
   const std::string_view type = step.type;
   const std::string_view args = step.args.view();
   if (type == "file.read") return "the step file.read";
+  if (type.ends_with(".publish")) return newer_in_publish(type, args);
   if (!type.starts_with("sqlite.") && !type.starts_with("postgres.") &&
       !type.starts_with("mariadb.")) {
     return {};
