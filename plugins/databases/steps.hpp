@@ -10,6 +10,8 @@
 #include <optional>
 #include <stepd/plugin.hpp>
 #include <string>
+#include <string_view>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -99,8 +101,7 @@ class Tidy : public stepd::Step<Tidying, Tidied> {
   SharedDatabases databases_;
 };
 
-/// It has either `sql`, or a `table` that gets the rows of `file`. See `check_form`.
-struct SqlStatement : rows::Options {
+struct StatementFields : rows::Options {
   std::optional<std::string> sql{};
   std::vector<stepd::JsonText> params{};  // as text, so that numbers keep all their digits
   std::optional<std::string> file{};
@@ -108,7 +109,28 @@ struct SqlStatement : rows::Options {
   /// Each key is a column of the table, and its value names the file's column.
   std::optional<std::map<std::string, std::string>> columns{};
 };
-BOOST_DESCRIBE_STRUCT(SqlStatement, (rows::Options), (sql, params, file, table, columns))
+BOOST_DESCRIBE_STRUCT(StatementFields, (rows::Options), (sql, params, file, table, columns))
+
+/// It has either `sql`, or a `table` that gets the rows of `file`. The schema refuses one without
+/// either when the job is submitted, and `check_form` checks the rest.
+struct SqlStatement : StatementFields {};
+
+}  // namespace databases
+
+/// Only a converted type can add keywords to its schema.
+template <>
+struct stepd::Conversion<databases::SqlStatement> {
+  static databases::StatementFields to_json(const databases::StatementFields& own) { return own; }
+  static databases::SqlStatement from_json(databases::StatementFields given) {
+    return {std::move(given)};
+  }
+};
+template <>
+inline constexpr std::string_view stepd::json_schema<databases::SqlStatement> = R"({"anyOf": [
+    {"type": "object", "required": ["sql"], "properties": {"sql": {"type": "string"}}},
+    {"type": "object", "required": ["table"], "properties": {"table": {"type": "string"}}}]})";
+
+namespace databases {
 
 struct SqlWork {
   std::string database;

@@ -106,8 +106,13 @@ def check_load(shop: Any) -> None:
             ({"table": "goods", "file": "../../stepd.toml"}, "bad_path", "tenant's folder"),
             ({"table": "goods"}, "bad_field", "add file"),
             ({"sql": "SELECT 1", "file": odd}, "bad_field", "give table"),
-            ({}, "bad_field", "either sql")):
+            ({"sql": "SELECT 1", "table": "goods"}, "bad_field", "either sql")):
         require_load_refused(shop, statement, code, says)
+    for statement in {}, {"sql": None}, {"params": [1]}, {"file": odd}:
+        args = {"database": "shop", "statements": [statement]}
+        job = {"steps": [{"id": "it", "step": f"{shop.driver}.sql", "args": args}]}
+        status, text = shop.daemon.ask("POST", "/v1/jobs", json.dumps(job))
+        require(status == 422 and "/statements/0/sql" in text, (status, text))
     shop.gives([7], "SELECT id FROM goods")
 
     load = {"table": "goods", "file": saved(shop, "b.csv", many)}
