@@ -290,7 +290,7 @@ std::int64_t load_file(stepd::Context& context, Session& session, const files::T
   rows::TextFile file{context, folder, name, statement.encoding};
   const auto reader = rows::open_rows(file, statement);
   const std::int64_t changed = load_table(session, {file, *reader}, statement);
-  rows::log_skipped(context, file, *reader);
+  rows::log_skipped(context, file, reader->skipped());
   return changed;
 }
 

@@ -156,10 +156,11 @@ Response output_of(stepd::Context& context, const Incoming& incoming, const std:
                         " bytes of headers that this step reads, or 100 KiB in one");
   }
   if (incoming.body_cut) {
-    throw_too_large(incoming, request, "body_too_large",
-                    "more than the " + std::to_string(incoming.body.size()) +
-                        " bytes allowed: use download, and then file.read or an SQL step for its "
-                        "rows; or raise body_bytes_max of the http plugin");
+    throw_too_large(
+        incoming, request, "body_too_large",
+        "more than the " + std::to_string(incoming.body.size()) +
+            " bytes allowed: use download, and then file_rows.read or an SQL step for its "
+            "rows; or raise body_bytes_max of the http plugin");
   }
   auto response = response_of(incoming, exact_json(incoming));
   if (!response.json && !incoming.body.empty()) {
@@ -174,7 +175,7 @@ Response output_of(stepd::Context& context, const Incoming& incoming, const std:
   if (context.takes_output(response)) return response;
   throw_too_large(incoming, request, "body_too_large",
                   "more than the host keeps of an output, once it is written as JSON: use "
-                  "download and file.read, or raise output_bytes_max of stepd");
+                  "download and file_rows.read, or raise output_bytes_max of stepd");
 }
 
 Response output_of(stepd::Context& context, const Incoming& incoming, const std::string& request,

@@ -3,5 +3,5 @@ stepd_add_plugin_library(stepd_rows
   text_file.cpp)
 target_link_libraries(stepd_rows PUBLIC stepd_files stepd::sdk Boost::headers)
 
-stepd_add_bundled_plugin(file plugin.cpp row_index.cpp)
-target_link_libraries(file PRIVATE stepd_rows)
+stepd_add_bundled_plugin(file_rows plugin.cpp row_index.cpp)
+target_link_libraries(file_rows PRIVATE stepd_rows)

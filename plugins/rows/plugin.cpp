@@ -76,10 +76,10 @@ class ReadPage : public stepd::Step<PageRequest, Page> {
     if (!index) {
       index = std::make_shared<const RowIndex>(*reader);
       shared_->indexes.add(file, request, index);
-      log_skipped(context, file, *reader);
     }
     Page page{.rows = {}, .next = {}, .total = index->total()};
     const std::int64_t from = request.from.value_or(0);
+    if (from == 0) log_skipped(context, file, index->skipped());
     if (from >= page.total) return page;
     index->seek(*reader, from);
     page.rows = read_rows(file, *reader, request.rows);
@@ -97,11 +97,11 @@ class ReadPage : public stepd::Step<PageRequest, Page> {
 
 }  // namespace rows
 
-STEPD_PLUGIN("file", "0.1.0", plugin) {
+STEPD_PLUGIN("file_rows", "0.1.0", plugin) {
   const auto shared = std::make_shared<rows::Shared>();
   plugin.on_init<rows::Settings>(
       [shared](const rows::Settings& settings) { shared->settings = settings; });
-  plugin.step<rows::ReadPage>("file.read", shared)
+  plugin.step<rows::ReadPage>("file_rows.read", shared)
       .title("Read a page of a file's rows")
       .description("The file is CSV, JSON lines or a JSON list. Pass next as from to read on.")
       .timeout(std::chrono::minutes{5})

@@ -13,6 +13,7 @@ RowIndex::RowIndex(RowReader& reader) {
       entries_.push_back({total_, position});
     }
   }
+  skipped_ = reader.skipped();
 }
 
 void RowIndex::seek(RowReader& reader, std::int64_t row) const {

@@ -52,10 +52,10 @@ std::optional<std::size_t> find_column(const std::vector<std::string>& names,
   return static_cast<std::size_t>(found - names.begin());
 }
 
-void log_skipped(stepd::Context& context, const TextFile& file, const RowReader& reader) {
-  if (reader.skipped() == 0) return;
+void log_skipped(stepd::Context& context, const TextFile& file, std::int64_t count) {
+  if (count == 0) return;
   context.info("ragged rows were skipped",
-               {{"file", file.name()}, {"rows", std::to_string(reader.skipped())}});
+               {{"file", file.name()}, {"rows", std::to_string(count)}});
 }
 
 }  // namespace rows

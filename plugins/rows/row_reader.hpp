@@ -52,6 +52,6 @@ class RowReader {
                                                      const std::string& wanted);
 
 /// Writes into the job's log how many rows `ragged` has left out, if any.
-void log_skipped(stepd::Context& context, const TextFile& file, const RowReader& reader);
+void log_skipped(stepd::Context& context, const TextFile& file, std::int64_t count);
 
 }  // namespace rows

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <boost/algorithm/string/case_conv.hpp>
+#include <boost/locale/utf.hpp>
 #include <cstring>
 #include <stepd/outcome.hpp>
 #include <utility>
@@ -22,22 +23,12 @@ constexpr std::size_t chunk_bytes = 65'536;
   return at;
 }
 
-/// The length of the multi-byte character at the start, or zero (RFC 3629, section 4).
+/// The length of the character of UTF-8 at the start, or zero if it is invalid or incomplete.
 [[nodiscard]] std::size_t sequence_length(std::string_view bytes) {
-  const auto is_between = [bytes](std::size_t at, unsigned low, unsigned high) {
-    if (at >= bytes.size()) return false;
-    const unsigned byte = static_cast<unsigned char>(bytes[at]);
-    return byte >= low && byte <= high;
-  };
-  if (!is_between(0, 0xC2, 0xF4)) return 0;
-  const unsigned first = static_cast<unsigned char>(bytes[0]);
-  const unsigned low = first == 0xE0 ? 0xA0 : first == 0xF0 ? 0x90 : 0x80;
-  const unsigned high = first == 0xED ? 0x9F : first == 0xF4 ? 0x8F : 0xBF;
-  const std::size_t length = first < 0xE0 ? 2 : first < 0xF0 ? 3 : 4;
-  for (std::size_t at = 2; at < length; ++at) {
-    if (!is_between(at, 0x80, 0xBF)) return 0;
-  }
-  return is_between(1, low, high) ? length : 0;
+  namespace utf = boost::locale::utf;
+  const char* after = bytes.data();
+  const utf::code_point found = utf::utf_traits<char>::decode(after, after + bytes.size());
+  return utf::is_valid_codepoint(found) ? static_cast<std::size_t>(after - bytes.data()) : 0;
 }
 
 /// The length of the prefix that can be Windows-1252. A character of UTF-8 shows that encodings are
@@ -57,12 +48,8 @@ struct Mark {
   const char* encoding;
 };
 
-/// The mark of UTF-32LE begins with that of UTF-16LE, so it comes first.
-constexpr auto marks = std::to_array<Mark>({{"\xEF\xBB\xBF", "UTF-8"},
-                                            {{"\xFF\xFE\0\0", 4}, "UTF-32LE"},
-                                            {{"\0\0\xFE\xFF", 4}, "UTF-32BE"},
-                                            {"\xFF\xFE", "UTF-16LE"},
-                                            {"\xFE\xFF", "UTF-16BE"}});
+constexpr auto marks = std::to_array<Mark>(
+    {{"\xEF\xBB\xBF", "UTF-8"}, {"\xFF\xFE", "UTF-16LE"}, {"\xFE\xFF", "UTF-16BE"}});
 
 /// Without a mark, UTF-16 shows in the zero bytes of its ASCII characters.
 [[nodiscard]] std::string unmarked_utf16(std::string_view start) {
@@ -150,7 +137,7 @@ void TextFile::read_chunk(std::size_t start) {
   if (!chunk_.empty()) return;
   refuse(at_.line,
          "the text has bytes of another encoding: save the file as UTF-8, or set encoding, "
-         "for example to windows-1251");
+         "for example to windows-1252 (Western) or windows-1251 (Cyrillic)");
 }
 
 std::size_t TextFile::decode(std::string bytes) {

@@ -142,7 +142,7 @@ def _(daemon):
     daemon.start()
     load = {"database": "shop", "statements": [{"table": "t", "file": "a.csv"}]}
     export = {"database": "shop", "sql": "SELECT 1", "file": "a.csv"}
-    for name, one in {"reads": step("it", "file.read", {"file": "a.csv"}),
+    for name, one in {"reads": step("it", "file_rows.read", {"file": "a.csv"}),
                       "marks": step("it", "sqlite.query", export | {"byte_order_mark": True}),
                       "exports": step("it", "sqlite.query", export)}.items():
         every_record.apply(daemon, {"kind": "workflow", "name": name,
@@ -152,7 +152,7 @@ def _(daemon):
 
     said = refusal(daemon)
 
-    require_in([job, '"file" in an SQL statement', "workflow reads@1", "the step file.read",
+    require_in([job, '"file" in an SQL statement', "workflow reads@1", "the step file_rows.read",
                 "workflow marks@1", '"byte_order_mark"'], said)
     require("exports" not in said, said)
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The step `file.read`: pages of CSV and JSON files, in the forms in which people save them."""
+"""The step `file_rows.read`: pages of CSV and JSON files, as people save them."""
 
 import contextlib
 import csv
@@ -44,7 +44,7 @@ class Folder:
         return {"file": name}
 
     def page(self, args: dict[str, Any], **more: Any) -> dict[str, Any]:
-        return dict(output_of(self.daemon, "file.read", args | more))
+        return dict(output_of(self.daemon, "file_rows.read", args | more))
 
     def gives(self, rows: list[Any], content: str | bytes, name: str = "a.csv",
               **options: Any) -> None:
@@ -53,11 +53,11 @@ class Folder:
 
     def refuses(self, says: list[str], content: str | bytes, name: str = "a.csv",
                 **options: Any) -> None:
-        require_refused(self.daemon, "file.read", self.save(content, name) | options, "bad_file",
-                        name, *says)
+        require_refused(self.daemon, "file_rows.read", self.save(content, name) | options,
+                        "bad_file", name, *says)
 
 
-@case("J21: each form in which people save CSV gives the rows of the clean file", ("file",))
+@case("J21: each form in which people save CSV gives the rows of the clean file", ("file_rows",))
 def _(daemon: Daemon) -> None:
     folder = Folder(daemon)
     clean = as_csv(TABLE)
@@ -79,7 +79,7 @@ def _(daemon: Daemon) -> None:
     folder.gives([], "a,b\n")
 
 
-@case("J21: an ambiguous or ragged file is refused with its line and the option", ("file",))
+@case("J21: an ambiguous or ragged file is refused with its line and the option", ("file_rows",))
 def _(daemon: Daemon) -> None:
     folder = Folder(daemon)
     one = [{"a": "1", "b": "2"}]
@@ -105,6 +105,11 @@ def _(daemon: Daemon) -> None:
         folder.gives(rows, content, **given | option)
     folder.refuses(["line 3:", "UTF-8"], "a\né\n".encode() + "é\n".encode("cp1252"))
     folder.refuses(["line 3:", "UTF-8"], "a\né\n".encode("cp1252") + "é\n".encode())
+    ragged = folder.save("a,b\n1,2\n3\n") | {"ragged": "skip"}
+    for _ in range(2):  # The second job finds the file's index.
+        job = begin(daemon, "file_rows.read", ragged)
+        wait_for_state(daemon, job, "succeeded")
+        require_in("ragged rows were skipped", daemon.stepctl("job", "logs", job).stdout)
     folder.refuses(["line 2:", "no name"], "a,,b\n1,2,3\n")
     folder.refuses(["line 2:", "4 MiB"], 'a,b\n1,"' + "x" * 5_000_000)
     folder.refuses(["header"], "")
@@ -112,7 +117,7 @@ def _(daemon: Daemon) -> None:
     folder.refuses(["line 20002:"], "a,b\n" + "1,2\n" * 20_000 + "3\n", rows=1)
 
 
-@case("J21: random CSV files give the pages that Python's reader gives", ("file",))
+@case("J21: random CSV files give the pages that Python's reader gives", ("file_rows",))
 def _(daemon: Daemon) -> None:
     folder = Folder(daemon)
     for seed in range(24):
@@ -136,7 +141,7 @@ def _(daemon: Daemon) -> None:
         require(rows == expected and page["total"] == len(table), f"seed {seed} gives other rows")
 
 
-@case("J21: JSON lists and lines are read in pages with their numbers unchanged", ("file",))
+@case("J21: JSON lists and lines are read in pages with their numbers unchanged", ("file_rows",))
 def _(daemon: Daemon) -> None:
     folder = Folder(daemon)
     rows = [{"n": n, "text": 'é]}\\",' * 10, "more": [{"a": None}]} for n in range(3000)]
@@ -163,7 +168,7 @@ def _(daemon: Daemon) -> None:
         folder.refuses(says, content, name)
 
 
-@case("J21: a page stays in the tenant's folder and in the size of an output", ("file",))
+@case("J21: a page stays in the tenant's folder and in the size of an output", ("file_rows",))
 def _(daemon: Daemon) -> None:
     folder = Folder(daemon)
     (folder.path.parent / "other").mkdir()
@@ -177,13 +182,13 @@ def _(daemon: Daemon) -> None:
                        (wide | {"rows": 12}, "output_refused"),
                        (wide | {"delimiter": "\\t"}, "bad_field"),
                        (wide | {"encoding": "none"}, "bad_field")):
-        require_refused(daemon, "file.read", args, code)
+        require_refused(daemon, "file_rows.read", args, code)
     require(folder.page(wide)["next"] == 2, "the page does not end at its size")
     require(folder.page(wide, rows=0) == {"rows": [], "next": 0, "total": 12}, "no total")
 
 
 @case("the guide's jobs load a download and loop over one through a crash",
-      ("file", "http", "sqlite"))
+      ("file_rows", "http", "sqlite"))
 def _(daemon: Daemon) -> None:
     Folder(daemon, '[database.shop]\ndriver = "sqlite"\nfile = "shop.db"\nsql_steps = true')
     _, load, loop = (block.text for block in blocks_of(TREE / "docs/guides/files.md"))
@@ -205,7 +210,7 @@ def _(daemon: Daemon) -> None:
     require(found == [tuple(cell or None for cell in row) for row in TABLE[1:]], found)
 
     too_large = finish(daemon, begin(daemon, "http.request", {"url": server.url}))
-    require_in(["download", "file.read"], too_large["error"]["message"])
+    require_in(["download", "file_rows.read"], too_large["error"]["message"])
     job = submit(loop)
     wait_for("the second page is being sent", lambda: len(server.requests) > 6)
     daemon.kill()

@@ -37,7 +37,7 @@ std::string_view newer_in_publish(std::string_view type, std::string_view args) 
 std::string_view newer_in_step(const engine::StepDefinition& step) {
   const std::string_view type = step.type;
   const std::string_view args = step.args.view();
-  if (type == "file.read") return "the step file.read";
+  if (type == "file_rows.read") return "the step file_rows.read";
   if (type.ends_with(".publish")) return newer_in_publish(type, args);
   if (!type.starts_with("sqlite.") && !type.starts_with("postgres.") &&
       !type.starts_with("mariadb.")) {

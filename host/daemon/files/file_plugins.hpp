@@ -16,7 +16,7 @@ struct FilePlugin {
   std::string_view writer;  // This step type writes files. It is empty if the plugin only reads.
 };
 
-inline constexpr auto file_plugins = std::to_array<FilePlugin>({{"file", ""},
+inline constexpr auto file_plugins = std::to_array<FilePlugin>({{"file_rows", ""},
                                                                 {"http", "http.request"},
                                                                 {"mail", ""},
                                                                 {"mariadb", "mariadb.query"},
