@@ -127,7 +127,7 @@ std::vector<MessageLine> PostgresReader::messages(const MessageFilter& filter,
 std::optional<MessageLine> PostgresReader::message(const std::string& tenant,
                                                    const std::string& id) {
   constexpr std::string_view named = "FROM message WHERE tenant = $1 AND short(id) = short($2)";
-  return read_first(source_.query(select_sql(postgres::message_columns, named), tenant, id),
+  return read_first(source_.look_up(select_sql(postgres::message_columns, named), tenant, id),
                     postgres::read_message);
 }
 
@@ -138,8 +138,8 @@ std::vector<LetterLine> PostgresReader::letters(const std::string& tenant,
       SELECT * FROM letter WHERE message BETWEEN sent.number AND sent.number
       ORDER BY message, number LIMIT $3) AS letter
     WHERE sent.tenant = $1 AND short(sent.id) = short($2))";
-  return postgres::letter_lines(source_.begin(), postgres::message_columns, of_message, tenant,
-                                message, clamped(limit));
+  return postgres::letter_lines(source_.begin(postgres::Plans::generic), postgres::message_columns,
+                                of_message, tenant, message, clamped(limit));
 }
 
 std::vector<LetterLine> PostgresReader::open_letters(JobId instance, std::size_t limit) {

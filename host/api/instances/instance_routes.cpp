@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -128,10 +129,12 @@ Answer await_reply(const Scope& scope, const ReplyWait& wait,
            fact + ": job " + job + " has ended without one" + cause_of_end(state_of(reader, id)) +
                " (see: GET /v1/jobs/" + job + ")");
   }
-  const auto is_decided = [&host = scope.host, wait](const engine::JobState& state) {
-    return state.settled || !reply_to(host.reader(), wait).empty();
+  const auto found = std::make_shared<text::JsonText>();  // Both functions own it.
+  const auto is_decided = [&host = scope.host, wait, found](const engine::JobState& state) {
+    if (!state.settled) *found = reply_to(host.reader(), wait);
+    return state.settled || !found->empty();
   };
-  const auto go_on = [wait, id, pending = fact + " from job " + job + " yet"](
+  const auto go_on = [wait, id, found, pending = fact + " from job " + job + " yet"](
                          const Scope& kept,
                          const std::optional<engine::JobState>& state) -> Answer {
     if (!kept.access.still_admits(kept.caller)) {  // (X7)
@@ -139,7 +142,7 @@ Answer await_reply(const Scope& scope, const ReplyWait& wait,
              "the token or session has ended during the wait; use a valid one");
     }
     if (!state || state->settled) return await_reply(kept, wait, id);
-    const text::JsonText reply = reply_to(kept.host.reader(), wait);
+    const text::JsonText reply = found->empty() ? reply_to(kept.host.reader(), wait) : *found;
     if (reply.empty()) refuse(404, "value_not_set", pending + "; wait for it");
     return answer_with(reply);
   };
