@@ -110,13 +110,13 @@ async def plan(flow: stepd.Flow, script: list, requests: int = 9, seconds: int |
 
 
 def check_in_kit():
-    def run(*script, decision=None, **options):
+    def run(*script, answers=(), warnings=0, **options):
         Path("effects").write_text("", "utf-8")
         kit = WorkflowKit(worker)
-        if decision is not None:
-            kit.event("approve/test/1", decision, after="10m")
+        for data in answers:
+            kit.event("approve/test/1", data, after="10m")
         ended = kit.run(plan, list(script), **options)
-        assert not ended.warnings, ended
+        assert len(ended.warnings) == warnings, ended.warnings
         return ended
 
     def cancelled():
@@ -128,14 +128,19 @@ def check_in_kit():
     assert (ended.chunks, ended.elapsed.days) == (["All ", "done: rested"], 2), ended
     assert list(ended.operations)[:3] == ["trip.model:1", "trip.book:1", "trip.model:2"], ended
 
-    ended = run(["book", {"city": "Atlantis"}], oslo, long_stay, ["pay", {}], decision="too long")
+    ended = run(["book", {"city": "Atlantis"}], oslo, long_stay, ["pay", {}], answers=[False])
     assert (ended.error.code, cancelled()) == ("card_declined", ["Oslo Ada room-7"]), ended
     run(["book", {"city": "Slow"}], ["pay", {}])
     assert cancelled() == ["Slow Ada None"]
-    assert run(long_stay, decision=True).output == "All done: room-7"
-    assert run(long_stay, decision="too long").output == "All done: too long"
-    ended = run(long_stay)
+    unclear = [None, "yes", 1, 0, {"approved": "no"}]
+    ended = run(long_stay, answers=[*unclear, {"approved": True}], warnings=5)
+    assert ended.output == "All done: room-7", ended
+    denial = {"approved": False, "reason": "too long"}
+    assert run(long_stay, answers=[denial]).output == "All done: too long"
+    ended = run(long_stay, answers=[None], warnings=1)
     assert "in time" in ended.output and not ended.values, ended
+    assert ended.elapsed.total_seconds() == 3600, ended
+    assert run(["book", {"city": "x" * 70_000, "nights": 9}], answers=[True]).succeeded
 
     assert run(["status", 429]).succeeded
     assert run(["status", 400], catches=True).output == "caught 400"

@@ -5,7 +5,7 @@ import sys
 
 sys.dont_write_bytecode = True
 from applications import HERE  # noqa: E402
-from case import case, main, require, submit, wait_for, wait_for_state  # noqa: E402
+from case import case, main, require, require_in, submit, wait_for, wait_for_state  # noqa: E402
 from python_projects import Project  # noqa: E402
 
 
@@ -58,6 +58,10 @@ def _(daemon):
 
         job = submit(daemon, ("trip.plan", {"script": [["book", {"city": "Rome", "nights": 9}]]}))
         wait_for("a person is asked", lambda: "notify book Rome 9" in effects())
+        daemon.stepctl("event", "send", f"approve/{job}/1")  # This is what `why` suggests.
+        wait_for("`why` asks again", lambda: "approval:2 (send the data true or false)"
+                 in daemon.stepctl("job", "why", job).stdout)
+        require_in("--data true", daemon.stepctl("job", "logs", job).stdout)
         daemon.stepctl("event", "send", f"approve/{job}/1", "--data", "true")
         require(wait_for_state(daemon, job, "succeeded")["output"] == "All done: room-7", effects())
         require(not daemon.get("/v1/events?kept=true")["events"], "the approval counts as unread")

@@ -95,7 +95,7 @@ def _leaves(error: BaseException) -> Iterator[BaseException]:
         for each in error.exceptions:
             yield from _leaves(each)
     elif is_agent_error(error):
-        code = re.sub("(?<=[a-z])(?=[A-Z])", "_", type(error).__name__).lower()
+        code = re.sub(r"\B(?=[A-Z][a-z])|(?<=[a-z])(?=[A-Z])", "_", type(error).__name__).lower()
         cause = error.__cause__
         yield cause if isinstance(cause, OperationError) else Failed(code, str(error))
     else:

@@ -6,6 +6,7 @@ Outside a workflow function, the agent runs as it does without the capability.
 """
 
 import asyncio
+import json
 import weakref
 from collections.abc import AsyncIterable, Callable, Mapping
 from concurrent.futures import Executor
@@ -20,13 +21,15 @@ from pydantic_ai.capabilities import AbstractCapability  # type: ignore[import]
 from pydantic_ai.models import Model  # type: ignore[import]
 from pydantic_ai.models.function import FunctionModel  # type: ignore[import]
 
-from . import Flow, Worker, current_call, current_flow
+from . import Flow, Worker, current_call, current_flow, from_json
 from ._agent_operations import Backend, checked_options, next_number
 from ._agent_transports import SPEC
 from .steps import Step
 
 __all__ = ["StepdDurability", "WaitForApproval"]
 
+#: A value may have 64 KiB, and the rest is for the keys and names of further calls.
+_APPROVALS_BYTES_MAX = 48 << 10
 _open_approvals: "weakref.WeakKeyDictionary[Flow, dict[str, Any]]" = weakref.WeakKeyDictionary()
 
 
@@ -107,17 +110,29 @@ class StepdDurability(durable.BaseDurabilityCapability[Any]):  # type: ignore[mi
         return flow.now if (flow := current_flow()) else None
 
 
+def _answer_of(data: object) -> Any:
+    """Returns None unless the data clearly approves or denies, as a text such as "yes" does not."""
+    answer = data if isinstance(data, dict) else {"approved": data}
+    if answer.get("approved") is False:
+        return ToolDenied(str(answer["reason"])) if answer.get("reason") else ToolDenied()
+    return answer.get("approved") is True or None
+
+
 class WaitForApproval(AbstractCapability[Any]):  # type: ignore[misc]
     """Makes a workflow function wait for a person's decision on each tool call that needs one.
 
     The job's value `approvals` has the `tool` and `args` of each waiting call, under the key of its
-    event. The data `true` approves the call. Any other data denies it, as the `timeout` does, and
-    the model gets a text as the reason. `notify` is a step that takes `key`, `tool` and `args`.
+    event. The data `true` approves the call, and `false` or the `timeout` denies it. The data may
+    also be `{"approved": false, "reason": "..."}`, and the model then gets the reason. After any
+    other event, the call goes on waiting. `notify` is a step that takes `key`, `tool` and `args`.
     """
 
     def __init__(self, *, timeout: timedelta | float | str | None = None,
                  notify: Step[Any, Any] | str | None = None) -> None:
-        self._timeout, self._notify = timeout, notify
+        if isinstance(timeout, str):
+            timeout = from_json(timedelta, timeout)
+        self._timeout = timedelta(seconds=timeout) if isinstance(timeout, int | float) else timeout
+        self._notify = notify
 
     async def handle_deferred_tool_calls(self, ctx: Any, *, requests: Any) -> Any:
         if not (flow := current_flow()) or not requests.approvals:
@@ -132,15 +147,26 @@ class WaitForApproval(AbstractCapability[Any]):  # type: ignore[misc]
         key = f"approve/{flow.job}/{next_number(flow, 'approval')}"
         waiting = _open_approvals.setdefault(flow, {})
         waiting[key] = {"tool": call.tool_name, "args": call.args_as_dict()}
+        if len(json.dumps(waiting)) > _APPROVALS_BYTES_MAX:
+            waiting[key]["args"] = None
         flow.set("approvals", waiting)
         try:
             if self._notify:
-                await flow.run(self._notify, key=key, **waiting[key])
-            event = await flow.event(key, self._timeout)
+                await flow.run(self._notify, key=key, tool=call.tool_name, args=call.args_as_dict())
+            return await self._answer(flow, key)
         finally:
             del waiting[key]
             flow.set("approvals", waiting) if waiting else flow.unset("approvals")
-        if event is None:
-            return ToolDenied("Nobody has approved this call in time.")
-        return event.data is True or (
-            ToolDenied(event.data) if isinstance(event.data, str) else ToolDenied())
+
+    async def _answer(self, flow: Flow, key: str) -> Any:
+        began = flow.now()
+        while True:
+            # `stepctl job why` and the dashboard show the id. Running jobs depend on its wording.
+            id = f"approval:{next_number(flow, 'answer')} (send the data true or false)"
+            left = None if self._timeout is None else began + self._timeout - flow.now()
+            if not (event := await flow.options(id=id).event(key, left)):
+                return ToolDenied("Nobody has approved this call in time.")
+            if answer := _answer_of(event.data):
+                return answer
+            flow.log.warning(f"the event {event.id} neither approves nor denies the call: run "
+                             f"`stepctl event send {key} --data true`, or send false")
