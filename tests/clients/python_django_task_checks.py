@@ -65,6 +65,11 @@ def hold():
 
 
 @api.task
+def not_utf8():
+    raise ValueError(os.fsdecode(b"caf\xe9.txt"))
+
+
+@api.task
 def not_json():
     return object()
 
@@ -103,7 +108,7 @@ def check():
             echo.get_result(id)
     with raises(TaskResultDoesNotExist):
         _Backported.get_result(lost.id)
-    for kind, value in (TypeError, {1}), (ValueError, float("nan")), (stepd.Refused, "x" * 800_000):
+    for kind, value in (TypeError, {1}), (ValueError, float("nan")), (stepd.Refused, "x" * 530_000):
         with raises(kind):
             echo.enqueue(value)
 
@@ -130,6 +135,7 @@ def check():
     assert "raise KeyError(word)" in error.traceback and not job_of(client, failed)["attention"]
     assert signalled(failed) == ["READY", "RUNNING", "FAILED"]
     assert until(unfit).errors[0].exception_class is TypeError
+    assert r"caf\udce9.txt" in until(not_utf8.enqueue()).errors[0].traceback
     assert until(retried).return_value == retried.id
     assert (retried.attempts, len(retried.errors)) == (2, 1)
     assert until(crash_once.enqueue()).status == "SUCCESSFUL"

@@ -18,6 +18,11 @@ from .steps import Refused, Retry
 _TRACEBACK_CHARACTERS_MAX = 32_000
 
 
+def _as_utf8(text: str) -> str:
+    """An error may quote a file name that is not UTF-8, which stepd could not record."""
+    return text.encode(errors="backslashreplace").decode()
+
+
 def _run(result: Any, call: Call) -> Any:
     """Sends the signals robustly, because an error of a receiver must not repeat the task."""
     task, api = result.task, api_of(result.task)
@@ -34,8 +39,8 @@ def _run(result: Any, call: Call) -> Any:
     except BaseException as error:
         kind = type(error)
         details = {"exception_class_path": f"{kind.__module__}.{kind.__qualname__}",
-                   "traceback": traceback.format_exc()[-_TRACEBACK_CHARACTERS_MAX:]}
-        message = traceback.format_exception_only(kind, error)[0].strip()
+                   "traceback": _as_utf8(traceback.format_exc()[-_TRACEBACK_CHARACTERS_MAX:])}
+        message = _as_utf8(traceback.format_exception_only(kind, error)[0].strip())
         # A failure with a possible effect would ask for attention, which Django's tasks do not.
         if call.attempt < backend.options.get("ATTEMPTS", 1):
             raise Retry("task_failed", message, details=details, no_effect=True) from None
