@@ -187,6 +187,23 @@ def check_first():
     assert ran.compensated[2:] == ["shop.order#1/shop.charge#1", "shop.order#1/shop.reserve#1"]
 
 
+def check_a_replacing_compensation_is_called_like_any_step():
+    worker, calls = stepd.Worker(), []
+    do = worker.step("test.do")(lambda: "done")
+
+    @worker.step("test.undo")
+    def undo(call: stepd.Call):
+        calls.append(call)
+
+    @worker.workflow("test.it")
+    async def function(flow):
+        await flow.options(compensate=flow.compensation(undo)).run(do)
+        raise Failed("no")
+
+    assert WorkflowKit(worker).run(function).compensated == ["test.do#1"]
+    assert [(call.output, call.execute_key) for call in calls] == [(None, calls[0].idempotency_key)]
+
+
 def check_options_values_and_doubt():
     def unsure():
         effects.append("try")

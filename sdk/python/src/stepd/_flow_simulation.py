@@ -310,9 +310,12 @@ class Simulation:
         key = f"{self.caller.key_prefix}/{body.path}"
         is_execute = request is body.request and phase == "execute"
         is_limited = is_execute and self._is_saga(body) and not body.is_deferred
+        own_key = key if is_execute else f"{key}/compensate"
+        # A step that replaces the compensation gets neither the output nor the key of the other.
         return Attempts(self.caller, request, {
-            "phase": phase, "step": body.path, "output": body.output, "execute_key": key,
-            "idempotency_key": key if is_execute else f"{key}/compensate",
+            "phase": phase, "step": body.path, "idempotency_key": own_key,
+            "output": None if phase == "execute" else body.output,
+            "execute_key": own_key if phase == "execute" else key,
         }, self.caller.saga_attempts_max(body.target) if is_limited else None)
 
 
