@@ -51,7 +51,8 @@ def require_all_definitions_used():
     offered = set(re.findall(
         r"^  (?:(?:StepDefinition|MessageSaga)(?:&|<\w+>) |void (?=on_))(\w+)\(", headers, re.M))
     require({"migrate", "observes", "on_init", "consumer"} <= offered, f"the SDK offers {offered}")
-    require(offered - {"hear"} <= used, f"features.cpp does not use {offered - {'hear'} - used}")
+    unused = offered - {"hear", "set"} - used  # These two are private.
+    require(not unused, f"features.cpp does not use {unused}")
 
 
 def install(daemon, build):

@@ -139,6 +139,7 @@ json::object ask_host(stepd::Context& context) {
   STEPD_TEST_ASK(workflow_turn, &out);
   STEPD_TEST_ASK(set_workflow_answer, text("{}"));
   STEPD_TEST_ASK(stream, text("[1]"));
+  answers["scratch"] = host.scratch(call, &out);  // Its path differs in each call.
   STEPD_TEST_ASK(files, &out);
   STEPD_TEST_ASK(submit, text("[]"), &out);
   return answers;
