@@ -27,7 +27,7 @@ bool Exchange::allows(const Change& change) {
     const bool is_taken = std::ranges::find(change.taken, post.event.number) != change.taken.end();
     if (said == change.waits.end() || is_taken) continue;
     const bool waits_on =
-        letters ? !said->key.empty() || said->paused : said->key == post.event.key;
+        letters || said->multi ? !said->key.empty() || said->paused : said->key == post.event.key;
     if (said->call != post.call || !waits_on) return false;
     given_.push_back(std::move(post));
   }
@@ -84,6 +84,7 @@ void Exchange::apply(const Change& change) {
 /// A wait that is said again keeps its place, or the event it was given: writing the head took the
 /// due time away (E9).
 void Exchange::listen_for_event(const Change& change, const StepWait& said) {
+  if (said.multi) return listen_for_events(change, said);
   const auto given = std::ranges::find(given_, said.step, &GivenEvent::step);
   if (given != given_.end()) return send({.job = change.job, .posts = {*given}}, change.now());
   const bool had_none = has_no_wait(change, said);
@@ -98,13 +99,20 @@ void Exchange::listen_for_event(const Change& change, const StepWait& said) {
     letter->call = said.call;
     return give_letter(*std::move(letter), change.job, change.now());
   }
-  while (auto event = rows_.first_event(change.job, said.key)) {
-    const bool is_kept = event->at >= said.since ||
-                         names_unsettled_job(rows_.tenant_of(change.job).value_or(""), event->id);
-    if (is_kept) return give(*std::move(event), wait, change.now());  // (E11)
+  auto event = first_kept(change.job, said.key, said.since);
+  if (event) return give(*std::move(event), wait, change.now());
+  rows_.begin_wait(wait, said.key);
+}
+
+/// Removes the older events that have outlived their retention (E11).
+std::optional<TakenEvent> Exchange::first_kept(JobId job, const std::string& key, TimePoint since) {
+  while (auto event = rows_.first_event(job, key)) {
+    if (event->at >= since || names_unsettled_job(rows_.tenant_of(job).value_or(""), event->id)) {
+      return event;
+    }
     rows_.remove(event->number);
   }
-  rows_.begin_wait(wait, said.key);
+  return std::nullopt;
 }
 
 bool Exchange::names_unsettled_job(const std::string& tenant, const std::string& id) {
@@ -115,7 +123,10 @@ bool Exchange::names_unsettled_job(const std::string& tenant, const std::string&
 /// All are put back before any is given, so that the oldest wait gets the oldest event (E2, E12).
 void Exchange::return_events(const Change& change) {
   std::vector<SentEvent> available;
-  for (const engine::ReturnedEvent& returned : change.returned) {
+  // A multi-wait must meet the oldest event of all its keys first.
+  std::vector<engine::ReturnedEvent> by_age = change.returned;
+  std::ranges::sort(by_age, {}, &engine::ReturnedEvent::number);
+  for (const engine::ReturnedEvent& returned : by_age) {
     if (auto event = rows_.put_back(returned)) available.push_back(*std::move(event));
   }
   for (const SentEvent& sent : available) note_returned(sent, change);
@@ -123,8 +134,7 @@ void Exchange::return_events(const Change& change) {
     while (const auto wait = rows_.first_wait(sent)) {
       auto event = rows_.first_event(wait->job, sent.key);
       if (!event) break;
-      rows_.end_wait(wait->job, wait->step);
-      give(*std::move(event), *wait, change.now());
+      give(*std::move(event), end_wait(*wait), change.now());
     }
   }
 }
@@ -152,8 +162,7 @@ EventResult Exchange::record(const SentEvent& sent) {
   TakenEvent event{rows_.insert(sent), sent.id, sent.key, sent.data, sent.at};
   const auto wait = rows_.first_wait(sent);
   if (!wait) return EventStored{};
-  rows_.end_wait(wait->job, wait->step);
-  give(std::move(event), *wait, sent.at);
+  give(std::move(event), end_wait(*wait), sent.at);
   return EventStored{wait->job};
 }
 

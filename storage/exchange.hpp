@@ -61,6 +61,8 @@ class ExchangeRows {
   /// The oldest of this key that is given to nobody and that the job may take (E4, F7).
   [[nodiscard]] virtual std::optional<engine::TakenEvent> first_event(JobId job,
                                                                       const std::string& key) = 0;
+  /// A backend may read ahead what a multi-wait of the job is about to be given.
+  virtual void expect_events(JobId /*job*/, const engine::WantedEvents& /*wanted*/) {}
   virtual void give(engine::EventNumber event, const EventWait& to) = 0;
   virtual void take(engine::EventNumber event) = 0;
   /// Makes a taken event available again, and returns its tenant, id, key and addressee. Absent:
@@ -113,6 +115,9 @@ class ExchangeRows {
   return change.hears_letters ? said.is_new || !change.taken.empty() : said.is_eventless;
 }
 
+/// Returns the step under which the wait, or the first key of a multi-wait, is stored.
+[[nodiscard]] engine::StepIndex stored_step(const engine::StepWait& said);
+
 /// One for each commit. What asks nothing of it costs nothing.
 class Exchange {
  public:
@@ -146,10 +151,17 @@ class Exchange {
   void tell_of_permits(BatchResult& result);
   void listen_for_event(const Change& change, const engine::StepWait& said);
   void listen_for_children(const Change& change, const engine::StepWait& said);
+  [[nodiscard]] std::optional<engine::TakenEvent> first_kept(JobId job, const std::string& key,
+                                                             TimePoint since);
   void give(engine::TakenEvent event, const EventWait& to, TimePoint now);
   void return_events(const Change& change);
   void return_letter(engine::EventNumber number);
   [[nodiscard]] bool names_unsettled_job(const std::string& tenant, const std::string& id);
+
+  // Multi-waits (multi_waits.cpp)
+  void listen_for_events(const Change& change, const engine::StepWait& said);
+  /// Ends the stored wait, with all other keys of a multi-wait, and returns it under its real step.
+  EventWait end_wait(EventWait stored);
 
   // Imports (imports.cpp)
   [[nodiscard]] EventResult record(const engine::JobImport& asked);

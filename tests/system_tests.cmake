@@ -15,7 +15,7 @@ function(stepd_add_system_test name script)
     TIMEOUT 240 SKIP_RETURN_CODE 77 LABELS "${labels}" ${arg_PROPERTIES})
 endfunction()
 
-foreach(module carts features ordinary_types routing talker wallet witness)
+foreach(module carts features multi_waits ordinary_types routing talker wallet witness)
   stepd_add_test_plugin(${module} end_to_end/modules/${module}.cpp)
 endforeach()
 foreach(build 1 2)

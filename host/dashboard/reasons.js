@@ -70,7 +70,8 @@ export function reasonsList(why, job, tree) {
   const reasons = byOperations(why.reasons, tree);
   return make("ul", { class: "why", id: "why" }, reasons.map((reason) => {
     const step = reason.operation ?? job.steps.find((each) => each.id === reason.step);
-    if (reason.label && step.type.startsWith("wait.") && step.state === "suspended") {
+    const isWait = step?.type.startsWith("wait.") || step?.type === "stepd.events";
+    if (reason.label && isWait && step.state === "suspended") {
       return make("li", {}, say("why.operation_waits"), " ", make("b", {}, reason.label),
         reason.until && [" (", distance(reason.until), ")"]);
     }

@@ -24,6 +24,7 @@
 #include "host/rules/body_rules.hpp"
 #include "host/rules/entry_assertions.hpp"
 #include "host/rules/job_machine.hpp"
+#include "host/rules/multi_wait.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/row_trim.hpp"
 #include "host/rules/step_bodies.hpp"
@@ -315,9 +316,10 @@ class ActiveJob {
  private:
   /// A step that ends before any code has had its event does not use that up (E12).
   void return_event_if_ended(StepIndex step) {
-    const std::optional<TakenEvent>& event = state_.steps[step].ended_waits.back().event;
-    if (!event || state_.steps[step].has_unseen_event) return;
-    draft_.returned.push_back({.number = event->number, .holder = state_.id});
+    if (state_.steps[step].has_unseen_event) return;
+    for (const TakenEvent* event : held_events(state_, step)) {
+      draft_.returned.push_back({.number = event->number, .holder = state_.id});
+    }
   }
 
   void note_children(const Entry& entry) {
@@ -362,6 +364,7 @@ class ActiveJob {
     if (state.children.open) said.children = ChildWait{};
     said.marks = marks_of(state_, step);
     said.is_eventless = state_.definition->steps[step].flow || is_function(state_, step);
+    if (is_multi_wait(*state_.definition)) said.multi = wanted_events(state_);
     const auto* suspended = std::get_if<Suspended>(&state.condition);
     said.paused = suspended && takes_nothing();
     if (!suspended || said.paused) return said;

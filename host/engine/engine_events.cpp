@@ -223,7 +223,7 @@ void Engine::State::on(Mail& mail) {
 }
 
 void Engine::State::read(ActiveJob& active, Mail& mail) {
-  for (GivenEvent& post : mail.posts) give(active, std::move(post));
+  give(active, std::move(mail.posts));
   for (const ChildCounts& counts : mail.children) take(active, ChildrenCame{counts});
   if (mail.parent_turned_back) take(active, ParentTurnedBack{});
   if (mail.discarded) take(active, ParentTurnedBack{.is_discarded = true});
@@ -507,7 +507,7 @@ std::optional<LoadedJob> Engine::State::take_in(LoadedJob loaded) {
   if (active.state().settled) return std::nullopt;
   set_ancestors(active, std::move(loaded.mail.ancestors));
   // First of all: the store gave them before anything else could end those waits (E5).
-  for (GivenEvent& post : std::exchange(loaded.mail.posts, {})) give(active, std::move(post));
+  give(active, std::exchange(loaded.mail.posts, {}));
   inherit_calls(active, aside);
   HostGone gone;
   for (const CallTable::Call& call : calls.of(id)) gone.alive.insert(call.number);

@@ -289,6 +289,7 @@ struct Engine::State {
   /// After the subscriptions were reloaded: another host may have edited those of our plugins.
   void check_subscriptions();
 
+  void give(ActiveJob& active, std::vector<GivenEvent> posts);
   void give(ActiveJob& active, GivenEvent post);
   void read(ActiveJob& active, Mail& mail);
   void answer_by_new_job(const ActiveJob& origin, const VerbRequested& event);

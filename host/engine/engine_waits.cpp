@@ -1,6 +1,8 @@
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "host/engine/engine_state.hpp"
 #include "host/model/function_instance.hpp"
@@ -22,6 +24,40 @@ std::optional<Due> missed_limit(const JobState& job, const GivenEvent& post,
 }
 
 }  // namespace
+
+void Engine::State::give(ActiveJob& active, std::vector<GivenEvent> posts) {
+  const JobState& job = active.state();
+  if (posts.empty() || !is_multi_wait(*job.definition)) {
+    for (GivenEvent& post : posts) give(active, std::move(post));
+    return;
+  }
+  // One commit gives a multi-wait all its events, so they are either all new or all known (E6).
+  const StepState& step = job.steps.front();
+  if (!std::holds_alternative<Suspended>(step.condition) || step.last_call != posts.front().call) {
+    return;
+  }
+  const auto limit =
+      step.ended_waits.empty() ? missed_limit(job, posts.front(), leaps) : std::nullopt;
+  std::vector<TakenEvent> events;
+  events.reserve(posts.size());
+  for (GivenEvent& post : posts) {
+    if (function_instance_of(*job.definition) != nullptr) {
+      post.event.id = public_event_id(std::move(post.event.id));
+    }
+    active.draft().taken.push_back(events.emplace_back(std::move(post.event)).number);
+  }
+  EventIntake intake;
+  if (limit) {
+    take(active, TimePassed{.steps = {0}, .time_out = limit});
+  } else {
+    intake = take_events(job, events, settings.limits.output_bytes_max);
+    active.write(std::move(intake.entries), now.wall);
+  }
+  for (const TakenEvent& surplus : std::span(events).subspan(intake.count)) {
+    active.draft().returned.push_back({.number = surplus.number, .holder = job.id});
+  }
+  touch(active);
+}
 
 /// What has ended the wait here meanwhile will not be on disk: the store gave the event first (E5).
 /// The job is loaded anew then, and the event comes with it.

@@ -124,7 +124,8 @@ class EndFinder {
     if (is_wait(definition)) {
       const auto given = std::ranges::find(loaded.mail.posts, step, &engine::GivenEvent::step);
       std::optional<Occurrence> end = end_of_wait(job, step);
-      if (end && std::holds_alternative<engine::Suspended>(state.condition)) {
+      const bool is_timer = end && *end == Occurrence{.at = end->at};
+      if (is_timer && std::holds_alternative<engine::Suspended>(state.condition)) {
         end = after_leaps(end->at, loaded.head);
       }
       if (given == loaded.mail.posts.end() || !end) return end;
@@ -240,7 +241,9 @@ bool was_skipped(storage::Reader& reader, engine::JobId body) {
 }
 
 bool may_be_event(const storage::ChildLine& child) {
-  return child.outcome && child.outcome->output.view().starts_with(R"({"timed_out":false,"id":)");
+  const std::string_view output = child.outcome ? child.outcome->output.view() : "";
+  return output.starts_with(R"({"timed_out":false,"id":)") ||
+         output.starts_with(R"({"timed_out":false,"events":)");
 }
 
 std::optional<engine::TimePoint> end_by_timer(storage::Reader& reader, engine::JobId body) {

@@ -36,7 +36,7 @@ struct OrderedResults {
 /// The body has succeeded only because an operator has skipped all its steps without an output.
 [[nodiscard]] bool was_skipped(storage::Reader& reader, engine::JobId body);
 
-/// This tests the output of `wait.event`, so that a call need not load the job of each result.
+/// This tests the output of a wait for events, so that a call need not load the job of each result.
 [[nodiscard]] bool may_be_event(const storage::ChildLine& child);
 
 /// Returns when the last timer of this settled body of waits was due, unless an event ended it.

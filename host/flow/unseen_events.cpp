@@ -178,7 +178,7 @@ void UnseenEvents::add_body(engine::JobId body) try {
   for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
     const engine::StepDefinition& definition = job.definition->steps[step];
     if (acted_on[step] || definition.is_finally) continue;
-    if (const auto event = event_of(job, step)) events_.push_back({*event, body});
+    for (const auto* event : events_of(job, step)) events_.push_back({event->number, body});
     if (!definition.flow || !contains_wait(definition)) continue;
     const engine::Branch& branch = engine::branch_in(job, step);
     if (!branch.until) {

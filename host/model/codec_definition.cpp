@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "host/model/built_in_operation.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/codec_bytes.hpp"
 #include "host/model/codec_fields.hpp"
@@ -96,6 +97,7 @@ std::uint64_t lowest_version_for(const JobDefinition& job) {
   if (job.transaction && !job.key_root.empty()) return 22;
   // A body raises the format of the job around it too, which then shows what a reader needs.
   if (states_outage(job)) return 22;
+  if (is_operation_of(job, multi_wait_type) || is_operation_of(job, send_step_type)) return 22;
   if (function_instance_of(job) != nullptr) return 21;
   if (job.first_id != JobId{} || !job.expected_errors.empty()) return 19;
   if (job.defaults != Defaults::unstated) return 19;

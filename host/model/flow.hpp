@@ -18,6 +18,8 @@ namespace stepd::engine {
 inline constexpr std::string_view flow_step_type = "stepd.flow";
 /// The host runs this type for a function's `flow.submit`. It is in no catalogue (H8).
 inline constexpr std::string_view submit_step_type = "stepd.submit";
+/// This built-in type sends to an instance for a workflow function (I8).
+inline constexpr std::string_view send_step_type = "stepd.send";
 /// A function's values are stored as the checkpoint of this phase, which it never enters (H7).
 inline constexpr Phase values_phase = Phase::probe;
 

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "host/model/built_in_operation.hpp"
 #include "host/model/definition.hpp"
 
 /// What the previous release can read. `stepd --downgrade` compares a store with this (D17).
@@ -22,6 +23,8 @@ inline constexpr std::uint32_t abi_minor = 6;
 [[nodiscard]] inline std::string_view newer_feature(const JobDefinition& job) {
   if (job.transaction && !job.key_root.empty()) return R"("idempotency": "key" with a transaction)";
   if (states_outage(job)) return R"("outage" beside a step)";
+  if (is_operation_of(job, multi_wait_type)) return "a wait for several keys or events";
+  if (is_operation_of(job, send_step_type)) return "flow.send";
   return {};
 }
 

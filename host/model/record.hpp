@@ -136,6 +136,17 @@ struct StepBlob {
 /// The key of a wait for letters. It is of an instance's only step, and of no event.
 inline constexpr std::string_view letters_key = "letters";
 
+/// The keys of a multi-wait, and how many more events it takes (E15).
+struct WantedEvents {
+  static constexpr std::size_t keys_max = 100;
+  /// One commit gives a wait no further event once it has given so much data.
+  static constexpr std::size_t bytes_max = std::size_t{1} << 20U;
+
+  std::vector<std::string> keys{};
+  std::uint32_t count = 1;
+  friend bool operator==(const WantedEvents&, const WantedEvents&) = default;
+};
+
 /// What is to be heard for a step from here on: the next event of a key, how its children fare,
 /// both, or, with neither, nothing (E5). It takes the place of what was said for the step before;
 /// the same said again by the same call changes nothing.
@@ -144,11 +155,12 @@ struct StepWait {
   std::uint64_t call = 0;  // that asked for it
   std::string key{};       // of an event; empty: none
   std::optional<ChildWait> children{};
-  TimePoint since{};          // an event that arrived before has outlived its retention (E11)
-  bool is_new = false;        // the step has just begun to wait: nothing was given to it yet
-  bool paused = false;        // an instance gets no more letters, but keeps one that it was given
-  BodyMarks marks{};          // for the children, if they are bodies
-  bool is_eventless = false;  // The step never waits for an event, so none is looked up.
+  TimePoint since{};           // an event that arrived before has outlived its retention (E11)
+  bool is_new = false;         // the step has just begun to wait: nothing was given to it yet
+  bool paused = false;         // an instance gets no more letters, but keeps one that it was given
+  BodyMarks marks{};           // for the children, if they are bodies
+  bool is_eventless = false;   // The step never waits for an event, so none is looked up.
+  Rare<WantedEvents> multi{};  // The step is a multi-wait. It waits unless `key` is empty.
   friend bool operator==(const StepWait&, const StepWait&) = default;
 };
 

@@ -51,6 +51,9 @@ struct TakenEvent {
 /// The bundled step type that only hands an event on, and so does not use it up by itself (E12).
 inline constexpr std::string_view event_step_type = "wait.event";
 
+/// This built-in type waits for the events of several keys, and hands them on likewise (E15).
+inline constexpr std::string_view multi_wait_type = "stepd.events";
+
 /// An event or letter that nobody has seen becomes available again, if `holder` still has it (E12).
 struct ReturnedEvent {
   EventNumber number{};

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <array>
 #include <iterator>
 
 #include "host/definition/step_snapshot.hpp"
@@ -13,6 +14,7 @@
 #include "host/rules/label_choice.hpp"
 #include "host/rules/label_rules.hpp"
 #include "host/rules/late_compensation.hpp"
+#include "host/rules/multi_wait.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/resolution.hpp"
@@ -24,6 +26,14 @@
 
 namespace stepd::engine {
 namespace {
+
+const StepType* built_in_type(std::string_view name) {
+  static const std::array types{StepType{.name = std::string(submit_step_type)},
+                                StepType{.name = std::string(send_step_type)},
+                                StepType{.name = std::string(multi_wait_type)}};
+  const auto* const found = std::ranges::find(types, name, &StepType::name);
+  return found == types.end() ? nullptr : found;
+}
 
 bool is_ready(const StepState& step) { return std::holds_alternative<Ready>(step.condition); }
 
@@ -118,9 +128,8 @@ const StepType* pinned_build(const JobState& job, StepIndex step, const Catalogu
     if (subscriber) return subscriber;
   }
   const StepType* of_plugin = first_build(catalogue, name, fits);
-  if (of_plugin == nullptr && name == submit_step_type) {
-    static const StepType built_in{.name = std::string(submit_step_type)};
-    return &built_in;
+  if (const StepType* built_in = of_plugin == nullptr ? built_in_type(name) : nullptr) {
+    return built_in;
   }
   if (!has_pools) return of_plugin;
   const PoolChoice pools = choose_pools(job, step, catalogue);
@@ -368,6 +377,7 @@ Entries follow(const JobState& job, const Rulebook& rules, ConditionBudget& budg
     wait_before_finally(entries, job, rules.now);
     if (!job.progress.active.empty()) return entries;
   }
+  if (entries.empty() && is_multi_wait(*job.definition)) entries = advance_multi_wait(job, rules);
   if (entries.empty()) return finish(job);
   return entries;
 }

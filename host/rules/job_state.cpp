@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "host/definition/step_graph.hpp"
+#include "host/model/built_in_operation.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
@@ -92,7 +93,7 @@ class Fold {
     step.worker = entry.worker;
     if (step.raised || entry.raised) step.raised = entry.raised;
     step.children.news = false;
-    if (step.has_unseen_event && job_.definition->steps[entry.step].type != event_step_type) {
+    if (step.has_unseen_event && !is_event_wait(job_.definition->steps[entry.step])) {
       step.has_unseen_event = false;
     }
     job_.calls = entry.call;
@@ -309,8 +310,9 @@ class Fold {
       return forget_requests(step);
     step.ended_waits.push_back(entry.as);
     // A DTM transaction reads its events in other phases and steps too (Y2).
-    step.has_unseen_event =
-        entry.as.event && entry.as.phase == Phase::execute && job_.definition->dtm == DtmType::none;
+    step.has_unseen_event = (step.has_unseen_event && is_multi_wait(*job_.definition)) ||
+                            (entry.as.event && entry.as.phase == Phase::execute &&
+                             job_.definition->dtm == DtmType::none);
     if (is_wait(job_.definition->steps[entry.step])) step.wait_ended_at = since_when_ready(step);
   }
 

@@ -2,6 +2,7 @@
 #include <variant>
 
 #include "host/rules/job_state.hpp"
+#include "host/rules/multi_wait.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/why.hpp"
 
@@ -43,6 +44,10 @@ JobWord word_of(const JobState& job) {
   waiting = waiting || job.progress.broods_open != 0;
   if (moving && job.gate) return JobWord::waiting;
   if (moving) return job.calls == 0 ? JobWord::queued : JobWord::running;
+  // A function holds its other results back only for operations that are not `waiting` (E13).
+  if (waiting && is_multi_wait(*job.definition) && has_ended_at_first_event(job)) {
+    return JobWord::running;
+  }
   return waiting || !requests_awaited_at_end(job).empty() ? JobWord::waiting : JobWord::running;
 }
 

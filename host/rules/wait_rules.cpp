@@ -4,6 +4,7 @@
 
 #include "host/model/flow.hpp"
 #include "host/rules/function_rules.hpp"
+#include "host/rules/multi_wait.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/text/json_cursor.hpp"
@@ -77,7 +78,11 @@ bool sleeps_through_timeout(const StepState& step) {
 }  // namespace
 
 bool is_wait(const StepDefinition& step) {
-  return step.type == event_step_type || step.type == "wait.sleep" || step.type == "wait.until";
+  return is_event_wait(step) || step.type == "wait.sleep" || step.type == "wait.until";
+}
+
+bool is_event_wait(const StepDefinition& step) {
+  return step.type == event_step_type || step.type == multi_wait_type;
 }
 
 bool contains_wait(const StepDefinition& step) {
@@ -119,8 +124,12 @@ std::optional<Occurrence> end_of_wait(const JobState& job, StepIndex step) {
   if (std::holds_alternative<Pending>(state.condition)) return possibly_past;
   if (std::holds_alternative<Parked>(state.condition)) return not_occurred;
   if (std::holds_alternative<Skipped>(state.condition)) return std::nullopt;
-  if (!state.ended_waits.empty()) {
-    const std::optional<TakenEvent>& event = state.ended_waits.back().event;
+  const bool is_multi = is_multi_wait(*job.definition);
+  const bool counts_first = is_multi && has_ended_at_first_event(job);
+  const bool lingers = is_multi && std::holds_alternative<Suspended>(state.condition);
+  if (counts_first || (!state.ended_waits.empty() && !lingers)) {
+    const std::optional<TakenEvent>& event =
+        (counts_first ? state.ended_waits.front() : state.ended_waits.back()).event;
     if (!event) return Occurrence{.at = state.wait_ended_at};
     return Occurrence{.at = event->at, .event = event->number.value};
   }
@@ -132,15 +141,29 @@ std::optional<Occurrence> end_of_wait(const JobState& job, StepIndex step) {
   if (const auto* suspended = std::get_if<Suspended>(&state.condition)) {
     return suspended->wait.due ? Occurrence{.at = suspended->wait.due->at} : not_occurred;
   }
-  return type == event_step_type ? possibly_past : not_occurred;
+  return is_event_wait(job.definition->steps[step]) ? possibly_past : not_occurred;
+}
+
+std::vector<const TakenEvent*> events_of(const JobState& job, StepIndex step) {
+  const StepState& state = job.steps[step];
+  if (!is_event_wait(job.definition->steps[step])) return {};
+  return std::holds_alternative<Succeeded>(state.condition) ? held_events(job, step)
+                                                            : std::vector<const TakenEvent*>{};
+}
+
+std::vector<const TakenEvent*> held_events(const JobState& job, StepIndex step) {
+  std::span<const EndedWait> waits = job.steps[step].ended_waits;
+  if (!waits.empty() && !is_multi_wait(*job.definition)) waits = waits.last(1);
+  std::vector<const TakenEvent*> events;
+  for (const EndedWait& wait : waits) {
+    if (wait.event) events.push_back(&*wait.event);
+  }
+  return events;
 }
 
 std::optional<EventNumber> event_of(const JobState& job, StepIndex step) {
-  const StepState& state = job.steps[step];
-  if (job.definition->steps[step].type != event_step_type || state.ended_waits.empty()) return {};
-  const std::optional<TakenEvent>& event = state.ended_waits.back().event;
-  if (!event || !std::holds_alternative<Succeeded>(state.condition)) return {};
-  return event->number;
+  const auto events = events_of(job, step);
+  return events.empty() ? std::nullopt : std::optional(events.front()->number);
 }
 
 bool is_in_overtime(const JobState& job) {

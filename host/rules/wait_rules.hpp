@@ -4,11 +4,13 @@
 #include <cstdint>
 #include <limits>
 #include <optional>
+#include <vector>
 
 #include "host/rules/job_machine.hpp"
 
 /// A wait counts from when its event arrived or its time came, however late the host gets to it
-/// (E13, E14). The waits are the steps of the types wait.event, wait.sleep and wait.until.
+/// (E13, E14). The waits are the steps of the types wait.event, wait.sleep and wait.until, and
+/// the multi-waits.
 namespace stepd::engine {
 
 /// When something happened. Events of one instant go by their numbers, and before its timers.
@@ -22,6 +24,8 @@ inline constexpr Occurrence possibly_past{.at = TimePoint::min()};
 inline constexpr Occurrence not_occurred{.at = TimePoint::max()};
 
 [[nodiscard]] bool is_wait(const StepDefinition& step);
+/// The step is a wait.event or a multi-wait.
+[[nodiscard]] bool is_event_wait(const StepDefinition& step);
 /// The step is a wait, or one of its bodies has one.
 [[nodiscard]] bool contains_wait(const StepDefinition& step);
 [[nodiscard]] bool contains_wait(const JobDefinition& job);
@@ -39,7 +43,11 @@ inline constexpr Occurrence not_occurred{.at = TimePoint::max()};
 /// knows. Absent: something else has ended the step, such as an operator.
 [[nodiscard]] std::optional<Occurrence> end_of_wait(const JobState& job, StepIndex step);
 
-/// Returns the event that a wait.event has succeeded with.
+/// Returns the event of the step's last wait, or all those of a multi-wait.
+[[nodiscard]] std::vector<const TakenEvent*> held_events(const JobState& job, StepIndex step);
+/// Returns the events that a wait.event or a multi-wait has succeeded with.
+[[nodiscard]] std::vector<const TakenEvent*> events_of(const JobState& job, StepIndex step);
+/// Returns the first of those.
 [[nodiscard]] std::optional<EventNumber> event_of(const JobState& job, StepIndex step);
 
 /// The body's timeout has passed, but its remaining waits may have ended in time (E14).

@@ -19,6 +19,7 @@
 #include "host/rules/job_machine.hpp"
 #include "host/rules/label_choice.hpp"
 #include "host/rules/label_rules.hpp"
+#include "host/rules/multi_wait.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/rules.hpp"
@@ -236,17 +237,7 @@ class StepReason {
     if (wait.takes_event && is_dtm_transaction(*job_.definition)) {
       return reason("waiting_for_event", "waiting for the DTM client to submit or abort", until);
     }
-    if (wait.takes_event) {
-      // All instances of a function share their keys, so a plain event could reach any of them.
-      const MessageLink* instance = function_instance_of(*job_.definition);
-      const Hint send =
-          instance != nullptr
-              ? Hint{"send_to_instance", instance->subscriber, {instance->correlation, wait.key}}
-              : Hint{"send_event", wait.key};
-      return reason("waiting_for_event",
-                    "waiting for event \"" + wait.key + "\"" + (until ? ", with a time-out" : ""),
-                    until, {send});
-    }
+    if (wait.takes_event) return of_event(wait, until);
     if (has_bodies(job_, index_)) return of_flow(wait, until);
     if (wait.children) {
       const bool for_all = wait.children->until == ChildWait::Until::all_settled;
@@ -394,6 +385,27 @@ class StepReason {
   [[nodiscard]] std::string awaited_key() const {
     if (awaited_ == nullptr || !awaited_->key) return {};
     return " (key " + text::in_quotes(*awaited_->key) + ")";
+  }
+
+  [[nodiscard]] Reason of_event(const Wait& wait, std::optional<TimePoint> until) const {
+    const bool is_multi = is_multi_wait(*job_.definition);
+    std::string keys;
+    for (const std::string& key : is_multi ? multi_wait_of(job_).keys : std::vector{wait.key}) {
+      keys.append(keys.empty() ? "\"" : " or \"").append(key) += '"';
+    }
+    std::string message = "waiting for event " + keys;
+    if (const std::size_t taken = job_.steps[index_].ended_waits.size(); is_multi && taken != 0) {
+      message += ", to add to a batch of " + std::to_string(taken) + " until its linger ends";
+    } else if (until) {
+      message += ", with a time-out";
+    }
+    // All instances of a function share their keys, so a plain event could reach any of them.
+    const MessageLink* instance = function_instance_of(*job_.definition);
+    const Hint send =
+        instance != nullptr
+            ? Hint{"send_to_instance", instance->subscriber, {instance->correlation, wait.key}}
+            : Hint{"send_event", wait.key};
+    return reason("waiting_for_event", message, until, {send});
   }
 
   [[nodiscard]] Reason of_flow(const Wait& wait, std::optional<TimePoint> until) const {

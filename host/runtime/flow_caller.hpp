@@ -11,8 +11,8 @@
 
 namespace stepd::runtime {
 
-/// Runs the calls of stepd.flow and stepd.submit itself, and has another caller run all others. It
-/// gives a plugin's workflow function its turn.
+/// Runs the calls of stepd.flow, stepd.submit and stepd.send itself, and has another caller run all
+/// others. It gives a plugin's workflow function its turn.
 class FlowCaller final : public StepCaller {
  public:
   /// The first three are borrowed and outlive it.
@@ -37,7 +37,8 @@ class FlowCaller final : public StepCaller {
 
  private:
   [[nodiscard]] static bool is_submit(const engine::CallRequest& request) {
-    return request.module == engine::ModuleHash{} && request.type == engine::submit_step_type;
+    return request.module == engine::ModuleHash{} &&
+           (request.type == engine::submit_step_type || request.type == engine::send_step_type);
   }
   [[nodiscard]] engine::Outcome run_function(const engine::CallRequest& request,
                                              plugin::CallPorts& ports, const std::stop_token& stop);

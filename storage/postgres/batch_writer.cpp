@@ -139,6 +139,17 @@ std::optional<EventUndeliverable> BatchWriter::obstacle(const SentEvent& event) 
   return std::nullopt;
 }
 
+void BatchWriter::expect_events(JobId job, const engine::WantedEvents& wanted) {
+  const std::string tenant = tenant_of(job).value_or("");
+  for (const std::string& key : wanted.keys) events_.want_first(job, key);
+  for (const std::string& key : wanted.keys) {
+    if (wanted.count == 1 || !events_.first(job, key)) continue;
+    for (const std::string& id : events_.read_ahead(job, key, wanted.count)) {
+      letters_.want_carried(tenant, id);
+    }
+  }
+}
+
 /// They are about to be woken.
 std::vector<JobId> BatchWriter::unsettled(JobId parent, engine::StepIndex step) {
   std::vector<JobId> children = children_.unsettled(parent, step);
@@ -179,7 +190,7 @@ void BatchWriter::want(const Change& change) {
   for (const engine::StepWait& said : change.waits) {
     if (said.children) children_.want_brood(change.job, said.step);
     if (has_no_wait(change, said)) continue;
-    waits_.want(change.job, said.step);
+    waits_.want(change.job, stored_step(said));
     if (!change.hears_letters) events_.want_given(change.job);
     if (!change.hears_letters && !said.key.empty()) events_.want_first(change.job, said.key);
   }

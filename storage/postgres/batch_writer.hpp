@@ -40,6 +40,7 @@ class BatchWriter final : public ExchangeRows {
   std::optional<engine::TakenEvent> first_event(JobId job, const std::string& key) override {
     return events_.first(job, key);
   }
+  void expect_events(JobId job, const engine::WantedEvents& wanted) override;
   void give(engine::EventNumber event, const EventWait& to) override { events_.give(event, to); }
   void take(engine::EventNumber event) override { events_.take(event); }
   std::optional<SentEvent> put_back(const engine::ReturnedEvent& event) override {

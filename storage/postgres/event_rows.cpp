@@ -69,6 +69,16 @@ constexpr Lookup oldest_kept_event{"tenant, key, job, outermost", whole_event_co
   ORDER BY number LIMIT 1)",
                                    of_events};
 
+// This finds the first $5 events of that lookup, as far as those before them have at most $6 bytes.
+constexpr std::string_view kept_events_source = R"(
+  FROM (
+    SELECT candidate.*, sum(length(data)) OVER (ORDER BY number) - length(data) AS before
+    FROM unnest(ARRAY[0, $3::bigint, $4::bigint]) AS taker (job), LATERAL (
+      SELECT * FROM event WHERE tenant = $1 AND short(key) = short($2)
+        AND coalesce(addressee, 0) BETWEEN taker.job AND taker.job AND given_to IS NULL
+      ORDER BY coalesce(addressee, 0), number LIMIT $5) AS candidate) AS counted
+  WHERE before <= $6 ORDER BY number LIMIT $5)";
+
 engine::TakenEvent as_taken(const EventLine& line) {
   return {line.number, line.id, line.key, line.data, line.at, line.damaged};
 }
@@ -200,6 +210,23 @@ void EventRows::want_first(JobId job, const std::string& key) {
   if (const JobRow* row = jobs_.peek(job)) oldest_.want({row->tenant, key, job, row->outermost});
 }
 
+std::vector<std::string> EventRows::read_ahead(JobId job, const std::string& key,
+                                               std::uint32_t count) {
+  std::vector<std::string> ids;
+  const JobRow* row = jobs_.find(job);
+  if (row == nullptr) return ids;
+  const Rows found = buffer_.query(
+      of_events, "SELECT 0, " + std::string(whole_event_columns).append(kept_events_source),
+      row->tenant, key, job, row->outermost, std::int64_t{count},
+      std::int64_t{engine::WantedEvents::bytes_max});
+  std::set<Number>& numbers = ahead_[{row->tenant, key, job, row->outermost}];
+  for (const Row& each : found) {
+    const Number number = *numbers.insert(learn(each)).first;
+    if (const std::optional<Event>& event = events_.get(number)) ids.push_back(event->line.id);
+  }
+  return ids;
+}
+
 std::optional<EventLine> EventRows::find(const std::string& tenant, const std::string& id) {
   const std::optional<Number> number = numbers_.get({tenant, id});
   if (!number) return std::nullopt;
@@ -238,6 +265,13 @@ std::optional<engine::TakenEvent> EventRows::first(JobId job, const std::string&
   const JobRow* row = jobs_.find(job);
   if (row == nullptr) return std::nullopt;
   const Queue queue{row->tenant, key, job, row->outermost};
+  if (const auto ahead = ahead_.find(queue); ahead != ahead_.end()) {
+    for (std::set<Number>& numbers = ahead->second; !numbers.empty();
+         numbers.erase(numbers.begin())) {
+      const std::optional<Event>& event = events_.get(*numbers.begin());
+      if (event && !event->line.given_to) return as_taken(event->line);
+    }
+  }
   while (const std::optional<Number> oldest = oldest_.get(queue)) {
     const std::optional<Event>& event = events_.get(*oldest);
     if (event && !event->line.given_to) return as_taken(event->line);
@@ -267,6 +301,7 @@ std::optional<SentEvent> EventRows::put_back(const engine::ReturnedEvent& return
   event->call = 0;
   event->recorded = false;
   events_.edit(returned.number);
+  ahead_.clear();
   oldest_.refresh(on_event_key(event->tenant, event->line.key));
   return SentEvent{.tenant = event->tenant,
                    .id = event->line.id,

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -75,6 +76,8 @@ class EventRows {
   void want_given(JobId job) { given_.want(job); }
   /// Ignored unless the job has been fetched.
   void want_first(JobId job, const std::string& key);
+  /// Reads the oldest events for `first` in one round trip, and returns their stored ids.
+  std::vector<std::string> read_ahead(JobId job, const std::string& key, std::uint32_t count);
 
   [[nodiscard]] std::optional<EventLine> find(const std::string& tenant, const std::string& id);
   [[nodiscard]] engine::EventNumber insert(const SentEvent& event);
@@ -112,6 +115,7 @@ class EventRows {
   Cache<std::tuple<std::string, std::string>, std::optional<Number>> numbers_;  // by tenant and id
   Cache<JobId, std::set<Number>> given_;        // some may have been taken since
   Cache<Queue, std::optional<Number>> oldest_;  // it may have been given or removed since
+  std::map<Queue, std::set<Number>> ahead_;     // These begin their queues, and may be gone too.
 };
 
 }  // namespace stepd::storage::postgres

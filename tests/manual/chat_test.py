@@ -109,10 +109,13 @@ def _(daemon):
 
 @case("I1 I2 I5: the guide's wallet takes sends and messages", ("wait",))
 def _(daemon):
-    function, client, expected, send, subscribe = (
+    function, client, expected, send, views, test, printed, subscribe = (
         block.text for block in blocks_of(TREE / "docs/guides/instances.md"))
     (daemon.place / "wallets.py").write_text(function, "utf-8")
     (daemon.place / "client.py").write_text(client, "utf-8")
+    (daemon.place / "views.py").write_text(views, "utf-8")
+    (daemon.place / "try_views.py").write_text(test, "utf-8")
+    require(shell(daemon, "python3 try_views.py") == printed, "the kit records other sends")
     daemon.start()
     with worker(daemon, "python3 -m stepd worker wallets"):
         require(shell(daemon, "python3 client.py") == expected, "the client prints another reply")

@@ -3,6 +3,7 @@
 #include <array>
 
 #include "host/api/labels/argument_summary.hpp"
+#include "host/rules/multi_wait.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/span.hpp"
 #include "host/text/utf8.hpp"
@@ -20,7 +21,15 @@ constexpr auto bundled_operations =
     std::to_array<BundledOperation>({{"wait.event", "event", "key"},
                                      {"wait.sleep", "sleep", "time"},
                                      {"wait.until", "sleep until", "time"},
-                                     {"message.publish", "publish", "type"}});
+                                     {"message.publish", "publish", "type"},
+                                     {engine::send_step_type, "send", "key"}});
+
+std::string label_of_multi_wait(std::string_view args) {
+  const auto wait = std::get<engine::MultiWait>(engine::parse_multi_wait(args));
+  std::string keys;
+  for (const std::string& key : wait.keys) keys.append(keys.empty() ? "" : ", ") += key;
+  return (wait.limit == 1 ? "event " : "events ") + keys;
+}
 
 }  // namespace
 
@@ -29,6 +38,9 @@ std::string operation_label(std::string_view name, const engine::JobDefinition& 
   const engine::StepDefinition& step = body.steps.front();
   const std::string& target = body.workflow ? body.workflow->name : step.type;
   if (!name.starts_with(target + '#')) return std::string(name);
+  if (engine::is_multi_wait(body)) {
+    return text::readable(label_of_multi_wait(step.args.view()), 2 * value_bytes_max);
+  }
   for (const auto& [type, verb, argument] : bundled_operations) {
     const std::string_view value = type == target ? text::child(step.args.view(), argument) : "";
     if (!value.starts_with('"')) continue;
@@ -42,15 +54,17 @@ std::string operation_label(std::string_view name, const engine::JobDefinition& 
 }
 
 bool is_wait(const engine::JobDefinition& body) {
-  return !body.workflow && body.steps.front().type.starts_with("wait.");
+  return engine::is_multi_wait(body) ||
+         (!body.workflow && body.steps.front().type.starts_with("wait."));
 }
 
 void write_operation_label(JsonWriter& json, std::string_view name, const engine::JobState& body,
                            const engine::Catalogue& catalogue) {
   json.member("label", operation_label(name, *body.definition));
   const std::string_view output = body.steps.front().output.view();
+  const std::string_view field = engine::is_multi_wait(*body.definition) ? "events" : "data";
   json.member("summary", is_wait(*body.definition)
-                             ? summary_of(output.empty() ? "" : text::child(output, "data"))
+                             ? summary_of(output.empty() ? "" : text::child(output, field))
                              : argument_summary(*body.definition, catalogue));
 }
 

@@ -8,6 +8,6 @@ namespace stepd::flow {
 /// it does not know in an answer, so an SDK uses an addition only if its turn names it.
 inline constexpr std::string_view turn_features =
     R"(["set","submit","within","more","arguments","defer","unread","unset","runs_on","reply",)"
-    R"("commit"])";
+    R"("commit","events","send"])";
 
 }  // namespace stepd::flow

@@ -7,6 +7,7 @@
 #include "host/definition/step_graph.hpp"
 #include "host/flow/child_undo.hpp"
 #include "host/flow/flow_iteration.hpp"
+#include "host/flow/functions/built_in_operations.hpp"
 #include "host/flow/functions/function_record.hpp"
 #include "host/model/name_check.hpp"
 #include "host/rules/function_rules.hpp"
@@ -255,7 +256,8 @@ engine::Spawn start_operation(const FlowCall& call, const CheckJob& check, std::
                   " needs a digest, and a name of at most 220 bytes without control characters");
   }
   const std::string subject = "operation " + text::in_quotes(name);
-  const auto body = checked_body(check, job_of_operation(call, json, subject), subject);
+  auto body = built_in_body(call, check, json, subject);
+  if (!body) body = checked_body(check, job_of_operation(call, json, subject), subject);
   const auto within = within_of(json, subject);
   if (within) set_within(*body, *within);
   // A time limit must also run while the step's worker is away.

@@ -36,13 +36,12 @@ OperationEffects effects_of_bodies(storage::Reader& reader, storage::StepOfJob s
 /// An event that has returned (E12) is no effect, if a rerun's wait can take it again.
 bool has_used_up_event(storage::Reader& reader, const engine::JobState& job,
                        engine::StepIndex step) {
-  const auto number = event_of(job, step);
-  if (!number) return false;
-  const storage::EventFilter filter{.tenant = job.definition->tenant,
-                                    .key = job.steps[step].ended_waits.back().key,
-                                    .kept_only = true};
-  const auto kept = reader.events(filter, engine::EventNumber{number->value + 1}, 1);
-  return kept.empty() || kept.front().number != *number || kept.front().job.has_value();
+  return std::ranges::any_of(events_of(job, step), [&](const engine::TakenEvent* event) {
+    const storage::EventFilter filter{
+        .tenant = job.definition->tenant, .key = event->key, .kept_only = true};
+    const auto kept = reader.events(filter, engine::EventNumber{event->number.value + 1}, 1);
+    return kept.empty() || kept.front().number != event->number || kept.front().job.has_value();
+  });
 }
 
 OperationEffects effects_of_step(storage::Reader& reader, const engine::JobState& job,

@@ -4,7 +4,9 @@
 #include <memory>
 
 #include "host/rules/job_state.hpp"
+#include "host/rules/multi_wait.hpp"
 #include "host/text/json_cursor.hpp"
+#include "host/text/without_fields.hpp"
 
 namespace stepd::flow {
 namespace {
@@ -52,7 +54,11 @@ void append_arguments(std::string& json, const engine::JobDefinition& body) {
   const engine::StepDefinition& step = body.steps.front();
   const text::JsonText& args = body.workflow ? body.args : step.args;
   json += R"(,"args":)";
-  if (body.workflow || !step.args_have_references) {
+  if (engine::is_multi_wait(body)) {
+    json += text::without_fields(args.view(), [](std::string_view name) {
+      return text::stands_for(name, engine::MultiWait::race_field);
+    });
+  } else if (body.workflow || !step.args_have_references) {
     json += args.empty() ? "{}" : args.view();
   } else {
     append_unescaped(json, args.view());

@@ -6,6 +6,8 @@
 #include "host/flow/functions/function_turn.hpp"
 #include "host/flow/overtaken_events.hpp"
 #include "host/model/function_instance.hpp"
+#include "host/rules/multi_wait.hpp"
+#include "host/rules/wait_rules.hpp"
 #include "host/text/json_cursor.hpp"
 
 /// These parts of a turn only add notices (O4).
@@ -52,12 +54,16 @@ void FunctionTurn::note_near_limit(std::uint32_t operations_limit) {
 
 void FunctionTurn::remember_event_key(const engine::StepDefinition& step) {
   constexpr std::size_t keys_max = 4;
-  if (step.type != "wait.event") return;
-  std::string key = string_field(step.args.view(), "key");
+  if (!engine::is_event_wait(step)) return;
+  const auto multi = engine::parse_multi_wait(step.args.view());
+  const auto* several = std::get_if<engine::MultiWait>(&multi);
   std::vector<std::string>& keys = state_.event_keys;
-  std::erase(keys, key);
-  if (keys.size() == keys_max) keys.erase(keys.begin());
-  keys.push_back(std::move(key));
+  for (const std::string& key :
+       several != nullptr ? several->keys : std::vector{string_field(step.args.view(), "key")}) {
+    std::erase(keys, key);
+    if (keys.size() == keys_max) keys.erase(keys.begin());
+    keys.push_back(key);
+  }
 }
 
 void FunctionTurn::note_unused_events(const engine::Outcome& outcome) {

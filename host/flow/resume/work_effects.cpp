@@ -67,7 +67,7 @@ bool may_stand(storage::Reader& reader, const JobState& job, StepIndex step) {
     return is_inherited || continued_step(*job.definition, step) != nullptr ||
            kept_operations(*job.definition, step) != nullptr;
   }
-  if (job.definition->steps[step].type == engine::event_step_type) {
+  if (engine::is_event_wait(job.definition->steps[step])) {
     return is_inherited || (event_of(job, step) && !has_lost_event(reader, job, step));
   }
   if (!is_inherited && state.effect == engine::Effect::none) return false;

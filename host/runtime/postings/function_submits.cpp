@@ -7,6 +7,7 @@
 
 #include "host/definition/function_job.hpp"
 #include "host/definition/type_settings.hpp"
+#include "host/model/built_in_operation.hpp"
 #include "host/model/cause_digest.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/submit_child.hpp"
@@ -81,6 +82,21 @@ struct OutcomeOfSubmit {
             .error = {.code = "unsure", .message = answer.message}};
   }
 };
+
+engine::Outcome outcome_of_send(const EventAnswer& answer, const std::string& id) {
+  if (std::holds_alternative<MessageAccepted>(answer)) {
+    return {.output = text::JsonText(R"({"id":)" + text::in_quotes(id) + '}')};
+  }
+  if (const auto* full = std::get_if<NotStored>(&answer)) return OutcomeOfSubmit{}(*full);
+  if (const auto* unsure = std::get_if<StoreUnsure>(&answer)) return OutcomeOfSubmit{}(*unsure);
+  if (const auto* refusal = std::get_if<NotPossible>(&answer))
+    return parked_submit(refusal->message);
+  return {.kind = engine::OutcomeKind::refused,
+          .error = {.code = "message_id_taken",
+                    .message = "the id " + text::in_quotes(id) +
+                               " names a message with another function, instance, key or data "
+                               "already; give each send its own id"}};
+}
 
 }  // namespace
 
@@ -171,8 +187,38 @@ engine::Outcome FunctionSubmits::submit(const engine::CallRequest& call) const {
   return outcome;
 }
 
+engine::Outcome FunctionSubmits::send(const engine::CallRequest& call) const {
+  const auto [function, instance, key, id, data] =
+      text::fields_named(call.args.view(), "function", "instance", "key", "id", "data");
+  const std::string own_key = engine::idempotency_key(call, engine::Phase::execute);
+  const engine::Publish message{
+      .id = id.empty() ? engine::cause_digest({"send", own_key}) : text::unquoted(id),
+      .type = text::unquoted(key),
+      .correlation = text::unquoted(instance),
+      .to = text::unquoted(function),
+      .body = text::JsonText(std::string(data.empty() ? "null" : data))};
+  Checked checked = check(call.tenant, R"({"workflow":)" + std::string(function) + '}',
+                          engine::Sender::knows_code);
+  if (checked.problems.empty() && !engine::runs_only_function(checked.job, message.to)) {
+    checked.problems = message.to + " is no workflow function any more; deploy it";
+  }
+  if (!checked.problems.empty()) return parked_submit(checked.problems);
+  const auto live = host_.reader().instance(call.tenant, {message.to, message.correlation});
+  const bool starts_job = !live || live->ended_at;
+  const Reservation reservation =
+      starts_job ? reserve_(call.tenant, submit_quota_factor) : Reservation();
+  if (starts_job && !reservation && !host_.reader().message(call.tenant, message.id)) {
+    return submit_beyond_quota(call);
+  }
+  checked.job.name = message.to;
+  engine::Subscription recipient{.tenant = call.tenant, .subscriber = message.to};
+  recipient.workflow = engine::encode(checked.job);
+  recipient.saga = recipient.hears.starts = recipient.hears.restarts = recipient.hears.joins = true;
+  return outcome_of_send(host_.send_to(std::move(recipient), message), message.id);
+}
+
 engine::Outcome FunctionSubmits::run(const engine::CallRequest& call) const try {
-  return submit(call);
+  return call.type == engine::send_step_type ? send(call) : submit(call);
 } catch (const engine::UnreadableRecord& error) {
   return parked_submit(error.what());
 } catch (const std::runtime_error& error) {

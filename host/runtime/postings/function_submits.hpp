@@ -15,8 +15,9 @@ namespace stepd::runtime {
 
 /// Submits the jobs that workflow functions ask for with `flow.submit` (H8). The operation is a
 /// body of one step of the built-in type stepd.submit, whose arguments are the job as a client
-/// would send it. The step submits with a key, so a repeated call finds the first job. Any thread
-/// may call it.
+/// would send it. The step submits with a key, so a repeated call finds the first job. The same
+/// holds for `flow.send`, its type stepd.send and the id of its message (I8). Any thread may call
+/// it.
 class FunctionSubmits {
  public:
   /// Counts one more job of the tenant while the result is kept, or returns nothing if the tenant
@@ -34,7 +35,7 @@ class FunctionSubmits {
   [[nodiscard]] plugin::CheckedJob body_for(const engine::CallRequest& turn,
                                             std::string_view job) const;
 
-  /// Runs a call of stepd.submit. It blocks until the job is on disk.
+  /// Runs a call of stepd.submit or stepd.send. It blocks until the job or event is on disk.
   [[nodiscard]] engine::Outcome run(const engine::CallRequest& call) const;
 
  private:
@@ -42,6 +43,7 @@ class FunctionSubmits {
   [[nodiscard]] Checked check(const std::string& tenant, std::string_view job,
                               engine::Sender sender) const;
   [[nodiscard]] engine::Outcome submit(const engine::CallRequest& call) const;
+  [[nodiscard]] engine::Outcome send(const engine::CallRequest& call) const;
 
   Host& host_;
   const engine::Limits& limits_;

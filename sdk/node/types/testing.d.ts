@@ -71,6 +71,8 @@ export interface OperationReport {
 
 export interface WorkflowRun<Output = unknown> {
   succeeded: boolean;
+  /** The function was still running at the time of `kit.stop`. */
+  stopped?: boolean;
   output?: Output;
   /** The permanent error that has caused the rollback. */
   error?: Error & { code: string };
@@ -92,6 +94,8 @@ export interface WorkflowRun<Output = unknown> {
   errorReplies: Record<string, { code: string; message: string }>;
   /** The arguments of `flow.continueAsNew`, if that has ended the function. */
   continued?: Record<string, unknown>;
+  /** The events of `flow.send`, which the kit does not deliver. */
+  sent: { function: string; instance: string; key: string; data?: unknown; id?: string }[];
   /** The jobs of `flow.submit` and `call.submit`, which the kit does not run. */
   submitted: JobToSubmit[];
   /** The names of the deferred steps, in the order in which they ran. */
@@ -117,6 +121,8 @@ export class WorkflowKit {
   takes(step: { stepType: string } | string, duration: Duration): this;
   /** Sends an event in each run, `after` its start. Its `id` is random by default. */
   event(key: string, data?: unknown, options?: { after?: Duration; id?: string }): this;
+  /** Ends each run this long after its start, without a rollback. It suits endless loops. */
+  stop(options: { after: Duration }): this;
   /**
    * Runs the function, and replays it after every result. It rejects if the function has a bug or
    * is not deterministic, if a step throws anything but an `Outcome`, or if a compensation fails.

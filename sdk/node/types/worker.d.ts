@@ -14,7 +14,8 @@ export {
 } from "./steps.js";
 export type { Received } from "./values.js";
 export type {
-  Duration, Event, Flow, Operation, RunOptions, Secret, StartOptions, StepHandle, Task, Winner,
+  Duration, Event, Flow, KeyedEvent, Operation, RunOptions, Secret, StartOptions, StepHandle, Task,
+  Winner,
   Workflow, WorkflowDefinition, WorkflowFunction,
 } from "./workflow.js";
 export { StepFailed, StepInDoubt } from "./workflow.js";

@@ -124,6 +124,11 @@ export interface Event<Data = unknown> {
   data: Data;
 }
 
+/** An event from `flow.events`, or from `flow.event` with a list of keys. */
+export interface KeyedEvent<Data = unknown> extends Event<Data> {
+  key: string;
+}
+
 /** `index` is the winner's position, and narrows the type of `value`. */
 export type Winner<Operations extends readonly unknown[]> = {
   [Key in keyof Operations]: {
@@ -166,6 +171,22 @@ export interface Flow {
   event<Data = unknown>(key: string,
     timeout: Duration | OperationOptions & { timeout?: Duration }):
     Operation<Event<Received<Data>> | undefined>;
+  /** Waits for the oldest event with any of these keys. */
+  event<Data = unknown>(keys: readonly string[], options?: OperationOptions & { timeout?: never }):
+    Operation<KeyedEvent<Received<Data>>>;
+  event<Data = unknown>(keys: readonly string[],
+    timeout: Duration | OperationOptions & { timeout?: Duration }):
+    Operation<KeyedEvent<Received<Data>> | undefined>;
+  /**
+   * Waits for 1 to `limit` events, oldest first. It collects further ones until `linger` after the
+   * first has arrived. The list is empty if none has arrived within `timeout`.
+   */
+  events<Data = unknown>(keys: string | readonly string[],
+    options: OperationOptions & { limit: number; linger?: Duration; timeout?: Duration }):
+    Operation<KeyedEvent<Received<Data>>[]>;
+  /** Like `client.send`. It cannot be compensated, and resolves to the event's id. */
+  send(workflow: Pick<Workflow, "stepType" | "~kind"> | string, instance: string, key: string,
+    data?: unknown, options?: OperationOptions & { messageId?: string }): Operation<string>;
   /** Resolves to the message's id. A message cannot be compensated. */
   publish(type: string, body?: object,
     options?: OperationOptions & { messageId?: string; correlation?: string; to?: string }):

@@ -15,6 +15,7 @@
 #include <stepd/testing/workflow_steps.hpp>
 #include <stepd/testing/workflow_turns.hpp>
 #include <stepd/workflow/digest.hpp>
+#include <stepd/workflow/multi_wait.hpp>
 #include <stepd/workflow/replay.hpp>
 #include <string>
 #include <utility>
@@ -41,7 +42,11 @@ class WorkflowPlay final {
     }
     root.started = now_;
     begin_function(root, function);
-    if (!run_to_end()) return false;
+    if (!run_to_end(script_->stop_at)) {
+      if (!script_->stop_at) return false;
+      now_ = std::max(now_, *script_->stop_at);
+      root.ending = {.outcome = testing::Outcome::suspended};
+    }
     run_->ending = root.ending;
     run_->elapsed = now_ - root.started;
     for (const Body* one : root.operations) {
@@ -64,7 +69,8 @@ class WorkflowPlay final {
       }
       waits += " " + body.name + " " + body.asked.args.text();
     }
-    return "the function waits forever for" + waits + "; send the event with event(key, data)";
+    return "the function waits forever for" + waits +
+           "; send the event with event(key, data), or end the run with stop(after)";
   }
 
  private:
@@ -88,8 +94,8 @@ class WorkflowPlay final {
     bool has_doubtful_operation = false;
     bool is_keyed_by_digest = false;
     std::unique_ptr<StepPlay> step;
-    std::optional<std::string> event_key;
-    ScriptedEvent* event = nullptr;
+    std::optional<BundledArguments> awaited;  // It is set until a wait has had its first event.
+    std::vector<ScriptedEvent*> events;
 
     // Only a function has the remaining fields.
     const stepd_step* function = nullptr;
@@ -135,10 +141,11 @@ class WorkflowPlay final {
                     });
   }
 
-  [[nodiscard]] bool run_to_end() {
+  [[nodiscard]] bool run_to_end(std::optional<testing::Time> stop_at = {}) {
     while (bodies_.front().stage != Stage::settled) {
       if (deliver_event()) continue;
       if (agenda_.empty()) return false;
+      if (stop_at && agenda_.begin()->first.first > std::max(now_, *stop_at)) return false;
       const auto next = agenda_.extract(agenda_.begin());
       now_ = std::max(now_, next.key().first);
       next.mapped()();
@@ -151,9 +158,9 @@ class WorkflowPlay final {
     ScriptedEvent* oldest = nullptr;
     Body* wait = nullptr;
     for (Body& body : bodies_) {
-      if (body.stage != Stage::running || !body.event_key) continue;
+      if (body.stage != Stage::running || !body.awaited) continue;
       for (ScriptedEvent& event : script_->events) {
-        if (event.is_taken || event.at > now_ || event.key != body.event_key) continue;
+        if (event.is_taken || event.at > now_ || !body.awaited->awaits(event.key)) continue;
         if (oldest != nullptr && std::pair(oldest->at, oldest) <= std::pair(event.at, &event))
           continue;
         oldest = &event;
@@ -161,12 +168,38 @@ class WorkflowPlay final {
       }
     }
     if (wait == nullptr) return false;
-    oldest->is_taken = true;
-    wait->event = oldest;
-    const std::string id = "event-" + std::to_string(oldest - script_->events.data() + 1);
-    end(*wait, success(json_text_of(EventOutput{false, id, JsonText(oldest->data)})), now_);
-    if (!script_->durations.contains(wait->asked.step)) settle(*wait, result_of(*wait));
+    const testing::Time due = take_events(*wait, oldest->at);
+    // The host holds back the results that come during a racer's linger.
+    if (wait->asked.in_race) now_ = due;
+    end(*wait, success(output_of_wait(*wait)), due);
+    if (due == now_ && !script_->durations.contains(wait->asked.step))
+      settle(*wait, result_of(*wait));
     return true;
+  }
+
+  /// A wait that lingers takes its future events at once. Returns when it would have them.
+  [[nodiscard]] testing::Time take_events(Body& wait, testing::Time first) {
+    const auto awaited = std::exchange(wait.awaited, std::nullopt).value_or(BundledArguments{});
+    const testing::Time last = std::max(now_, first + awaited.linger);
+    std::vector<ScriptedEvent*>& taken = wait.events;
+    for (ScriptedEvent& event : script_->events) {
+      if (!event.is_taken && event.at <= last && awaited.awaits(event.key)) taken.push_back(&event);
+    }
+    std::stable_sort(taken.begin(), taken.end(),
+                     [](const auto* left, const auto* right) { return left->at < right->at; });
+    taken.resize(std::min(taken.size(), awaited.limit));
+    for (ScriptedEvent* event : taken) event->is_taken = true;
+    return taken.size() < awaited.limit ? last : std::max(now_, taken.back()->at);
+  }
+
+  [[nodiscard]] std::string output_of_wait(const Body& wait) const {
+    MultiWaitOutput output;
+    for (const ScriptedEvent* event : wait.events) {
+      output.events.push_back({"event-" + std::to_string(event - script_->events.data() + 1),
+                               event->key, JsonText(event->data)});
+    }
+    if (wait.asked.step == multi_wait_type) return json_text_of(output);
+    return json_text_of(EventOutput{false, output.events.front().id, output.events.front().data});
   }
 
   /// The limit applies to the job of a submit and to each of its steps separately.
@@ -201,7 +234,8 @@ class WorkflowPlay final {
       if (const auto* function = script_->find_function(asked.type()))
         return begin_function(body, *function);
       if (kind_of_operation(asked.step) != OperationKind::work) return begin_wait(body);
-      if (asked.step == "message.publish" || asked.step == submit_type) return create(body);
+      if (asked.step == "message.publish" || asked.step == submit_type || asked.step == send_type)
+        return create(body);
     }
     body.step = std::make_unique<StepPlay>(*script_, asked, body.name);
     attempt(body);
@@ -217,12 +251,13 @@ class WorkflowPlay final {
 
   void begin_wait(Body& body) {
     const auto given = read_leniently<BundledArguments>(body.asked.args.text());
-    if (body.asked.step == "wait.event") {
-      body.event_key = given.key;
+    if (kind_of_operation(body.asked.step) == OperationKind::event) {
+      body.awaited = given;
       if (!given.timeout) return;
-      const Ending late = given.on_timeout == "go_on"
-                              ? success(json_text_of(EventOutput{.timed_out = true}))
-                              : refusal("timed_out", "no event \"" + given.key + "\" came in time");
+      Ending late = given.on_timeout == "go_on"
+                        ? success(json_text_of(EventOutput{.timed_out = true}))
+                        : refusal("timed_out", "no event \"" + given.key + "\" came in time");
+      if (!given.keys.empty()) late = success(json_text_of(MultiWaitOutput{.timed_out = true}));
       return plan(body, now_ + *given.timeout, [this, &body, late] { end(body, late, now_); });
     }
     const std::string& time = given.time.text();
@@ -232,10 +267,11 @@ class WorkflowPlay final {
     end(body, success("{}"), script_->durations.contains(body.asked.step) ? now_ : due);
   }
 
-  /// Publishes a message or submits a job, neither of which goes anywhere.
+  /// Publishes a message, sends an event or submits a job, none of which goes anywhere.
   void create(Body& body) {
     const bool is_job = body.asked.step == submit_type;
     if (is_job) run_->submitted.push_back(body.asked.args.value().as_object());
+    if (body.asked.step == send_type) run_->sent.push_back(body.asked.args.value().as_object());
     const std::string id =
         is_job ? uuid_of(script_->surroundings.job_id + "/" + body.name)
                : read_leniently<BundledArguments>(body.asked.args.text()).id.value_or(body.name);
@@ -280,7 +316,7 @@ class WorkflowPlay final {
     if (answer.commit) commit(body, *answer.commit, answer.discard);
     body.deferred = answer.defer;
     body.unread = answer.unread;
-    for (const std::size_t number : answer.read) body.operations.at(number)->event = nullptr;
+    for (const std::size_t number : answer.read) body.operations.at(number)->events.clear();
     if (taken.ending.outcome == testing::Outcome::suspended) {
       record(body, answer);
       if (answer.more) call(body);
@@ -466,7 +502,7 @@ class WorkflowPlay final {
   }
 
   static void return_event(Body& wait) {
-    if (ScriptedEvent* const event = std::exchange(wait.event, nullptr)) event->is_taken = false;
+    for (ScriptedEvent* event : std::exchange(wait.events, {})) event->is_taken = false;
   }
 
   /// A function that ends also returns the events that it has not read.

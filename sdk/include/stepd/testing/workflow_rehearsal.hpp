@@ -63,6 +63,12 @@ class WorkflowRehearsal {
     script_.events.push_back({std::move(key), json_text(data), start + after});
     return *this;
   }
+  /// Ends each run this long after its start, without a rollback and with the outcome `suspended`.
+  /// It suits endless loops.
+  WorkflowRehearsal& stop(std::chrono::milliseconds after) {
+    script_.stop_at = start + after;
+    return *this;
+  }
   /// Runs the function as the instance of this name. The kit starts no successor.
   WorkflowRehearsal& instance(std::string name) {
     script_.instance = std::move(name);

@@ -44,6 +44,8 @@ struct WorkflowRun {
   boost::json::object error_replies{};  // The `code` and `message` of Flow::reply_error, likewise.
   /// The arguments of Flow::continue_as_new, if that has ended the function.
   std::optional<boost::json::object> continued{};
+  /// The `function`, `instance`, `key` and `data` of each Flow::send. The kit delivers none.
+  std::vector<boost::json::object> sent{};
 };
 
 }  // namespace stepd::testing

@@ -29,8 +29,16 @@ struct BundledArguments {
   std::optional<std::chrono::milliseconds> timeout{};
   std::string on_timeout{};
   std::optional<std::string> id{};
+  std::vector<std::string> keys{};
+  std::size_t limit = 1;
+  std::chrono::milliseconds linger{};
+
+  [[nodiscard]] bool awaits(const std::string& event_key) const {
+    return keys.empty() ? key == event_key : std::count(keys.begin(), keys.end(), event_key) != 0;
+  }
 };
-BOOST_DESCRIBE_STRUCT(BundledArguments, (), (time, key, timeout, on_timeout, id))
+BOOST_DESCRIBE_STRUCT(BundledArguments, (),
+                      (time, key, timeout, on_timeout, id, keys, limit, linger))
 
 struct StepStub {
   std::function<std::string(const JsonText& arguments)> execute;
@@ -58,6 +66,7 @@ struct WorkflowScript {
   std::vector<std::string> undisturbed_names{};  // The failing operation was chosen from these.
   bool states_defaults = false;
   std::size_t continue_after = 500;
+  std::optional<testing::Time> stop_at{};
 
   [[nodiscard]] const stepd_step* find(std::string_view type) const {
     for (std::uint32_t index = 0; index < plugin->step_count; ++index) {

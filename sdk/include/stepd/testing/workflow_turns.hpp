@@ -56,11 +56,13 @@ struct AskedOperation {
   AskedRetry retry{};
   std::optional<JsonText> compensate{};
   std::optional<std::chrono::milliseconds> within{};
+  bool in_race = false;
 
   [[nodiscard]] const std::string& type() const { return step.empty() ? workflow : step; }
 };
 BOOST_DESCRIBE_STRUCT(AskedOperation, (),
-                      (name, digest, step, workflow, args, secrets, retry, compensate, within))
+                      (name, digest, step, workflow, args, secrets, retry, compensate, within,
+                       in_race))
 
 struct TurnAnswer {
   std::vector<AskedOperation> start{};
@@ -85,7 +87,8 @@ BOOST_DESCRIBE_STRUCT(TurnAnswer, (),
 
 /// The feature `arguments` is left out, because a history has all the arguments that are known.
 [[nodiscard]] inline JsonText features_of_kit() {
-  return JsonText(R"(["set","unset","submit","defer","within","more","runs_on","reply","commit"])");
+  return JsonText(R"(["set","unset","submit","defer","within","more","runs_on","reply",)"
+                  R"("commit","events","send"])");
 }
 
 inline void print_kit_warning(const std::string& warning) {

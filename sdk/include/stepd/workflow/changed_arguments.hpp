@@ -69,7 +69,11 @@ class ChangedArguments final {
   [[nodiscard]] static bool is_retimed(OperationKind kind, const JsonView& recorded,
                                        const JsonView& present) {
     if (kind != OperationKind::event) return kind == OperationKind::timer;
+    const auto limit = [](const JsonView& args) {
+      return std::pair(field(args, "limit").size(), field(args, "limit"));
+    };
     return recorded.is_object() && field(recorded, "key") == field(present, "key") &&
+           field(recorded, "keys") == field(present, "keys") && limit(recorded) <= limit(present) &&
            field(recorded, "on_timeout") == field(present, "on_timeout") &&
            (field(recorded, "timeout").empty() || !field(present, "timeout").empty());
   }

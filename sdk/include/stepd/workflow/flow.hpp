@@ -1,6 +1,7 @@
 #pragma once
 
 #include <algorithm>
+#include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/value.hpp>
 #include <boost/mp11/algorithm.hpp>
@@ -16,6 +17,7 @@
 #include <stepd/step.hpp>
 #include <stepd/step_definition.hpp>
 #include <stepd/workflow/digest.hpp>
+#include <stepd/workflow/multi_wait.hpp>
 #include <stepd/workflow/operation.hpp>
 #include <stepd/workflow/operation_fields.hpp>
 #include <stepd/workflow/replay.hpp>
@@ -206,6 +208,65 @@ class Flow {
                                                 const OperationOptions& options = {}) {
     const boost::json::object arguments{{"key", key}, {"on_timeout", "go_on"}};
     return {*replay_, add_wait<T>(arguments, options), &detail::event_in_result<T>};
+  }
+
+  /// Waits for the oldest event with any of these keys. Returns nothing after the timeout.
+  std::optional<KeyedEvent> any_event(const std::vector<std::string>& keys,
+                                      std::chrono::milliseconds timeout,
+                                      const OperationOptions& options = {}) {
+    return start_any_event(keys, timeout, options).get();
+  }
+  /// Waits for it without a time limit.
+  KeyedEvent any_event(const std::vector<std::string>& keys, const OperationOptions& options = {}) {
+    return start_any_event(keys, options).get();
+  }
+  /// Starts to wait for an event with any of these keys, until the timeout.
+  [[nodiscard]] Operation<std::optional<KeyedEvent>> start_any_event(
+      const std::vector<std::string>& keys, std::chrono::milliseconds timeout,
+      const OperationOptions& options = {}) {
+    return {*replay_, add_multi_wait(keys, {.limit = 1, .timeout = timeout}, options),
+            &detail::first_event_or_timeout_in};
+  }
+  /// Starts to wait for it without a time limit.
+  [[nodiscard]] Operation<KeyedEvent> start_any_event(const std::vector<std::string>& keys,
+                                                      const OperationOptions& options = {}) {
+    return {*replay_, add_multi_wait(keys, {.limit = 1}, options), &detail::first_event_in_result};
+  }
+
+  /// Waits for a batch of events with these keys, oldest first. It is empty after its timeout:
+  /// `flow.events({"row"}, {.limit = 100, .linger = 1s})`.
+  std::vector<KeyedEvent> events(const std::vector<std::string>& keys, const EventBatch& batch,
+                                 const OperationOptions& options = {}) {
+    return start_events(keys, batch, options).get();
+  }
+  /// Starts to wait for a batch of events.
+  [[nodiscard]] Operation<std::vector<KeyedEvent>> start_events(
+      const std::vector<std::string>& keys, const EventBatch& batch,
+      const OperationOptions& options = {}) {
+    return {*replay_, add_multi_wait(keys, batch, options), &detail::events_in_result};
+  }
+
+  /// Sends an event to an instance of a workflow function of this plugin, as Client::send does, and
+  /// returns the event's id. A rollback does not take the event back.
+  template <auto Function, class T = boost::json::value>
+  std::string send(std::string_view instance, std::string_view key, const T& data = {},
+                   const FlowSendOptions& options = {}) {
+    return send(type_of<detail::WorkflowStep<Function>>(), instance, key, data, options);
+  }
+  /// Sends an event to an instance of any workflow function.
+  template <class T = boost::json::value>
+  std::string send(std::string_view function, std::string_view instance, std::string_view key,
+                   const T& data = {}, const FlowSendOptions& options = {}) {
+    if constexpr (std::is_null_pointer_v<T> || std::is_same_v<T, boost::json::array> ||
+                  std::is_convertible_v<const T&, std::string_view>) {
+      return send(function, instance, key, JsonText(value_text(data)).value(), options);
+    } else {
+      replay_->require_feature("send", "flow.send");
+      boost::json::object others{{"function", function}, {"instance", instance}, {"key", key}};
+      if (!options.id.empty()) others["id"] = options.id;
+      return create(detail::send_type, detail::any_arguments("data", data, others),
+                    {.id = options.operation_id});
+    }
   }
 
   /// Publishes a message whose type is described with STEPD_MESSAGE, and returns its id.
@@ -464,6 +525,24 @@ class Flow {
     return number;
   }
 
+  [[nodiscard]] std::size_t add_multi_wait(const std::vector<std::string>& keys,
+                                           const EventBatch& batch,
+                                           const OperationOptions& options) {
+    constexpr std::size_t keys_max = 100;
+    constexpr std::size_t limit_max = 1000;
+    replay_->require_feature("events", "a wait for several keys or events");
+    if (keys.empty() || keys.size() > keys_max || batch.limit == 0 || batch.limit > limit_max) {
+      replay_->fail("bad_operation", "a wait has " + std::to_string(keys.size()) +
+                                         " keys and the limit " + std::to_string(batch.limit) +
+                                         "; pass 1 to 100 keys, and a limit from 1 to 1000");
+    }
+    boost::json::object arguments{{"limit", batch.limit}};
+    arguments["keys"] = boost::json::array(keys.begin(), keys.end());
+    if (batch.linger.count() > 0) arguments["linger"] = detail::bounded_duration_text(batch.linger);
+    if (batch.timeout) arguments["timeout"] = detail::bounded_duration_text(*batch.timeout);
+    return add(Target::step, detail::multi_wait_type, arguments, options);
+  }
+
   [[nodiscard]] std::string create(std::string_view type, const detail::AnyArguments& arguments,
                                    const OperationOptions& options) {
     using Output = detail::CreatedId;
@@ -480,6 +559,7 @@ class Flow {
     if (numbers.empty()) {
       replay_->fail("bad_operation", "first() has an empty list; give it at least one operation");
     }
+    for (const std::size_t number : numbers) replay_->enter_race(number);
     std::size_t winner = 0;
     while (true) {
       winner = replay_->wait(numbers, true);

@@ -21,6 +21,16 @@ class NewOperations final {
   [[nodiscard]] bool drop(std::size_t number) { return queued_.erase(number) != 0; }
   [[nodiscard]] bool has_queued() const { return !queued_.empty(); }
 
+  /// Puts a field, which ends in a comma, into a request that is still held.
+  void add_field(std::size_t number, const char* field) {
+    if (const auto found = queued_.find(number); found != queued_.end()) {
+      found->second.insert(1, field);
+    }
+    for (auto& [each, request] : started_) {
+      if (each == number && !request.empty()) request.insert(1, field);
+    }
+  }
+
   /// Starts the oldest queued operation, and returns its number.
   [[nodiscard]] std::size_t start_next() {
     auto next = queued_.extract(queued_.begin());

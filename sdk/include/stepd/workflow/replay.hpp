@@ -136,6 +136,12 @@ class Replay final {
     return next;
   }
 
+  /// Tells the host that a new multi-wait competes in `first`.
+  void enter_race(std::size_t number) {
+    if (operations_[number].kind != OperationKind::event || event_waits_.contains(number)) return;
+    if (number >= recorded_count()) new_.add_field(number, R"("in_race":true,)");
+  }
+
   void note_read(std::size_t number) { operations_[number].is_read = true; }
   /// Returns whether the operation has taken an event that the function has not read or discarded.
   [[nodiscard]] bool is_unread(std::size_t number) const {

@@ -104,9 +104,10 @@ class FlowRequests final {
                                {digest, JsonView(arguments.text())});
       }
     }
-    if (type != "wait.event") return number;
-    note_wait(number, arguments);
-    replay_->event_wait(number).fields = subject + arguments.fields() + settings;
+    if (kind_of_operation(type) == OperationKind::event) note_wait(number, arguments);
+    if (type == "wait.event") {
+      replay_->event_wait(number).fields = subject + arguments.fields() + settings;
+    }
     return number;
   }
 
@@ -382,7 +383,7 @@ class FlowRequests final {
   /// The oldest open wait gets an event, although the function has probably forgotten that wait.
   void note_wait(std::size_t number, const OperationArguments& arguments) {
     const auto fields = fields_in(JsonView(arguments.text()));
-    const auto field = fields.find("key");
+    const auto field = fields.find(fields.contains("keys") ? "keys" : "key");
     if (field == fields.end()) return;
     const std::string key(field->second.text());
     std::vector<std::size_t>& waits = waits_[key];

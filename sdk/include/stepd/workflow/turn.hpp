@@ -37,6 +37,8 @@ inline void append_field(std::string& object, std::string_view name, std::string
 }
 
 inline constexpr std::string_view submit_type = "stepd.submit";
+inline constexpr std::string_view send_type = "stepd.send";
+inline constexpr std::string_view multi_wait_type = "stepd.events";
 /// A log line with this field is the SDK's warning about the function, which the test kit reports.
 inline constexpr const char* sdk_warning_field = "sdk_warning";
 
@@ -44,7 +46,8 @@ enum class OperationKind : std::uint8_t { work, timer, event };
 
 [[nodiscard]] inline OperationKind kind_of_operation(std::string_view type) {
   if (type == "wait.sleep" || type == "wait.until") return OperationKind::timer;
-  return type == "wait.event" ? OperationKind::event : OperationKind::work;
+  return type == "wait.event" || type == multi_wait_type ? OperationKind::event
+                                                         : OperationKind::work;
 }
 
 struct EventOutput {

@@ -4,6 +4,7 @@
 const { parse } = require("../json.js");
 const { textOfThrown } = require("../outcomes.js");
 const { WorkflowBug } = require("../workflow/errors.js");
+const { EVENT_WAITS, MULTI_WAIT } = require("../workflow/operations.js");
 const { millisecondsOf, pathOf, putAt } = require("../workflow/values.js");
 const { unstableOperation } = require("./keys.js");
 const { copyOf, executionOf, requireSameReplay, takeTurn } = require("./replays.js");
@@ -22,7 +23,7 @@ const { StepRun, isReadOnly, recorded } = require("./step_run.js");
  * @property {boolean} [isInDoubt] It may have had an effect that has not been compensated.
  * @property {boolean} [hasEffect] It has succeeded, and has not been compensated.
  * @property {FunctionRun} [run] It is set if the operation is a workflow function.
- * @property {import("./world.js").SentEvent} [event] The operation has taken it.
+ * @property {import("./world.js").SentEvent[]} [events] The operation has taken them.
  */
 
 const OPERATIONS_MAX = 10_000;
@@ -125,11 +126,7 @@ class FunctionRun {
     for (const child of this.#children) {
       if (child.report.state === "running") await this.#cancel(child);
     }
-    for (const number of this.#execution.waits.unread()) {
-      const child = this.#children[number];
-      if (child.event) this.#world.putBack(child.event);
-      child.event = undefined;
-    }
+    for (const number of this.#execution.waits.unread()) this.#world.putBack(this.#children[number]);
   }
 
   /** @param {Result[]} results */
@@ -175,7 +172,7 @@ class FunctionRun {
    */
   #note({ values, unset = [], lost_to_timer: losers = [], read = [], replies = {},
     error_replies: errors = {} }) {
-    for (const number of read) this.#children[number].event = undefined;
+    for (const number of read) this.#children[number].events = undefined;
     const { report, warn } = this.#world;
     /** @type {(entry: [string, unknown]) => boolean} */
     const isFirst = ([id]) =>
@@ -239,7 +236,7 @@ class FunctionRun {
       const open = this.#execution.openNumbers();
       const untaken = [...this.#succeeded].filter((each) => open.includes(each.operation.number));
       await this.rollBack();
-      for (const { event } of untaken) if (event) this.#world.putBack(event);
+      for (const child of untaken) this.#world.putBack(child);
       const state = this.#children.some(FunctionRun.#isInDoubt) ? "in_doubt" : "failed";
       return this.#onEnd({ state, error: recorded(end.error) }, end.error);
     }
@@ -248,7 +245,7 @@ class FunctionRun {
     // An operation whose result the function has not had counts as open, and is discarded.
     for (const child of [...this.#succeeded].reverse()) {
       if (!end.open.includes(child.operation.number)) continue;
-      if (child.event) this.#world.putBack(child.event);
+      this.#world.putBack(child);
       await this.#undo(child);
     }
     await this.#runDeferred();
@@ -287,7 +284,8 @@ class FunctionRun {
     const { injected, delays } = setup;
     const delay = delays.get(child.report.name) ?? delays.get(type) ?? 0;
     // An event that has arrived already goes before the other operations of this turn.
-    if (type === "wait.event" && !delay && !world.entry(type) && injected !== child.report.name) {
+    if (EVENT_WAITS.includes(type) && !delay && !world.entry(type)
+      && injected !== child.report.name) {
       this.#wait(child);
       return;
     }
@@ -358,6 +356,7 @@ class FunctionRun {
 
   /** @param {Child} child */
   async #interrupt(child) {
+    this.#world.putBack(child);
     if (child.run) await child.run.rollBack();
     else if (child.isInDoubt) await this.#compensate(child);
     // The step has not really run, so its compensation need not.
@@ -374,17 +373,21 @@ class FunctionRun {
     }
     /** @type {(output: unknown) => void} */
     const succeed = (output) => this.#settle(child, { state: "succeeded", output });
-    if (type === "wait.event") {
+    if (EVENT_WAITS.includes(type)) {
       this.#world.listen({
-        key: child.body.args.key,
-        isOpen: () => child.report.state === "running",
-        take: (event) => {
-          child.event = event;
-          succeed({ timed_out: false, id: event.id, data: event.data && copyOf(event.data) });
+        body: child.body,
+        isOpen: () => child.report.state === "running" && !child.events,
+        take: (taken, delayMs) => {
+          child.events = taken;
+          const events = taken.map(({ id, key, data }) => ({ id, key, data: data && copyOf(data) }));
+          const [{ id, data }] = events;
+          const output = { timed_out: false, ...(type === MULTI_WAIT ? { events } : { id, data }) };
+          if (delayMs === 0) succeed(output);
+          else this.#later(child, delayMs, () => succeed(output));
         },
       });
     }
-    this.#later(child, found[0], () => this.#settle(child, found[1]()));
+    this.#later(child, found[0], () => child.events ?? this.#settle(child, found[1]()));
   }
 
   /**
@@ -406,7 +409,7 @@ class FunctionRun {
     if (state !== "running" && state !== "succeeded") return;
     this.#history.operations[child.operation.number].discarded = true;
     if (state === "succeeded") this.#open += 1;
-    if (child.event) this.#world.putBack(child.event);
+    this.#world.putBack(child);
     await (state === "running" ? this.#cancel(child) : this.#undo(child));
   }
 

@@ -8,7 +8,7 @@ const { toSend, warnProcess } = require("../inferred.js");
 const { Registry, schemaOf } = require("../registry.js");
 const { whyUnreadable } = require("../worker/arguments.js");
 const { Step } = require("../workflow/handles.js");
-const { SUBMIT, WAITS, typeOf } = require("../workflow/operations.js");
+const { EVENT_WAITS, SUBMIT, WAITS, eventKeys, typeOf } = require("../workflow/operations.js");
 const { millisecondsOf } = require("../workflow/values.js");
 const { FunctionRun } = require("./function_run.js");
 const { SILENT, copyOf, exactCopyOf, executionOf, takeTurn } = require("./replays.js");
@@ -38,7 +38,7 @@ async function simulate(workflow, given, setup) {
   const world = new World(setup, entry.defaults);
   const [type, startedAt] = [workflow.stepType, world.time];
   world.learn(workflow);
-  /** @type {Pick<Report, "succeeded" | "output" | "error"> | undefined} */
+  /** @type {Pick<Report, "succeeded" | "stopped" | "output" | "error"> | undefined} */
   let end;
   const sent = toSend("arguments", type, given ?? {},
     { form: () => "numbers", log: (message) => world.log("warn", message) });
@@ -48,12 +48,19 @@ async function simulate(workflow, given, setup) {
       error: /** @type {any} */ (error) };
   });
   const { operations } = world.report;
+  const stopAt = startedAt + (setup.stopAfterMs ?? Infinity);
   while (!end) {
-    if (await world.advance()) continue;
+    if (await world.advance(stopAt)) continue;
+    if (stopAt !== Infinity) {
+      world.time = Math.max(world.time, stopAt);
+      end = { succeeded: false, stopped: true };
+      break;
+    }
     root.requireNoLostError();
-    const keys = operations.filter((one) => one.state === "running" && one.type === "wait.event")
-      .map((one) => `"${one.args.key}"`);
-    const problem = `${type} waits forever for the event ${keys.join(" or ")}: call kit.event`;
+    const keys = operations.filter((one) => one.state === "running" && EVENT_WAITS.includes(one.type))
+      .flatMap((one) => eventKeys(one.args)).map((key) => `"${key}"`);
+    const problem = `${type} waits forever for the event ${keys.join(" or ")}: call kit.event, or `
+      + "end the run with kit.stop";
     return { root, problem };
   }
   root.requireNoLostError();
@@ -115,6 +122,13 @@ class WorkflowKit {
     checkOptions("event", options, ["after", "id"]);
     const { after, id } = options;
     this.#setup.events.push({ key, data, id, afterMs: millisecondsOf(after ?? 0) });
+    return this;
+  }
+
+  /** @param {{ after: unknown }} options */
+  stop(options) {
+    checkOptions("stop", options, ["after"]);
+    this.#setup.stopAfterMs = millisecondsOf(options.after);
     return this;
   }
 

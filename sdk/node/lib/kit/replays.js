@@ -35,7 +35,7 @@ const SKEWS = [{ shiftMs: SHIFT_MS, randomFrom: 0 },
 // Later numbers are not skewed, so that a loop which draws until it finds a new one ends.
 const SKEWED_DRAWS = 1000;
 const FEATURES = ["set", "unset", "submit", "defer", "within", "arguments", "runs_on", "reply",
-  "commit"];
+  "commit", "events", "send"];
 const SILENT = { log: { debug() {}, info() {}, warn() {}, error() {} } };
 
 /** @param {() => number} value Node.js 18 refuses an assignment to `performance.now`. */

@@ -7,7 +7,7 @@ const { Registry } = require("../registry.js");
 const { validated } = require("../standard_schema.js");
 const { whyUnreadable } = require("../worker/arguments.js");
 const { Step } = require("../workflow/handles.js");
-const { SUBMIT } = require("../workflow/operations.js");
+const { MULTI_WAIT, SEND, SUBMIT, eventKeys } = require("../workflow/operations.js");
 const { canonical, millisecondsOf, pathOf, putAt, timeText } = require("../workflow/values.js");
 const { Limits } = require("./limits.js");
 const { exactCopyOf } = require("./replays.js");
@@ -16,6 +16,7 @@ const { exactCopyOf } = require("./replays.js");
  * @typedef {import("../../types/testing.js").KitOptions & { worker?: Registry, injected?: string,
  *   stubs: Map<string, Entry["step"]>, delays: Map<string, number>, plainNames?: string[],
  *   files: () => string,
+ *   stopAfterMs?: number,
  *   events: { key: string, data: unknown, afterMs: number, id?: string }[] }} Setup
  */
 /** @typedef {import("../../types/testing.js").WorkflowRun} Report */
@@ -26,20 +27,22 @@ const { exactCopyOf } = require("./replays.js");
  * An operation or a compensation, as the function's answer has it.
  * @typedef {{ step?: string, workflow?: string, args: any, secrets?: Record<string, string>,
  *   retry?: import("../../types/jobs.js").RetryPolicy, within?: string, compensate?: Body,
- *   typed?: boolean }} Body
+ *   typed?: boolean, in_race?: boolean }} Body
  */
 /**
  * @typedef {{ key: string, data: unknown, id: string, at: number, isTaken: boolean }} SentEvent
- * @typedef {{ key: string, isOpen: () => boolean, take: (event: SentEvent) => void }} Listener
+ * @typedef {{ body: Body, isOpen: () => boolean,
+ *   take: (events: SentEvent[], delayMs: number) => void }} Listener
  */
 
 /**
  * @returns {Pick<Report, "operations" | "compensated" | "messages" | "logs" | "values"
- *   | "submitted" | "deferred" | "warnings" | "chunks" | "replies" | "errorReplies" | "continued">}
+ *   | "submitted" | "deferred" | "warnings" | "chunks" | "replies" | "errorReplies" | "continued"
+ *   | "sent">}
  */
 function emptyReport() {
   return { operations: [], compensated: [], messages: [], logs: [], values: {}, submitted: [],
-    deferred: [], warnings: [], chunks: [], replies: {}, errorReplies: {} };
+    deferred: [], warnings: [], chunks: [], replies: {}, errorReplies: {}, sent: [] };
 }
 
 /** @type {(output: unknown) => Ending} */
@@ -89,8 +92,9 @@ class World {
     this.#agenda.splice(place, 0, { at, action });
   }
 
-  /** Skips to the next action and runs it. Resolves to false if there is none. */
-  async advance() {
+  /** Skips to the next action and runs it. Resolves to false if there is none until that time. */
+  async advance(until = Infinity) {
+    if ((this.#agenda.at(-1)?.at ?? 0) > Math.max(until, this.time)) return false;
     const next = this.#agenda.pop();
     if (!next) return false;
     this.time = Math.max(this.time, next.at);
@@ -146,8 +150,10 @@ class World {
     }
     if (step === "message.publish") return [0, () => success(this.#publish(args))];
     if (step === SUBMIT) return [0, () => this.submit(args)];
-    if (step !== "wait.event") return undefined;
+    if (step === SEND) return [0, () => success(this.#send(args))];
+    if (step !== "wait.event" && step !== MULTI_WAIT) return undefined;
     const timeout = args.timeout === undefined ? Infinity : millisecondsOf(args.timeout);
+    if (step === MULTI_WAIT) return [timeout, () => success({ timed_out: true, events: [] })];
     return [timeout, () => (args.on_timeout === "go_on"
       ? success({ timed_out: true, id: null, data: null })
       : failure("timed_out", `the event "${args.key}" has not arrived in time`))];
@@ -164,15 +170,32 @@ class World {
     this.#listeners = this.#listeners.filter(({ isOpen }) => isOpen());
     for (const event of this.#events) {
       if (event.isTaken || event.at > this.time) continue;
-      const listener = this.#listeners.find(({ key, isOpen }) => key === event.key && isOpen());
-      event.isTaken = listener !== undefined;
-      listener?.take(event);
+      const listener = this.#listeners
+        .find(({ body, isOpen }) => eventKeys(body.args).includes(event.key) && isOpen());
+      if (listener) this.#give(listener, event);
     }
   }
 
-  /** @param {SentEvent} event No function has seen it. */
-  putBack(event) {
-    event.isTaken = false;
+  /**
+   * A wait that lingers takes its future events at once, and ends when it would have them.
+   * @type {(listener: Listener, first: SentEvent) => void}
+   */
+  #give({ body: { args, in_race: isInRace }, take }, first) {
+    const { limit = 1, linger = 0 } = args;
+    let end = Math.max(this.time, first.at + millisecondsOf(linger));
+    const events = this.#events.filter(({ isTaken, at, key }) => (
+      !isTaken && at <= end && eventKeys(args).includes(key))).slice(0, limit);
+    for (const event of events) event.isTaken = true;
+    if (events.length === limit) end = Math.max(this.time, events[limit - 1].at);
+    // stepd holds back the results that come during a racer's linger.
+    if (isInRace) this.time = end;
+    take(events, end - this.time);
+  }
+
+  /** @param {{ events?: SentEvent[] }} holder No function has seen its events. */
+  putBack(holder) {
+    if (!holder.events) return;
+    for (const event of holder.events.splice(0)) event.isTaken = false;
     this.schedule(0, () => this.deliver());
   }
 
@@ -214,6 +237,12 @@ class World {
       return failure("key_taken", `the key ${job.key} names another job`);
     }
     return success({ id: `00000000-0000-4000-8000-${`${index + 1}`.padStart(12, "0")}` });
+  }
+
+  /** @param {Report["sent"][number]} event */
+  #send(event) {
+    this.report.sent.push(event);
+    return { id: event.id ?? `sent-${this.report.sent.length}` };
   }
 
   /** @param {{ type: string, body: object, id?: string }} message */

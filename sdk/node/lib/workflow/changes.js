@@ -39,9 +39,10 @@ function listed(parts, separator) {
  * Code without a timeout would take the recorded one for its event.
  * @type {(operation: import("./operations.js").Operation, record: any, args: any) => boolean}
  */
-function isRetimed({ type, isWait }, record, args) {
-  if (type !== "wait.event") return isWait;
+function isRetimed({ eventKey, isWait }, record, args) {
+  if (eventKey === undefined) return isWait;
   return Boolean(record) && record.key === args.key && record.on_timeout === args.on_timeout
+    && JSON.stringify(record.keys) === JSON.stringify(args.keys) && !(record.limit > args.limit)
     && ("timeout" in args || !("timeout" in record));
 }
 

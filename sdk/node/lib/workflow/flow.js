@@ -9,7 +9,9 @@ const { checkOptions } = require("../options.js");
 const { Registry } = require("../registry.js");
 const { messageOf } = require("../transport.js");
 const { Step, origins, withoutSettings } = require("./handles.js");
-const { CALL_OPTIONS, OPERATION, Operation, SUBMIT, typeOf } = require("./operations.js");
+const {
+  CALL_OPTIONS, MULTI_WAIT, OPERATION, Operation, SEND, SUBMIT, typeOf,
+} = require("./operations.js");
 const { markRead, withoutReading } = require("./reading.js");
 const { Secret, argumentFields, durationText, timeText } = require("./values.js");
 
@@ -17,6 +19,8 @@ const { Secret, argumentFields, durationText, timeText } = require("./values.js"
 /** @typedef {import("./operations.js").Request} Request */
 
 const NAME_BYTES_MAX = 220;
+const KEYS_MAX = 100;
+const EVENTS_MAX = 1000;
 const RUN_OPTIONS = ["id", ...CALL_OPTIONS, "within", "compensate"];
 
 /**
@@ -137,16 +141,44 @@ class Flow {
     }, () => undefined);
   }
 
-  /** @type {(key: string, timeoutOrOptions?: any) => Promise<any>} */
+  /** @type {(key: string | string[], timeoutOrOptions?: any) => Promise<any>} */
   event(key, timeoutOrOptions = {}) {
+    const options = typeof timeoutOrOptions === "object" ? timeoutOrOptions
+      : { timeout: timeoutOrOptions };
+    if (Array.isArray(key)) {
+      return this.#start("event", MULTI_WAIT, () => {
+        requireOptions(options, ["id", "timeout"]);
+        return this.#multiWait(key, { ...options, limit: 1 });
+      }, (output) => output.events[0]);
+    }
     return this.#start("event", "wait.event", (target) => {
-      const options = typeof timeoutOrOptions === "object" ? timeoutOrOptions
-        : { timeout: timeoutOrOptions };
       requireOptions(options, ["id", "timeout"]);
       const args = { key: requireText("the key", key), timeout: durationText(options.timeout),
         on_timeout: "go_on" };
       return { kind: "step", target, args, options: { id: options.id } };
     }, eventOf);
+  }
+
+  /** @type {(keys: string | string[], options: any) => Promise<any[]>} */
+  events(keys, options) {
+    return this.#start("events", MULTI_WAIT, () => {
+      requireOptions(options, ["limit", "linger", "timeout", "id"]);
+      return this.#multiWait([keys].flat(), options);
+    }, (output) => output.events);
+  }
+
+  /**
+   * @type {(workflow: unknown, instance: string, key: string, data?: unknown, options?: any)
+   *   => Promise<string>}
+   */
+  send(workflow, instance, key, data, options = {}) {
+    return this.#start("send", SEND, (target) => {
+      this.#require("send");
+      requireOptions(options, ["id", "messageId"]);
+      const args = { function: typeOf(workflow), instance: requireText("the instance", instance),
+        key: requireText("the key", key), data, id: options.messageId };
+      return { kind: "step", target, args, options: { id: options.id } };
+    }, (output) => output.id);
   }
 
   /** @type {(type: string, body?: object, options?: any) => Promise<string>} */
@@ -287,6 +319,7 @@ class Flow {
       throw this.#execution.bug(`an earlier flow.first has discarded ${discarded.name}: start a `
         + "new operation, with flow.sleepUntil if it must keep its deadline");
     }
+    for (const operation of operations) operation.enterRace();
     await withoutReading(() => Promise.any(promises)).catch(() => {});
     const byOrder = [...operations].sort((left, right) => left.order - right.order);
     const winner = byOrder.find(({ state, over }) => state === "succeeded" && !over);
@@ -325,6 +358,20 @@ class Flow {
   secret(name) {
     if (typeof name === "string" && name) return new Secret(name);
     throw this.#execution.bug("flow.secret takes the name of a secret");
+  }
+
+  /** @type {(keys: unknown[], options: any) => Request} */
+  #multiWait(keys, { limit, linger, timeout, id }) {
+    this.#require("events");
+    if (keys.length === 0 || keys.length > KEYS_MAX) {
+      throw new TypeError(`it has ${keys.length} keys: pass 1 to ${KEYS_MAX}`);
+    }
+    if (!Number.isInteger(limit) || limit < 1 || limit > EVENTS_MAX) {
+      throw new TypeError(`the limit is ${limit}: pass a whole number from 1 to ${EVENTS_MAX}`);
+    }
+    const args = { keys: keys.map((key) => requireText("a key", key)), limit,
+      linger: durationText(linger), timeout: durationText(timeout) };
+    return { kind: "step", target: MULTI_WAIT, args, options: { id } };
   }
 
   /** @param {"uuid" | "random"} method */

@@ -20,7 +20,10 @@ const { argumentFields, durationText } = require("./values.js");
 
 const CALL_OPTIONS = ["retry", "timeout", "heartbeat", "runsOn"];
 const SUBMIT = "stepd.submit";
-const WAITS = ["wait.sleep", "wait.until", "wait.event"];
+const SEND = "stepd.send";
+const MULTI_WAIT = "stepd.events";
+const EVENT_WAITS = ["wait.event", MULTI_WAIT];
+const WAITS = ["wait.sleep", "wait.until", ...EVENT_WAITS];
 /** An operation's promise has the operation under this key. */
 const OPERATION = Symbol("operation");
 /** @type {((algorithm: string, text: string) => string) | undefined} Node.js 20.12 added it. */
@@ -88,6 +91,15 @@ function digestOfRequest({ kind, target, args, digested = args, options }, onSet
   return digestOf(`${kind} ${typeOf(target)} ${content}`);
 }
 
+/**
+ * Returns the keys in the arguments of either type of wait for events.
+ * @param {any} args
+ * @returns {string[]}
+ */
+function eventKeys(args) {
+  return Array.isArray(args?.keys) ? args.keys : [args?.key];
+}
+
 class Operation {
   /** @type {"queued" | "open" | "succeeded" | "failed" | "dropped"} */
   state = "queued";
@@ -128,8 +140,8 @@ class Operation {
     this.name = name;
     this.type = typeOf(target);
     this.isWait = WAITS.includes(this.type);
-    this.mayTakeEvents = this.type === "wait.event" || request.kind === "workflow";
-    this.eventKey = this.type === "wait.event" ? Object(args).key : undefined;
+    this.eventKey = EVENT_WAITS.includes(this.type) ? eventKeys(args).join('" or "') : undefined;
+    this.mayTakeEvents = this.eventKey !== undefined || request.kind === "workflow";
     this.digest = digestOfRequest(request, (pointer) => (this.sets ??= []).push(pointer));
     /** Unlike `digest`, this also covers the arguments of an operation with an id. */
     this.fullDigest = options.id === undefined
@@ -138,8 +150,14 @@ class Operation {
     this.handles = [target, options.compensate?.step];
     this.convert = convert;
   }
+
+  /** Tells stepd that a multi-wait, unless it has been sent, competes in `flow.first`. */
+  enterRace() {
+    if (this.type === MULTI_WAIT && this.text) this.text = `{"in_race":true,${this.text.slice(1)}`;
+  }
 }
 
 module.exports = {
-  CALL_OPTIONS, OPERATION, Operation, SUBMIT, WAITS, digestOf, digestOfRequest, typeOf,
+  CALL_OPTIONS, EVENT_WAITS, MULTI_WAIT, OPERATION, Operation, SEND, SUBMIT, WAITS, digestOf,
+  digestOfRequest, eventKeys, typeOf,
 };

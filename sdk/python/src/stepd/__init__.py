@@ -1,7 +1,8 @@
 """Worker, client and step server for stepd, a durable job orchestrator."""
 
-from ._flow import Compensation, Event, Flow, Operations, Winner, current_flow
+from ._flow import Compensation, Flow, Operations, Winner, current_flow
 from ._flow_errors import StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged
+from ._flow_events import Event, KeyedEvent
 from ._flow_function import Workflow
 from ._flow_operation import Operation
 from ._steps_call import Call, Cancelled, current_call
@@ -24,6 +25,6 @@ __all__ = [
     "CommitUnknown", "DatabaseFailed", "Error", "KeyTaken", "NotAllowed", "NotFound", "NotStored",
     "Refused", "RequestRefused", "RowTaken", "Unreachable", "Unsure", "WaitTimeout", "WrongState",
     "Compensation", "Event", "Flow", "Operation", "Operations", "StepFailed", "StepInDoubt",
-    "StreamUpdate", "Winner", "Workflow", "WorkflowBug", "WorkflowChanged",
+    "KeyedEvent", "StreamUpdate", "Winner", "Workflow", "WorkflowBug", "WorkflowChanged",
     "current_call", "current_flow", "from_json", "table_statements",
 ]

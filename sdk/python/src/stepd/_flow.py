@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 import uuid
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import (
@@ -11,7 +11,11 @@ from typing import (
 )
 
 from ._flow_arguments import (
-    SUBMIT, Duration, canonical, digest_of, duration_text, instant_text, retry_policy, with_secrets,
+    MULTI_WAIT, SEND, SUBMIT, Duration, canonical, digest_of, duration_text, instant_text,
+    retry_policy, with_secrets,
+)
+from ._flow_events import (
+    Event, KeyedEvent, event_of, events_of, first_event_of, multi_wait_arguments,
 )
 from ._flow_fit import sort_sets
 from ._flow_loop import FlowLoop
@@ -37,12 +41,6 @@ _EPOCH = datetime.fromtimestamp(0, UTC)
 
 
 @dataclass(frozen=True)
-class Event:
-    id: str
-    data: Any
-
-
-@dataclass(frozen=True)
 class Winner(Generic[_Value]):
     """The result of `flow.first`. `index` is the winner's position among the arguments."""
 
@@ -55,10 +53,6 @@ class Compensation:
     """A step with its arguments, from `flow.compensation`."""
 
     _request: Json
-
-
-def _event_of(output: Json) -> Event | None:
-    return None if output.get("timed_out") else Event(output.get("id", ""), output.get("data"))
 
 
 class _FlowLog(CallLog):
@@ -194,10 +188,39 @@ class Operations:
     @overload
     def event(self, key: str, timeout: Duration | None) -> Operation[Event | None]: ...
 
-    def event(self, key: str, timeout: Duration | None = None) -> Operation[Any]:
-        """Waits for the event with this key. The result is None after `timeout`."""
-        return self._bundled("wait.event", _event_of, key=key, on_timeout="go_on", timeout=(
+    @overload
+    def event(self, key: list[str] | tuple[str, ...]) -> Operation[KeyedEvent]: ...
+
+    @overload
+    def event(self, key: list[str] | tuple[str, ...],
+              timeout: Duration | None) -> Operation[KeyedEvent | None]: ...
+
+    def event(self, key: str | Sequence[str], timeout: Duration | None = None) -> Operation[Any]:
+        """Waits for the oldest event with this key, or with any of these keys.
+
+        The result is None after `timeout`.
+        """
+        if not isinstance(key, str):
+            return self._multi_wait(first_event_of, key, 1, timeout=timeout)
+        return self._bundled("wait.event", event_of, key=key, on_timeout="go_on", timeout=(
             None if timeout is None else self._duration("wait.event", timeout)))
+
+    def events(self, keys: str | Sequence[str], *, limit: int, linger: Duration | None = None,
+               timeout: Duration | None = None) -> Operation[list[KeyedEvent]]:
+        """Waits for 1 to `limit` events with these keys, and returns them oldest first.
+
+        It collects further events until `linger` after the first one has arrived. The list is
+        empty if none has arrived within `timeout`.
+        """
+        return self._multi_wait(events_of, keys, limit, linger=linger, timeout=timeout)
+
+    def send(self, function: "Workflow[Any, Any] | str", instance: str, key: str, data: Any = None,
+             *, id: str | None = None) -> Operation[str]:
+        """Like `client.send`. It cannot be compensated, and the result is the event's id."""
+        self._replay.require("send", "flow.send")
+        return self._bundled(SEND, lambda output: str(output["id"]),
+                             function=function._type if isinstance(function, Step) else function,
+                             instance=instance, key=key, data=data, id=id)
 
     def publish(self, type: str, body: Any = None, *, correlation: str | None = None,
                 to: str | None = None, id: str | None = None) -> Operation[str]:
@@ -231,6 +254,17 @@ class Operations:
             return duration_text(duration)
         except ValueError as error:
             self._replay.refuse(f"{self._name(step_type)}: {error}")
+
+    def _multi_wait(self, load: Callable[[Any], _R], keys: str | Sequence[str], limit: int,
+                    **times: Duration | None) -> Operation[_R]:
+        self._replay.require("events", "a wait for several keys or events")
+        try:
+            args = multi_wait_arguments(keys, limit)
+        except ValueError as error:
+            self._replay.refuse(f"{self._name(MULTI_WAIT)}: {error}")
+        return self._bundled(MULTI_WAIT, load, **args, **{
+            name: self._duration(MULTI_WAIT, time) for name, time in times.items()
+            if time is not None})
 
     def _bundled(self, step_type: str, load: Callable[[Any], _R], /, **args: Any) -> Operation[_R]:
         present = {name: value for name, value in args.items() if value is not None}
@@ -476,6 +510,8 @@ class Flow(Operations):
             self._replay.refuse("flow.first takes one or more operations, such as flow.run(...): "
                                 "make several steps one operation with flow.workflow")
         for each in operations:
+            if each._request.get("step") == MULTI_WAIT:
+                each._request["in_race"] = True
             if each._is_discarded:
                 self._replay.warn_unless_replaying(
                     f"{each.name} cannot win, because an earlier flow.first or cancel() has "

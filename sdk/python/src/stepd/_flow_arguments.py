@@ -17,7 +17,10 @@ from ._values import literal
 Duration = datetime.timedelta | float | str
 
 SUBMIT = "stepd.submit"
-WAITS = "wait.sleep", "wait.until", "wait.event"
+SEND = "stepd.send"
+MULTI_WAIT = "stepd.events"
+EVENT_WAITS = "wait.event", MULTI_WAIT
+WAITS = "wait.sleep", "wait.until", *EVENT_WAITS
 _DURATION = SCALARS[datetime.timedelta]
 _CANONICAL = json.JSONEncoder(sort_keys=True, ensure_ascii=False, separators=(",", ":"),
                               check_circular=False)
@@ -75,6 +78,11 @@ def seconds_of(length: Duration) -> float:
 def duration_text(length: Duration) -> str:
     """A time that has passed already, as in `deadline - flow.now()`, counts as zero."""
     return duration(max(0, seconds_of(length)))
+
+
+def event_keys(args: Json) -> list[Any]:
+    """The keys in the arguments of either type of wait for events."""
+    return list(args.get("keys") or [args.get("key")])
 
 
 def retry_policy(retry: Mapping[str, Any]) -> Json:

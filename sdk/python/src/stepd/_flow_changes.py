@@ -6,7 +6,7 @@ import os
 from collections.abc import Container, Iterator
 from typing import Any, NamedTuple
 
-from ._flow_arguments import WAITS, canonical
+from ._flow_arguments import EVENT_WAITS, WAITS, canonical
 from ._flow_errors import WorkflowChanged
 from ._transport import Json
 
@@ -25,10 +25,12 @@ class Change(NamedTuple):
 
 def change_of(request: Json, args: Json, record: Json | None, recorded_digest: str) -> Change:
     is_retimed = request.get("step") in WAITS
-    if request.get("step") == "wait.event":
+    if request.get("step") in EVENT_WAITS:
         # Code without a timeout would take the recorded one for its event.
         is_retimed = (record is not None and ("timeout" in args or "timeout" not in record)
-                      and all(record.get(name) == args.get(name) for name in ("key", "on_timeout")))
+                      and all(record.get(name) == args.get(name)
+                              for name in ("key", "keys", "on_timeout"))
+                      and record.get("limit", 1) <= args.get("limit", 1))
     found = list(itertools.islice(_differences("args", record, args), _SHOWN_MAX + 1))
     if len(found) > _SHOWN_MAX:
         found[-1] = "..."

@@ -62,16 +62,22 @@ class WorkflowRun(Generic[_R]):
     error_replies: dict[str, dict[str, str]] = field(default_factory=dict)
     #: The JSON of the arguments of `continue_as_new`, if that has ended the function.
     continued: dict[str, Any] | None = None
+    #: The `function`, `instance`, `key` and `data` of each `flow.send`. The kit delivers none.
+    sent: list[dict[str, Any]] = field(default_factory=list)
+    #: The function was still running at the time of `kit.stop`.
+    stopped: bool = False
 
     @property
     def succeeded(self) -> bool:
-        return self.error is None
+        return self.error is None and not self.stopped
 
     @property
     def output(self) -> _R:
         """What the function has returned. Raises `error` if it has failed."""
         if self.error:
             raise self.error
+        if self.stopped:
+            raise AssertionError("the function has no output, because kit.stop has ended the run")
         output: _R = self._output
         return output
 
@@ -100,6 +106,7 @@ class WorkflowKit:
         self._secrets = dict(secrets or {})
         self._stubs: dict[str, Stub] = {}
         self._events: list[tuple[int, str, Any]] = []
+        self._stop_ms: int | None = None
         self._files = TemporaryFiles()
 
     @property
@@ -120,6 +127,10 @@ class WorkflowKit:
     def event(self, key: str, data: Any = None, *, after: Duration = 0) -> None:
         """Sends an event in each run, this long after the start."""
         self._events.append((round(seconds_of(after) * 1000), key, literal(data)))
+
+    def stop(self, *, after: Duration) -> None:
+        """Ends each run this long after its start, without a rollback. It suits endless loops."""
+        self._stop_ms = START_MS + round(seconds_of(after) * 1000)
 
     def run(self, function: Workflow[_P, _R], /, *values: _P.args,
             **args: _P.kwargs) -> WorkflowRun[_R]:
@@ -178,16 +189,16 @@ class WorkflowKit:
         caller = Caller(self._worker, self._stubs, self._secrets, key_prefix,
                         root._type in self._worker._defaults_of, self._limits, self._files)
         return Simulation(caller, self._events, failing, plain_paths, self._instance,
-                          self._continue_after)
+                          self._continue_after, self._stop_ms)
 
     def _run(self, function: Workflow[Any, Any], args: Json,
              simulation: Simulation) -> WorkflowRun[Any]:
         result = simulation.run(function, args)
         error = None
-        if result["state"] != "succeeded":
+        if "error" in result:
             kind = StepInDoubt if result["state"] == "in_doubt" else StepFailed
             error = kind(**result["error"], operation=function._type)
-        has_output = not error and simulation.continued is None
+        has_output = "output" in result and simulation.continued is None
         return WorkflowRun(
             error, {body.path: without_notes(body.request["args"]) for body in simulation.bodies},
             simulation.compensated, simulation.caller.messages,
@@ -196,4 +207,5 @@ class WorkflowKit:
             function._output_trip.load(without_losses(result["output"])) if has_output else None,
             simulation.functions[0].values, simulation.caller.submitted, simulation.deferred,
             simulation.warnings, simulation.caller.chunks, simulation.replies,
-            simulation.error_replies, simulation.continued)
+            simulation.error_replies, simulation.continued, simulation.caller.sent,
+            result["state"] == "stopped")

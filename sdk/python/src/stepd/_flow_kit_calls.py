@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from . import errors
-from ._flow_arguments import SUBMIT, seconds_of, with_secrets
+from ._flow_arguments import SEND, SUBMIT, seconds_of, with_secrets
 from ._flow_errors import WorkflowBug
 from ._flow_function import Workflow
 from ._job_files import TemporaryFiles
@@ -103,6 +103,7 @@ class Caller:
     files: TemporaryFiles
     messages: list[Json] = field(default_factory=list)
     submitted: list[Json] = field(default_factory=list)
+    sent: list[Json] = field(default_factory=list)
     checkpoints: list[Any] = field(default_factory=list)
     chunks: list[Any] = field(default_factory=list)
     #: The idempotency key of the step, and the name, of each job of `call.save`.
@@ -139,6 +140,9 @@ class Caller:
                 self.submit_from_step(question, job)
         elif target == SUBMIT:
             result = {"id": f"job-{self._submit(args)}"}
+        elif target == SEND:
+            self.sent.append({"data": None, **args})
+            result = {"id": args.get("id", f"sent-{len(self.sent)}")}
         elif target == "message.publish":
             self.messages.append(args)
             result = {"id": args.get("id", f"message-{len(self.messages)}")}

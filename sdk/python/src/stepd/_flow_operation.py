@@ -64,7 +64,7 @@ class Operation(_Awaited[_T]):
 
 
 class EventWait(Watched, Operation[Any]):
-    """An operation of the type wait.event, or a stored workflow, which may contain such waits."""
+    """A wait for events, or a stored workflow, which may contain such waits."""
 
     def __init__(self, *arguments: Any) -> None:
         self._reading = Reading()

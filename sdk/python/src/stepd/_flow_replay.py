@@ -12,7 +12,7 @@ from collections.abc import Callable, Coroutine, Iterable
 from typing import Any, NoReturn, TypeVar
 
 from ._flow_additions import Additions
-from ._flow_arguments import SUBMIT, WAITS, canonical, digest_of
+from ._flow_arguments import EVENT_WAITS, SUBMIT, WAITS, canonical, digest_of
 from ._flow_changes import require_accepted
 from ._flow_defaults import Memo
 from ._flow_errors import BlockTimedOut, WorkflowBug, WorkflowChanged
@@ -145,7 +145,7 @@ class Replay(WarningLog):
                 fields["more"] = True
                 break
             starts.append(each._request)
-            if each._request.get("step") == "wait.event":
+            if each._request.get("step") in EVENT_WAITS:
                 self.warn(self._waits_for_events.warning_for(each))
         del self._new_starts[:len(starts)]
         discards, self._new_discards = self._new_discards, []
@@ -210,7 +210,7 @@ class Replay(WarningLog):
             self.refuse(f"the name {name[:60]}... has over {_NAME_BYTES_MAX} bytes: pass a shorter "
                         "id to flow.options")
         digest = digest_of(target, None if id else text, request.get("secrets"))
-        kind = EventWait if target == "wait.event" or "workflow" in request else Operation
+        kind = EventWait if target in EVENT_WAITS or "workflow" in request else Operation
         operation: Operation[_T] = kind(self, {"name": name, "digest": digest, **request}, load)
         if not self.accepts(name):
             return operation
@@ -411,7 +411,7 @@ class Replay(WarningLog):
             self._started += 1
             self._new_starts.append(operation)
         self._open[operation._number] = operation
-        if operation._request.get("step") == "wait.event":
+        if operation._request.get("step") in EVENT_WAITS:
             operation._started_after = self._results
             self._waits_for_events.add(operation)
 
@@ -444,7 +444,7 @@ class Replay(WarningLog):
             if isinstance(operation, EventWait):
                 self._waits_for_events.settled.append(operation)
             output = result.get("output")
-            operation._is_timer = step != "wait.event" or (
+            operation._is_timer = step not in EVENT_WAITS or (
                 isinstance(output, dict) and bool(output.get("timed_out")))
         while self._queued and len(self._open) < _OPEN_MAX:
             self._start(self._queued.popitem(last=False)[0])

@@ -2,14 +2,14 @@
 
 import bisect
 import copy
-import functools
 import heapq
 import itertools
 from collections.abc import Callable, Sequence, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 
+from ._flow_arguments import EVENT_WAITS, MULTI_WAIT, event_keys
 from ._flow_errors import WorkflowBug, WorkflowChanged
 from ._flow_function import Workflow
 from ._flow_kit_calls import Attempts, Caller, checked, milliseconds
@@ -27,7 +27,7 @@ from ._values import literal
 
 #: The kit takes an answer of any size, so it needs no portions.
 FEATURES = ["set", "unset", "submit", "defer", "within", "arguments", "unread", "runs_on", "reply",
-            "commit"]
+            "commit", "events", "send"]
 START_MS = 1_767_225_600_000  # 2026-01-01T00:00:00Z
 _OPERATIONS_MAX = 10_000
 CONTINUE_AFTER = 500
@@ -59,6 +59,13 @@ class Body:
     @property
     def target(self) -> str:
         return str(self.request.get("step") or self.request["workflow"])
+
+
+class _SentEvent(NamedTuple):
+    at_ms: int
+    number: int
+    key: str
+    data: Any
 
 
 class _Log(Channel):
@@ -94,6 +101,8 @@ class Simulation:
     plain_paths: Sequence[str] = ()
     instance: str | None = None
     continue_after: int = CONTINUE_AFTER
+    #: The test stops the run at this time.
+    stop_ms: int | None = None
     now_ms: int = START_MS
     replies: Json = field(default_factory=dict)
     error_replies: Json = field(default_factory=dict)
@@ -107,8 +116,9 @@ class Simulation:
     def __post_init__(self) -> None:
         self._agenda: list[tuple[int, int, Body | None, Callable[[], object]]] = []
         self._order = itertools.count()
-        self._arrived: list[tuple[int, str, Json]] = []
-        self._taken: dict[Body, tuple[int, str, Json]] = {}
+        self._untaken = sorted(_SentEvent(START_MS + after_ms, number, key, data)
+                               for number, (after_ms, key, data) in enumerate(self.events, 1))
+        self._taken: dict[Body, list[_SentEvent]] = {}
         self._listeners: list[Body] = []
 
     def run(self, workflow: Workflow[Any, Any], args: Json) -> Json:
@@ -116,16 +126,15 @@ class Simulation:
         results: list[Json] = []
         root = Body("", {"step": workflow._type, "args": args},
                     lambda _, result: results.append(result))
-        for number, (after_ms, key, data) in enumerate(self.events, 1):
-            event = {"timed_out": False, "id": f"event-{number}", "data": data}
-            self.plan(None, after_ms, functools.partial(self._send, key, event))
+        for after_ms, _, _ in self.events:
+            self.plan(None, after_ms, self.deliver)
         try:
             self.plan(root, 0, Function(self, root, workflow).turn)
-            self._run_until_over(root)
+            self._run_until_over(root, self.stop_ms)
         finally:
             for function in self.functions:
                 function.replay.close()
-        return results[0]
+        return results[0] if results else {"state": "stopped"}
 
     def run_alone(self, body: Body) -> None:
         """Runs a deferred step to its end. All else waits for that."""
@@ -136,8 +145,10 @@ class Simulation:
         self._agenda += others
         heapq.heapify(self._agenda)
 
-    def _run_until_over(self, awaited: Body) -> None:
+    def _run_until_over(self, awaited: Body, stop_ms: int | None = None) -> None:
         while self._agenda and awaited.state == "open":
+            if stop_ms is not None and self._agenda[0][0] > max(stop_ms, self.now_ms):
+                break
             due_ms, _, body, action = heapq.heappop(self._agenda)
             if body is None or body.state == "open":
                 self.now_ms = max(self.now_ms, due_ms)
@@ -145,9 +156,13 @@ class Simulation:
         if awaited.state == "open":
             for function in self.functions:
                 function.check_tasks(has_returned=False)
-            keys = [each.request["args"]["key"] for each in self._listeners if each.state == "open"]
+            if stop_ms is not None:
+                self.now_ms = max(self.now_ms, stop_ms)
+                return
+            keys = [key for each in self._listeners if each.state == "open"
+                    for key in event_keys(each.request["args"])]
             raise WaitsForEver(f"{awaited.target} waits for ever for the event {', '.join(keys)}: "
-                               "give it with kit.event")
+                               "give it with kit.event, or end the run with kit.stop")
 
     def plan(self, body: Body | None, after_ms: int, action: Callable[[], object]) -> None:
         """The action is dropped if the body has ended by then."""
@@ -178,7 +193,7 @@ class Simulation:
         elif body.target == "wait.until":
             due_ms = round(datetime.fromisoformat(args["time"]).timestamp() * 1000)
             self.plan(body, max(0, due_ms - self.now_ms), lambda: self.succeed(body, {}))
-        elif body.target == "wait.event":
+        elif body.target in EVENT_WAITS:
             self._listeners.append(body)
             if "timeout" in args:
                 self.plan(body, milliseconds(args["timeout"]), lambda: self._time_out(body))
@@ -188,14 +203,36 @@ class Simulation:
     def deliver(self) -> None:
         """Gives the events to the open waits, in the order in which they have arrived."""
         self._listeners = [body for body in self._listeners if body.state == "open"]
-        for arrival in list(self._arrived):
-            _, key, event = arrival
-            for body in self._listeners:
-                if body.state == "open" and body.request["args"]["key"] == key:
-                    self._arrived.remove(arrival)
-                    self._taken[body] = arrival
-                    self.succeed(body, event)
-                    break
+        for event in list(itertools.takewhile(lambda each: each.at_ms <= self.now_ms,
+                                              self._untaken)):
+            body = next((each for each in self._listeners
+                         if event.key in event_keys(each.request["args"])), None)
+            if body and event in self._untaken:
+                self._listeners.remove(body)
+                self._take_events(body, event)
+
+    def _take_events(self, body: Body, first: _SentEvent) -> None:
+        """A wait that lingers takes its future events at once, and ends when it would have them."""
+        args = body.request["args"]
+        limit = args.get("limit", 1)
+        end_ms = max(self.now_ms, first.at_ms + milliseconds(args.get("linger", "0s")))
+        self._taken[body] = taken = list(itertools.islice(
+            (each for each in self._untaken
+             if each.at_ms <= end_ms and each.key in event_keys(args)), limit))
+        for event in taken:
+            self._untaken.remove(event)
+        events = [{"id": f"event-{each.number}", "key": each.key, "data": each.data}
+                  for each in taken]
+        if body.target != MULTI_WAIT:
+            return self.succeed(body, {"timed_out": False, "id": events[0]["id"],
+                                       "data": first.data})
+        if len(taken) == limit:
+            end_ms = max(self.now_ms, taken[-1].at_ms)
+        output = {"timed_out": False, "events": events}
+        if end_ms > self.now_ms and not body.request.get("in_race"):
+            return self.plan(body, end_ms - self.now_ms, lambda: self.succeed(body, output))
+        self.now_ms = end_ms  # stepd holds back the results that come during a racer's linger.
+        self.succeed(body, output)
 
     def succeed(self, body: Body, output: Any) -> None:
         body.output = output
@@ -217,7 +254,8 @@ class Simulation:
 
     def return_event(self, body: Body) -> None:
         if body in self._taken:
-            bisect.insort(self._arrived, self._taken.pop(body))
+            for event in self._taken.pop(body):
+                bisect.insort(self._untaken, event)
             self.plan(None, 0, self.deliver)
 
     def keep_event(self, body: Body) -> None:
@@ -237,6 +275,7 @@ class Simulation:
         return body.may_have_effect and not read_only
 
     def _stop(self, body: Body) -> None:
+        self.return_event(body)
         if body.function or self.leaves_effect(body, counts_success=False):
             self.compensate(body)
 
@@ -266,11 +305,11 @@ class Simulation:
         body.state = state
         body.report(body, {"state": state, "at_ms": self.now_ms, **fields})
 
-    def _send(self, key: str, event: Json) -> None:
-        self._arrived.append((next(self._order), key, event))
-        self.deliver()
-
     def _time_out(self, body: Body) -> None:
+        if body in self._taken:
+            return None
+        if body.target == MULTI_WAIT:
+            return self.succeed(body, {"timed_out": True, "events": []})
         if body.request["args"].get("on_timeout") == "go_on":
             return self.succeed(body, {"timed_out": True, "id": None, "data": None})
         self.fail(body, "failed", Refused("timed_out")._answer)

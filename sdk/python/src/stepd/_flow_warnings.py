@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
+from ._flow_arguments import event_keys
 from ._flow_loop import Task
 from ._flow_operation import PERMANENT, EventWait, Operation
 from ._steps_call import Call
@@ -78,7 +79,7 @@ class Waits:
 
 
 def _key_of(wait: Operation[Any]) -> str:
-    return str(wait._request["args"].get("key"))
+    return '" or "'.join(map(str, event_keys(wait._request["args"])))
 
 
 def failure_text(task: Task, error: BaseException) -> str:

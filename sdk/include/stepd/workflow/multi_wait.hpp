@@ -1,0 +1,80 @@
+#pragma once
+
+#include <boost/describe.hpp>
+#include <boost/json/value.hpp>
+#include <chrono>
+#include <cstddef>
+#include <optional>
+#include <stepd/event.hpp>
+#include <stepd/json_reader.hpp>
+#include <stepd/json_text.hpp>
+#include <stepd/workflow/replay.hpp>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace stepd {
+
+/// An event from Flow::any_event or Flow::events.
+struct KeyedEvent : Event<boost::json::value> {
+  std::string key{};  // The key under which it was sent.
+
+  /// Returns the data as a described struct or another JSON type. Throws BadValue.
+  template <class T>
+  [[nodiscard]] T data_as() const {
+    return detail::JsonReader(detail::rules_of_earlier_output).from_text<T>(json_text(data));
+  }
+};
+
+/// How many events Flow::events takes, and how long it waits for them.
+struct EventBatch {
+  std::size_t limit = 0;               // It takes at most this many, from 1 to 1000.
+  std::chrono::milliseconds linger{};  // It collects for so long after the first one has arrived.
+  std::optional<std::chrono::milliseconds> timeout{};  // It waits so long for the first one.
+};
+
+/// The options of Flow::send. Empty fields are not set.
+struct FlowSendOptions {
+  std::string id{};            // Events with the same id are sent once.
+  std::string operation_id{};  // The operation's id, as in OperationOptions.
+};
+
+namespace detail {
+
+struct MultiWaitEvent {
+  std::string id{};
+  std::string key{};
+  JsonText data = JsonText();
+};
+BOOST_DESCRIBE_STRUCT(MultiWaitEvent, (), (id, key, data))
+
+struct MultiWaitOutput {
+  bool timed_out = false;
+  std::vector<MultiWaitEvent> events{};
+};
+BOOST_DESCRIBE_STRUCT(MultiWaitOutput, (), (timed_out, events))
+
+[[nodiscard]] inline std::vector<KeyedEvent> events_in_result(Replay& replay, std::size_t number) {
+  const TurnResult& result = replay.result_of(number);
+  auto output = read_leniently<MultiWaitOutput>(result.output.text());
+  std::vector<KeyedEvent> events;
+  events.reserve(output.events.size());
+  for (MultiWaitEvent& each : output.events) {
+    events.push_back({{std::move(each.id), each.data.value()}, std::move(each.key)});
+    events.back().at += std::chrono::milliseconds(result.at_ms);
+  }
+  return events;
+}
+
+[[nodiscard]] inline KeyedEvent first_event_in_result(Replay& replay, std::size_t number) {
+  return std::move(events_in_result(replay, number).at(0));
+}
+
+[[nodiscard]] inline std::optional<KeyedEvent> first_event_or_timeout_in(Replay& replay,
+                                                                         std::size_t number) {
+  if (replay.has_timed_out(number)) return std::nullopt;
+  return first_event_in_result(replay, number);
+}
+
+}  // namespace detail
+}  // namespace stepd
