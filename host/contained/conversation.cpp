@@ -11,6 +11,7 @@
 #include "host/call/stream_chunk.hpp"
 #include "host/contained/outcome_check.hpp"
 #include "host/contained/print_log.hpp"
+#include "host/text/json_cursor.hpp"
 #include "host/text/utf8.hpp"
 
 namespace stepd::contained {
@@ -79,8 +80,9 @@ class Conversation final {
       return !frame.source.empty() && !is_of_runtime(frame);
     };
     if (std::ranges::none_of(trace, has_line)) return;
+    std::string fields = R"({"error_message":)" + text::in_quotes(error.message) + '}';
     for (const std::string& block : add_throw_site(error, std::move(trace))) {
-      ports_.log(STEPD_LOG_ERROR, block, {});
+      ports_.log(STEPD_LOG_ERROR, block, std::exchange(fields, {}));
     }
   }
 

@@ -176,7 +176,7 @@ std::vector<std::string> add_throw_site(engine::Error& error, StackTrace trace) 
   details["backtrace"] = boost::json::array(lines.begin(), lines.end());
   if (error.details.empty()) error.details = text::JsonText(boost::json::serialize(details));
   std::vector<std::string> blocks = crash_report(thrown);
-  blocks.insert(blocks.begin(), error.message + in_place(thrown));
+  blocks.insert(blocks.begin(), "the call threw an exception" + in_place(thrown));
   return blocks;
 }
 

@@ -56,6 +56,7 @@ struct Death {
 [[nodiscard]] std::vector<std::string> crash_report(const Death& death);
 
 /// Adds the place of an escaped exception to its error. Returns the blocks for the job's log.
+/// They do not quote the error's message, because the daemon's log has them too (D15).
 [[nodiscard]] std::vector<std::string> add_throw_site(engine::Error& error, StackTrace trace);
 
 }  // namespace stepd::contained
