@@ -34,10 +34,11 @@ std::string rewind_step_type(const Scope& scope, const std::string& tenant,
   const auto& brokers = scope.settings.brokers;
   const auto broker = std::ranges::find(brokers, asked.broker, &BrokerLine::name);
   const auto is_asked = [&](const std::string& source) {
-    const bool is_of_each = source.find(engine::tenant_mark) != std::string::npos;
+    if (source.find(engine::tenant_mark) == std::string::npos) {
+      return source == asked.source && tenant == broker->tenants.front();
+    }
     return engine::for_tenant(source, tenant) == asked.source &&
-           (is_of_each ? std::ranges::count(broker->tenants, tenant) != 0
-                       : tenant == broker->tenants.front());
+           std::ranges::count(broker->tenants, tenant) != 0;
   };
   if (broker == brokers.end() || std::ranges::none_of(broker->sources, is_asked)) {
     refuse(404, "not_found",
