@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-from harness import BUNDLED, PLUGIN, SCENARIOS, Scenario  # noqa: E402
+from harness import BUNDLED, GO, PLUGIN, SCENARIOS, Scenario  # noqa: E402
 import call_scenarios  # noqa: E402, F401
 import label_scenarios  # noqa: E402, F401
 import session_scenarios  # noqa: E402, F401
@@ -16,7 +16,8 @@ from case import run  # noqa: E402
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", type=Path, help="a folder with bin/stepd and bin/stepctl")
-    parser.add_argument("worker", help=f"its command line, or: {', '.join(BUNDLED)}, {PLUGIN}")
+    parser.add_argument("worker",
+                        help=f"its command line, or: {', '.join([*BUNDLED, GO, PLUGIN])}")
     parser.add_argument("name", nargs="?", default="", help="a part of the scenarios' names")
     arguments = parser.parse_args()
     names = [name for name in SCENARIOS if arguments.name in name]

@@ -20,6 +20,7 @@ sys.path.insert(0, str(HERE.parent / "clients"))
 from applications import (NODE_MODULES, PYTHON, TREE, environment_of,  # noqa: E402
                           require_node_modules)
 from case import case, require, step, wait_for, wait_for_state  # noqa: E402
+from go_programs import RACE_OPTIONS, program  # noqa: E402
 from postgres import Proxy  # noqa: E402
 from private_postgres import PR_SET_PDEATHSIG  # noqa: E402
 
@@ -27,6 +28,7 @@ BUNDLED = {"python": [PYTHON, "-B", HERE / "worker.py"],
            "node": ["node", HERE / "worker.mjs"],
            "asyncio": [PYTHON, "-B", HERE / "worker.py", "--async"]}
 PLUGIN = "plugin"  # It stands for `stepd worker` with check_plugin.c.
+GO = "go"  # It stands for ../go/worker.
 SCENARIOS = []
 
 
@@ -169,6 +171,8 @@ class Fleet:
         self._proxies.close()
         for worker in list(self.workers.values())[-6:] if kind else ():
             print(f"the last words of {worker.name}:", *worker.output().splitlines()[-8:], sep="\n")
+        self.faults += [each.output() for each in self.workers.values()
+                        if "WARNING: DATA RACE" in each.output()]
         require(not self.faults, "\n".join([f"{len(self.faults)} faults", *self.faults[:20],
                                             str(error or "")]))
 
@@ -186,6 +190,8 @@ class Fleet:
             require_node_modules()
         if command == PLUGIN:
             command = plugin_worker_command(self.daemon.build, self.daemon.place / name, settings)
+        if command == GO:
+            command, variables["GORACE"] = shlex.quote(program("worker")), RACE_OPTIONS
         if proxy:
             variables["STEPD_SERVER"] = f"http://127.0.0.1:{proxy.port}"
         self.workers[name] = Worker(command, name, self.daemon.place / f"{name}.log",
@@ -254,7 +260,7 @@ class Scenario(Fleet):
         self.new_calls = []
         # Such a worker runs its calls in other processes (U10).
         self.is_supervised = self.command == PLUGIN
-        self.keeps_calls = self.command in (PLUGIN, *BUNDLED)  # They survive a restart (U12).
+        self.keeps_calls = self.command in (PLUGIN, GO, *BUNDLED)  # They survive a restart (U12).
         super().__init__(daemon, self.new_calls.append)
 
     def worker(self, **settings):

@@ -1,0 +1,157 @@
+package stepd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"time"
+
+	"stepd.invalid/stepd/internal/link"
+)
+
+// A result is the message that ends a call.
+type result struct {
+	Type       string            `json:"type"`
+	Call       int64             `json:"call"`
+	Outcome    Outcome           `json:"outcome"`
+	Output     json.RawMessage   `json:"output,omitzero"`
+	Code       string            `json:"code,omitzero"`
+	Message    string            `json:"message,omitzero"`
+	Details    map[string]any    `json:"details,omitzero"`
+	AfterMs    *int64            `json:"after_ms,omitzero"`
+	NoEffect   bool              `json:"no_effect,omitzero"`
+	BadInput   bool              `json:"bad_input,omitzero"`
+	Checkpoint json.RawMessage   `json:"checkpoint,omitzero"`
+	Skips      bool              `json:"skips,omitzero"`
+	Jobs       []json.RawMessage `json:"jobs,omitzero"`
+	Messages   []json.RawMessage `json:"messages,omitzero"`
+	DurationUs int64             `json:"duration_us"`
+}
+
+// unavailable has stepd offer the call to another worker.
+func unavailable(format string, args ...any) *result {
+	return &result{Outcome: "not_started", Code: "step_unavailable", Message: fmt.Sprintf(format, args...)}
+}
+
+// run runs one call on its goroutine. Whatever the handler does, the call gets one result.
+func (w *Worker) run(base context.Context, request *link.Call) {
+	began := time.Now()
+	call := w.newCall(request, began)
+	ctx, cancel := context.WithCancelCause(WithCall(base, call))
+	call.stopper.cancel, call.stopper.patience = cancel, min(w.config.StopLimit/2, 30*time.Second)
+	request.OnStop(call.stopper.stop)
+
+	var answer *result
+	defer func() {
+		if cause := recover(); answer == nil {
+			answer = call.panicked(cmp.Or[any](cause, "runtime.Goexit was called"))
+		}
+		cancel(nil)
+		request.End(call.end(answer, time.Since(began)))
+	}()
+	if h := w.handlers[call.StepType]; h != nil {
+		answer = h.serve(ctx, call)
+	} else {
+		answer = unavailable("this worker has no step %s", call.StepType)
+	}
+}
+
+func (w *Worker) newCall(r *link.Call, began time.Time) *Call {
+	call := &Call{StepType: r.StepType, Phase: Phase(r.Phase), Args: r.Args, Tenant: r.Tenant,
+		Job: r.Job, Step: r.Step, OutermostJob: cmp.Or(r.OutermostJob, r.Job),
+		FirstJob: cmp.Or(r.FirstJob, r.OutermostJob, r.Job), IdempotencyKey: r.IdempotencyKey,
+		ExecuteKey: r.ExecuteKey, FencingToken: r.FencingToken, Attempt: r.Attempt,
+		LastAttempt: r.LastAttempt, OutcomeUnknown: r.OutcomeUnknown, Labels: r.Labels,
+		Traceparent: r.Traceparent, Tracestate: r.Tracestate, Correlation: r.Correlation,
+		Folder: r.Files, worker: w, link: r, effects: Effects{Checkpoint: r.Checkpoint}}
+	if r.TimeLeftMs != nil {
+		call.Deadline = began.Add(time.Duration(*r.TimeLeftMs) * time.Millisecond)
+	}
+	call.Log = slog.New(jobLog{call: call})
+	return call
+}
+
+func (c *Call) success(output any) *result {
+	// A success would override the operator, although the call went on only to be undone in order.
+	if reason, hasSpared := c.stopper.state(); hasSpared && reason == StopAbandon {
+		return &result{Outcome: "cancelled"}
+	}
+	text, err := encodeWithin("the output", output, c.limits().Output)
+	if err != nil {
+		return c.badAnswer(err)
+	}
+	return &result{Outcome: "succeeded", Output: text}
+}
+
+// failure returns the result for a handler's error. Libraries replace the error of a context with
+// their own, so after a stop any error but a StepError counts as that stop.
+func (c *Call) failure(err error) *result {
+	if chosen := (*StepError)(nil); errors.As(err, &chosen) {
+		answer := &result{Outcome: chosen.Outcome, Details: chosen.Details, NoEffect: chosen.NoEffect}
+		if chosen.Outcome != OutcomeSuspended {
+			answer.Code, answer.Message = chosen.Code, cmp.Or(chosen.Err, err).Error()
+		}
+		if after := max(wholeMilliseconds(chosen.After), 0); after > 0 || chosen.Outcome == OutcomeSuspended {
+			answer.AfterMs = &after
+		}
+		return answer
+	}
+	switch reason, _ := c.stopper.state(); reason {
+	case "":
+		c.logLocally(slog.LevelWarn, "stepd: a step has failed", err)
+		return &result{Outcome: OutcomeRetry, Code: "exception", Message: err.Error()}
+	case StopInterrupted:
+		return &result{Outcome: "interrupted"}
+	case StopTimedOut, StopSilent:
+		c.Log.Warn("a step has timed out", "error", err)
+	}
+	return &result{Outcome: "cancelled"}
+}
+
+// panicked must be called while the panic's stack is still there.
+func (c *Call) panicked(cause any) *result {
+	message := fmt.Sprint("panic: ", cause)
+	c.Log.Error("a step has panicked", "stack", message+"\n\n"+string(debug.Stack()))
+	return &result{Outcome: OutcomeRetry, Code: "exception", Message: message}
+}
+
+// badAnswer parks the step, for an error of encodeWithin.
+func (c *Call) badAnswer(err error) *result {
+	err = errors.Unwrap(err)
+	c.logLocally(slog.LevelError, "stepd: a step's result cannot be recorded", err)
+	return &result{Outcome: "bad_answer", Message: err.Error()}
+}
+
+func (c *Call) logLocally(level slog.Level, message string, err error) {
+	c.worker.config.Logger.LogAttrs(context.Background(), level, message,
+		append(c.logAttrs(), slog.Any("error", err))...)
+}
+
+// end completes the result with what the call has gathered, and returns its line.
+func (c *Call) end(answer *result, duration time.Duration) []byte {
+	c.mu.Lock()
+	c.hasEnded = true
+	answer.Type, answer.Call, answer.DurationUs = "result", c.link.Number, duration.Microseconds()
+	answer.Message = shortened(answer.Message)
+	if c.isUnsaved {
+		answer.Checkpoint, answer.Skips = c.effects.Checkpoint, c.skips
+	}
+	if answer.Outcome == "succeeded" {
+		answer.Jobs, answer.Messages = c.effects.Jobs, c.effects.Messages
+	}
+	sharesFiles := c.usesFiles && c.link.FilesUser == nil
+	c.isUnsaved = false // A second result without the checkpoint always fits.
+	c.mu.Unlock()
+	if sharesFiles {
+		shareFiles(c.Folder)
+	}
+	line, err := encodeWithin("the result", answer, max(c.limits().Frame, 8*textBytesMax))
+	if err != nil {
+		return c.end(c.badAnswer(err), duration)
+	}
+	return line
+}

@@ -1,0 +1,5 @@
+module stepd.invalid/stepd
+
+go 1.25.0
+
+require github.com/coder/websocket v1.8.15
