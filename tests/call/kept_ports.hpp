@@ -62,6 +62,7 @@ class KeptPorts : public CallPorts {
     if (!undos.contains(wish.key)) return std::nullopt;
     return ChildNow{.key = wish.key, .job = {9}, .number = 0, .outcome = {}};
   }
+  JobFolder operator()(const TellFiles& wish) { return EmptyHost()(wish); }
 
   void heartbeat() override { hear("heartbeat"); }
   void progress(std::uint32_t permille, std::string note) override {
