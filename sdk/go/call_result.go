@@ -29,6 +29,7 @@ type result struct {
 	Skips      bool              `json:"skips,omitzero"`
 	Jobs       []json.RawMessage `json:"jobs,omitzero"`
 	Messages   []json.RawMessage `json:"messages,omitzero"`
+	Workflow   *turnAnswer       `json:"workflow,omitzero"`
 	DurationUs int64             `json:"duration_us"`
 }
 

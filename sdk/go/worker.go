@@ -38,6 +38,9 @@ type WorkerConfig struct {
 	// goroutine, so the call keeps its slot. End the process here if a stuck call must never overlap
 	// with its repeat or its compensation.
 	OnStuck func(*StuckError)
+	// WorkflowCache is the number of waiting functions that stay in memory, each with a goroutine.
+	// Others are replayed. The default is 10,000, and a negative number turns the cache off.
+	WorkflowCache int
 	// Logger is [slog.Default] by default.
 	Logger *slog.Logger
 }
@@ -53,6 +56,7 @@ type handler interface {
 // process. Its methods are safe for concurrent use.
 type Worker struct {
 	config WorkerConfig
+	flows  flowCache
 
 	// The handlers and the middleware no longer change once there is a link.
 	mu         sync.Mutex
@@ -71,7 +75,8 @@ func NewWorker(config WorkerConfig) *Worker {
 	config.Grace = cmp.Or(config.Grace, 20*time.Second)
 	config.StopLimit = cmp.Or(config.StopLimit, time.Minute)
 	config.Logger = cmp.Or(config.Logger, slog.Default())
-	return &Worker{config: config, handlers: map[string]handler{}, stopped: make(chan struct{})}
+	return &Worker{config: config, handlers: map[string]handler{}, stopped: make(chan struct{}),
+		flows: flowCache{countMax: cmp.Or(config.WorkflowCache, 10_000)}}
 }
 
 // Use adds middleware around all steps, the first outermost. It panics if the worker has started.
@@ -122,6 +127,7 @@ func (w *Worker) Start(ctx context.Context) error {
 	go func() {
 		<-started.Done()
 		forget()
+		w.flows.close()
 		close(w.stopped)
 	}()
 	return nil
@@ -155,7 +161,8 @@ func (w *Worker) linkConfig(base context.Context) (none link.Config, _ error) {
 	return link.Config{Server: route.server, URL: route.url + "/v1/workers:connect",
 		HTTP: &http.Client{Transport: route.transport}, Header: route.header, Name: c.Name,
 		Build: c.Build, Labels: c.Labels, Slots: c.Concurrency, Steps: steps, StopLimit: c.StopLimit,
-		Logger: c.Logger, Run: func(call *link.Call) { w.run(base, call) }, Stuck: w.reportStuck}, nil
+		Logger: c.Logger, Run: func(call *link.Call) { w.run(base, call) }, Stuck: w.reportStuck,
+		TurnSlots: w.turnSlots(), Forget: w.flows.forget}, nil
 }
 
 // Stop takes no more calls, and waits for those that run. After [WorkerConfig.Grace] it ends their

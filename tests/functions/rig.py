@@ -18,14 +18,18 @@ from applications import (NODE_MODULES, PYTHON, TREE, environment_of,  # noqa: E
                           require_node_modules)
 from case import SETTLED, Daemon, Trouble, require, shown, step, wait_for  # noqa: E402
 from daemon import Unreachable  # noqa: E402
+from go_programs import PROGRAMS, RACE_OPTIONS, program  # noqa: E402
 from oracle import faults_of  # noqa: E402
 from postgres import Cluster, new_folder  # noqa: E402
 
 IN_PYTHON, IN_NODE = [PYTHON, "-B", HERE / "interpreter.py"], ["node", HERE / "interpreter.mjs"]
+IN_GO = [PROGRAMS / "functions"]
 # The command and the size of the cache. A plugin has no cache.
 WORKERS = {"python": (IN_PYTHON, 10000), "python_uncached": (IN_PYTHON, 0),
-           "node": (IN_NODE, 10000), "node_uncached": (IN_NODE, 0)}
-LIBRARIES = {"PYTHONPATH": str(TREE / "sdk/python/src"), "NODE_PATH": str(NODE_MODULES)}
+           "node": (IN_NODE, 10000), "node_uncached": (IN_NODE, 0),
+           "go": (IN_GO, 10000), "go_uncached": (IN_GO, 0)}
+LIBRARIES = {"PYTHONPATH": str(TREE / "sdk/python/src"), "NODE_PATH": str(NODE_MODULES),
+             "GORACE": RACE_OPTIONS}
 VARIANTS = [*WORKERS, "cpp"]
 CONFIG = ('worker_lease = "{lease}s"\nworker_outage = "0s"\nlog_level = "warn"\n'
           '[retry.plain]\ninitial = "10ms"\n')
@@ -90,6 +94,8 @@ class Rig:
             for variant in set(self.variants) & set(WORKERS):
                 worker = self.workers.get((host, variant))
                 if worker is None or not worker.runs():
+                    said = worker.output() if worker else ""
+                    require("WARNING: DATA RACE" not in said, said)
                     command, cache = WORKERS[variant]
                     self.workers[host, variant] = Worker(
                         shlex.join(map(str, [*command, variant, cache])), variant,
@@ -197,6 +203,8 @@ def parser_of(description):
 @contextlib.contextmanager
 def rig_of(options, host_count=1, settings=""):
     """A Rig that is not started yet. If the block fails, the script ends and the folder is kept."""
+    if any(variant.startswith("go") for variant in options.variants):
+        program("functions")
     build, place = options.build.resolve(), new_folder("stepd-functions-")
     for folder in ("plugins", "ledgers"):
         (place / folder).mkdir()

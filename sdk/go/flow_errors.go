@@ -1,0 +1,127 @@
+package stepd
+
+import (
+	"errors"
+	"fmt"
+)
+
+var (
+	// ErrNoEvent means that the [Timeout] of a wait has passed. A function that returns this error
+	// fails with the code "timed_out", and rolls back.
+	ErrNoEvent = errors.New("no event has arrived in time")
+	// ErrWorkflowChanged means that a function's code does not fit its history; see [Worker.Replay].
+	ErrWorkflowChanged = errors.New("the function does not fit its history")
+)
+
+// A StepFailedError is the error of an operation that has failed and rolled itself back. A function
+// may handle it and go on. If the function returns it, even wrapped, it fails and is compensated.
+type StepFailedError struct {
+	// Operation is the operation's name, such as "shop.charge#1".
+	Operation     string
+	Code, Message string
+	Details       map[string]any
+
+	number *int
+}
+
+// Error returns the operation's name, the code and the message.
+func (e *StepFailedError) Error() string {
+	return fmt.Sprintf("%s has failed: %s: %s", e.Operation, e.Code, e.Message)
+}
+
+// A StepInDoubtError is like a [StepFailedError], but a step without compensation may have taken
+// effect. It is a type of its own, so that code which handles failures does not overlook that.
+type StepInDoubtError StepFailedError
+
+// Error returns the operation's name, the code and the message.
+func (e *StepInDoubtError) Error() string {
+	return fmt.Sprintf("%s is in doubt: %s: %s", e.Operation, e.Code, e.Message)
+}
+
+// err returns the error of an operation that has ended, or nil.
+func (op *operation) err() error {
+	if op.state != operationFailed {
+		return nil
+	}
+	recorded := op.result.Error
+	failed := &StepFailedError{op.name, recorded.Code, recorded.Message, recorded.Details, &op.number}
+	if op.result.State == "in_doubt" {
+		return (*StepInDoubtError)(failed)
+	}
+	return failed
+}
+
+// A codedError tells how a function ends. The outermost one in a chain counts.
+type codedError interface {
+	error
+	ending() (answer *result, failedOperation *int)
+}
+
+func (e *StepFailedError) ending() (*result, *int) {
+	return &result{Outcome: OutcomeFailed, Code: e.Code, Message: e.Message, Details: e.Details}, e.number
+}
+
+func (e *StepInDoubtError) ending() (*result, *int) { return (*StepFailedError)(e).ending() }
+
+func (e *StepError) ending() (*result, *int) {
+	answer := &result{Outcome: e.Outcome, Code: e.Code, Details: e.Details}
+	if e.Err != nil {
+		answer.Message = e.Err.Error()
+	}
+	return answer, nil
+}
+
+// permanentEnding returns nil unless the error fails the function. Any other error is a bug.
+func permanentEnding(err error) (answer *result, failedOperation *int) {
+	if coded, isCoded := errorAs[codedError](err); isCoded {
+		if answer, failed := coded.ending(); answer.Outcome == OutcomeFailed || answer.Outcome == OutcomeRefused {
+			return answer, failed
+		}
+	}
+	return nil, nil
+}
+
+func isPermanent(err error) bool {
+	answer, _ := permanentEnding(err)
+	return answer != nil
+}
+
+const (
+	codeChanged = "workflow_changed"
+	codeBug     = "workflow_bug"
+	codePanic   = "exception"
+)
+
+// A turnFault ends a turn without an answer. stepd repeats the turn, and rolls nothing back.
+type turnFault struct {
+	code, message, stack string
+	details              map[string]any
+}
+
+func (f *turnFault) Error() string { return f.message }
+
+func (f *turnFault) Is(target error) bool {
+	return target == ErrWorkflowChanged && f.code == codeChanged
+}
+
+var (
+	errNoHistory = errors.New("the function's recorded operations cannot be read")
+	errGoexit    = bug("the function has called runtime.Goexit; return an error instead")
+	errStray     = bug("the flow was used on another goroutine; to run operations in parallel, " +
+		"call Start and then flow.All")
+)
+
+func bug(format string, args ...any) *turnFault {
+	return &turnFault{code: codeBug, message: fmt.Sprintf(format, args...)}
+}
+
+func changed(format string, args ...any) *turnFault {
+	return &turnFault{code: codeChanged, message: "the function " + fmt.Sprintf(format, args...) +
+		"; restore the code, guard the change with flow.Patched, or move what varies between runs, " +
+		"such as the time or the order of a map, into a step"}
+}
+
+func errorAs[E error](err error) (found E, isFound bool) {
+	isFound = errors.As(err, &found)
+	return found, isFound
+}

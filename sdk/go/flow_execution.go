@@ -1,0 +1,262 @@
+package stepd
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"sync/atomic"
+)
+
+// A functionCode is a workflow function with its arguments. It returns a value to encode.
+type functionCode func(*Flow) (any, error)
+
+// A turnSource is what a turn needs beside its message. It is a worker's call, or an export.
+type turnSource struct {
+	logger    *slog.Logger
+	history   func() *history                 // It returns nil if the history cannot be read.
+	arguments func([]int) []recordedArguments // It may return only the first ones.
+}
+
+// A turnEnd is the result of one turn. It has an answer unless the turn is to be repeated.
+type turnEnd struct {
+	answer      *turnAnswer
+	isSuspended bool
+	output      json.RawMessage
+	err         error
+}
+
+// An execution is one run of a workflow function, which stays blocked between turns. The caller of
+// take and the function's coroutine use it in alternation.
+type execution struct {
+	schedule
+	notes      turnNotes
+	coroutine  *coroutine
+	turn       turn // Its results are removed as the function takes them.
+	source     turnSource
+	nowMs      int64
+	end        turnEnd
+	liveLogger atomic.Pointer[slog.Logger] // It is nil in a replay and between turns.
+	hasStrayed atomic.Bool                 // Another goroutine has used the flow.
+}
+
+// start creates the coroutine, which runs at the first call of take.
+func (e *execution) start(flow *Flow, code functionCode) {
+	e.open, e.undoing = map[int]*operation{}, map[int]*operation{}
+	e.coroutine = newCoroutine(func() {
+		e.end.err = errGoexit
+		defer func() {
+			if value := recover(); value != nil && !e.coroutine.isEnding {
+				e.end.err = &turnFault{code: codePanic, message: fmt.Sprint("the function panics: ", value),
+					stack: string(debug.Stack())}
+			}
+		}()
+		output, err := code(flow)
+		if next, continues := errorAs[*continuation](err); continues {
+			output, err, e.notes.answer.Continue = next.args, nil, true
+			e.notes.commit(e.results)
+		}
+		if err == nil {
+			e.end.output = flow.encodeValue("the function's output", output)
+		}
+		e.end.err = err
+	})
+}
+
+// take runs one turn. Unless the function is suspended then, its goroutine has ended.
+func (e *execution) take(next turn, source turnSource) turnEnd {
+	isCached := e.sent > 0
+	e.turn, e.source = next, source
+	if !isCached {
+		e.sent, e.nowMs = next.Operations, next.StartedAtMs
+		e.notes.restore(next)
+	}
+	if !isCached && next.Operations > 0 {
+		past := source.history()
+		if past == nil {
+			e.coroutine.unwind()
+			return turnEnd{err: errNoHistory}
+		}
+		e.replay = newReplay(*past)
+	} else {
+		e.leaveHistory()
+	}
+	isSuspended := e.coroutine.advance()
+	e.liveLogger.Store(nil)
+	defer func() { e.source, e.turn.Results = turnSource{}, nil }()
+
+	switch {
+	case e.hasStrayed.Load():
+		if isSuspended {
+			e.coroutine.unwind()
+		}
+		return turnEnd{err: errStray}
+	case isSuspended:
+		answer := e.notes.takeAnswer(e.turn, true)
+		e.notes.addMemo(answer, e.turn.Memo)
+		e.addPortion(answer)
+		return turnEnd{answer: answer, isSuspended: true}
+	case e.replay != nil:
+		return turnEnd{err: e.faultOfReplay()}
+	case e.end.err == nil || isPermanent(e.end.err):
+		e.addLastAnswer()
+	}
+	return e.end
+}
+
+func (e *execution) addLastAnswer() {
+	e.end.answer = e.notes.takeAnswer(e.turn, e.end.err == nil)
+	e.addOpen(e.end.answer)
+	if e.end.err != nil {
+		return
+	}
+	for _, op := range append(e.toStart, e.queue...) {
+		if op.kind == kindWork && !op.isDiscarded {
+			e.source.logger.Warn("the function has returned before " + op.name +
+				" was started, so it is dropped; call Get on its future")
+			break
+		}
+	}
+	for _, op := range e.unseen {
+		if !op.isAwaited {
+			e.source.logger.Error(op.name+" has failed, and nothing waits for it; call Get on its future",
+				"code", op.result.Error.Code)
+		}
+	}
+}
+
+// faultOfReplay explains why the function has ended within its history. Other operations are the
+// graver change, whereas a bug may come from other arguments.
+func (e *execution) faultOfReplay() error {
+	switch err := e.end.err; {
+	case err == nil:
+		return e.replay.endedEarly("returns")
+	case isPermanent(err):
+		return e.replay.endedEarly("fails")
+	case errors.Is(err, ErrWorkflowChanged) || err == errNoHistory:
+		return err
+	}
+	return cmp.Or(e.replay.judgeArguments(e.source.arguments, e.turn.Accepted), e.end.err)
+}
+
+// leaveHistory is called when the function has done all that earlier turns have recorded.
+func (e *execution) leaveHistory() {
+	e.replay = nil
+	e.notes.leaveHistory()
+	e.liveLogger.Store(e.source.logger)
+}
+
+// admits reports whether the caller may use the flow. Calls are ignored while the function unwinds.
+func (e *execution) admits() bool {
+	if !e.coroutine.isCurrent() {
+		e.hasStrayed.Store(true)
+		return false
+	}
+	return !e.coroutine.isEnding
+}
+
+// admitWait returns an error on another goroutine. If the function unwinds, it ends the deferred
+// call that wants to wait.
+func (e *execution) admitWait() error {
+	if !e.coroutine.isCurrent() {
+		e.hasStrayed.Store(true)
+		return errStray
+	}
+	if e.coroutine.isEnding || e.hasStrayed.Load() {
+		e.coroutine.exit()
+	}
+	return nil
+}
+
+// require ends the turn with a fault. The function does not see it, since it might roll back.
+func (e *execution) require(fault error) {
+	if fault != nil {
+		e.end.err = fault
+		e.liveLogger.Store(nil)
+		e.coroutine.exit()
+	}
+}
+
+// takeResult starts the queued operations, and blocks until there is another result.
+func (e *execution) takeResult() *operation {
+	e.require(e.startQueued(e.turn.More))
+	if e.replay != nil {
+		e.require(e.notes.checkDraws(e.turn.Memo, e.results))
+		if e.results == len(e.replay.Results) {
+			e.require(e.replay.finish())
+			e.require(e.replay.judgeArguments(e.source.arguments, e.turn.Accepted))
+			e.leaveHistory()
+		}
+	}
+	var result turnResult
+	if e.replay != nil {
+		result = e.replay.Results[e.results]
+	} else {
+		for len(e.turn.Results) == 0 {
+			e.coroutine.pause()
+		}
+		result, e.turn.Results = e.turn.Results[0], e.turn.Results[1:]
+	}
+	op, err := e.handOver(result)
+	e.require(err)
+	e.nowMs = result.AtMs
+	return op
+}
+
+// waitFor returns the operation that has reached the state first. If all have ended in the other
+// state, it returns the one that has ended last.
+func (e *execution) waitFor(ops []*operation, state operationState) *operation {
+	var first, last *operation
+	pending := map[*operation]bool{}
+	note := func(op *operation) {
+		if op.state == state && (first == nil || op.order < first.order) {
+			first = op
+		}
+		if last == nil || op.order > last.order {
+			last = op
+		}
+	}
+	for _, op := range ops {
+		if op.isDiscarded {
+			e.require(bug("%s was cancelled, or has lost in flow.First; start it again", op.name))
+		}
+		op.isAwaited = true
+		if op.order > 0 {
+			note(op)
+		} else {
+			pending[op] = true
+		}
+	}
+	for first == nil && len(pending) > 0 {
+		if op := e.takeResult(); pending[op] && op.order > 0 {
+			delete(pending, op)
+			note(op)
+		}
+	}
+	return cmp.Or(first, last)
+}
+
+// discardLosers cancels or undoes the other operations, and waits until they are over.
+func (e *execution) discardLosers(ops []*operation, winner *operation) {
+	for _, op := range ops {
+		if op != winner {
+			e.discard(op)
+		}
+	}
+	for _, op := range ops {
+		for op != winner && !op.isOver() {
+			e.takeResult()
+		}
+	}
+	lost := &e.notes.answer.Lost
+	if winner.hasTimedOut {
+		lost = &e.notes.answer.LostToTimer
+	}
+	for _, op := range ops {
+		if e.replay == nil && op != winner && op.number >= 0 && op.kind == kindWork {
+			*lost = append(*lost, op.number)
+		}
+	}
+}

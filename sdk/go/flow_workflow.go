@@ -1,0 +1,178 @@
+package stepd
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"io"
+	"os"
+	"strings"
+	"sync"
+
+	"stepd.invalid/stepd/internal/link"
+	"stepd.invalid/stepd/internal/values"
+)
+
+// A Workflow declares a workflow function with the arguments A and the output R. It holds no code.
+type Workflow[A, R any] struct{ step Step[A, R] }
+
+// NewWorkflow declares a workflow function such as "shop.order", as [NewStep] declares a step.
+func NewWorkflow[A, R any](name string, settings ...JobOption) Workflow[A, R] {
+	return Workflow[A, R]{NewStep[A, R](name, settings...)}
+}
+
+// Name returns the function's step type.
+func (wf Workflow[A, R]) Name() string { return wf.step.name }
+
+// With returns the function with its arguments, for [NewJob] or [Flow.Defer].
+func (wf Workflow[A, R]) With(args A) JobStep { return wf.step.With(args) }
+
+// Job returns a job that runs only this function.
+func (wf Workflow[A, R]) Job(args A, options ...JobOption) Job {
+	job := wf.step.Job(args, options...)
+	job.Steps[0].ID = wf.Name()[strings.LastIndex(wf.Name(), ".")+1:]
+	return job
+}
+
+// Run runs the function as a sub-workflow of another, and waits for it like [Future.Get]. It is a
+// saga of its own, which rolls back alone. Its options are [OperationID], [Within] and [RunsOn].
+func (wf Workflow[A, R]) Run(flow *Flow, args A, options ...OperationOption) (R, error) {
+	return wf.Start(flow, args, options...).Get()
+}
+
+// Start is like [Workflow.Run], but does not wait.
+func (wf Workflow[A, R]) Start(flow *Flow, args A, options ...OperationOption) *Future[R] {
+	w := wanted{step: wf.With(args), options: options, allowed: workflowSettings}
+	return startTyped[R](flow, w, wf.step.output)
+}
+
+// Handle has the worker run the function, which must be deterministic; see [Flow].
+//
+// If the function returns the error of an operation, or one from [Refuse] or [Fail], stepd
+// compensates its completed operations, the last one first. Any other error, and a panic, is a bug:
+// nothing is rolled back, the job asks for attention, and stepd retries until you deploy a fix.
+//
+// The function's deferred calls also run when it leaves the worker's cache while it waits. The flow
+// ignores them then, and ends one that tries to wait. Clean up with [Flow.Defer] instead.
+//
+// Middleware does not surround functions. Handle panics like [Step.Handle].
+func (wf Workflow[A, R]) Handle(w *Worker, function func(*Flow, A) (R, error), options ...StepOption) {
+	w.register(wf.Name(), &functionHandler{wf.step.declaration, options, func(text []byte) (functionCode, *result) {
+		args, unreadable := readArgs[A](wf.step.declaration, text)
+		return func(flow *Flow) (any, error) {
+			output, err := function(flow, args)
+			if next, continues := errorAs[*continuation](err); continues {
+				own, fits := next.args.(A)
+				if !fits {
+					return nil, bug("flow.ContinueAsNew has got a %T; pass a %T", next.args, args)
+				}
+				return nil, &continuation{&own} // Methods with a pointer receiver count too.
+			}
+			return outputOf(output), err
+		}, unreadable
+	}})
+}
+
+// A functionHandler serves the turns of one workflow function.
+type functionHandler struct {
+	declaration
+	options []StepOption
+	bind    func(args []byte) (functionCode, *result)
+}
+
+// programDigest stands for the functions' source code, so that a changed program forms a new pool.
+var programDigest = sync.OnceValue(func() string {
+	hash := sha256.New()
+	path, _ := os.Executable()
+	if file, err := os.Open(path); err == nil {
+		defer file.Close()
+		io.Copy(hash, file) // If this fails, only [WorkerConfig.Build] tells programs apart.
+	}
+	return hex.EncodeToString(hash.Sum(nil)[:16])
+})
+
+func (h *functionHandler) description() description {
+	d := h.describe(h.options)
+	d["workflow"], d["source"] = true, programDigest()
+	d.addDefaults(WorkerConfig{})
+	return d
+}
+
+// turnSlots lets functions go on, and their timeouts act, while steps fill the worker.
+func (w *Worker) turnSlots() int {
+	for _, h := range w.handlers {
+		if _, isFunction := h.(*functionHandler); isFunction {
+			return w.config.Concurrency
+		}
+	}
+	return 0
+}
+
+func (h *functionHandler) serve(ctx context.Context, call *Call) *result {
+	var next turn
+	if call.link.Workflow == nil || values.Decode(call.link.Workflow, &next) != nil {
+		return unavailable("%s is a workflow function on this worker, unlike when the job was accepted", h.name)
+	}
+	cache := &call.worker.flows
+	flow := cache.take(call.IdempotencyKey, next)
+	if flow == nil {
+		code, unreadable := h.bind(call.Args)
+		if unreadable != nil {
+			return unreadable
+		}
+		flow = newFlow(flowIdentity{call.Job, call.OutermostJob, call.FirstJob, call.Tenant,
+			call.IdempotencyKey}, code)
+	}
+	end := flow.run.take(next, sourceOf(ctx, call))
+	var answer *result
+	switch {
+	case end.isSuspended:
+		answer, end.answer.Cache = &result{Outcome: OutcomeSuspended}, cache.put(flow)
+	case end.answer == nil:
+		return faultyTurn(call, end.err)
+	case end.err != nil:
+		answer, end.answer.Failed = permanentEnding(end.err)
+	default:
+		answer = call.success(end.output)
+	}
+	answer.Workflow = end.answer
+	return answer
+}
+
+func sourceOf(ctx context.Context, call *Call) turnSource {
+	return turnSource{
+		logger: call.Log,
+		history: func() *history {
+			var answer struct{ History *history }
+			if values.Decode(call.link.Ask(ctx, link.Fields{"history": true}), &answer) != nil {
+				return nil
+			}
+			return answer.History
+		},
+		arguments: func(numbers []int) []recordedArguments {
+			var answer struct {
+				History struct{ Arguments []recordedArguments }
+			}
+			fields := link.Fields{"history": true, "arguments": numbers}
+			if values.Decode(call.link.Ask(ctx, fields), &answer) != nil {
+				return nil
+			}
+			return answer.History.Arguments
+		},
+	}
+}
+
+// faultyTurn returns the result of a turn that stepd has to repeat.
+func faultyTurn(call *Call, err error) *result {
+	if err == errNoHistory {
+		return &result{Outcome: "not_started"}
+	}
+	fault, isNamed := errorAs[*turnFault](err)
+	if !isNamed {
+		fault = &turnFault{code: codePanic, message: err.Error()}
+	}
+	if fault.code != codeChanged {
+		call.Log.Error("the workflow function has a bug", "stack", strings.TrimSpace(fault.message+"\n\n"+fault.stack))
+	}
+	return &result{Outcome: OutcomeRetry, Code: fault.code, Message: fault.message, Details: fault.details}
+}
