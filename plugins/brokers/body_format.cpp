@@ -92,7 +92,7 @@ void add_schema_id(Incoming& message) {
 }
 
 std::string_view expected_by(Format format) {
-  if (format == Format::json) return "JSON without repeated names or integers beyond 64 bits";
+  if (format == Format::json) return "JSON, or has a repeated name or an integer beyond 64 bits";
   if (format == Format::text) return "UTF-8 text";
   return format == Format::confluent ? "in Confluent's framing" : "";
 }
