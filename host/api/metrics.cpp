@@ -390,6 +390,10 @@ void write_upkeep(Page& page, const Scope& scope) {
   write_expiring_tokens(page, scope);
   page.family("spans_dropped_total", "counter", "Spans that no collector has taken.");
   page.sample(figures.spans_dropped);
+  page.family("source_messages_ignored_total", "counter",
+              "Messages for which the condition of a broker's source was false.");
+  for (const auto& [names, count] : figures.ignored_messages)
+    page.sample(count, {{"broker", names.first}, {"source", names.second}});
   page.gauge("config_last_reload_successful", "0 if the last reload of the configuration failed.",
              figures.reload.has_failed ? 0 : 1);
   page.gauge("config_last_reload_success_timestamp_seconds",

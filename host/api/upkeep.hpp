@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "host/model/time.hpp"
@@ -62,6 +63,9 @@ struct ReloadFigures {
   std::size_t keys_needing_restart = 0;
 };
 
+/// The number of messages that a source's condition has ignored, by broker and configured source.
+using IgnoredMessages = std::map<std::pair<std::string, std::string>, std::uint64_t>;
+
 /// What concerns the files and the surroundings of the daemon, which neither the host nor the door
 /// knows. Any thread.
 class Upkeep {
@@ -96,6 +100,7 @@ class Upkeep {
     std::optional<engine::TimePoint> certificate_ends{};
     std::map<std::string, engine::TimePoint> client_certificate_ends{};  // The key is the file.
     std::uint64_t spans_dropped = 0;
+    IgnoredMessages ignored_messages{};
     ReloadFigures reload{};
   };
   [[nodiscard]] virtual Figures figures() = 0;

@@ -167,7 +167,7 @@ class Daemon {
         reports_({member_.get(), host_, progress_, webhooks_.webhooks(), job_logs_.signals(),
                   workers_, plugins_}),
         upkeep_({current_config_, reloader_, host_, retention_, storage.access(), spans_,
-                 connections_, problems_, job_folders_, certificate_.get()}),
+                 connections_, problems_, job_folders_, sources_, certificate_.get()}),
         server_(host_, access_, server_settings()) {
     access_.replace_sign_on(sign_on_of(config));
     if (!member_) return;

@@ -14,6 +14,7 @@
 #include "host/daemon/monitoring/client_certificates.hpp"
 #include "host/daemon/monitoring/problems.hpp"
 #include "host/daemon/reload/config_reloader.hpp"
+#include "host/daemon/sources/source_router.hpp"
 #include "host/daemon/store_retention.hpp"
 #include "host/daemon/tables/store_config.hpp"
 #include "host/daemon/work_folder.hpp"
@@ -159,6 +160,7 @@ LiveUpkeep::Figures LiveUpkeep::figures() {
   const auto config = at_.config.snapshot();
   Figures figures{.free_bytes = std::filesystem::space(config->state_dir).available,
                   .spans_dropped = at_.spans.dropped(),
+                  .ignored_messages = at_.sources.ignored_messages(),
                   .reload = at_.reloader.figures()};
   if (at_.certificate != nullptr) figures.certificate_ends = at_.certificate->in_force().ends_at;
   figures.client_certificate_ends = client_certificate_ends(*config);

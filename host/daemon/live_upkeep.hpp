@@ -15,6 +15,7 @@ namespace stepd::daemon {
 class ConfigReloader;
 class JobFolders;
 class Problems;
+class SourceRouter;
 class StoreRetention;
 
 /// Backups, reloads and the doctor of a daemon that runs. Any thread.
@@ -31,6 +32,7 @@ class LiveUpkeep final : public http::Upkeep {
     ConnectionCheck& connections;
     Problems& problems;
     JobFolders& job_folders;
+    const SourceRouter& sources;
     http::Certificate* certificate = nullptr;
   };
   explicit LiveUpkeep(Parts parts);

@@ -186,6 +186,32 @@ def _(daemon: Daemon) -> None:
     require(stored(daemon) == confirmed, f"{stored(daemon)} are stored, {confirmed} confirmed")
 
 
+@case("M30: a waiting source gives RabbitMQ its messages back, and reads them once it may",
+      ("rabbitmq",))
+def _(daemon: Daemon) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        start_with(daemon, "rabbitmq", f"amqp://127.0.0.1:{server.getsockname()[1]}", config="""
+            receive.in = {type = "in.come", wait_for_subscription = true, format = "text"}""")
+        peer = AmqpPeer(server)
+        peer.serve_until(*CONSUME)
+        peer.socket.sendall(amqp_delivery(1))
+        peer.serve_until(*CLOSE_CHANNEL)
+        peer.socket.sendall(amqp_method(1, 20, 41))
+        peer.serve_until(*CLOSE_CONNECTION)
+        peer.socket.sendall(amqp_method(0, 10, 51))
+        require((1, ACK) not in peer.heard and stored(daemon) == 0, peer.heard)
+
+        daemon.stepctl("apply", "-", given=json.dumps([
+            {"kind": "workflow", "name": "take", "steps": [{"id": "it", "output": 1}]},
+            {"kind": "subscription", "name": "take", "type": "in.come",
+             "job": {"workflow": "take"}}]))
+        peer = AmqpPeer(server)
+        peer.serve_until(*CONSUME)
+        peer.socket.sendall(amqp_delivery(1))
+        peer.serve_until(*ACK)
+        require(received(daemon, 1)[0]["body"] == {"text": "{}"}, received(daemon, 1))
+
+
 @case("a RabbitMQ stream is read from its end if its offset may not be saved", ("rabbitmq",))
 def _(daemon: Daemon) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:

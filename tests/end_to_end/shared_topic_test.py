@@ -51,6 +51,8 @@ def _(daemon):
         wait_for_dead_letter(daemon, "not_routed", "its if cannot be evaluated")
         wait_for_dead_letter(daemon, "from tagged of the broker b is not JSON")
         require_equal(len(daemon.get("/v1/messages?type=kafka.unreadable")["messages"]), 2)
+        require_in([f'stepd_source_messages_ignored_total{{broker="b",source="{name}"}} 2\n'
+                    for name in ("orders", "tagged")], daemon.ask("GET", "/metrics")[1])
 
         daemon.stop()
         start_source(daemon, kafka.servers, 'if = "has(body.n) && body.n % 2 == 0"')

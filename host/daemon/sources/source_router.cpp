@@ -1,7 +1,6 @@
 #include "host/daemon/sources/source_router.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "host/daemon/sources/subscription_wait.hpp"
@@ -49,13 +48,19 @@ engine::Outcome waiting_outcome(engine::TimePoint now) {
           .wait = engine::Wait{.due = engine::Due{now + look_every, look_every}}};
 }
 
-/// Says whether a source's call will take no new messages, and only closes or ends its job (M25).
-bool is_closing(const engine::CallRequest& request, engine::TimePoint now) {
-  const std::string_view until = text::child(request.args.view(), "until_unix_ms");
-  std::int64_t unix_ms = 0;
-  std::from_chars(until.data(), until.data() + until.size(), unix_ms);
-  return text::child(request.args.view(), "is_last") == "true" ||
-         std::chrono::floor<std::chrono::milliseconds>(now.time_since_epoch()).count() >= unix_ms;
+/// A source's job has a checkpoint once one of its calls has reached the broker.
+bool has_connected(storage::Reader& reader, const engine::CallRequest& request) try {
+  return !reader.blobs(request.id.job, request.step_index).empty();
+} catch (const storage::StoreError&) {
+  return true;  // A later call looks again.
+}
+
+/// A last call takes nothing new, confirms what is stored, and gives back the rest (M25).
+engine::CallRequest as_last_call(engine::CallRequest request) {
+  if (text::child(request.args.view(), "is_last").empty()) {
+    request.args = text::JsonText(R"({"is_last":true,)" + request.args.text().substr(1));
+  }
+  return request;
 }
 
 /// Returns an empty string unless the object has such a string.
@@ -112,6 +117,7 @@ void SourceRouter::add_routes(const BrokerConfig& broker, const std::string& sou
                                 : SourceRoute{.type = broker.receive.at(source)};
   const SourceOptions options =
       broker.options.contains(source) ? broker.options.at(source) : SourceOptions{};
+  auto* const ignored = options.condition.empty() ? nullptr : &ignored_[{broker.name, source}];
   for (const std::string& tenant : broker.tenants) {
     const std::string place = engine::for_tenant(source, tenant);
     routes_.emplace(TenantBrokerSource{tenant, broker.name, place},
@@ -124,6 +130,7 @@ void SourceRouter::add_routes(const BrokerConfig& broker, const std::string& sou
                           .correlation = parsed_pattern(given.correlation),
                           .key = parsed_pattern(given.key),
                           .condition = parsed_condition(options.condition),
+                          .ignored = ignored,
                           .awaited_type = options.waits_for_subscription ? given.type : ""});
     // A source that names no tenant belongs to the first one.
     if (source.find(engine::tenant_mark) == std::string::npos) return;
@@ -161,16 +168,19 @@ engine::Outcome SourceRouter::receive(const Route& route, const engine::CallRequ
                                       plugin::CallPorts& ports, std::stop_token stop) {
   // Each job connects once even while it waits. That fixes a start at the end, and makes the broker
   // keep the source's session or offsets.
-  const bool has_connected = request.id.number > 1 && request.attempt == 1;
-  if (has_connected && must_wait(route, request) && !is_closing(request, ports.now().wall)) {
-    return waiting_outcome(ports.now().wall);
-  }
-  engine::Outcome outcome = caller_.run(request, ports, std::move(stop));
-  // Without the call's checkpoint, the plugin confirms nothing, and the broker sends the messages
-  // again.
+  const bool waits = must_wait(route, request) && has_connected(reader_, request);
+  engine::Outcome outcome = waits ? caller_.run(as_last_call(request), ports, std::move(stop))
+                                  : caller_.run(request, ports, std::move(stop));
   if (!outcome.messages.empty() && must_wait(route, request)) {
+    // This checkpoint names no batch, so the next call gives the messages back to the broker.
+    engine::Outcome dropped = waiting_outcome(ports.now().wall);
+    dropped.checkpoint = "{}";
+    return dropped;
+  }
+  if (waits && outcome.messages.empty() && outcome.kind == engine::OutcomeKind::suspended) {
     return waiting_outcome(ports.now().wall);
   }
+  const std::size_t taken = outcome.messages.size();
   for (engine::Publish& message : std::exchange(outcome.messages, {})) {
     if (message.type != unrouted_type) {
       if (!ignores_unreadable(route, message)) outcome.messages.push_back(std::move(message));
@@ -178,7 +188,12 @@ engine::Outcome SourceRouter::receive(const Route& route, const engine::CallRequ
       outcome.messages.push_back(*std::move(kept));
     }
   }
+  if (route.ignored != nullptr) *route.ignored += taken - outcome.messages.size();
   return outcome;
+}
+
+http::IgnoredMessages SourceRouter::ignored_messages() const {
+  return {ignored_.begin(), ignored_.end()};
 }
 
 /// Of an oversized or misformatted message, a condition can see only the headers.

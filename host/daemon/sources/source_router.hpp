@@ -1,11 +1,15 @@
 #pragma once
 
+#include <atomic>
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <set>
 #include <string>
 #include <tuple>
+#include <utility>
 
+#include "host/api/upkeep.hpp"
 #include "host/daemon/config.hpp"
 #include "host/definition/computed_value.hpp"
 #include "host/runtime/step_caller.hpp"
@@ -31,6 +35,9 @@ class SourceRouter final : public runtime::StepCaller {
   }
   void timed_out(const engine::CallRequest& request) override { caller_.timed_out(request); }
 
+  /// Returns the counts since the start, for each source that has a condition.
+  [[nodiscard]] http::IgnoredMessages ignored_messages() const;
+
  private:
   /// An empty string stands for a value that the configuration does not give.
   struct Route {
@@ -43,6 +50,7 @@ class SourceRouter final : public runtime::StepCaller {
     engine::ComputedValue correlation;
     engine::ComputedValue key;
     std::optional<expression::Expression> condition;
+    std::atomic<std::uint64_t>* ignored = nullptr;  // With a condition, it points into `ignored_`.
     std::string awaited_type;  // The source is read only while this type has a subscription.
   };
   using TenantBrokerSource = std::tuple<std::string, std::string, std::string>;
@@ -66,6 +74,7 @@ class SourceRouter final : public runtime::StepCaller {
   const engine::Limits limits_;
   std::set<std::string> step_types_;  // The router looks at the calls of these types.
   std::map<TenantBrokerSource, Route> routes_;
+  std::map<std::pair<std::string, std::string>, std::atomic<std::uint64_t>> ignored_;
 };
 
 }  // namespace stepd::daemon
