@@ -93,7 +93,9 @@ class JobSearch {
     first_path_ = next_path_ = "/v1/jobs?limit=200" + query.text();
   }
 
+  /// Fetches the first page. Incrementing the iterator can throw what any request throws.
   [[nodiscard]] Iterator begin() { return Iterator(*this); }
+  /// The position after the last job.
   [[nodiscard]] static Iterator end() { return {}; }
 
  private:

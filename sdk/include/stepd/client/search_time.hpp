@@ -13,11 +13,15 @@ namespace stepd::client {
 class SearchTime {
  public:
   SearchTime() = default;
+  /// A text that stepd reads.
   SearchTime(std::string text) : text_(std::move(text)) {}
+  /// The same from a string literal.
   SearchTime(const char* text) : text_(text) {}
+  /// This long before the request.
   template <class Count, class Period>
   SearchTime(std::chrono::duration<Count, Period> ago)
       : text_(stepd::detail::duration_text(std::chrono::ceil<std::chrono::microseconds>(ago))) {}
+  /// This instant, rounded down to a microsecond.
   template <class Unit>
   SearchTime(std::chrono::time_point<std::chrono::system_clock, Unit> time) {
     const auto second = std::chrono::floor<std::chrono::seconds>(time);
