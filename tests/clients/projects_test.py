@@ -20,9 +20,16 @@ from case import case, main, require, require_in, wait_for  # noqa: E402
 from postgres import Postgres  # noqa: E402
 
 
+def text_of(page):
+    """`PAGE#HEADING` names the text from that heading up to the next of the second level."""
+    path, _, heading = page.partition("#")
+    text = (TREE / "docs" / path).read_text("utf-8")
+    return text.split(f"# {heading}\n")[1].split("\n## ")[0] if heading else text
+
+
 def blocks_in(pages, replacements, skipped):
     """Omits each block whose language or first word is in `skipped`, together with its output."""
-    text = "".join((TREE / "docs" / page).read_text("utf-8") for page in pages)
+    text = "".join(map(text_of, pages))
     for old, new in replacements.items():
         text = text.replace(old, new)
     is_skipped = False
@@ -60,7 +67,8 @@ class Project:
     def follow(self, pages, skipped, installed=lambda: None):
         """`installed` runs after the first shell block."""
         replacements = {"postgresql://stepd@localhost/shop": self.environment["DATABASE_URL"],
-                        "~/.local/state/stepd": str(self.daemon.state)}
+                        "~/.local/state/stepd": str(self.daemon.state),
+                        ".tgz ws zod": f".tgz {NODE_MODULES}/ws {NODE_MODULES}/zod"}
         blocks = list(blocks_in(pages, replacements, skipped))
         (self.daemon.place / "stepd.toml").write_text(dict(blocks)["toml"], "utf-8")
         self.daemon.start()
@@ -109,8 +117,9 @@ def _(daemon):
         project = Project(daemon, DATABASE_URL=server.new_database("shop"),
                           PIP_NO_INDEX="1", PIP_NO_BUILD_ISOLATION="0")
         project.shell(f"{PYTHON} -m venv --without-pip --system-site-packages venv")
-        project.follow(["guides/python.md", "guides/transactions.md"],
-                       skipped={"cpp", "js", "node"}, installed=from_git)
+        project.follow(["operating/installing.md#Only the Python package", "guides/steps.md",
+                        "guides/transactions.md"], installed=from_git,
+                       skipped={"cpp", "js", "node", "node_modules/.bin/stepd-node"})
     record, = project.folder.glob("venv/**/stepd-*.dist-info/RECORD")
     require_in(["stepd/py.typed", "stepd_worker.py", "LICENSE"], record.read_text("utf-8"))
     require_in("start_stepd", project.shell("python3 -m pytest --fixtures"))
@@ -137,7 +146,8 @@ def _(daemon):
         (project.folder / "package.json").write_text('{"private": true}', "utf-8")
         # The project finds the drivers and tools in its parent folder.
         (daemon.place / "node_modules").symlink_to(NODE_MODULES)
-        project.follow(["guides/node.md", "guides/transactions.md", "recipes/knex-and-drizzle.md",
+        project.follow(["guides/node.md#Add the package to your project", "guides/steps.md",
+                        "guides/transactions.md", "recipes/knex-and-drizzle.md",
                         "reference/packages.md"], skipped={"cpp", "python", "python3"})
 
     references = re.findall(r'"\$ref": ?"(.*?)"', (project.folder / "openapi.json").read_text())

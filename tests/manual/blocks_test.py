@@ -21,7 +21,7 @@ sys.path.insert(0, str(TREE / "tests/end_to_end"))
 from case import (  # noqa: E402
     case, listen_on_port, main, require, step, submit, wait_for, wait_for_state, wait_for_step,
 )
-from examples import blocks_of  # noqa: E402
+from examples import blocks_of, local, make_certificate, tracks  # noqa: E402
 from postgres import Postgres  # noqa: E402
 from recorder import Recorder  # noqa: E402
 from sign_on import write_secret  # noqa: E402
@@ -35,8 +35,8 @@ PAGE_RUN_BY = {
     "guides/pydantic-ai.md": "tests/clients/python_agents_test.py",
     "guides/functions.md": "tests/manual/function_guide_test.py",
     "guides/changes.md": "tests/manual/function_guide_test.py",
-    "guides/node.md": "tests/clients/projects_test.py",
-    "guides/python.md": "tests/clients/projects_test.py",
+    **{page: "tests/manual/tracks_test.py" for pages in tracks().values() for page in pages},
+    "guides/steps.md": "tests/clients/projects_test.py",
     "guides/transactions.md": "tests/clients/projects_test.py",
     "recipes/knex-and-drizzle.md": "tests/clients/projects_test.py",
     "reference/packages.md": "tests/clients/projects_test.py",
@@ -80,7 +80,7 @@ NOT_RUN = {
     ("guides/plugin-workers.md", "stepd worker"): "needs a second machine; see its recipe",
     ("guides/schedules.md", "yaml"): "the file that the page's shell block applies",
     ("guides/webhooks.md", "yaml"): "applied by tests/end_to_end/webhooks_test.py",
-    ("guides/workers.md", "python3 -m pip"): "needs a second machine; see guides/python.md",
+    ("guides/workers.md", "python3 -m pip"): "needs a second machine; see production.md",
     ("guides/workers.md", "import "): "hooks that need the packages of OpenTelemetry and Sentry",
     ("guides/transactions.md", "cpp"): "fragments",
     ("operating/containers.md", "sh"): "needs a container engine or a cluster; see tests/install",
@@ -131,26 +131,11 @@ def is_accounted_for(block):
              for page, start in NOT_RUN)
 
 
-def local(toml, place):
-    """The configuration with its files below `place`, and listening on free loopback ports."""
-    toml = re.sub(r'"(unix:)?/(?=(etc|home|opt|run|srv|usr|var)/)', rf'"\1{place}/', toml)
-    return re.sub(r"(?m)^(listen|grpc_without_token).*",
-                  lambda line: re.sub(r"(tcp|tls):[^\"]+", r"\1:127.0.0.1:0", line[0]), toml)
-
-
 def secrets_for(text, steps=()):
     """Tables for the secrets that an example uses and leaves to the reader to declare."""
     return "".join(f'[secret.{name}]\nfile = "secret"\nsteps = {json.dumps(sorted(steps))}\n'
                    for name in set(re.findall(r'(?:"\$secret" *[=:] *"|\{secret\.)([\w-]+)', text))
                    if f"[secret.{name}]" not in text)
-
-
-def make_certificate(place):
-    (place / "etc/stepd").mkdir(parents=True)
-    subprocess.run(
-        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=manual "
-        "-addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out fullchain.pem".split(),
-        cwd=place / "etc/stepd", check=True, capture_output=True)
 
 
 @case("stepd accepts every TOML block of the manual", ())

@@ -40,17 +40,40 @@ def blocks_of(file):
                         textwrap.dedent(found["fenced"] or found["indented"]))
 
 
+def tracks():
+    """Maps each language to the pages of its track, as the manual's index lists them."""
+    table = (TREE / "docs/README.md").read_text("utf-8").split("## Tracks")[1].split("\n## ")[0]
+    return {language: re.findall(r"\]\(([^)#]+)", links)
+            for language, links in re.findall(r"(?m)^\| (\S+) \| (\[.*)", table)}
+
+
+def local(toml, place):
+    """The configuration with its files below `place`, and listening on free loopback ports."""
+    toml = re.sub(r'"(unix:)?/(?=(etc|home|opt|run|srv|usr|var)/)', rf'"\1{place}/', toml)
+    return re.sub(r"(?m)^(listen|grpc_without_token).*",
+                  lambda line: re.sub(r"(tcp|tls):[^\"]+", r"\1:127.0.0.1:0", line[0]), toml)
+
+
+def make_certificate(place):
+    (place / "etc/stepd").mkdir(parents=True)
+    subprocess.run(
+        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=manual "
+        "-addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out fullchain.pem".split(),
+        cwd=place / "etc/stepd", check=True, capture_output=True)
+
+
 def matches(expected, printed):
     pattern = ".*".join(map(re.escape, expected.split("…")))
     return re.fullmatch(pattern, printed.strip(), re.DOTALL) is not None
 
 
 def install_node_package(place):
-    """Does what `npm install` of stepd, ws and typescript would do."""
+    """Does what `npm install` of stepd, ws, zod and typescript would do."""
     require_node_modules()
     modules = place / "node_modules"
     shutil.copytree(TREE / "sdk/node", modules / "stepd")
-    (modules / "ws").symlink_to(NODE_MODULES / "ws")
+    for name in ("ws", "zod"):
+        (modules / name).symlink_to(NODE_MODULES / name)
     (modules / ".bin").mkdir()
     (modules / ".bin/tsc").symlink_to(NODE_MODULES / "typescript/bin/tsc")
     (modules / ".bin/stepd-node").symlink_to(modules / "stepd/bin/stepd-node.js")
@@ -76,11 +99,11 @@ def start_shell(daemon, commands, output):
         stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)
 
 
-def shell(daemon, commands):
+def shell(daemon, commands, timeout=120):
     """Runs commands that must succeed, and returns their stdout and stderr."""
     with start_shell(daemon, commands, subprocess.PIPE) as process:
         try:
-            printed, _ = process.communicate(timeout=120)
+            printed, _ = process.communicate(timeout=timeout)
         finally:
             process.kill()
     require(process.returncode == 0, f"`{commands}` exited with {process.returncode}:\n{printed}")

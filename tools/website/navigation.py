@@ -6,7 +6,7 @@ from pathlib import Path
 from .pages import CPP_PAGE, DOCS, LINK, linked_from, place_of, target_of
 
 # In a table with one of these headers, each row is a group. Any other table is one group.
-ROW_HEADERS = ("To", "Subject")
+ROW_HEADERS = ("To", "Subject", "Track")
 UNGROUPED_HEADER = "Page"
 
 Sections = dict[str, dict[str, list[str]]]
@@ -26,7 +26,7 @@ def pages_in(line: str) -> list[Path]:
 
 def sections_of(text: str) -> Sections:
     sections: Sections = {}
-    section, header, listed = "Start", "", set()
+    section, header, listed = "", "", set()
     for line in re.sub(r"(?ms)^## Common tasks.*?(?=^## )", "", text).splitlines():
         section = line[3:] if line.startswith("## ") else section
         label = LINK.sub(lambda link: link[1] or link[0], line.strip("|").partition("|")[0]).strip()
@@ -42,7 +42,7 @@ def sections_of(text: str) -> Sections:
 
 def navigation() -> list[object]:
     sections = sections_of((DOCS / "README.md").read_text("utf-8"))
-    sections["Start"][""].insert(0, "README.md")
+    sections["Tracks"][""] = ["README.md"]
     sections["Reference"]["SDKs"].insert(1, CPP_PAGE)
     return [{section: [*groups.pop("", []), *({title: pages} for title, pages in groups.items())]}
             for section, groups in sections.items()]
