@@ -3,6 +3,7 @@ package stepd
 import (
 	"errors"
 	"fmt"
+	"runtime/debug"
 )
 
 var (
@@ -89,7 +90,6 @@ func isPermanent(err error) bool {
 const (
 	codeChanged = "workflow_changed"
 	codeBug     = "workflow_bug"
-	codePanic   = "exception"
 )
 
 // A turnFault ends a turn without an answer. stepd repeats the turn, and rolls nothing back.
@@ -106,13 +106,12 @@ func (f *turnFault) Is(target error) bool {
 
 var (
 	errNoHistory = errors.New("the function's recorded operations cannot be read")
-	errGoexit    = bug("the function has called runtime.Goexit; return an error instead")
-	errStray     = bug("the flow was used on another goroutine; to run operations in parallel, " +
-		"call Start and then flow.All")
+	errGoexit    = errors.New("the function has called runtime.Goexit; return an error instead")
 )
 
+// bug takes the stack, so that the job's log shows the function's line.
 func bug(format string, args ...any) *turnFault {
-	return &turnFault{code: codeBug, message: fmt.Sprintf(format, args...)}
+	return &turnFault{code: codeBug, message: fmt.Sprintf(format, args...), stack: string(debug.Stack())}
 }
 
 func changed(format string, args ...any) *turnFault {

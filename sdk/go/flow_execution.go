@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
-	"runtime/debug"
 	"sync/atomic"
 )
 
@@ -39,7 +37,7 @@ type execution struct {
 	nowMs      int64
 	end        turnEnd
 	liveLogger atomic.Pointer[slog.Logger] // It is nil in a replay and between turns.
-	hasStrayed atomic.Bool                 // Another goroutine has used the flow.
+	stray      atomic.Pointer[turnFault]   // Another goroutine has used the flow.
 }
 
 // start creates the coroutine, which runs at the first call of take.
@@ -49,8 +47,7 @@ func (e *execution) start(flow *Flow, code functionCode) {
 		e.end.err = errGoexit
 		defer func() {
 			if value := recover(); value != nil && !e.coroutine.isEnding {
-				e.end.err = &turnFault{code: codePanic, message: fmt.Sprint("the function panics: ", value),
-					stack: string(debug.Stack())}
+				e.end.err = bug("the function has panicked: %v", value)
 			}
 		}()
 		output, err := code(flow)
@@ -88,11 +85,11 @@ func (e *execution) take(next turn, source turnSource) turnEnd {
 	defer func() { e.source, e.turn.Results = turnSource{}, nil }()
 
 	switch {
-	case e.hasStrayed.Load():
+	case e.stray.Load() != nil:
 		if isSuspended {
 			e.coroutine.unwind()
 		}
-		return turnEnd{err: errStray}
+		return turnEnd{err: e.stray.Load()}
 	case isSuspended:
 		answer := e.notes.takeAnswer(e.turn, true)
 		e.notes.addMemo(answer, e.turn.Memo)
@@ -150,21 +147,26 @@ func (e *execution) leaveHistory() {
 
 // admits reports whether the caller may use the flow. Calls are ignored while the function unwinds.
 func (e *execution) admits() bool {
-	if !e.coroutine.isCurrent() {
-		e.hasStrayed.Store(true)
-		return false
+	return e.checkGoroutine() == nil && !e.coroutine.isEnding
+}
+
+// checkGoroutine keeps other goroutines from the flow's maps, where a race would end the process.
+func (e *execution) checkGoroutine() error {
+	if e.coroutine.isCurrent() {
+		return nil
 	}
-	return !e.coroutine.isEnding
+	e.stray.CompareAndSwap(nil, bug("the flow was used on another goroutine; to run operations in "+
+		"parallel, call Start and then flow.All"))
+	return e.stray.Load()
 }
 
 // admitWait returns an error on another goroutine. If the function unwinds, it ends the deferred
 // call that wants to wait.
 func (e *execution) admitWait() error {
-	if !e.coroutine.isCurrent() {
-		e.hasStrayed.Store(true)
-		return errStray
+	if err := e.checkGoroutine(); err != nil {
+		return err
 	}
-	if e.coroutine.isEnding || e.hasStrayed.Load() {
+	if e.coroutine.isEnding || e.stray.Load() != nil {
 		e.coroutine.exit()
 	}
 	return nil

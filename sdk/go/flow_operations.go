@@ -41,7 +41,8 @@ func startTyped[R any](flow *Flow, w wanted, schema *values.Schema) *Future[R] {
 			return output, nil
 		}
 		if err := decodeChecked(op.result.Output, &output, schema, "output"); err != nil {
-			flow.run.require(bug("the result of %s does not fit its type: %v; correct the type", op.name, err))
+			flow.run.require(bug("the result of %s does not fit its type: %v; correct the type, "+
+				"and tag a field omitzero if results may lack it", op.name, err))
 		}
 		return output, nil
 	})

@@ -169,7 +169,7 @@ func faultyTurn(call *Call, err error) *result {
 	}
 	fault, isNamed := errorAs[*turnFault](err)
 	if !isNamed {
-		fault = &turnFault{code: codePanic, message: err.Error()}
+		fault = &turnFault{code: "exception", message: err.Error()}
 	}
 	if fault.code != codeChanged {
 		call.Log.Error("the workflow function has a bug", "stack", strings.TrimSpace(fault.message+"\n\n"+fault.stack))

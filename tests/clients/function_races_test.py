@@ -13,6 +13,7 @@ from applications import NODE_MODULES, PYTHON, TREE, require_node_modules  # noq
 from case import (  # noqa: E402
     case, main, require, require_in_time, shown, step, submit, wait_for, wait_for_state,
 )
+from go_programs import RACE_OPTIONS, program  # noqa: E402
 from raw_worker_support import SOON, join  # noqa: E402
 
 WORKERS = {
@@ -86,7 +87,8 @@ if (process.argv[1]) kit.run(chosen).then(({ output }) => console.log(JSON.strin
 else worker.run();
 """],
 }
-SDKS = {"NODE_PATH": str(NODE_MODULES), "PYTHONPATH": str(TREE / "sdk/python/src")}
+SDKS = {"NODE_PATH": str(NODE_MODULES), "PYTHONPATH": str(TREE / "sdk/python/src"),
+        "GORACE": RACE_OPTIONS}
 
 
 @contextlib.contextmanager
@@ -99,12 +101,18 @@ def running(daemon, command, stderr=None):
             worker.terminate()
 
 
-@case("H4 G3: the loser of a race is undone if its result comes with the winner's", ())
-def _(daemon):
-    require_node_modules()
+def require_output(language, command, keys, output, expected):
+    """The language's test kit must agree. Go has none."""
+    require(output == expected, (language, output))
+    if language != "go":
+        in_kit = subprocess.check_output([*command, *keys], env=os.environ | SDKS)
+        require(json.loads(in_kit) == expected, (language, in_kit))
+
+
+def undo_loser(daemon, workers):
     daemon.start()
     steps = join(daemon, {"shop.hold": {"compensate": True, **SOON}})
-    for language, command in WORKERS.items():
+    for language, command in workers.items():
         with running(daemon, command):
             job = submit(daemon, (f"{language}.race",))
             calls = [steps.take("call"), steps.take("call")]
@@ -121,8 +129,13 @@ def _(daemon):
         require(not steps.inbox, steps.inbox)
 
 
-@case("E12 E13 H2 H6: a loop over first sees all events in order and replays so", ("wait",))
+@case("H4 G3: the loser of a race is undone if its result comes with the winner's", ())
 def _(daemon):
+    require_node_modules()
+    undo_loser(daemon, WORKERS)
+
+
+def fill_cart(daemon, workers):
     def send(numbers):
         for number in numbers:
             daemon.stepctl("event", "send", keys[number], "--data", str(number), "--job", job)
@@ -131,10 +144,9 @@ def _(daemon):
         children = daemon.get(f"/v1/jobs/{job}/children")["children"]
         return {"9", "10", "11"} <= {each["key"] for each in children}
 
-    require_node_modules()
     daemon.start()
     keys = ["remove", "add", "remove", "remove", "add", "add", "pay"]
-    for language, command in CARTS.items():
+    for language, command in workers.items():
         job = submit(daemon, (f"{language}.cart",))
         send(range(3))
         with running(daemon, command):
@@ -142,24 +154,32 @@ def _(daemon):
         send(range(3, 7))
         with running(daemon, command):
             seen = wait_for_state(daemon, job, "succeeded")["output"]
-        in_kit = subprocess.check_output([*command, *keys], env=os.environ | SDKS)
 
-        require(seen == json.loads(in_kit) == [*range(6)], (language, seen, in_kit))
+        require_output(language, command, keys, seen, [*range(6)])
+
+
+@case("E12 E13 H2 H6: a loop over first sees all events in order and replays so", ("wait",))
+def _(daemon):
+    require_node_modules()
+    fill_cart(daemon, CARTS)
+
+
+def appeal(daemon, workers):
+    daemon.start()
+    keys = ["verdict", "remark"]
+    for language, command in workers.items():
+        for number, key in enumerate(keys):
+            daemon.stepctl("event", "send", key, "--data", str(number))
+        with running(daemon, command):
+            job = wait_for_state(daemon, submit(daemon, (f"{language}.appeal",)), "succeeded")
+
+        require_output(language, command, keys, job["output"], 1)
 
 
 @case("E12 H6: a function gets the event that its failed operation has not taken", ("wait",))
 def _(daemon):
     require_node_modules()
-    daemon.start()
-    keys = ["verdict", "remark"]
-    for language, command in CARTS.items():
-        for number, key in enumerate(keys):
-            daemon.stepctl("event", "send", key, "--data", str(number))
-        with running(daemon, command):
-            job = wait_for_state(daemon, submit(daemon, (f"{language}.appeal",)), "succeeded")
-        in_kit = subprocess.check_output([*command, *keys], env=os.environ | SDKS)
-
-        require(job["output"] == json.loads(in_kit) == 1, (language, job, in_kit))
+    appeal(daemon, CARTS)
 
 
 # With an argument, these are a bad deploy, whose function throws before its first operation.
@@ -188,15 +208,13 @@ worker.run();
 }
 
 
-@case("E12: an event returns if a bad deploy or a failure keeps it from its function", ("wait",))
-def _(daemon):
+def return_verdict(daemon, workers):
     def wait_for_results(count):
         wait_for("it settles", lambda: shown(daemon, job)["children"]["settled"] == count)
 
-    require_node_modules()
     daemon.start()
     steps = join(daemon, {"shop.hold": SOON})
-    for (language, command), fails in itertools.product(APPROVALS.items(), (False, True)):
+    for (language, command), fails in itertools.product(workers.items(), (False, True)):
         with running(daemon, command):
             job = submit(daemon, (f"{language}.approve",))
             hold = steps.take("call")
@@ -215,6 +233,28 @@ def _(daemon):
             wait_for_state(daemon, job, "failed" if fails else "cancelled")
 
         wait_for_state(daemon, submit(daemon, ("wait.event", {"key": "verdict"})), "succeeded")
+
+
+@case("E12: an event returns if a bad deploy or a failure keeps it from its function", ("wait",))
+def _(daemon):
+    require_node_modules()
+    return_verdict(daemon, APPROVALS)
+
+
+def in_go():
+    return {"go": [program("functions"), "events", "100"]}
+
+
+@case("H4 G3 E12 E13: a race in Go undoes its loser and sees all events in order", ("wait",))
+def _(daemon):
+    for story in undo_loser, fill_cart, appeal:
+        story(daemon, in_go())
+        daemon.stop()
+
+
+@case("E12: a Go function's event returns after a bad deploy or a failure", ("wait",))
+def _(daemon):
+    return_verdict(daemon, in_go())
 
 
 TIMED = [PYTHON, "-B", "-c", """

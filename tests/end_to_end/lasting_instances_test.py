@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Commits, error replies and continue_as_new, with the same wallet in all three languages."""
+"""Commits, error replies and continue_as_new, with the same wallet in all languages."""
 
 import contextlib
 import itertools
@@ -19,6 +19,7 @@ sys.path.insert(0, str(SOURCE))
 sys.path.insert(0, str(HERE.parent / "clients"))
 import stepd  # noqa: E402
 from applications import NODE_MODULES, PYTHON, environment_of  # noqa: E402
+from go_programs import RACE_OPTIONS, program  # noqa: E402
 
 PLUGINS = ("wait",)
 WALLET = "wallet.wallet"
@@ -36,8 +37,9 @@ def serving(daemon, language="python", **variables):
         yield
         return
     environment = environment_of(daemon) | variables | {
-        "PYTHONPATH": str(SOURCE), "NODE_PATH": str(NODE_MODULES)}
-    with subprocess.Popen(COMMANDS[language], cwd=daemon.place, env=environment) as worker:
+        "PYTHONPATH": str(SOURCE), "NODE_PATH": str(NODE_MODULES), "GORACE": RACE_OPTIONS}
+    command = [program("functions"), "wallet", "100"] if language == "go" else COMMANDS[language]
+    with subprocess.Popen(command, cwd=daemon.place, env=environment) as worker:
         try:
             wait_for("the wallet is known",
                      lambda: daemon.ask("GET", f"/v1/workflows/{WALLET}")[0] == 200)
@@ -197,6 +199,11 @@ def _(daemon):
 @case("H15 I5 I7: a C++ wallet does so too", PLUGINS)
 def _(daemon):
     live_with_wallet(daemon, "cpp")
+
+
+@case("H15 I5 I7: a Go wallet does so too", PLUGINS)
+def _(daemon):
+    live_with_wallet(daemon, "go")
 
 
 @case("H15 H5 I7: a deploy adds commits and continue_as_new to a long instance", PLUGINS)

@@ -27,19 +27,22 @@ sys.path.insert(0, str(SOURCE))
 sys.path.insert(0, str(HERE.parent / "clients"))
 import stepd  # noqa: E402
 from applications import NODE_MODULES, PYTHON, require_node_modules  # noqa: E402
+from go_programs import RACE_OPTIONS, program as go_program  # noqa: E402
 
 Json = dict[str, Any]
 PLUGINS = ("wait",)
 APPS = {"python": [PYTHON, "-B", HERE / "multi_waits_app.py"],
         "node": ["node", HERE / "multi_waits_app.mjs"]}
-ENVIRONMENT = os.environ | {"PYTHONPATH": str(SOURCE), "NODE_PATH": str(NODE_MODULES)}
+ENVIRONMENT = os.environ | {"PYTHONPATH": str(SOURCE), "NODE_PATH": str(NODE_MODULES),
+                            "GORACE": RACE_OPTIONS}
 
 
 @contextlib.contextmanager
 def working(daemon: Daemon, host: Daemon | None = None, language: str = "python",
             **variables: str) -> Iterator[stepd.Client]:
     host = host or daemon
-    with subprocess.Popen(APPS[language], cwd=daemon.place,
+    command = [go_program("functions"), "events", "100"] if language == "go" else APPS[language]
+    with subprocess.Popen(command, cwd=daemon.place,
                           env=ENVIRONMENT | {"STEPD_SERVER": host.server} | variables) as worker:
         try:
             wait_for("the functions have names",
@@ -90,43 +93,61 @@ def dead(daemon: Daemon) -> set[str]:
     return {letter["message"] for letter in daemon.get("/v1/dead-letters?limit=1000")["letters"]}
 
 
+EARLY = list(zip("bacabbab", range(8), strict=True))
+BODY = [node("any", "a", "b"), node("any", "c", "a"), node("events", "a", "b", limit=2),
+        node("race", "a", "b", limit=9, linger="50ms", sleep="1h"),
+        node("any", "a", "b", timeout="10ms"), node("events", "a", limit=9, timeout="0s"),
+        node("race", "a", limit=2, sleep="10ms"), node("events", "c", limit=9, timeout="0s"),
+        node("send", "ping", to="python.echo", instance="ann", data={"n": 1})]
+RESULTS = [["b", 0], ["a", 1], [3, 4], [5, 6, 7], None, [], "timer", [2], True]
+
+
+def take_events(daemon: Daemon, language: str) -> None:
+    send(daemon, *EARLY)
+    require_equal(output(daemon, *BODY, language=language), RESULTS)
+    racer = start(daemon, node("race", "r", limit=2, linger="1h", sleep="1s"), language=language)
+    send(daemon, ("r", 1))
+    wait_for("the timer has ended", lambda: any(
+        child["state"] == "succeeded"
+        for child in daemon.get(f"/v1/jobs/{racer}/children")["children"]))
+    send(daemon, ("r", 2))
+    require_equal(wait_for_state(daemon, racer, "succeeded")["output"], [[1, 2]])
+
+
+@case("E15 E12 I8: Go takes the same events, and returns a batch that it has not read", PLUGINS)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    with working(daemon), working(daemon, language="go"):
+        take_events(daemon, "go")
+        wait_for("the echo replies",
+                 lambda: daemon.get("/v1/messages?type=stepd.reply")["messages"])
+        send(daemon, ("a", 1), ("a", 2))
+        output(daemon, node("ignore", "a", limit=2, sleep="100ms"), language="go")
+        require_equal(output(daemon, node("events", "a", limit=9), language="go"), [[1, 2]])
+        wait_for_why(daemon, start(daemon, node("any"), language="go"), "1 to 100")
+
+
 @case("E15 I8 H6: the three SDKs and their kits take the same events", PLUGINS)
 def _(daemon: Daemon) -> None:
     require_node_modules()
-    early = list(zip("bacabbab", range(8), strict=True))
-    body = [node("any", "a", "b"), node("any", "c", "a"), node("events", "a", "b", limit=2),
-            node("race", "a", "b", limit=9, linger="50ms", sleep="1h"),
-            node("any", "a", "b", timeout="10ms"), node("events", "a", limit=9, timeout="0s"),
-            node("race", "a", limit=2, sleep="10ms"), node("events", "c", limit=9, timeout="0s"),
-            node("send", "ping", to="python.echo", instance="ann", data={"n": 1})]
-    results = [["b", 0], ["a", 1], [3, 4], [5, 6, 7], None, [], "timer", [2], True]
     sent = [{"function": "python.echo", "instance": "ann", "key": "ping", "data": {"n": 1}}]
     timed = [["a", 1, "10s"], ["b", 2, "12s"], ["a", 3, "14s"], ["a", 4, "30s"]]
     in_kit = [
-        (body, [[*event, "0s"] for event in early], results, 0),
+        (BODY, [[*event, "0s"] for event in EARLY], RESULTS, 0),
         ([node("events", "a", "b", limit=9, linger="5s", timeout="11s")], timed, [[1, 2, 3]], 15),
         ([node("events", "a", limit=2, linger="1m")], timed, [[1, 3]], 14),
         ([node("race", "a", limit=9, linger="5s", sleep="11s")], timed, [[1, 3]], 15),
         ([node("ignore", "a", limit=9, linger="1m", sleep="11s")], timed, [None], 11),
         ([node("any", "a", "b")] * 5, timed, "stopped", 86400)]
     tests = [{"body": program, "events": events} for program, events, _, _ in in_kit]
-    expected = [{"output": end, "seconds": seconds, "sent": sent if program is body else []}
+    expected = [{"output": end, "seconds": seconds, "sent": sent if program is BODY else []}
                 for program, _, end, seconds in in_kit]
 
     shutil.copy(daemon.build / "tests/multi_waits.so", daemon.place / "plugins")
     daemon.start()
     with working(daemon), working(daemon, language="node"):
         for language in ("python", "node", "cpp"):
-            send(daemon, *early)
-            require_equal(output(daemon, *body, language=language), results)
-            racer = start(daemon, node("race", "r", limit=2, linger="1h", sleep="1s"),
-                          language=language)
-            send(daemon, ("r", 1))
-            wait_for("the timer has ended", lambda job=racer: any(
-                child["state"] == "succeeded"
-                for child in daemon.get(f"/v1/jobs/{job}/children")["children"]))
-            send(daemon, ("r", 2))
-            require_equal(wait_for_state(daemon, racer, "succeeded")["output"], [[1, 2]])
+            take_events(daemon, language)
         replies = daemon.get("/v1/messages?type=stepd.reply")["messages"]
         require_equal(len(replies), 3)
     for command in APPS.values():

@@ -19,13 +19,14 @@ stepd_add_system_test("functions/H1 H2 H4: the scenarios agree with plain runs o
   ${random_programs} --programs 0 --kills 2 --variants python_uncached node cpp
   LABELS core dev PROPERTIES TIMEOUT 1200 COST 1000)
 stepd_add_system_test("functions/H2 H3 H4: a race and a patch survive a crash at every commit"
-  ${every_commit} --scenarios race patch --variants python node_uncached cpp ${in_release})
+  ${every_commit} --scenarios race patch --variants python node_uncached go cpp
+  ${in_release})
 stepd_add_system_test("functions/H2 H4 G3: random programs agree with plain runs on two hosts"
   ${random_programs} --store postgres --hosts 2 --programs 30 --kills 2 --seed 902737601
   ${in_release})
 set(deploys ${CMAKE_CURRENT_LIST_DIR}/deploys.py)
 stepd_add_system_test("functions/H3 H10 H12: random programs meet deploys and a restore"
-  ${deploys} --programs 2 --variants python_uncached node cpp --seed 1 ${in_release})
+  ${deploys} --programs 2 --variants python_uncached node go_uncached cpp --seed 1 ${in_release})
 stepd_add_system_test("functions/H6: the three test kits agree with stepd"
   ${CMAKE_CURRENT_LIST_DIR}/kits.py --programs 10 ${in_release})
 stepd_add_system_test("long/functions/H6: the test kits agree with stepd on 300 random programs"
@@ -34,7 +35,7 @@ foreach(store sqlite postgres)
   stepd_add_system_test("long/functions/H3 H10: random programs meet deploys on ${store}"
     ${deploys} --store ${store} --programs 100 ${in_long_run})
   stepd_add_system_test("functions/B9: a function or a loop of three takes 8 commits on ${store}"
-    ${CMAKE_CURRENT_LIST_DIR}/commit_counts.py --store ${store} --variants python node cpp
+    ${CMAKE_CURRENT_LIST_DIR}/commit_counts.py --store ${store} --variants python node go cpp
     --lease 60 LABELS release)
   foreach(victim host workers)
     stepd_add_system_test(

@@ -18,7 +18,7 @@ from applications import (NODE_MODULES, PYTHON, TREE, environment_of,  # noqa: E
                           require_node_modules)
 from case import SETTLED, Daemon, Trouble, require, shown, step, wait_for  # noqa: E402
 from daemon import Unreachable  # noqa: E402
-from go_programs import PROGRAMS, RACE_OPTIONS, program  # noqa: E402
+from go_programs import PROGRAMS, RACE_OPTIONS, program, toolchain  # noqa: E402
 from oracle import faults_of  # noqa: E402
 from postgres import Cluster, new_folder  # noqa: E402
 
@@ -203,7 +203,11 @@ def parser_of(description):
 @contextlib.contextmanager
 def rig_of(options, host_count=1, settings=""):
     """A Rig that is not started yet. If the block fails, the script ends and the folder is kept."""
-    if any(variant.startswith("go") for variant in options.variants):
+    others = [variant for variant in options.variants if not variant.startswith("go")]
+    if others != options.variants and others and not toolchain():
+        print("Go is missing or too old, so its variants are left out")
+        options.variants = others
+    elif others != options.variants:
         program("functions")
     build, place = options.build.resolve(), new_folder("stepd-functions-")
     for folder in ("plugins", "ledgers"):
