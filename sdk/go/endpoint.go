@@ -63,7 +63,7 @@ func (e Endpoint) open() (r *route, err error) {
 	}
 	scheme := cmp.Or(parts[2], map[string]string{"tcp": "http", "tls": "https"}[parts[1]])
 	r.url = scheme + "://" + parts[3] + parts[4] + parts[5]
-	if strings.ContainsFunc(e.Token, func(c rune) bool { return c < ' ' || c > '~' }) {
+	if !isPrintable(e.Token) {
 		return nil, newError(ErrRefused, "bad_token", "the token may have only printable ASCII characters")
 	}
 	if path := cmp.Or(e.TokenFile, os.Getenv("STEPD_TOKEN_FILE")); path != "" && e.Token == "" {
@@ -83,6 +83,10 @@ func (e Endpoint) open() (r *route, err error) {
 		}
 	}
 	return r, nil
+}
+
+func isPrintable(text string) bool {
+	return !strings.ContainsFunc(text, func(c rune) bool { return c < ' ' || c > '~' })
 }
 
 // header has the current token, if any.

@@ -1,4 +1,4 @@
-"""An application in C++, Python or Node.js that does what a test tells it.
+"""An application in C++, Python, Node.js or Go that does what a test tells it.
 
 A command is a line of JSON with the name of a function in `do`. The reply is {"result": ...}, or
 {"error": TYPE, "code", "message", "job", "key"}. A command with `pause` prints {"paused": true} at
@@ -17,6 +17,7 @@ HERE = Path(__file__).resolve().parent
 TREE = HERE.parents[1]
 sys.path.insert(0, str(TREE / "tests/end_to_end"))
 from case import require, require_in  # noqa: E402
+from go_programs import RACE_OPTIONS, program  # noqa: E402
 
 #: The default has Debian's packages.
 PYTHON = os.environ.get("STEPD_TEST_PYTHON", "/usr/bin/python3")
@@ -35,7 +36,7 @@ def environment_of(daemon):
     # With extra certificates, Node.js takes more than twice as long to start.
     return {name: value for name, value in os.environ.items()
             if not name.startswith("STEPD_") and name != "NODE_EXTRA_CA_CERTS"} | {
-        "STEPD_SERVER": daemon.server, "no_proxy": "*",
+        "STEPD_SERVER": daemon.server, "no_proxy": "*", "GORACE": RACE_OPTIONS,
         "MONGOC_DISABLE_SHM": "1"}  # a killed libmongoc would leave a file in /dev/shm
 
 
@@ -44,9 +45,10 @@ class Application:
         self.language = language
         if language == "node":
             require_node_modules()
-        command = {"c++": [daemon.build / "bin/client_driver"],
-                   "python": [PYTHON, "-B", HERE / "driver.py"],
-                   "node": ["node", HERE / "driver.mjs"]}[language]
+        command = [program("driver")] if language == "go" else {
+            "c++": [daemon.build / "bin/client_driver"],
+            "python": [PYTHON, "-B", HERE / "driver.py"],
+            "node": ["node", HERE / "driver.mjs"]}[language]
         # A driver ends when its standard input closes.
         self._process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, encoding="utf-8",

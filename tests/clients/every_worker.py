@@ -11,10 +11,11 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "workers"))
-from harness import HERE, PLUGIN, PYTHON, TREE, listed_workers, submit  # noqa: E402
+from harness import GO, HERE, PLUGIN, PYTHON, TREE, listed_workers, submit  # noqa: E402
 from case import require, step, wait_for  # noqa: E402
+from go_programs import toolchain  # noqa: E402
 
-EMBEDDED = {"python": "python", "node": "node"}
+EMBEDDED = {"python": "python", "node": "node"} | ({"go": GO} if toolchain() else {})
 KINDS = EMBEDDED | {
     "plugin": PLUGIN,
     "python-supervised": shlex.join(["env", "-C", str(HERE), PYTHON, "-Bm", "stepd", "worker",

@@ -1,4 +1,4 @@
-"""The same requests through the C++, Python and Node.js clients."""
+"""The same requests through the C++, Python, Node.js and Go clients."""
 
 import json
 import re
@@ -15,6 +15,7 @@ from case import (  # noqa: E402
     Daemon, case, listen_on_port, main, require, shown, step, submit, wait_for, wait_for_state,
 )
 from credential_files import TokenFile  # noqa: E402
+from go_programs import toolchain  # noqa: E402
 from relay import Relay  # noqa: E402
 
 PLUGINS = ("demo", "wait")
@@ -345,6 +346,11 @@ def _(daemon):
     scenarios(daemon, "node")
 
 
+@case("the Go client runs jobs and acts on them and repeats lost requests", PLUGINS)
+def _(daemon):
+    scenarios(daemon, "go")
+
+
 def instances(app):
     cart = {"function": "checkout.cart", "instance": f"{app.language} Zoë/7&?"}
     given_id = f"{app.language}/2?"
@@ -371,7 +377,7 @@ def instances(app):
 def _(daemon):
     shutil.copy(daemon.build / "tests/checkout.so", daemon.place / "plugins")
     daemon.start()
-    for language in ("c++", "python", "node"):
+    for language in ("c++", "python", "node", *["go"] * bool(toolchain())):
         with Application(daemon, language) as app:
             app.ask("connect")
             instances(app)

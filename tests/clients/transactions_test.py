@@ -1,4 +1,4 @@
-"""The same transactions through the C++, Python and Node.js clients, on every database.
+"""The same transactions through the C++, Python, Node.js and Go clients, on every database.
 
 Each scenario orders carts and notes which of them must be committed. `audit` then demands one order
 and one job for each of those, and neither for any other.
@@ -13,6 +13,7 @@ sys.dont_write_bytecode = True
 from applications import EXACT, Application, ForkingApplication  # noqa: E402
 from case import SETTLED, case, main, require, shown, step, wait_for, wait_for_state  # noqa: E402
 from database_servers import Mariadb, Mongodb, Mysql  # noqa: E402
+from go_programs import toolchain  # noqa: E402
 from mongodb_wire import MongoError  # noqa: E402
 from postgres import PASSWORD, Postgres  # noqa: E402
 from relay import Relay  # noqa: E402
@@ -118,6 +119,8 @@ class Seller:
     def __init__(self, shop, language, driver):
         self.shop, self.language, self.driver = shop, language, driver
         self.is_pool = driver.endswith("pool")
+        # Go's types allow no statement outside a transaction, and no transaction inside one.
+        self.is_typed = language == "go"
         self.app = (ForkingApplication(shop.daemon, driver.split()[0]) if language == "python"
                     else Application(shop.daemon, language))
         self.connect()
@@ -180,7 +183,8 @@ def bad_input(shop, seller):
     shop.without_output |= {order["cart"] for order in undecidable}
     app.fails("DatabaseFailed", "wrong_database", **undecidable[0], says="misnamed")
     if not seller.is_pool:
-        app.fails("DatabaseFailed", "transaction_open", **shop.order("nested"))
+        if not seller.is_typed:
+            app.fails("DatabaseFailed", "transaction_open", **shop.order("nested"))
         order = shop.order("outbox")
         app.fails("Refused", "not_in_outbox", **order | {"job": {**order["job"], "key": "k"}})
     if shop.driver == "mongodb" and seller.language != "c++":
@@ -197,6 +201,9 @@ def bad_input(shop, seller):
     if seller.driver == "sqlite3":
         seller.open(sql="PRAGMA synchronous = OFF")
         app.fails("DatabaseFailed", "not_durable", **shop.order())
+    if seller.driver == "go-sqlite3":
+        app.ask("open", driver="go-sqlite3 unsafe", url=shop.urls[0])
+        app.fails("DatabaseFailed", "not_durable", **shop.order())
 
     seller.open(database=1)
     app.fails("DatabaseFailed", None, **undecidable[1], says="stepctl database table bare")
@@ -204,7 +211,7 @@ def bad_input(shop, seller):
         app.fails("DatabaseFailed", None, **shop.order("outbox"), says="stepd_outbox")
 
     seller.open(autocommit=True)
-    for form in ("manual", "outbox"):
+    for form in () if seller.is_typed else ("manual", "outbox"):
         app.fails("DatabaseFailed", "no_transaction", **shop.order(form, begin=False))
     if seller.driver.startswith("sqlalchemy"):
         seller.open(autocommit=True)
@@ -307,13 +314,32 @@ def deaths(shop, seller, turn):
 
 
 def concurrent_calls(shop, seller):
-    """In Node.js, two calls must not share the transaction of one connection."""
+    """Two calls must not share the transaction of one connection."""
     orders = [shop.order(), shop.order()]
+    take_turns = seller.is_pool or seller.language == "go"
     results = seller.app.ask("together", orders=orders)
-    require(results == ["fulfilled", "fulfilled" if seller.is_pool else "transaction_open"],
-            results)
-    for order in orders[:1 + seller.is_pool]:
+    require(results == ["fulfilled", "fulfilled" if take_turns else "transaction_open"], results)
+    for order in orders[:1 + take_turns]:
         shop.expect(order)
+
+
+def effects_once(shop: Shop, seller: Seller) -> None:
+    """Each row is a step's calls in order: the phase, a failure if any, and whether it is due."""
+    for calls in (
+            [("execute", "fail", True), ("execute", "", True), ("execute", "", False),
+             ("compensate", "fail", True), ("compensate", "", True), ("compensate", "", False),
+             ("execute", "", False)],
+            [("compensate", "", False), ("execute", "", False), ("compensate", "", False)]):
+        cart = shop.order()["cart"]
+        shop.without_job.add(cart)
+        for phase, then, is_due in calls:
+            seller.app.send("once", key=cart, cart=cart, type=phase, then=then)
+            if then:
+                seller.app.failure("Declined")
+            else:
+                require(seller.app.result() is is_due, f"{seller.app}: it is not {is_due}")
+        written = sum(is_due and not then for _, then, is_due in calls)
+        require(shop.read_orders().count(cart) == written, f"{cart} is not there {written} times")
 
 
 def daemon_down(shop, sellers):
@@ -338,6 +364,9 @@ def daemon_down(shop, sellers):
 def scenarios(shop, drivers, more_drivers=()):
     """`more_drivers` differ too little from `drivers` to repeat the deaths."""
     sellers = []
+    if not toolchain():
+        drivers, more_drivers = ([each for each in some if each[0] != "go"]
+                                 for some in (drivers, more_drivers))
     try:
         for turn, (language, driver) in enumerate([*drivers, *more_drivers]):
             sellers.append(seller := Seller(shop, language, driver))
@@ -347,8 +376,10 @@ def scenarios(shop, drivers, more_drivers=()):
             early_check_back(shop, seller)
             if shop.to_database:
                 lost_commit(shop, seller)
-            if language == "node":
+            if language in ("node", "go"):
                 concurrent_calls(shop, seller)
+            if language == "go":
+                effects_once(shop, seller)
             if turn < len(drivers):
                 deaths(shop, seller, turn)
             if turn:
@@ -371,7 +402,8 @@ def _(daemon):
                     lambda: [cart for cart, in database.execute("SELECT cart FROM orders")])
         database.executescript(shop.tables())
         scenarios(shop, [("c++", "sqlite"), ("python", "sqlite3")],
-                  [("python", "sqlalchemy core"), ("python", "sqlalchemy orm")])
+                  [("python", "sqlalchemy core"), ("python", "sqlalchemy orm"),
+                   ("go", "go-sqlite3")])
 
 
 @case("P2: every client keeps orders and jobs together on PostgreSQL", ("demo", "postgres"))
@@ -390,8 +422,9 @@ def _(daemon):
             INSERT INTO orders VALUES ('taken')""", "shop", role="stepd")
         shop.relay(str(server.socket), lambda port, name:
                    f"postgresql://stepd:{PASSWORD}@127.0.0.1:{port}/{name}", b"COMMIT")
-        scenarios(shop, [("c++", "postgres"), ("python", "psycopg"), ("node", "pg")],
-                  [("python", "psycopg2"), ("python", "sqlalchemy orm"), ("node", "pg pool")])
+        scenarios(shop, [("c++", "postgres"), ("python", "psycopg"), ("node", "pg"), ("go", "pgx")],
+                  [("python", "psycopg2"), ("python", "sqlalchemy orm"), ("node", "pg pool"),
+                   ("go", "pgx stdlib")])
 
 
 def through(server):
@@ -411,14 +444,14 @@ def _(daemon):
     with Mariadb() as server:
         mysql_scenarios(daemon, server, [], [
             ("c++", "mariadb"), ("python", "pymysql"), ("python", "sqlalchemy core"),
-            ("node", "mysql2"), ("node", "mysql2 pool")])
+            ("node", "mysql2"), ("node", "mysql2 pool"), ("go", "mysql")])
 
 
 @case("P2: every client keeps orders and jobs together on MySQL", ("demo", "mariadb"))
 def _(daemon):
     with Mysql(daemon.build) as server:
-        mysql_scenarios(daemon, server,
-                        [("c++", "mariadb"), ("python", "pymysql"), ("node", "mysql2")])
+        mysql_scenarios(daemon, server, [
+            ("c++", "mariadb"), ("python", "pymysql"), ("node", "mysql2"), ("go", "mysql")])
 
 
 MONGODB_DRIVERS = [("c++", "mongodb"), ("python", "pymongo"), ("node", "mongodb")]

@@ -268,7 +268,7 @@ def _(daemon):
         balancer.silence()
         silent_since = time.monotonic()
         cluster.hosts[0].stop()
-        test.launch("node", labels=list(KINDS), slots=10)
+        test.launch("node", labels=list(KINDS), slots=12)
         for call in cancelled:
             test.daemon.stepctl("job", "cancel", call["job"])
 

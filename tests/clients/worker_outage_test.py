@@ -91,7 +91,7 @@ def _(daemon):
 
         proxy.silence()
         silent_since = time.time()
-        test.launch("node", labels=list(KINDS), slots=10)
+        test.launch("node", labels=list(KINDS), slots=12)
         for call in cancelled:
             daemon.stepctl("job", "cancel", call["job"])
 
@@ -117,7 +117,7 @@ def _(daemon):
 
         for worker in workers:
             worker.kill()
-        test.launch("node", labels=[*KINDS, "remote"], slots=10)
+        test.launch("node", labels=[*KINDS, "remote"], slots=12)
 
         finish(test, [test.next_call(call["job"]) for call in (*local, hasty)], "lost")
         until = reason(daemon, patient["job"], "running")["until"]
@@ -183,13 +183,13 @@ def _(daemon):
         for worker in workers:
             worker.process.send_signal(signal.SIGCONT)
 
-        wait_for("only the free slots are offered", lambda: capacities() == [1, 1])
+        wait_for("only the free slots are offered", lambda: capacities() == [1] * len(workers))
         for call in stuck:
             test.next_call(call["job"], phase="compensate").end()
             done = test.ends(call["job"], "cancelled", "lost", "succeeded")
             require(not done["attention"], done)
             call.end()
-        wait_for("all slots are offered", lambda: capacities() == [2, 2])
+        wait_for("all slots are offered", lambda: capacities() == [2] * len(workers))
 
 
 @case("U6 U15: a released worker keeps its lease in a pool with a new one", (),

@@ -20,7 +20,7 @@ sys.path.insert(0, str(HERE.parent / "clients"))
 from applications import (NODE_MODULES, PYTHON, TREE, environment_of,  # noqa: E402
                           require_node_modules)
 from case import case, require, step, wait_for, wait_for_state  # noqa: E402
-from go_programs import RACE_OPTIONS, program  # noqa: E402
+from go_programs import program  # noqa: E402
 from postgres import Proxy  # noqa: E402
 from private_postgres import PR_SET_PDEATHSIG  # noqa: E402
 
@@ -191,7 +191,7 @@ class Fleet:
         if command == PLUGIN:
             command = plugin_worker_command(self.daemon.build, self.daemon.place / name, settings)
         if command == GO:
-            command, variables["GORACE"] = shlex.quote(program("worker")), RACE_OPTIONS
+            command = shlex.quote(program("worker"))
         if proxy:
             variables["STEPD_SERVER"] = f"http://127.0.0.1:{proxy.port}"
         self.workers[name] = Worker(command, name, self.daemon.place / f"{name}.log",

@@ -1,0 +1,94 @@
+package stepdtest
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"stepd.invalid/stepd"
+)
+
+// A Daemon is a private stepd with an empty store.
+type Daemon struct {
+	// Endpoint is for the configuration of a worker or of another client.
+	Endpoint stepd.Endpoint
+	Client   *stepd.Client
+
+	t   testing.TB
+	log string
+}
+
+// StartDaemon starts the program $STEPD_PROGRAM, or else "stepd", with this TOML configuration and
+// any further flags. The daemon ends with the test, and shows its log if the test has failed.
+func StartDaemon(t testing.TB, config string, flags ...string) *Daemon {
+	t.Helper()
+	must := func(err error, remedy string) {
+		if t.Helper(); err != nil {
+			t.Fatalf("cannot start stepd: %v%s", err, remedy)
+		}
+	}
+	// The path of a Unix socket has at most 107 bytes, which t.TempDir may use up.
+	folder, err := os.MkdirTemp("/tmp", "stepd-test-")
+	must(err, "")
+	t.Cleanup(func() { os.RemoveAll(folder) })
+	d := &Daemon{t: t, log: filepath.Join(folder, "stepd.log"),
+		Endpoint: stepd.Endpoint{Server: "unix:" + folder + "/state/stepd.sock"}}
+	must(os.WriteFile(folder+"/stepd.toml", []byte(config), 0o600), "")
+	log, err := os.Create(d.log)
+	must(err, "")
+	defer log.Close()
+
+	program := exec.Command(cmp.Or(os.Getenv("STEPD_PROGRAM"), "stepd"), append([]string{"--state-dir",
+		folder + "/state", "--config", folder + "/stepd.toml", "--listen", d.Endpoint.Server}, flags...)...)
+	program.Stdout, program.Stderr, program.SysProcAttr = log, log, endsWithParent()
+	must(program.Start(), "; install it, or set STEPD_PROGRAM to its path")
+	running, ended := context.WithCancel(context.Background())
+	go func() {
+		program.Wait()
+		ended()
+	}()
+	t.Cleanup(func() {
+		program.Process.Kill()
+		if <-running.Done(); t.Failed() {
+			t.Logf("the log of stepd:\n%s", d.Log())
+		}
+	})
+	d.Client, err = stepd.NewClient(stepd.ClientConfig{Endpoint: d.Endpoint, Timeout: time.Minute})
+	must(err, "")
+	t.Cleanup(d.Client.Close)
+	must(d.Client.Request(running, "GET", "/v1/health/ready", nil, nil), "")
+	return d
+}
+
+// Log returns the daemon's log so far.
+func (d *Daemon) Log() string {
+	text, _ := os.ReadFile(d.log)
+	return string(text)
+}
+
+// StartWorker starts a worker that has [Daemon.Endpoint] in its configuration, and waits until it
+// takes calls. The worker stops with the test.
+func (d *Daemon) StartWorker(w *stepd.Worker) {
+	d.t.Helper()
+	if err := w.Start(context.Background()); err != nil {
+		d.t.Fatal(err)
+	}
+	d.t.Cleanup(func() {
+		if err := w.StopAndCancel(context.Background()); err != nil {
+			d.t.Error(err)
+		}
+	})
+	for late := time.After(time.Minute); !w.Health().Ready; {
+		select {
+		case <-w.Stopped():
+			d.t.Fatal("the worker has stopped")
+		case <-late:
+			d.t.Fatal("the worker does not connect: give it the daemon's Endpoint")
+		case <-time.After(5 * time.Millisecond):
+		}
+	}
+}
