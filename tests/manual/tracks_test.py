@@ -90,7 +90,8 @@ def deploy(daemon, blocks):
     printed = ""
     with contextlib.ExitStack() as running:
         for block in commands:
-            text = block.text.replace("jobs.example.org:7711", address).replace("/backups", "backups")
+            text = block.text.replace("jobs.example.org:7711", address)
+            text = text.replace("/backups", "backups")
             if re.search("stepd(-node)? worker", text):
                 running.enter_context(worker(daemon, f"env {text}"))
             else:
