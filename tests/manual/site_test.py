@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The website that tools/docs builds, opened from files in a real browser."""
 
+import re
 import shutil
 import subprocess
 import sys
@@ -13,18 +14,54 @@ from browser import Browser, Page, require_calm  # noqa: E402
 from case import Skip, case, main, require, require_in  # noqa: E402
 from website.links import broken_links  # noqa: E402
 
-# Each search must find this page.
-SEARCHES = {"idempotency": "concepts.html", "has_rerun": "routes.html",
-            "submit_many": "python-api.html", "submitMany": "node-api.html",
-            "SagaStep": "cpp-api.html"}
+# A search for a name in an API must list this page.
+NAMES = {"has_rerun": "routes.html", "submit_many": "python-api.html",
+         "submitMany": "node-api.html", "SagaStep": "cpp-api.html"}
+# The first page that a question finds must match this pattern.
+QUESTIONS = {
+    "backup": "operating/backup",
+    "retry backoff": r"concepts|guides/(cpp|node|python)",
+    "cron": "guides/schedules",
+    "rate limit": "guides/limits",
+    "cancel a job": "operating/jobs",
+    "dead letter queue": "guides/messages",
+    "saga rollback": r"guides/(functions|\w+-workflows)",
+    "wait for approval": r"guides/\w+-workflows",
+    "how do I deploy to production": "operating/production",
+    "docker": "operating/containers",
+    "high availability": "operating/several-hosts",
+    "prometheus metrics": "operating/monitoring",
+    "unit test": r"guides/(testing-applications|\w+-workflows)",
+    "job is stuck": "operating/jobs",
+    "exactly once": "concepts|guarantees",
+    "send email": "reference/steps/mail",
+    "authentication token": "operating/access",
+    "run a job later": r"guides/(schedules|cpp|node|python)",
+    "transactional outbox": "guides/transactions",
+    "versioning workflows": "guides/(changes|definitions)",
+}
+PAGE_LINKS = ".md-search-result__item > a:first-child"
 
 
 def search(page, words):
+    """Types the words into the site's search field, and waits for its results."""
+    page.write(".md-search__input", "")
+    page.press("End")
+    page.wait_for_text(".md-search-result__meta", "Type to start searching")
     page.write(".md-search__input", words)
     page.press("End")
+    page.wait(f"document.querySelector('{PAGE_LINKS}')")
 
 
-@case("the site has every page in its navigation and can be searched offline", ())
+def wrong_answers(page, site):
+    for question, expected in QUESTIONS.items():
+        search(page, question)
+        first = page.value(f"document.querySelector('{PAGE_LINKS}').href")
+        if not re.fullmatch(rf"{re.escape(site.as_uri())}/({expected})\.html", first):
+            yield f'"{question}" first finds {first}'
+
+
+@case("the site has every page in its navigation and its search finds the guides offline", ())
 def _(daemon):
     if not shutil.which("mkdocs"):
         raise Skip("there is no mkdocs; tools/setup tests installs it")
@@ -40,11 +77,11 @@ def _(daemon):
         page.wait("document.querySelector('html.js')")
         page.value("document.forms.search.query.focus()")
         listed = page.value("[...document.querySelectorAll('.md-nav a')].map((it) => it.href)")
-        for words, expected in SEARCHES.items():
-            search(page, "")
-            page.wait_for_text(".md-search-result__meta", "Type to start searching")
-            search(page, words)
+        for name, expected in NAMES.items():
+            search(page, name)
             page.wait(f"document.querySelector(`.md-search-result a[href*='{expected}']`)")
+        wrong = list(wrong_answers(page, site))
+        require(not wrong, "\n".join(wrong))
         page.picture(daemon.build / "results/site/search.png")
         require_calm(page)
     require_in([file.relative_to(TREE / "docs").as_posix().replace("README", "index")[:-2] + "html"
