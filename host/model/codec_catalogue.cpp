@@ -54,7 +54,7 @@ std::string encode_build(const StepType& type, bool is_loaded, bool withdrawn) {
   writer(type.workers.labels, type.workers.unlabelled);
   writer(type.workers.members, type.outage);
   writer(std::string(name_of(type.defaults)));
-  if (type.declared && !type.declared->settings.empty()) writer(type.declared->settings);
+  writer(type.declared ? type.declared->settings : text::JsonText{});
   return writer.take();
 }
 
@@ -83,7 +83,9 @@ void decode_build(std::string_view bytes, Catalogue& catalogue) {
   std::string defaults;
   if (reader.has_more()) reader(defaults);
   build.type.defaults = parse_defaults(defaults).value_or(Defaults::unstated);
-  if (reader.has_more()) reader(build.type.declared.ensure().settings);
+  text::JsonText settings;
+  if (reader.has_more()) reader(settings);
+  if (!settings.empty()) build.type.declared.ensure().settings = std::move(settings);
   if (is_of_workers) build.type.pool = is_serving ? PoolState::serving : PoolState::vacant;
   build.type.args_schema = checked_schema(reader, std::move(parts.args_schema));
   build.type.output_schema = checked_schema(reader, std::move(parts.output_schema));
