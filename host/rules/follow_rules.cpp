@@ -473,6 +473,19 @@ Entries start(const JobState& job, StepIndex step, const Rulebook& rules, const 
   return entries;
 }
 
+namespace {
+
+void limit_time(CallRequest& request, const JobState& job, StepIndex step) {
+  if (!is_awaited_request(job, step)) {
+    if (!job.backward) request.deadline = deadline_of(job);
+  } else if (request.timeout == Duration{}) {
+    // No rollback stops this call, so it needs an end even if its connector hangs (C8).
+    request.timeout = 2 * job.steps[step].request_timeout + std::chrono::minutes(1);
+  }
+}
+
+}  // namespace
+
 CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
   const JobDefinition& definition = *job.definition;
   const StepState& state = job.steps[step];
@@ -505,16 +518,13 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
                       .children_open = state.children.open,
                       // Only a call before this one can have left something.
                       .has_blobs = state.calls > 1 || state.phase != Phase::execute};
-  if (!is_awaited_request(job, step)) {
-    if (!job.backward) request.deadline = deadline_of(job);
-  } else if (request.timeout == Duration{}) {
-    // No rollback stops this call, so it needs an end even if its connector hangs (C8).
-    request.timeout = 2 * state.request_timeout + std::chrono::minutes(1);
-  }
+  limit_time(request, job, step);
   request.executed_in = undone;
-  if (definition.enclosure) request.outermost = definition.enclosure->outermost;
+  if (const auto& own = definition.enclosure) {
+    request.outermost = own->outermost;
+    request.is_typed = own->turn && own->turn->is_typed;
+  }
   request.first_job = definition.first_id;
-  if (const auto& own = definition.enclosure) request.is_typed = own->turn && own->turn->is_typed;
   request.key_root = key_root_of_step(definition, step);
   request.is_function = is_turn_next(state, type);
   if (request.is_function) {

@@ -188,6 +188,18 @@ engine::Outcome read_failure(stepd_outcome said, const Message& result,
   return std::move(answer).outcome(said, request.type);
 }
 
+void add_time_limits(MessageWriter& call, const engine::CallRequest& request,
+                     engine::TimePoint now) {
+  if (request.worker_lease.count() > 0)
+    call.integer("lease_ms", request.worker_lease / milliseconds(1));
+  engine::Duration left = request.timeout.count() > 0 ? request.timeout : engine::Duration::max();
+  if (request.deadline) left = std::clamp(*request.deadline - now, engine::Duration{}, left);
+  if (left != engine::Duration::max()) call.integer("time_left_ms", left / milliseconds(1));
+  if (request.heartbeat.count() > 0) {
+    call.integer("heartbeat_ms", std::chrono::ceil<milliseconds>(request.heartbeat).count());
+  }
+}
+
 /// Adds what a plugin can read of its call, beyond what other workers get (U14).
 void add_plugin_fields(MessageWriter& call, const engine::CallRequest& request) {
   const auto unix_ms = [](engine::TimePoint at) { return at.time_since_epoch() / milliseconds(1); };
@@ -241,14 +253,7 @@ std::string call_message(const engine::CallRequest& request, const Placement& pl
   if (placement.is_ahead) call.flag("ahead", true);
   if (placement.is_isolated) call.flag("isolated", true);
   if (!placement.ticket.empty()) call.string("ticket", placement.ticket);
-  if (request.worker_lease.count() > 0)
-    call.integer("lease_ms", request.worker_lease / milliseconds(1));
-  engine::Duration left = request.timeout.count() > 0 ? request.timeout : engine::Duration::max();
-  if (request.deadline) left = std::clamp(*request.deadline - now, engine::Duration{}, left);
-  if (left != engine::Duration::max()) call.integer("time_left_ms", left / milliseconds(1));
-  if (request.heartbeat.count() > 0) {
-    call.integer("heartbeat_ms", std::chrono::ceil<milliseconds>(request.heartbeat).count());
-  }
+  add_time_limits(call, request, now);
   if (const auto& trace = request.trace) {
     call.string("traceparent", engine::traceparent_of(*trace));
     if (!trace->state.empty()) call.string("tracestate", trace->state);

@@ -22,7 +22,7 @@ std::string dispatch(Flow& flow, const Item& item) {
   return flow.run<has_label>(item) ? std::string(flow.first_job_id()) : "";
 }
 
-TEST_CASE("the steps of a test share a temporary folder, and only a success submits") {
+TEST_CASE("the steps of a test share a temporary folder and only a success submits") {
   stepd::Plugin plugin("shop", "1");
   plugin.step<ship>("shop.ship");
   plugin.step<write_label>("shop.write_label");

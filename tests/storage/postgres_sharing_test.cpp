@@ -147,7 +147,7 @@ TEST_CASE("N21 R9: the logs of children on two hosts are listed in the order of 
   CHECK(first.store.lock_use().repeated == 0);
 }
 
-TEST_CASE("N21: a send holds up no other jobs, not even those of a batch that waits for its lock",
+TEST_CASE("N21: a send holds up no other jobs even in a batch that waits for its lock",
           "[postgres]") {
   const std::string url = new_schema_url();
   JoinedHost first(url);

@@ -43,7 +43,8 @@ function shareContents(path) {
     const wanted = facts.isDirectory() ? 0o070 : 0o040;
     const isMasked = (facts.mode & wanted) !== wanted && !facts.isSymbolicLink();
     if (isMasked && facts.uid === process.geteuid?.()) fs.chmodSync(path, facts.mode | wanted);
-    if (facts.isDirectory()) fs.readdirSync(path).forEach((name) => shareContents(join(path, name)));
+    if (!facts.isDirectory()) return;
+    for (const name of fs.readdirSync(path)) shareContents(join(path, name));
   } catch {
     // Another call has removed it, or it is closed to this user.
   }

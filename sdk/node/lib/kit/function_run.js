@@ -126,7 +126,9 @@ class FunctionRun {
     for (const child of this.#children) {
       if (child.report.state === "running") await this.#cancel(child);
     }
-    for (const number of this.#execution.waits.unread()) this.#world.putBack(this.#children[number]);
+    for (const number of this.#execution.waits.unread()) {
+      this.#world.putBack(this.#children[number]);
+    }
   }
 
   /** @param {Result[]} results */
@@ -379,7 +381,8 @@ class FunctionRun {
         isOpen: () => child.report.state === "running" && !child.events,
         take: (taken, delayMs) => {
           child.events = taken;
-          const events = taken.map(({ id, key, data }) => ({ id, key, data: data && copyOf(data) }));
+          const events = taken.map(({ id, key, data }) =>
+            ({ id, key, data: data && copyOf(data) }));
           const [{ id, data }] = events;
           const output = { timed_out: false, ...(type === MULTI_WAIT ? { events } : { id, data }) };
           if (delayMs === 0) succeed(output);

@@ -57,7 +57,8 @@ async function simulate(workflow, given, setup) {
       break;
     }
     root.requireNoLostError();
-    const keys = operations.filter((one) => one.state === "running" && EVENT_WAITS.includes(one.type))
+    const keys = operations
+      .filter((one) => one.state === "running" && EVENT_WAITS.includes(one.type))
       .flatMap((one) => eventKeys(one.args)).map((key) => `"${key}"`);
     const problem = `${type} waits forever for the event ${keys.join(" or ")}: call kit.event, or `
       + "end the run with kit.stop";
