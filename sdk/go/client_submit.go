@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"regexp"
 	"strings"
 	"time"
 
@@ -90,13 +92,21 @@ func holdWithin(ctx context.Context, longest time.Duration) time.Duration {
 	return longest
 }
 
-// warnOfUnknownTypes tells a caller that is about to wait why it may wait for ever.
+var quotedStepType = regexp.MustCompile(`step type "([^"]+)"`)
+
+// warnOfUnknownTypes says why a job may wait for ever. It first lets a starting worker connect.
 func (c *Client) warnOfUnknownTypes(id string, warnings []api.Remark) {
 	for _, warning := range warnings {
-		if warning.Code == "unknown_step_type" {
-			c.config.Logger.Warn(fmt.Sprintf("stepd: job %s: %s; check the spelling, and that its "+
-				"worker runs", id, warning.Message))
+		found := quotedStepType.FindStringSubmatch(warning.Message)
+		if warning.Code != "unknown_step_type" || found == nil {
+			continue
 		}
+		time.AfterFunc(3*time.Second, func() {
+			r := request{method: http.MethodGet, path: "/v1/step-types/" + found[1], timeout: time.Second}
+			if errors.Is(c.call(context.Background(), r, nil), ErrNotFound) {
+				c.config.Logger.Warn(fmt.Sprintf("stepd: job %s: %s; check the spelling", id, warning.Message))
+			}
+		})
 	}
 }
 

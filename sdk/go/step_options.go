@@ -32,7 +32,7 @@ func Retries(policy RetryPolicy) StepOption { return setting("retry", policy) }
 func ReadOnly() StepOption { return setting("read_only", true) }
 
 // ReadOnlyIf is like [ReadOnly] for the calls in which an argument has one of these values.
-func ReadOnlyIf(argument string, values ...any) StepOption {
+func ReadOnlyIf(argument string, values ...string) StepOption {
 	return setting("read_only", map[string]any{argument: values})
 }
 

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 """Finds Go, and builds the programs of tests/go into build/go, with the race detector.
 
+usage: go_programs.py [--which | --setup]
+
 tools/test runs this file once before the tests. A test builds them again if a source has changed.
+--which prints the path of Go, if there is one. --setup installs staticcheck and the modules.
 """
 
 import fcntl
@@ -16,6 +19,8 @@ from pathlib import Path
 TREE = Path(__file__).resolve().parents[2]
 PROGRAMS = TREE / "build/go"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "stepd")
+STATICCHECK_VERSION = "v0.7.0"
+STATICCHECK = CACHE / f"staticcheck-{STATICCHECK_VERSION}/staticcheck"
 RACE_OPTIONS = "halt_on_error=1 atexit_sleep_ms=0"
 # All commands have the same flags, so that each package is compiled once.
 FLAGS = "-race -tags=libsqlite3 -buildvcs=false"
@@ -66,8 +71,19 @@ def program(name: str) -> str:
     return str(PROGRAMS / name)
 
 
+def set_up() -> None:
+    environment = go_environment() | {"GOFLAGS": "", "GOBIN": str(STATICCHECK.parent)}
+    subprocess.run(["go", "mod", "download"], cwd=TREE / "tests/go", env=environment, check=True)
+    if not STATICCHECK.exists():
+        print(f"installing staticcheck into {STATICCHECK.parent}", flush=True)
+        package = f"honnef.co/go/tools/cmd/staticcheck@{STATICCHECK_VERSION}"
+        subprocess.run(["go", "install", package], env=environment, check=True)
+
+
 if __name__ == "__main__":
     if sys.argv[1:] == ["--which"]:
         print(toolchain() or "")
+    elif sys.argv[1:] == ["--setup"]:
+        set_up()
     elif toolchain():
         build()

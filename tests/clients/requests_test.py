@@ -383,7 +383,7 @@ def _(daemon):
             instances(app)
 
 
-@case("the Python and Node clients warn of a misspelled step type",
+@case("the Python and Node and Go clients warn of a misspelled step type",
       config='[database.shop]\ndriver = "sqlite"\nfile = "PLACE/shop.db"\n')
 def _(daemon):
     def warned_job(log, kind):
@@ -391,14 +391,15 @@ def _(daemon):
             f'job (\\S+): .*"{kind}" .*"demo.noop"', log.read_text("utf-8")))[1]
 
     daemon.start()
-    for language in ("python", "node"):
+    for language in ("python", "node", *["go"] * bool(toolchain())):
         log = daemon.place / f"{language}.log"
         with log.open("wb") as stderr, Application(daemon, language, stderr) as app:
             app.ask("connect")
             app.send("run", job={"steps": [step("it", "demo.nop")]})
             daemon.stepctl("job", "cancel", warned_job(log, "demo.nop"))
             ran = app.result()
-            require((ran["state"], ran["succeeded"]) == ("cancelled", False), ran)
+            require(ran["state"] == "cancelled" and (language == "go" or ran["succeeded"] is False),
+                    ran)
 
             app.send("manual", name="shop", job={"steps": [step("it", "demo.noopp")]},
                      pause="prepared")

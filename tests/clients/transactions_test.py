@@ -253,9 +253,10 @@ def early_check_back(shop, seller):
 
 
 def lost_commit(shop, seller):
+    commit = b"commit\0" if seller.driver.startswith("pgx") else shop.commit
     for lost in ("response", "request"):
         order = shop.order()
-        trap = shop.to_database.trap(shop.commit, lost).release(forward=False)
+        trap = shop.to_database.trap(commit, lost).release(forward=False)
         # MongoDB's drivers repeat a commit by themselves.
         if lost == "response" or shop.driver == "mongodb":
             seller.place(order)

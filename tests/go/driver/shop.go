@@ -17,7 +17,7 @@ import (
 	"stepd.invalid/stepd/stepdpgx"
 )
 
-var current interface{ run(command) (any, error) }
+var current interface{ run(command) (any, error) } = shop[*sql.Tx]{}
 
 // open makes a pool of one connection, so a scenario hangs if the client does not give it back.
 func open(driver, address string) error {

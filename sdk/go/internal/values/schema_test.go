@@ -1,0 +1,63 @@
+package values
+
+import (
+	"encoding/json"
+	"net/netip"
+	"reflect"
+	"testing"
+	"time"
+)
+
+type base struct {
+	ID     int64 `json:"id,string"`
+	Hidden bool  `json:"name"`
+}
+
+type node struct {
+	Next     *node
+	Children []node `json:",omitempty"`
+	Weight   float64
+}
+
+type everything struct {
+	base
+	Name    string         `json:"name"`
+	At      time.Time      `json:"at"`
+	Address netip.Addr     `json:"address"`
+	Bytes   []byte         `json:"bytes"`
+	Counts  map[int]uint64 `json:"counts"`
+	Raw     json.RawMessage
+	Tree    *node  `json:"tree"`
+	Skipped func() `json:"-"`
+}
+
+func TestTheSchemaFitsWhatEncodingJSONWrites(t *testing.T) {
+	schema, err := SchemaOf(reflect.TypeFor[everything](), true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, value := range []everything{{}, {Bytes: []byte{1}, Counts: map[int]uint64{1: 1 << 63},
+		Raw: []byte(`[1]`), Tree: &node{Next: &node{}, Children: []node{{Weight: 0.5}}}}} {
+		text, _ := Encode(value)
+		if err := schema.Check(text, "args"); err != nil {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+	if want := []string{"id", "name", "at", "address", "bytes", "counts", "Raw"}; !reflect.DeepEqual(schema.Required, want) {
+		t.Errorf("it requires %v", schema.Required)
+	}
+}
+
+func TestCheckNamesTheWrongValueAlsoInARecursiveType(t *testing.T) {
+	schema, _ := SchemaOf(reflect.TypeFor[node](), true)
+	for text, want := range map[string]string{
+		`{"Weight": 1, "Next": {"Weight": 1, "Next": {}}}`: "args.Next.Next.Weight is missing",
+		`{"Weight": 1, "Children": [{"Weight": "1"}]}`:     "args.Children[0].Weight has the type string, not number",
+		`{"Weight": 1, "weight": 2}`:                       "args.weight is unknown",
+		`{"Weight": null}`:                                 "args.Weight has the type null, not number",
+	} {
+		if err := schema.Check([]byte(text), "args"); err == nil || err.Error() != want {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
