@@ -3,6 +3,8 @@
 // A [Step] is declared once, without code, so that a program that only submits jobs imports no
 // handler. A [Worker] inside your application runs the handlers. A [Client] submits jobs, waits for
 // them and controls them. [Outbox] and [Transact] start a job together with a database transaction.
+// A [Workflow] is a function that runs steps, sleeps and waits for events through a [Flow], and
+// survives restarts.
 //
 // # Values
 //

@@ -2,10 +2,16 @@ package stepd
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"net/url"
+	"slices"
 
+	"stepd.invalid/stepd/api"
 	"stepd.invalid/stepd/internal/values"
 )
 
@@ -30,10 +36,8 @@ func (w *Worker) Replay(exported []byte) error {
 		return fmt.Errorf("stepd: this is not the output of stepctl job operations: %w",
 			cmp.Or(err, errNoHistory))
 	}
-	w.mu.Lock()
-	function, isFunction := w.handlers[export.StepType].(*functionHandler)
-	w.mu.Unlock()
-	if !isFunction {
+	function := w.functions()[export.StepType]
+	if function == nil {
 		return fmt.Errorf("stepd: the worker has no workflow function %s", export.StepType)
 	}
 	code, unreadable := function.bind(export.Args)
@@ -58,4 +62,66 @@ func (w *Worker) Replay(exported []byte) error {
 		return fmt.Errorf("stepd: %s of job %s: %w", export.StepType, export.Job, end.err)
 	}
 	return nil
+}
+
+// ReplayRunning calls [Worker.Replay] for each running job of the worker's functions in the client's
+// tenant, apart from jobs that are pinned to their build. Call it before a deploy; it changes no job.
+// It returns the number of functions that it has replayed, and joins their errors.
+func (w *Worker) ReplayRunning(ctx context.Context, client *Client) (replayed int, _ error) {
+	var faults []error
+	for _, name := range slices.Sorted(maps.Keys(w.functions())) {
+		for _, isBody := range []bool{false, true} {
+			filter := api.JobFilter{Step: name, Body: &isBody,
+				State: []string{"queued", "running", "waiting", "paused", "parked"}}
+			for job, err := range client.Search(ctx, filter) {
+				var histories []json.RawMessage
+				if err == nil {
+					histories, err = runningHistories(ctx, client, job.ID, name)
+				}
+				if err != nil {
+					return replayed, errors.Join(append(faults, err)...)
+				}
+				for _, exported := range histories {
+					replayed, faults = replayed+1, append(faults, w.Replay(exported))
+				}
+			}
+		}
+	}
+	return replayed, errors.Join(faults...)
+}
+
+// runningHistories leaves out a job that has just been removed, and a function without operations.
+func runningHistories(ctx context.Context, client *Client, id, function string) (histories []json.RawMessage, _ error) {
+	job, err := client.Job(ctx, id)
+	if errors.Is(err, ErrNotFound) || (err == nil && job.Pin == "exact") {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	underWay := []string{"ready", "running", "retrying", "suspended", "parked"}
+	for _, step := range job.Steps {
+		if step.Type != function || step.Phase != string(PhaseExecute) || !slices.Contains(underWay, step.State) {
+			continue
+		}
+		var exported json.RawMessage
+		path := jobPath(id) + "/history?step=" + url.QueryEscape(step.ID)
+		if err := client.call(ctx, get(path), &exported); err == nil {
+			histories = append(histories, exported)
+		} else if !errors.Is(err, ErrNotFound) {
+			return nil, err
+		}
+	}
+	return histories, nil
+}
+
+func (w *Worker) functions() map[string]*functionHandler {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	functions := map[string]*functionHandler{}
+	for name, h := range w.handlers {
+		if function, isFunction := h.(*functionHandler); isFunction {
+			functions[name] = function
+		}
+	}
+	return functions
 }

@@ -128,19 +128,12 @@ func firstEvent(op *operation, keys ...string) (Event, error) {
 	return Event{}, Refuse("timed_out", "%w for %q", ErrNoEvent, keys)
 }
 
-// EventID is an option of [Flow.Send]. Events with the same id are sent once.
-func EventID(id string) OperationOption { return operationSetting{"event_id", id} }
-
-// Send sends an event to an instance of a workflow function, which it starts if necessary. It
-// returns the event's id. A rollback does not take the event back.
-func (f *Flow) Send(function, instance, key string, data any, options ...OperationOption) (id string, err error) {
-	args := map[string]any{"function": function, "instance": instance, "key": key, "data": data}
-	if id, hasID := settingsOf(options)["event_id"]; hasID {
-		args["id"] = id
-	}
-	w := builtIn(sendType, args, options)
-	w.consumed = []string{"event_id"}
-	return f.create(w)
+// Send acts like [Client.Send], exactly once, and returns the event's id. A rollback does not take
+// the event back.
+func (f *Flow) Send(function, instance string, event OutgoingEvent, options ...OperationOption) (id string, err error) {
+	args := stated(map[string]any{"function": function, "instance": instance, "key": event.Key,
+		"data": event.Data}, map[string]any{"id": event.ID, "job": event.Job})
+	return f.create(builtIn(sendType, args, options))
 }
 
 // Instance returns the name of the instance for which the job runs, or "" outside an instance.

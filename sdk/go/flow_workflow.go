@@ -34,6 +34,12 @@ func (wf Workflow[A, R]) Job(args A, options ...JobOption) Job {
 	return job
 }
 
+// Submit submits [Workflow.Job], also while no worker is connected; see [Client.Submit].
+func (wf Workflow[A, R]) Submit(ctx context.Context, client *Client, args A, options ...JobOption) (JobHandle[R], error) {
+	submitted, err := client.Submit(ctx, wf.Job(args, options...))
+	return JobHandle[R]{submitted, client}, err
+}
+
 // Run runs the function as a sub-workflow of another, and waits for it like [Future.Get]. It is a
 // saga of its own, which rolls back alone. Its options are [OperationID], [Within] and [RunsOn].
 func (wf Workflow[A, R]) Run(flow *Flow, args A, options ...OperationOption) (R, error) {

@@ -108,8 +108,9 @@ def _(daemon):
 @case("H3 H6: a Go function's replay check foretells what a deploy does", ("wait",))
 def _(daemon):
     def replay(job, change):
+        history = daemon.stepctl("job", "operations", job).stdout if job else ""
         return subprocess.run([program("functions"), "replay", "0"], text=True, capture_output=True,
-                              input=daemon.stepctl("job", "operations", job).stdout, check=False,
+                              input=history, check=False,
                               env=environment_of(daemon) | {"SHOP_CHANGE": change})
 
     changes = {"harmless": None, "arguments": "args.cents was 5, now 7",
@@ -118,8 +119,12 @@ def _(daemon):
     daemon.start()
     with working(daemon):
         jobs = {change: start(daemon, "deployed") for change in changes}
-        for job in jobs.values():
+        outer = submit(daemon, ("shop.outer", {"do": "deployed"}))
+        for job in *jobs.values(), outer:
             wait_for("it waits", lambda: "waiting for event" in why(daemon, job))
+    require(replay(None, "harmless").stdout == "6 false\n", replay(None, "harmless"))
+    checked = replay(None, "step")
+    require(checked.stdout == "6 true\n" and checked.stderr.count(changes["step"]) == 5, checked)
     for change, words in changes.items():
         job, checked = jobs[change], replay(jobs[change], change)
         require((checked.returncode == 0) == (words is None), checked)

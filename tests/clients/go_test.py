@@ -1,5 +1,6 @@
 """What only the Go module has: its own tests and examples, and its linters."""
 
+import json
 import subprocess
 import sys
 
@@ -18,10 +19,11 @@ def go_tool(module: str, *command: str, **variables: str) -> str:
     return ran.stdout
 
 
-@case("the Go module passes its tests and examples under the race detector", ())
+@case("the Go module passes its tests and examples under the race detector", ("wait",))
 def _(daemon):
     go_tool("sdk/go", "go", "test", "-count=1", "-vet=off", "-timeout=200s", "./...",
-            STEPD_PROGRAM=str(daemon.build / "bin/stepd"))
+            STEPD_PROGRAM=str(daemon.build / "bin/stepd"),
+            STEPD_CONFIG_PLUGINS=json.dumps([str(daemon.place / "plugins")]))
 
 
 @case("the Go sources pass gofmt and go vet and staticcheck", ())

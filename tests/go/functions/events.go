@@ -79,7 +79,7 @@ func perform(flow *stepd.Flow, n wait) (any, error) {
 	}
 	switch n.Do {
 	case "send":
-		id, err := flow.Send(n.To, n.Instance, n.Keys[0], n.Data)
+		id, err := flow.Send(n.To, n.Instance, stepd.OutgoingEvent{Key: n.Keys[0], Data: n.Data})
 		return id != "", err
 	case "any":
 		event, err := flow.AnyEvent(n.Keys, options...)

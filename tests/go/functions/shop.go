@@ -48,13 +48,24 @@ func handleShop(w *stepd.Worker) {
 		<-ctx.Done()
 		return stepd.None{}, ctx.Err()
 	}, stepd.ReadOnly())
+	stepd.NewWorkflow[task, any]("shop.outer").Handle(w, func(flow *stepd.Flow, t task) (any, error) {
+		return shop.Run(flow, t)
+	})
 	shop.Handle(w, func(flow *stepd.Flow, t task) (any, error) { return tasks[t.Do](flow) })
 }
 
-// replayInput checks the history on the standard input.
-func replayInput(w *stepd.Worker) error {
-	history, err := io.ReadAll(os.Stdin)
-	return errors.Join(err, w.Replay(history))
+// replay checks the history on the standard input, or else all running jobs.
+func replay(w *stepd.Worker) error {
+	if history, err := io.ReadAll(os.Stdin); len(history) > 0 {
+		return errors.Join(err, w.Replay(history))
+	}
+	client, err := stepd.NewClient(stepd.ClientConfig{})
+	if err != nil {
+		return err
+	}
+	replayed, err := w.ReplayRunning(context.Background(), client)
+	fmt.Println(replayed, errors.Is(err, stepd.ErrWorkflowChanged))
+	return err
 }
 
 var tasks = map[string]func(*stepd.Flow) (any, error){
