@@ -319,6 +319,7 @@ def _(daemon):
         r"~/\.local/state/stepd": lambda: str(daemon.state),
         r"/backups/": lambda: "backups/",
         r"releases/1\.4\.0/": lambda: "",
+        r"(?<=plugin restart )router": lambda: "demo",
         r"(?<=--tenant )NAME": lambda: "default",
         r"\bSTEP\b": lambda: parked_step(daemon),
         r"\bHASH\b": lambda: head,

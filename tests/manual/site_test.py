@@ -34,6 +34,7 @@ QUESTIONS = {
     "unit test": r"guides/(testing-applications|\w+-workflows)",
     "job is stuck": "operating/jobs",
     "exactly once": "concepts|guarantees",
+    "idempotency key": "concepts",
     "send email": "reference/steps/mail",
     "authentication token": "operating/access",
     "run a job later": r"guides/(schedules|cpp|node|python)",

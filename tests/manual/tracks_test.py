@@ -25,7 +25,7 @@ TRACKS = tracks()
 # These pages have the same commands, which tests/install runs.
 INSTALLERS = {"tools/quickstart": "start.md", "tools/package": "operating/installing.md"}
 # tests/clients/projects_test.py runs this block.
-NPM_INSTALL = "npm pack"
+NPM_INSTALL = "npm init"
 FILE = re.compile(r"(?:#|//) (?P<name>[\w.]+)"
                   r"(?:(?P<continued>, continued)|, in place of (?P<end>\w+))?\n")
 OFFERED = re.compile(r'(?:step|define|workflow|saga)(?:<\w+>)?\("([\w.]+)"')

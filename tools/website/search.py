@@ -13,7 +13,7 @@ MAIN_PATH_WEIGHT = 1.0
 GENERATED_WEIGHT = 0.1
 # For any other page, the first prefix that matches gives the weight.
 WEIGHTS = {("index", "source/", "zh-CN/", "architecture", "CONTRIBUTING"): 0.3,
-           ("guides/", "operating/", "concepts"): 0.8,
+           ("guides/", "operating/"): 0.8,
            ("reference/steps/",): 0.6,
            ("",): 0.5}
 
@@ -23,12 +23,12 @@ def location_of(page: Path) -> str:
 
 
 def main_path() -> set[Path]:
-    """Returns the pages of the tracks, and the guides that they link."""
+    """Returns the pages of the tracks, the guides that they link, and Concepts."""
     index = DOCS / "README.md"
     table = index.read_text("utf-8").split("## Tracks")[1].split("\n## ")[0]
     tracks = {target_of(index, link[2]) for link in LINK.finditer(table) if link[2]}
     return tracks | {target for page in tracks for target in linked_from(page)
-                     if target.parent.name in ("guides", "operating")}
+                     if target.parent.name in ("guides", "operating")} | {DOCS / "concepts.md"}
 
 
 def special_weights() -> dict[str, float]:
