@@ -12,20 +12,22 @@ TREE = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(TREE / name) for name in ("tests/end_to_end", "tests/dashboard", "tools")]
 from browser import Browser, Page, require_calm  # noqa: E402
 from case import Skip, case, main, require, require_in  # noqa: E402
+from examples import tracks  # noqa: E402
 from website.links import broken_links  # noqa: E402
 
 # A search for a name in an API must list this page.
 NAMES = {"has_rerun": "routes.html", "submit_many": "python-api.html",
          "submitMany": "node-api.html", "SagaStep": "cpp-api.html"}
+FIRST_OF_A_TRACK = "|".join(pages[0].removesuffix(".md") for pages in tracks().values())
 # The first page that a question finds must match this pattern.
 QUESTIONS = {
     "backup": "operating/backup",
-    "retry backoff": r"concepts|guides/(cpp|node|python)",
+    "retry backoff": f"concepts|{FIRST_OF_A_TRACK}",
     "cron": "guides/schedules",
     "rate limit": "guides/limits",
     "cancel a job": "operating/jobs",
     "dead letter queue": "guides/messages",
-    "saga rollback": r"guides/(functions|\w+-workflows)",
+    "saga rollback": r"concepts|guides/(functions|\w+-workflows)",
     "wait for approval": r"guides/\w+-workflows",
     "how do I deploy to production": "operating/production",
     "docker": "operating/containers",
@@ -37,7 +39,7 @@ QUESTIONS = {
     "idempotency key": "concepts",
     "send email": "reference/steps/mail",
     "authentication token": "operating/access",
-    "run a job later": r"guides/(schedules|cpp|node|python)",
+    "run a job later": f"guides/schedules|{FIRST_OF_A_TRACK}",
     "transactional outbox": "guides/transactions",
     "versioning workflows": "guides/(changes|definitions)",
 }

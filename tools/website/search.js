@@ -14,23 +14,41 @@ const WHOLE_PAGE_SHARE = 0.7;
 const PAGES_MAX = 40;
 const TEASER_LENGTH = 400;
 
+/** @typedef {{ location: string, title: string, text: string, weight: number }} Entry */
+/** @typedef {{ location: string, score: number }} Hit */
+/** @typedef {{ ref: string, score: number }} Match */
+
+/** @returns {any} */
+const lunr = () => Reflect.get(globalThis, "lunr");
+
+/** @type {{ query(build: (query: { term(text: string): void }) => void): Match[] }} */
 let index;
-/** Maps a location, which is a page or one of its sections, to its title, text and weight. */
+/** Maps a location, which is a page or one of its sections, to its entry and that entry's stems. */
 const entries = new Map();
 const knownStems = new Map();
 
+/** @type {(text: string) => string[]} */
 const wordsOf = (text) => text.toLowerCase().match(/c\+\+|[\p{L}\p{N}_]+/gu) ?? [];
-// The text of a whole page begins with its heading, which ends with a pilcrow.
+/**
+ * The text of a whole page begins with its heading, which ends with a pilcrow.
+ * @param {string} text
+ */
 const teaserOf = (text) => (text.split("¶")[1] ?? text).slice(0, TEASER_LENGTH);
+/** @param {string} location */
 const pageOf = (location) => location.split("#")[0];
 
+/** @param {string} word */
+const tokenOf = (word) => new (lunr().Token)(word);
+
+/** @type {(word: string) => string} */
 function stemOf(word) {
-  if (!knownStems.has(word)) knownStems.set(word, lunr.stemmer(new lunr.Token(word)).toString());
+  if (!knownStems.has(word)) knownStems.set(word, lunr().stemmer(tokenOf(word)).toString());
   return knownStems.get(word);
 }
 
+/** @param {Entry[]} docs */
 function setUp(docs) {
-  const builder = new lunr.Builder();
+  const builder = new (lunr().Builder)();
   builder.ref("location");
   builder.field("title", { boost: TITLE_BOOST });
   builder.field("text");
@@ -42,29 +60,43 @@ function setUp(docs) {
   index = builder.build();
 }
 
-/** Leaves out words such as "how" and "the", unless the query has no others. */
+/**
+ * Leaves out words such as "how" and "the", unless the query has no others.
+ * @param {string} query
+ */
 function keywordsOf(query) {
   const words = [...new Set(wordsOf(query))];
-  const keywords = words.filter((word) => lunr.stopWordFilter(new lunr.Token(word)));
+  const keywords = words.filter((word) => lunr().stopWordFilter(tokenOf(word)));
   return keywords.length > 0 ? keywords : words;
 }
 
-/** Maps each location that has the word to a score. The last word may be unfinished. */
+/**
+ * Maps each location that has the word to a score. The last word may be unfinished.
+ * @param {string} word
+ * @param {boolean} isLast
+ */
 function scoresOf(word, isLast) {
   const scores = new Map();
-  const add = (hits, boost) => hits.forEach((hit) => scores.set(hit.ref, hit.score * boost));
+  /** @type {(matches: Match[], boost: number) => void} */
+  const add = (matches, boost) =>
+    matches.forEach(({ ref, score }) => scores.set(ref, score * boost));
   if (isLast) add(index.query((query) => query.term(`${word}*`)), PREFIX_BOOST);
   add(index.query((query) => query.term(stemOf(word))), 1);
   return scores;
 }
 
-/** Returns the locations that have any of the words, the best first. */
+/**
+ * Returns the locations that have any of the words, the best first.
+ * @param {string[]} words
+ * @param {Map<string, number>[]} scores
+ */
 function rank(words, scores) {
   const phrases = words.slice(1).map((word, place) => ` ${stemOf(words[place])} ${stemOf(word)} `);
+  /** @param {string} location */
   const scoreAt = (location) => {
     const { stems, weight } = entries.get(location);
     const found = scores.filter((each) => each.has(location));
-    const sum = found.reduce((total, each) => total + each.get(location), 0);
+    const sum = found.reduce((total, each) => total + (each.get(location) ?? 0), 0);
     const boost = PHRASE_BOOST ** phrases.filter((phrase) => stems.includes(phrase)).length;
     return sum * (found.length / words.length) * boost * weight;
   };
@@ -75,22 +107,31 @@ function rank(words, scores) {
     .sort((one, other) => other.score - one.score);
 }
 
-/** Returns the text as HTML in which the query's words are highlighted. */
+/**
+ * Returns the text as HTML in which the query's words are highlighted.
+ * @param {string} text
+ * @param {string[]} words
+ */
 function highlighted(text, words) {
   const stems = words.map(stemOf);
   return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replace(/&\w+;|\w+/g, (word) =>
     (stems.includes(stemOf(word.toLowerCase())) ? `<mark data-md-highlight>${word}</mark>` : word));
 }
 
-/** Returns what the theme expects: a list of hits for each page, which includes the page itself. */
+/**
+ * Returns what the theme expects: a list of hits for each page, which includes the page itself.
+ * @param {string} query
+ */
 function search(query) {
   const words = keywordsOf(query);
   const scores = words.map((word, place) => scoresOf(word, place === words.length - 1));
+  /** @type {Map<string, Hit[]>} */
   const pages = new Map();
   for (const hit of rank(words, scores)) {
     const page = pageOf(hit.location);
     pages.set(page, [...pages.get(page) ?? [], hit]);
   }
+  /** @param {Hit} hit */
   const shown = ({ location, score }) => ({
     location,
     score,
