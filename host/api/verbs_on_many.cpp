@@ -266,7 +266,7 @@ class Asking {
     }
     Verb verb = verb_;
     if (verb_.latest) verb.prepared = std::make_shared<engine::PreparedReruns>(std::move(replaced));
-    const auto verdicts = act_prepared(scope_, jobs, verb);
+    const auto verdicts = act_prepared(scope_, jobs, verb, RerunOf::filter);
     const bool reruns = verb_.kind == Verb::Kind::rerun;
     const auto new_keys = reruns ? have_new_keys(scope_, verdicts) : std::vector<bool>();
     for (std::size_t at = 0; at < jobs.size(); ++at) {

@@ -18,16 +18,18 @@ const PATHS_SHOWN = 8;
 
 /**
  * Returns the plans of a resume, of a whole rerun and of a rerun from the chosen step.
- * @param {{id: string, state: string}} job @param {string} step
+ * @param {{id: string, state: string, message?: object, tags?: {instance?: string}}} job
+ * @param {string} step
  */
 export async function readReruns(job, step) {
   if (!isSettled(job)) return {};
   // A damaged body must not keep the rest of the page from being shown.
   const plan = (query = {}) => read(address(`/v1/jobs/${job.id}/rerun-plan`, query))
     .catch((fault) => ({ refusal: fault.message }));
+  const isCancelledInstance = job.state === "cancelled" && job.message && job.tags?.instance;
   const [resume, whole, from] = await Promise.all([
-    statesFor("rerun_failed").includes(job.state) && plan(), plan({ whole: true }),
-    step && plan({ from: step })]);
+    Boolean(statesFor("rerun_failed").includes(job.state) || isCancelledInstance) && plan(),
+    plan({ whole: true }), step && plan({ from: step })]);
   return { resume, whole, from, step };
 }
 

@@ -63,6 +63,7 @@ export default {
   "why.abandoned_in_doubt": "放弃存疑：有请求始终未得到响应，请确认服务没有在探测之后执行它。",
   "why.search_incomplete": "未能检查全部子任务，这里可能没有列出所有未获应答的请求或已用掉的事件。",
   "why.event_used_up": "回滚没有退回任务已取得的事件；若其他任务需要，请发送新的事件。",
+  "why.continued": "函数已调用 continue_as_new，实例及其状态和未读事件已交给更新的任务。",
   "why.committed": "函数已提交部分操作，回滚不会撤销它们。",
   "why.unseen_event": "函数已取得某个事件，但没有使用。运行中的函数结束时会退回未读取的事件；其他情况下该事件仍算已消耗，若其他任务需要它，请重新发送。",
   "waits.waiting_for_answer": "等待请求的响应", "waits.request_in_doubt": "等待未响应的请求结束",

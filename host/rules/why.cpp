@@ -501,6 +501,18 @@ std::string values_in_words(const text::JsonText& values) {
   return words.empty() ? words : words + ')';
 }
 
+void add_successor(std::vector<Reason>& reasons, const JobState& job) {
+  if (job.settled != SettledState::succeeded || job.definition->enclosure ||
+      function_instance_of(*job.definition) == nullptr ||
+      successor_arguments(job.steps.front().output.view()).empty()) {
+    return;
+  }
+  reasons.push_back({.step = job.definition->steps.front().id,
+                     .code = "continued",
+                     .message = "the function has continued as new, so a newer job has the "
+                                "instance, with its state and its unread events"});
+}
+
 /// Of the first steps that were skipped or took an `else` (F2).
 void add_false_conditions(std::vector<Reason>& reasons, const JobState& job) {
   constexpr std::size_t named_max = 20;
@@ -572,6 +584,7 @@ std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
                        "settled",
                        "the job has settled: " + std::string(name_of(*job.settled)) + because,
                        {}});
+    add_successor(reasons, job);
     add_false_conditions(reasons, job);
     add_notices(reasons, job);
     add_hidden_effect(reasons, job);

@@ -51,13 +51,15 @@ def serving(daemon, language="python", **variables):
 class Wallet:
     """One instance with its ledger. A request's id is the instance's name and a letter."""
 
-    def __init__(self, daemon, name):
+    def __init__(self, daemon, name, function=WALLET):
+        self.function = function
         self.daemon, self.name, self.ledger = daemon, name, daemon.place / f"{name}.ledger"
         self.client = stepd.Client(daemon.server)
 
     def send(self, item, do="buy", **more):
         data = {"do": do, "ledger": str(self.ledger), **more}
-        return self.client.send(WALLET, self.name, "request", data, id=self.name + item)["job"]
+        sent = self.client.send(self.function, self.name, "request", data, id=self.name + item)
+        return sent["job"]
 
     def go(self):
         self.client.send(WALLET, self.name, "go")
@@ -83,7 +85,7 @@ class Wallet:
         return marker
 
     def job(self):
-        return self.client.instance(WALLET, self.name)["job"]
+        return self.client.instance(self.function, self.name)["job"]
 
     def lines(self):
         """A call that is repeated with its idempotency key counts once."""
@@ -151,6 +153,23 @@ def cancel_and_fail(daemon):
     wallet.require_effects("+a +b +c -c +d +e -e")
 
 
+def cancel_and_resume(daemon):
+    wallet = Wallet(daemon, "revived")
+    wallet.buy("a")
+    job = wallet.job()
+    daemon.stepctl("job", "cancel", job)
+    wait_for_state(daemon, job, "cancelled")
+    why = daemon.stepctl("job", "why", job).stdout
+    require_in(["up to wallet[1]", f"job rerun {job} --failed"], why)
+    require("send a new event" not in why, why)
+    in_bulk = daemon.stepctl("job", "rerun", "--failed", "--state", "cancelled", "--tag",
+                             "instance=revived", "--yes", check=False)
+    require_in("resume it by its id", in_bulk.stdout + in_bulk.stderr)
+    daemon.stepctl("job", "rerun", job, "--failed")
+    require(wallet.buy("b") == [2], "the resume has lost the balance")
+    wallet.require_effects("+a +b")
+
+
 def hand_over(daemon):
     wallet = Wallet(daemon, "long")
     first = wallet.send("a", padding=PADDING)
@@ -158,6 +177,7 @@ def hand_over(daemon):
     job = wait_for_state(daemon, first, "succeeded")
     require(job["output"] == {"stepd.continue_as_new": {"balance": 3}}, job["output"])
     require(not job.get("notices"), job.get("notices"))
+    require_in("continued as new", daemon.stepctl("job", "why", first).stdout)
     undo = daemon.stepctl("-q", "job", "undo", first).stdout.strip()
     wait_for_state(daemon, undo, "compensated")
 
@@ -178,7 +198,7 @@ def live_with_wallet(daemon, language, **variables):
     if language != "cpp":
         daemon.start()
     with serving(daemon, language, **variables):
-        for story in fail_and_resume, cancel_and_fail, hand_over:
+        for story in fail_and_resume, cancel_and_fail, cancel_and_resume, hand_over:
             story(daemon)
 
 
@@ -258,6 +278,52 @@ def _(daemon):
 
         require_in("outermost function", bug_of(started("wallet.nested", "buy")))
         require_in("flow.submit", bug_of(started(WALLET, "hand_over")))
+
+
+@case("I4 J17 E12: a resume uses an event once that has returned from a finished wait", PLUGINS)
+def _(daemon):
+    def wait_until_given(job):
+        wait_for("the waits have ended", lambda: all(
+            child["state"] != "waiting"
+            for child in daemon.get(f"/v1/jobs/{job}/children")["children"]))
+
+    daemon.start()
+    plain = Wallet(daemon, "plain")
+    abandoned, cancelled = (Wallet(daemon, name, "wallet.batches") for name in ("left", "ended"))
+    wallets, client = (plain, abandoned, cancelled), plain.client
+    with serving(daemon):
+        for wallet in abandoned, cancelled:
+            wallet.buy("a", do="hand_over")
+        for wallet in wallets:
+            wallet.buy("b")
+
+        marker = Path(f"{plain.ledger}.early")
+        marker.touch()
+        job = client.submit({"workflow": "wallet.early", "args": {"ledger": str(plain.ledger)}}).id
+        client.send_event("early", 1, job=job)
+        client.send_event("go", job=job)
+        wait_for_state(daemon, job, "failed")
+        marker.unlink()
+        job = daemon.stepctl("-q", "job", "rerun", job, "--failed").stdout.strip()
+        require(wait_for_state(daemon, job, "succeeded")["output"] == [1, None], "it is used twice")
+        plain.ledger.write_text("", encoding="utf-8")
+
+    # Without a worker, no turn gets the results of the waits.
+    jobs = [[wallet.send(item) for item in "cde"][0] for wallet in wallets]
+    for job, step in zip(jobs, ("wallet", "batches", None), strict=True):
+        wait_until_given(job)
+        verb = ("abandon", job, step, "--reason", "test") if step else ("cancel", job)
+        daemon.stepctl("job", *verb)
+        wait_for_state(daemon, job, "failed", "cancelled")
+    require_in(f"job {jobs[0]} has ended", str(plain.error("c")))
+    with serving(daemon):
+        for job in jobs:
+            daemon.stepctl("job", "rerun", job, "--failed")
+        require([plain.reply(item) for item in "cde"] == [2, 3, 4], plain.effects())
+        plain.require_effects("+c +d +e")
+        for wallet in abandoned, cancelled:
+            require([wallet.reply(item) for item in "cde"] == [3, 4, 5], wallet.effects())
+            wallet.require_effects("+a +b +c +d +e")
 
 
 @case("I2 I5 I7: a successor gets joined messages, and may answer an earlier event", PLUGINS)

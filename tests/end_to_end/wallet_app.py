@@ -85,5 +85,29 @@ async def racing(flow: Flow, ledger: str) -> None:
     raise Refused("closed")
 
 
+@worker.workflow("wallet.batches")
+async def batches(flow: Flow, balance: int = 0) -> None:
+    """It opens its next wait before it charges, so its end finds a wait that is open or unread."""
+    wait = flow.events(["request", "go"], limit=2)
+    while True:
+        batch, wait = await wait, flow.events(["request", "go"], limit=2)
+        for event in batch:
+            await flow.run(charge, event.data["ledger"], event.id)
+            balance += 1
+            flow.reply(event, balance)
+        flow.commit()
+        if batch[-1].data["do"] == "hand_over":
+            await flow.continue_as_new(balance=balance)
+
+
+@worker.workflow("wallet.early")
+async def early(flow: Flow, ledger: str) -> list[object]:
+    """It reads its first event only after a charge."""
+    first = flow.event("early")
+    await flow.event("go")
+    await flow.run(charge, ledger, "early")
+    return [event and event.data for event in (await first, await flow.event("early", "1ms"))]
+
+
 if __name__ == "__main__":
     worker.run()

@@ -182,13 +182,18 @@ void add_commit(std::vector<engine::Reason>& reasons, storage::Reader& reader,
   const engine::JobId executed = undone_job(*job.definition).value_or(job.id);
   const std::uint32_t count = flow::committed_results(reader, {executed, step}).count;
   if (count == 0) return;
-  reasons.push_back({.step = job.definition->steps[step].id,
-                     .code = "committed",
-                     .message = "the function has committed its first " + std::to_string(count) +
-                                " results, so the rollback leaves those operations as they are"});
+  const std::string& id = job.definition->steps[step].id;
+  std::string message =
+      "the function has committed its first " + std::to_string(count) + " results";
+  for (const storage::ChildLine& last : reader.settled_children(executed, step, count - 1, 1)) {
+    message += ", up to " + id + '[' + std::to_string(flow::operation_of(last.key)) + ']';
+  }
+  message += ", so the rollback leaves those operations as they are";
+  reasons.push_back({.step = id, .code = "committed", .message = std::move(message)});
 }
 
-/// Finds the events that the waits in a job's tree have taken and not returned.
+/// Finds the events that the waits in a job's tree have taken and not returned. It leaves out those
+/// before a commit, because their work stands, and a new event would repeat it (H15).
 class UsedEvents {
  public:
   explicit UsedEvents(storage::Reader& reader) : reader_(reader) {}
@@ -221,7 +226,8 @@ class UsedEvents {
       if (event && event->given_to == job.id && count_++ == 0) first_ = text::in_quotes(event->key);
     }
     if (!engine::has_bodies(job, step)) return;
-    std::uint32_t after = 0;
+    const bool may_commit = engine::is_function(job, step) && !job.definition->enclosure;
+    std::uint32_t after = may_commit ? flow::committed_results(reader_, {job.id, step}).count : 0;
     while (bodies_left_ != 0) {
       const auto page = reader_.settled_children(
           job.id, step, after, std::min<std::size_t>(bodies_left_, storage::lines_per_read));

@@ -11,6 +11,7 @@
 #include "host/flow/functions/rerun_plan.hpp"
 #include "host/flow/resume/changed_steps.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/function_instance.hpp"
 #include "host/model/names.hpp"
 #include "host/model/resumption.hpp"
 #include "host/rules/derived_job.hpp"
@@ -27,6 +28,12 @@ using Prepared = std::variant<engine::PreparedRerun, Refused>;
 
 Refused not_resumable(JobId job, const std::string& fact) {
   return {.message = "job " + engine::to_text(job) + " cannot be resumed: " + fact};
+}
+
+/// An instance cannot be rerun as a whole, and only a resume keeps its state (I4).
+bool is_cancelled_instance(const JobState& job) {
+  return job.settled == engine::SettledState::cancelled && !job.definition->enclosure &&
+         engine::function_instance_of(*job.definition) != nullptr;
 }
 
 /// A resume of that parent starts the child again, so the two together would do its work twice.
@@ -125,6 +132,9 @@ Prepared prepare_rerun(const Scope& scope, JobId id, const Verb& verb, RerunOf s
   if (!loaded) return engine::PreparedRerun{};
   JobState job = engine::fold(*loaded);
   if (verb.from_failure || (subject == RerunOf::dead_letter && is_resumed(*job.definition))) {
+    if (subject != RerunOf::job && is_cancelled_instance(job)) {
+      return not_resumable(id, "it has not failed (it is cancelled); resume it by its id");
+    }
     return prepare_resume(scope, *loaded, std::move(job), verb);
   }
   return prepare_replay(scope.host.reader(), std::move(job), subject);
@@ -220,7 +230,7 @@ std::optional<Refused> objection_to_rerun(const JobState& job, const Verb& verb)
   if (undone_job(*job.definition))
     return not_resumable(job.id, "it is an undo, which a plain rerun continues");
   if (job.settled == engine::SettledState::failed ||
-      job.settled == engine::SettledState::compensated)
+      job.settled == engine::SettledState::compensated || is_cancelled_instance(job))
     return std::nullopt;
   return not_resumable(job.id, "it has not failed (it is " + std::string(name_of(*job.settled)) +
                                    "); rerun it from a step, or as a whole, which repeats the "

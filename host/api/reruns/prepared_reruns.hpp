@@ -12,8 +12,9 @@
 
 namespace stepd::http {
 
-/// The replay of a dead letter resumes a resumed job, and refuses a fenced step (A11).
-enum class RerunOf : std::uint8_t { job, dead_letter };
+/// The replay of a dead letter resumes a resumed job, and refuses a fenced step (A11). Only
+/// a request for one job resumes a cancelled instance (I4).
+enum class RerunOf : std::uint8_t { job, filter, dead_letter };
 
 /// Works as `Host::act_on_each`, and gives a rerun what it needs from each job's descendants.
 [[nodiscard]] std::vector<engine::Verdict> act_prepared(const Scope& scope,

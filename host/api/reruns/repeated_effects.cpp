@@ -7,6 +7,7 @@
 #include "host/flow/functions/function_record.hpp"
 #include "host/flow/functions/kept_history.hpp"
 #include "host/flow/resume/work_effects.hpp"
+#include "host/model/built_in_operation.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
 #include "host/model/resumption.hpp"
@@ -34,7 +35,10 @@ struct EffectSearch {
               std::uint32_t first_operation = 0) {
     const engine::JobState& job = work.job;
     const engine::StepDefinition& definition = job.definition->steps[step];
-    if (definition.is_finally || definition.type.starts_with("wait.")) return;
+    if (definition.is_finally || definition.type.starts_with("wait.") ||
+        engine::is_multi_wait(*job.definition)) {
+      return;
+    }
     const bool has_children = job.steps[step].children.spawned_in_row != 0;
     const bool has_kept_work = flow::kept_operations(*job.definition, step) != nullptr ||
                                continued_step(*job.definition, step) != nullptr;

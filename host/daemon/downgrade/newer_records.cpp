@@ -10,6 +10,7 @@
 #include "host/flow/functions/committed_results.hpp"
 #include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/function_instance.hpp"
 #include "host/model/previous_release.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/rules/step_bodies.hpp"
@@ -20,6 +21,8 @@ namespace stepd::daemon {
 namespace {
 
 namespace previous = engine::previous_release;
+
+constexpr std::string_view commit_feature = "flow.commit or continue_as_new";
 
 /// Returns a text such as "journal format 21", or an empty one if the format is old enough. A
 /// record begins with the number of its format.
@@ -41,6 +44,7 @@ std::string newer_in_definition(std::string_view encoded) {
   const auto job = definition_if_readable(encoded);
   std::string_view feature = job && !format.empty() ? previous::newer_feature(*job) : "";
   if (job && feature.empty()) feature = newer_bundled_step(*job);
+  if (job && feature.empty() && engine::is_continuation(*job)) feature = commit_feature;
   return feature.empty() ? format : std::string(feature);
 }
 
@@ -55,7 +59,7 @@ std::string newer_in_checkpoints(storage::Reader& reader, const engine::JobState
       std::string found = newer_format(blob.bytes, "checkpoint", previous::checkpoint_format);
       if (found.empty()) continue;
       const bool has_committed = flow::committed_results(reader, {job.id, step}).count != 0;
-      return has_committed ? "flow.commit or continue_as_new" : found;
+      return has_committed ? std::string(commit_feature) : found;
     }
   }
   return {};

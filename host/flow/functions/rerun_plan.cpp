@@ -12,6 +12,7 @@
 #include "host/flow/functions/kept_history.hpp"
 #include "host/flow/functions/operation.hpp"
 #include "host/flow/functions/operation_effects.hpp"
+#include "host/flow/resume/work_effects.hpp"
 #include "host/flow/unseen_events.hpp"
 #include "host/model/codec.hpp"
 #include "host/rules/admission_rules.hpp"
@@ -283,11 +284,12 @@ class RerunPlan {
   }
 
   /// Another job may take an event that the function has not read (E12), unless it names this job.
+  /// Then only a resume gets it anew (J17).
   [[nodiscard]] bool has_returned_event(std::uint32_t number, const JobState& body) const {
     const auto taken = state_.unread.contains(number) ? event_of(body, 0) : std::nullopt;
     if (!taken) return false;
     const auto event = stored_event(reader_, job_.definition->tenant, *taken);
-    if (event) return !event->job && event->given_to != body.id;
+    if (event) return (!event->job || planner_ != nullptr) && has_lost_event(reader_, body, 0);
     // The last turn may have read the event, and has saved no checkpoint.
     const LastTurns last = last_turns(reader_, {job_.id, step_});
     if (!last.has_ended || state_.end || last.open.contains(number)) return true;

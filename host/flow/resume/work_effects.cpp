@@ -1,11 +1,13 @@
 #include "host/flow/resume/work_effects.hpp"
 
+#include <algorithm>
 #include <utility>
 #include <variant>
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/flow/functions/function_record.hpp"
 #include "host/flow/unseen_events.hpp"
+#include "host/model/function_instance.hpp"
 #include "host/model/resumption.hpp"
 #include "host/rules/body_paths.hpp"
 #include "host/rules/derived_job.hpp"
@@ -74,6 +76,20 @@ bool may_stand(storage::Reader& reader, const JobState& job, StepIndex step) {
   return snapshot(job, step) == nullptr || !only_reads(job, step);
 }
 
+/// The end of an instance removes the events that have returned, and retention removes used ones.
+/// So only the letter tells whether the instance has used its message (I3).
+bool has_lost_letter(storage::Reader& reader, const engine::JobDefinition& wait,
+                     const std::string& message) {
+  constexpr std::size_t letters_max = 10'000;
+  const engine::MessageLink* instance = engine::function_instance_of(wait);
+  if (instance == nullptr || !wait.enclosure || !reader.message(wait.tenant, message)) return false;
+  const auto is_used = [&](const storage::LetterLine& letter) {
+    return letter.subscriber == instance->subscriber && letter.job == wait.enclosure->outermost &&
+           letter.state == storage::LetterState::taken;
+  };
+  return std::ranges::none_of(reader.letters(wait.tenant, message, letters_max), is_used);
+}
+
 }  // namespace
 
 std::string SettledWork::path_of(StepIndex step) const {
@@ -134,9 +150,11 @@ WorkEffects effects_in(storage::Reader& reader, const SettledWork& work, StepInd
 }
 
 bool has_lost_event(storage::Reader& reader, const JobState& job, StepIndex step) {
-  const auto number = event_of(job, step);
-  const auto event = number ? stored_event(reader, job.definition->tenant, *number) : std::nullopt;
-  return event && !event->job && event->given_to != job.id;
+  const auto taken = events_of(job, step);
+  if (taken.empty()) return false;
+  const auto event = stored_event(reader, job.definition->tenant, taken.front()->number);
+  if (!event) return has_lost_letter(reader, *job.definition, taken.front()->id);
+  return event->given_to != job.id && event->job != job.id;
 }
 
 }  // namespace stepd::flow

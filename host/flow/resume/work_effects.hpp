@@ -45,7 +45,8 @@ struct WorkEffects {
 [[nodiscard]] WorkEffects effects_in(storage::Reader& reader, const SettledWork& work,
                                      engine::StepIndex step);
 
-/// The step has had an event, which has then become available to other jobs (E12).
+/// The step has had an event, which has then returned (E12). Another job may take it, or a resume
+/// gets it anew (J17, I4), so the step's result must not be kept.
 [[nodiscard]] bool has_lost_event(storage::Reader& reader, const engine::JobState& job,
                                   engine::StepIndex step);
 

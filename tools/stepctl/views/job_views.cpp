@@ -453,9 +453,12 @@ std::string reasons_text(const Session& session, const json::object& answer,
   }
   if (true_at(answer, "resumable")) {
     const bool latest = true_at(answer, "resumable_with_latest");
-    table.add({{"  job", Tone::strong},
-               {latest ? "its workflow has changed since; resume it with the new version"
-                       : "once the cause is fixed, resume it where it failed"}});
+    std::string advice = "once the cause is fixed, resume it where it failed";
+    if (latest) advice = "its workflow has changed since; resume it with the new version";
+    if (text_at(answer, "state") == "cancelled") {
+      advice = "the next send starts the instance without its state; to keep that, resume the job";
+    }
+    table.add({{"  job", Tone::strong}, {std::move(advice)}});
     const std::string resume = "job rerun " + text_at(answer, "id") + " --failed";
     table.add({{" "}, {"-> " + session.command(latest ? resume + " --latest" : resume)}});
   }
