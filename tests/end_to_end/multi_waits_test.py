@@ -5,20 +5,19 @@ import contextlib
 import itertools
 import json
 import os
-import select
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 from case import (SETTLED, Daemon, case, main, require, require_in, run_stepd, shown, step, submit,
                   wait_for, wait_for_state)
+from commit_crashes import crashes_after, hold_commits
 from postgres import Cluster, bury
 
 HERE = Path(__file__).resolve().parent
@@ -301,28 +300,12 @@ def _(daemon: Daemon) -> None:
             client.send("python.batcher", instance, key, row, id=instance + row)
         client.reply(f"{instance}f", wait=120)
 
-    def crashes_after(commits: int) -> tuple[Future[None], bool]:
-        """commit_gate.c holds each commit until its connection to the gate is closed."""
-        with socket.socket(socket.AF_UNIX) as gate, contextlib.ExitStack() as undo:
-            gate.bind(str(daemon.place / "gate"))
-            undo.callback((daemon.place / "gate").unlink)
-            gate.listen()
-            future = thread.submit(story, f"i{commits}")
-            while not future.done():
-                if select.select([gate], [], [], 0.05)[0]:
-                    with gate.accept()[0]:
-                        if (commits := commits - 1) < 0:
-                            daemon.kill()
-                            return future, True
-        return future, False
-
-    daemon.command[:0] = ["env", f"LD_PRELOAD={daemon.build}/tests/commit_gate.so",
-                          f"COMMIT_GATE={daemon.place}/gate",
-                          "ASAN_OPTIONS=verify_asan_link_order=0"]
+    hold_commits(daemon)
     daemon.start()
     with working(daemon) as client, ThreadPoolExecutor(1) as thread:
         for commits in itertools.count():
-            future, has_crashed = crashes_after(commits)
+            future, has_crashed = crashes_after(
+                daemon, commits, lambda name=f"i{commits}": thread.submit(story, name))
             if has_crashed:
                 daemon.start()
             future.result()
