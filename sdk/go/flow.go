@@ -20,7 +20,8 @@ import (
 // After a restart, the function runs again from its first line, and its completed operations return
 // their recorded results. This is a replay. The function must therefore depend only on its
 // arguments and on what the flow returns. Move I/O into steps, take times and random numbers from
-// the flow, and sort the keys of a map before you range over them.
+// the flow, and sort the keys of a map before you range over them. Wait only through the flow:
+// [time.Sleep] or a channel would hold one of the worker's slots, and not survive a restart.
 //
 // Only the function's own goroutine may use the flow. To run operations in parallel, start them
 // with [Step.Start], and wait with [Flow.All] or [Flow.First].

@@ -149,10 +149,12 @@ func (f *Flow) applySetting(request *operationRequest, name string, value any) {
 		request.RunsOn = value.(string)
 	case "within":
 		request.Within = boundedDuration(value.(time.Duration))
-	case "timeout_ms":
-		request.Timeout = fmt.Sprint(value, "ms")
+	case "timeout_ms": // Zero means no limit, which a job cannot state.
+		request.Timeout = fmt.Sprint(cmp.Or(value.(int64), durationMax.Milliseconds()), "ms")
 	case "heartbeat_ms":
-		request.Heartbeat = fmt.Sprint(value, "ms")
+		if value != int64(0) {
+			request.Heartbeat = fmt.Sprint(value, "ms")
+		}
 	case "retry":
 		request.Retry = value.(RetryPolicy).fields()
 	case "compensate":

@@ -120,7 +120,7 @@ func order(flow *stepd.Flow) (any, error) {
 	flow.Set("draft", true)
 	flow.Defer(write.With(note{"last"}))
 	flow.Defer(write.With(note{"first"}))
-	secret, secretErr := length.Run(flow, note{flow.Secret("bank")})
+	secret, secretErr := length.Run(flow, note{flow.Secret("bank")}, stepd.Timeout(0), stepd.Heartbeat(0))
 	literal, literalErr := echo.Run(flow, map[string]any{"$ref": "/args", "big": int64(math.MaxInt64)})
 	stored, storedErr := stepd.RunStored[note](flow, "stored-note", note{"stored"})
 	job, jobErr := flow.Submit(stepd.NewWorkflow[task, any]("shop.run").Job(task{"nothing"}))
