@@ -165,11 +165,10 @@ func (o OutboxWriter) write(ctx context.Context, kind string, m Message) (string
 // In a compensation, it returns true once, and only if the step's transaction has committed. If
 // that has not, it can no longer. Once writes a row to the table stepd_once.
 func (c *Call) Once(ctx context.Context, tx Tx) (isDue bool, _ error) {
-	switch c.Phase {
-	case PhaseExecute:
+	if c.Phase == PhaseExecute {
 		return c.insertOnce(ctx, tx, "done")
-	case PhaseProbe:
-		return false, errors.New("a probe cannot use Once, and a step that uses Once needs no probe")
+	} else if c.Phase != PhaseCompensate {
+		return false, fmt.Errorf("only a step or its compensation can use Once, not the phase %q", c.Phase)
 	}
 	if isVoid, err := c.insertOnce(ctx, tx, "void"); isVoid || err != nil {
 		return false, err
@@ -189,9 +188,6 @@ func (c *Call) Once(ctx context.Context, tx Tx) (isDue bool, _ error) {
 
 // insertOnce returns false if the row exists. The insert waits for a transaction that holds it.
 func (c *Call) insertOnce(ctx context.Context, tx Tx, state string) (bool, error) {
-	if c.ExecuteKey == "" {
-		return false, errors.New("Once needs a call with an ExecuteKey")
-	}
 	if _, err := tx.changesOne(ctx, "NAME", "SAVEPOINT stepd_first"); err != nil {
 		return false, err
 	}

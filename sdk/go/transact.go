@@ -101,9 +101,10 @@ func Transact[T any](ctx context.Context, client *Client, db Database[T], job Jo
 		} else if err != nil {
 			return Transacted{Job: t.ID}, err
 		}
-		// MySQL's COMMIT also succeeds after a deadlock has rolled back, so stepd must check it.
+		// stepd need not check a row that was there just before the commit. MySQL's COMMIT proves
+		// nothing, because it also succeeds after a deadlock has rolled back.
 		report := map[string]any{"confirm": false}
-		if db.Driver != MariaDB {
+		if db.Driver != MariaDB && t.token != nil {
 			report = stated(report, map[string]any{"verified": true, "output": t.output})
 		}
 		t.isWritten = true
@@ -186,8 +187,8 @@ func (t *transaction[T]) fill(ctx context.Context, tx T, write func(T) (any, err
 	}
 	if errors.Is(err, sql.ErrTxDone) && ctx.Err() == nil {
 		state = "done"
-		return newError(ErrDatabase, "transaction_ended", "the function has ended the transaction, and "+
-			"job %s runs if it has committed: remove its Commit and Rollback", t.ID)
+		return t.wrote(newError(ErrDatabase, "transaction_ended", "the function has ended the "+
+			"transaction, and job %s runs if it has committed: remove its Commit and Rollback", t.ID))
 	}
 	isFilled = err == nil
 	return err

@@ -365,3 +365,24 @@ func TestAContextThatEndsAfterASubmitLeavesTheKey(t *testing.T) {
 		t.Fatal(err, sent)
 	}
 }
+
+func TestAClientReadsAndAwaitsAFunctionsValues(t *testing.T) {
+	r := newRig(t, "", stepd.WorkerConfig{})
+	quote := stepd.NewWorkflow[Order, stepd.None]("test.quote")
+	quote.Handle(r.worker, func(flow *stepd.Flow, order Order) (stepd.None, error) {
+		flow.Set("a b&c", order)
+		return stepd.None{}, nil
+	})
+	id := r.start(quote.Job(Order{ID: math.MaxInt64}))
+	var awaited, read Order
+	r.require(errors.Is(r.Client.Value(t.Context(), id, "a b&c", &read), stepd.ErrNotFound))
+	brief, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	r.require(errors.Is(r.Client.WaitValue(brief, id, "a b&c", &read), context.DeadlineExceeded))
+	r.require(r.worker.Start(t.Context()) == nil)
+	defer r.worker.Stop(t.Context())
+
+	err := errors.Join(r.Client.WaitValue(t.Context(), id, "a b&c", &awaited), r.Client.Value(t.Context(), id, "a b&c", &read))
+
+	r.require(err == nil && awaited.ID == math.MaxInt64 && read == awaited, err, awaited, read)
+}

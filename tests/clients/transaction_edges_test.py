@@ -6,9 +6,12 @@ import sys
 sys.dont_write_bytecode = True
 from applications import Application  # noqa: E402
 from case import case, main, require, shown, step, wait_for, wait_for_state  # noqa: E402
+from go_programs import toolchain  # noqa: E402
 from postgres import Postgres  # noqa: E402
 
 DRIVERS = {"c++": "postgres", "python": "psycopg", "node": "pg"}
+if toolchain():
+    DRIVERS["go"] = "pgx"
 
 
 def nested(levels):

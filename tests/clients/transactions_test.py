@@ -342,6 +342,15 @@ def effects_once(shop: Shop, seller: Seller) -> None:
         written = sum(is_due and not then for _, then, is_due in calls)
         require(shop.read_orders().count(cart) == written, f"{cart} is not there {written} times")
 
+    # A compensation that meets the step's open transaction must undo what that commits.
+    shop.without_job.add(cart := shop.order()["cart"])
+    with Seller(shop, seller.language, seller.driver).app as other:
+        seller.app.send("once", key=cart, cart=cart, type="execute", pause="order")
+        seller.app.paused()
+        other.send("once", key=cart, cart=cart, type="compensate")
+        seller.app.go_on()
+        require(seller.app.result() and other.result(), f"{seller.driver}: nothing was undone")
+
 
 def daemon_down(shop, sellers):
     """P15: the outbox works. The simple form commits nothing, unless stepd had prepared the job."""

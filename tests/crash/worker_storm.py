@@ -27,7 +27,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "workers"))
-from harness import BUNDLED, PLUGIN, Fleet, offers  # noqa: E402
+from harness import BUNDLED, GO, PLUGIN, Fleet, offers  # noqa: E402
 from audit_ledgers import audit_ledgers  # noqa: E402
 from case import SETTLED, Daemon, Trouble, require, shown, step, wait_for  # noqa: E402
 from cluster_storm import EXPECTED_ENDS, Customers, own_line  # noqa: E402
@@ -238,7 +238,7 @@ class WorkerStorm:
 
     def wait_after_host(self, replica: Replica, is_back: bool = False) -> None:
         """Our workers keep their calls if a host adopts them (U12), and nothing may overtake."""
-        if replica.command == PLUGIN or is_back and replica.command in BUNDLED:
+        if replica.command == PLUGIN or is_back and replica.command in (GO, *BUNDLED):
             self.pass_time(self.lease, 1.5 * self.lease)
         else:
             self.wait_for_takeover()

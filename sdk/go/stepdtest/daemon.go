@@ -23,7 +23,7 @@ type Daemon struct {
 }
 
 // StartDaemon starts the program $STEPD_PROGRAM, or else "stepd", with this TOML configuration and
-// any further flags. The daemon ends with the test, and shows its log if the test has failed.
+// any further flags, such as "--plugins". The daemon ends with the test, and shows its log if the test has failed.
 func StartDaemon(t testing.TB, config string, flags ...string) *Daemon {
 	t.Helper()
 	must := func(err error, remedy string) {

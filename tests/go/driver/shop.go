@@ -21,14 +21,17 @@ var current interface{ run(command) (any, error) } = shop[*sql.Tx]{}
 
 // open makes a pool of one connection, so a scenario hangs if the client does not give it back.
 func open(driver, address string) error {
-	kind := stepd.Postgres
+	kind, separator := stepd.Postgres, "?"
+	if strings.Contains(address, "?") {
+		separator = "&"
+	}
 	switch driver {
 	case "pgx":
-		pool, err := pgxpool.New(ctx, address+"?sslmode=disable&pool_max_conns=1")
+		pool, err := pgxpool.New(ctx, address+separator+"sslmode=disable&pool_max_conns=1")
 		current = shop[pgx.Tx]{stepdpgx.Database(pool, "")}
 		return err
 	case "pgx stdlib":
-		driver, address = "pgx", address+"?sslmode=disable"
+		driver, address = "pgx", address+separator+"sslmode=disable"
 	case "go-sqlite3":
 		kind, driver, address = stepd.SQLite, "sqlite3", address+"?_busy_timeout=60000&_sync=FULL"
 	case "go-sqlite3 unsafe":
