@@ -113,6 +113,7 @@ def _(daemon):
     unpacked = try_archive(daemon.place, daemon.build, archive)
     try_wheels(daemon.place, daemon.build, [server, library], unpacked)
     try_node_package(daemon.place, *made.glob("stepd-*.tgz"))
+    run("diff", "-r", TREE / "sdk/go", made / "go/stepd")
 
 
 if __name__ == "__main__":

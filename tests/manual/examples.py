@@ -14,6 +14,7 @@ TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/clients"))
 from applications import NODE_MODULES, PYTHON, environment_of, require_node_modules  # noqa: E402
 from case import Skip, require, wait_for  # noqa: E402
+from go_programs import go_environment  # noqa: E402
 
 BLOCK = re.compile(r"^#+ (?P<heading>[^\n]*)"
                    r"|^ *```(?P<language>\w*)\n(?P<fenced>.*?)^ *```"
@@ -79,6 +80,14 @@ def install_node_package(place):
     (modules / ".bin/stepd-node").symlink_to(modules / "stepd/bin/stepd-node.js")
 
 
+def use_go():
+    """Gives the shell blocks Go, with the modules that tools/setup has fetched as its proxy."""
+    os.environ.update(go_environment())
+    cache = subprocess.check_output(["go", "env", "GOMODCACHE"], text=True).strip()
+    os.environ.update(GOPROXY=f"file://{cache}/cache/download", GOSUMDB="off",
+                      GOFLAGS=f"{os.environ['GOFLAGS']} -modcacherw")
+
+
 def with_openai(commands, url):
     """Points the chat recipe's worker at this server, with the client that tools/setup installs."""
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
@@ -90,9 +99,10 @@ def with_openai(commands, url):
 
 
 def start_shell(daemon, commands, output):
+    commands = commands.replace("python3 ", f"{PYTHON} -B ")
     return subprocess.Popen(
-        ["bash", "-ec", commands.replace("python3 ", f"{PYTHON} -B ")], cwd=daemon.place, text=True,
-        env=environment_of(daemon) | {
+        ["bash", "-ec", commands.replace("$HOME/stepd/sdk/go", f"{TREE}/sdk/go")],
+        cwd=daemon.place, text=True, env=environment_of(daemon) | {
             "PATH": f"{daemon.build / 'bin'}{os.pathsep}{os.environ['PATH']}",
             "PYTHONPATH": str(TREE / "sdk/python/src"), "npm_config_offline": "true",
             "npm_config_update_notifier": "false"},

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes a build's portable archive and wheel, and the packages for Python and Node.js."""
+"""Makes a build's portable archive and wheel, and the packages for Python, Node.js and Go."""
 
 import argparse
 import json
@@ -11,6 +11,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+from go_modules import write_go_modules
 from libraries import PackagingError, bundle, run
 from server_wheel import write_wheel
 
@@ -78,7 +79,7 @@ def write_node_package(output: Path) -> Path:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", type=Path, help="a finished build folder")
-    parser.add_argument("output", type=Path, help="the folder for the four files")
+    parser.add_argument("output", type=Path, help="the folder for the packages")
     parser.add_argument("--compression", type=int, choices=range(10), default=6, metavar="0..9")
     given = parser.parse_args()
     given.output.mkdir(parents=True, exist_ok=True)
@@ -89,6 +90,7 @@ def main() -> None:
         print(write_wheel(root, version, given.output, given.compression))
         print(write_python_wheel(Path(work), given.output))
         print(write_node_package(given.output))
+        print(write_go_modules(given.output))
 
 
 if __name__ == "__main__":
