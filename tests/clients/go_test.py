@@ -28,7 +28,7 @@ def _(daemon):
 
 @case("the Go sources pass gofmt and go vet and staticcheck", ())
 def _(daemon):
-    unformatted = go_tool(".", "gofmt", "-l", "sdk/go", "tests/go")
+    unformatted = go_tool(".", "gofmt", "-l", "sdk", "tests", "tools", "docs")
     require(not unformatted, f"run gofmt -w on:\n{unformatted}")
     for module in MODULES:
         go_tool(module, "go", "vet", "./...")

@@ -29,6 +29,9 @@ def dev(daemon, command):
     with log.open("wb") as output, start_shell(daemon, f"exec {command}", output) as process:
         try:
             yield process, printed
+            if "go run" in command:  # It passes no signal on, so stepctl must stop its group.
+                process.terminate()
+                process.wait(timeout=60)
         finally:
             process.kill()
     wait_for("the private daemon has ended", lambda: not processes_of(f"{daemon.place}/.stepd"))

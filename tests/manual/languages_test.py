@@ -40,7 +40,7 @@ def groups_of(text):
 def exists(name, language, members, flags):
     if name.startswith("--"):
         return name in flags
-    if not name[0].isupper():
+    if name in members or not name[0].isupper():
         return name in members
     owner, *member = re.split(r"::|\.", name)
     found = MEMBERS[language](owner)
@@ -54,7 +54,7 @@ def faults_of(text, flags):
             for row in rows:
                 place, cell = f"{row[0]} in {language}", row[column]
                 yield from (f"{place}: {name} does not exist" for name in names_in(cell)
-                            if not exists(name, language, members, flags[language]))
+                            if not exists(name, language, members, flags.get(language, ())))
                 if cell in ("", "No"):
                     yield f"{place}: give the name or the reason"
                 others = {plain(name) for other in row[1:] for name in names_in(other)}
@@ -74,7 +74,7 @@ def worker_flags(build):
             for language, command in commands.items()}
 
 
-@case("the table of features by language agrees with the three SDKs", ())
+@case("the table of features by language agrees with the four SDKs", ())
 def _(daemon):
     text, flags = PAGE.read_text("utf-8"), worker_flags(daemon.build)
 
@@ -82,11 +82,12 @@ def _(daemon):
 
     require(not faults, "\n".join(faults))
     for old, new, fault in (
-            ("| `stream` |\n", "| `flow` |\n", "in Node.js: flow does not exist"),
+            ("| `stream` | `Stream`", "| `flow` | `Stream`", "in Node.js: flow does not exist"),
             ("| `files` | `files` |", "| No: never | `files` |", "in C++: the table says no"),
             ("`patched` | `patched` |", "`patched` | |", "in Python: give the name or the reason"),
-            ("`schedule`, `unschedule` |\n", "`schedule` |\n", "unschedule needs a row"),
-            ("`--label` |\n", "`--colour` |\n", "--colour does not exist")):
+            ("`Schedule`, `Unschedule` |", "`Schedule` |", "in Go: Unschedule needs a row"),
+            ("`Worker.Use`", "`Worker.Around`", "in Go: Worker.Around does not exist"),
+            ("`--label` |", "`--colour` |", "--colour does not exist")):
         found = list(faults_of(text.replace(old, new), flags))
         require(any(fault in each for each in found), f"the check misses {new!r}: {found}")
 

@@ -16,7 +16,9 @@ sys.dont_write_bytecode = True
 TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/end_to_end"))
 from case import case, main, require, require_in, shown, wait_for, wait_for_state  # noqa: E402
-from examples import TREE, install_node_package, shell, wait_for_plugin, worker  # noqa: E402
+from examples import (  # noqa: E402
+    TREE, install_node_package, shell, use_go, wait_for_plugin, worker,
+)
 from model_pipeline import two_workers  # noqa: E402
 from recipe import Recipe  # noqa: E402
 
@@ -280,6 +282,18 @@ def _(daemon):
         recipe.run("As a function", 4)
         wait_for_plugin(daemon, "fulfil")
         fulfil_orders(recipe)
+
+
+@case("the order-fulfilment recipe runs forward and rolls back in Go", ("remote", "wait"))
+def _(daemon):
+    use_go()
+    recipe = Recipe(daemon, "order-fulfilment")
+    with recipe.server("stepd.toml"):
+        recipe.start_stepd(1)
+        recipe.run("Start", 2)
+        recipe.run("As a function")
+        with worker(daemon, recipe.block("As a function", 5)[0]):
+            fulfil_orders(recipe)
 
 
 @case("the paginated-export recipe stores every page once with exact ids", ("http",))

@@ -17,6 +17,8 @@ CPP = "\n".join(Source(file, file.read_text("utf-8")).code
 TYPESCRIPT = "\n".join(file.read_text("utf-8")
                        for file in sorted((TREE / "sdk/node/types").glob("*.d.ts"))
                        if file.name != "api.d.ts")
+GO = "\n".join(file.read_text("utf-8") for folder in ("sdk/go", "sdk/go/stepdtest")
+               for file in sorted((TREE / folder).glob("*.go")) if not file.stem.endswith("_test"))
 
 
 def cpp_members(owner):
@@ -58,5 +60,17 @@ def node_members(owner):
     return found and found - {"constructor"}
 
 
+def go_members(owner):
+    """The members of a type of options are the functions that return it. A function has none."""
+    if not re.search(rf"(?m)^(type|func) {owner}\b", GO):
+        return None
+    found = re.findall(rf"(?m)^func \(\w+ \*?{owner}(?:\[[^]]*])?\) (\w+)", GO)
+    if owner.endswith("Option"):
+        found = re.findall(rf"(?m)^func (\w+)\(.*\) {owner} {{", GO)
+    for body in re.findall(rf"(?ms)^type {owner}\b[^\n]* struct {{\n(.*?)^}}", GO):
+        found += ", ".join(re.findall(r"(?m)^\t(\w+(?:, \w+)*)", body)).split(", ")
+    return {name for name in found if name[:1].isupper()}
+
+
 #: Each function returns None if the SDK has no such class.
-MEMBERS = {"C++": cpp_members, "Python": python_members, "Node.js": node_members}
+MEMBERS = {"C++": cpp_members, "Python": python_members, "Node.js": node_members, "Go": go_members}

@@ -17,7 +17,8 @@ TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/end_to_end"))
 from case import case, listen_on_port, main, require, require_in, wait_for  # noqa: E402
 from examples import (  # noqa: E402
-    blocks_of, install_node_package, local, make_certificate, matches, shell, tracks, worker,
+    blocks_of, install_node_package, local, make_certificate, matches, shell, tracks, use_go,
+    worker,
 )
 from private_daemon import dev  # noqa: E402
 
@@ -26,9 +27,9 @@ TRACKS = tracks()
 INSTALLERS = {"tools/quickstart": "start.md", "tools/package": "operating/installing.md"}
 # tests/clients/projects_test.py runs this block.
 NPM_INSTALL = "npm init"
-FILE = re.compile(r"(?:#|//) (?P<name>[\w.]+)"
-                  r"(?:(?P<continued>, continued)|, in place of (?P<end>\w+))?\n")
-OFFERED = re.compile(r'(?:step|define|workflow|saga)(?:<\w+>)?\("([\w.]+)"')
+FILE = re.compile(r"(?:#|//) (?P<name>[\w./]+)"
+                  r"(?:(?P<continued>, continued)|, in place of (?P<end>[\w ]+))?\n")
+OFFERED = re.compile(r'(?i:step|define|workflow|saga)(?:<\w+>|\[.*\])?\("([\w.]+)"')
 
 
 def blocks_for(language, pages):
@@ -46,11 +47,14 @@ def save(daemon, block):
         kept = file.read_text("utf-8")
     elif named["end"]:
         kept = file.read_text("utf-8").rpartition(f"\n{named['end']}")[0]
+    file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(f"{kept}\n{block.text}", "utf-8")
 
 
 def run(daemon, commands):
-    return shell(daemon, commands, timeout=900 if commands.startswith("cmake") else 60)
+    if commands.startswith("go test"):  # A daemon in a build folder has no bundled plugins.
+        commands = f"""STEPD_CONFIG_PLUGINS='["{daemon.place}/plugins"]' {commands}"""
+    return shell(daemon, commands, timeout=900 if re.search("^cmake|go ", commands) else 60)
 
 
 def wait_for_types(daemon, names):
@@ -64,7 +68,13 @@ def develop(daemon, blocks):
     # In a build folder, `stepctl dev` does not find the bundled plugins.
     shutil.copytree(daemon.place / "plugins", daemon.place / ".stepd/plugins")
     (daemon.place / ".stepd").chmod(0o700)
-    printed, offered = "", []
+    printed, offered, command = "", [], ""
+
+    def start_dev():
+        running.close()
+        _, wait_for_line = running.enter_context(dev(daemon, command))
+        wait_for_line("stepd is running")
+
     with contextlib.ExitStack() as running:
         for block in blocks:
             if block.language == "text":
@@ -72,11 +82,14 @@ def develop(daemon, blocks):
             elif block.language != "sh":
                 save(daemon, block)
                 offered = OFFERED.findall(block.text) or offered
+                if command and block.text.startswith("// shop.go"):
+                    start_dev()
             elif block.text.startswith("stepctl dev"):
-                _, wait_for_line = running.enter_context(dev(daemon, block.text))
-                wait_for_line("stepd is running")
+                command = block.text
+                start_dev()
             else:
-                wait_for_types(daemon, [] if block.text.startswith("cmake") else offered)
+                if not block.text.startswith(("cmake", "go mod")):
+                    wait_for_types(daemon, offered)
                 printed = run(daemon, block.text)
 
 
@@ -92,7 +105,7 @@ def deploy(daemon, blocks):
         for block in commands:
             text = block.text.replace("jobs.example.org:7711", address)
             text = text.replace("/backups", "backups")
-            if re.search("stepd(-node)? worker", text):
+            if re.search("stepd(-node)? worker|bin/worker", text):
                 running.enter_context(worker(daemon, f"env {text}"))
             else:
                 printed += run(daemon, text)
@@ -119,6 +132,12 @@ def _(daemon):
     follow(daemon, "Node.js")
 
 
+@case("the Go track can be followed to production", ("wait",))
+def _(daemon):
+    use_go()
+    follow(daemon, "Go")
+
+
 @case("the C++ track can be followed to production", ("wait",))
 def _(daemon):
     shell(daemon, f"cmake -S {TREE}/sdk -B sdk && cmake --install sdk --prefix installed")
@@ -131,7 +150,7 @@ def _(daemon):
     def commands(block):
         return re.sub(r" +#.*", "", block.text)
 
-    require({"C++", "Python", "Node.js"} <= set(TRACKS), TRACKS)
+    require({"C++", "Python", "Node.js", "Go"} <= set(TRACKS), TRACKS)
     for language, pages in TRACKS.items():
         require(1 < len(pages) <= 5, f"the {language} track has {len(pages)} pages")
         for page, following in zip(pages, pages[1:], strict=False):

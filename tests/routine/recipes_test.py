@@ -8,6 +8,7 @@ request. Where it calls nothing, the event follows each request of the applicati
 import contextlib
 import importlib.util
 import json
+import shutil
 import socketserver
 import sqlite3
 import sys
@@ -22,7 +23,9 @@ from deployment import Deployment  # noqa: E402
 from events import (  # noqa: E402
     Cancel, Hang, LongOutage, Outage, Restart, go_through_routine, outlast_long_outage,
 )
-from examples import TREE, install_node_package, shell, wait_for_plugin, with_openai  # noqa: E402
+from examples import (  # noqa: E402
+    TREE, install_node_package, shell, use_go, wait_for_plugin, with_openai,
+)
 from function_stories import ApprovedAgent, ModelHandler, RejectedAgent, Subscription  # noqa: E402
 from model_pipeline import two_workers  # noqa: E402
 from oauth_story import OAuthPartner, Stay, UnpaidStay  # noqa: E402
@@ -676,6 +679,27 @@ def _(daemon):
 @case("C3 U17: long calls in Node.js go through the routine on two hosts", ())
 def _(daemon):
     run_photo_recipe(daemon, LongCallsOnTwoHosts)
+
+
+@case("C3 U17: order fulfilment in Go goes through the routine on two hosts", ("wait",))
+def _(daemon):
+    use_go()
+    recipe = LongCallsOnTwoHosts(daemon, "order-fulfilment", [("go/fulfil.go", "72*", "96*")])
+    recipe.absence_seconds = 0  # The tests of outages cover that for Go, in less time.
+    remote_steps = (TREE / "docs/recipes/order-fulfilment/stepd.toml").read_text("utf-8")
+    recipe.edit("stepd.toml", remote_steps, "")
+    recipe.edit("README.md", " --config stepd.toml", "")
+    shutil.copy(Path(__file__).with_name("order_steps.go"), recipe.place / "go")
+    recipe.edit("go/fulfil.go", "stepd.NewWorker(stepd.WorkerConfig{})",
+                "withSteps(stepd.NewWorker(stepd.WorkerConfig{Concurrency: 32}))")
+    with recipe, OrdinaryPartner() as partner:
+        recipe.edit("go/order_steps.go", "PARTNER", partner.url)
+        recipe.start_stepd(1)
+        with recipe.worker(recipe.block("As a function", 5)[0], "shop.", "stock.", "payment.",
+                           "carrier."):
+            recipe.run("Start", 2)
+            recipe.run("As a function")
+            go_through_routine(recipe, partner, InvoicedOrder)
 
 
 @case("C3 U15: long calls inside a Python web server go through the routine", ("wait",))

@@ -1,8 +1,10 @@
-"""Writes the API reference of the Python and Node.js packages from their declarations."""
+"""Writes the API reference of the Python, Node.js and Go packages from their declarations."""
 
 import ast
 import json
+import os
 import re
+import subprocess
 import textwrap
 from collections.abc import Iterator
 from pathlib import Path
@@ -147,3 +149,12 @@ def node_page() -> str:
         for head, name, rest in zip(parts[1::3], parts[2::3], parts[3::3]):
             paragraphs += [f"### `{name}`", f"```ts\n{head}{rest.rstrip()}\n```"]
     return page("Node.js API", paragraphs)
+
+
+def go_page(go: Path) -> str:
+    body = subprocess.check_output([go, "run", Path(__file__).with_name("go_page.go")],
+                                   cwd=SDK / "go", env=os.environ | {"GOWORK": "off"}, text=True)
+    return page("Go API", [
+        "This page lists the exported names of the Go module, as `go doc` does. See also the "
+        "[guide](../guides/go.md) and the [features by language](languages.md). "
+        "The package `api` has a type for each [response](schemas.md).", body.strip()])

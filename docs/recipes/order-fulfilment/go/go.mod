@@ -1,0 +1,3 @@
+module example.com/fulfil
+
+go 1.25.0
