@@ -430,7 +430,7 @@ TEST_CASE("signs of life reach the host") {
 }
 
 TEST_CASE("a rehearsed call has a scratch folder until it ends") {
-  static std::string folder;
+  static std::filesystem::path folder;
   auto rehearsal = scripted([](stepd::Context& context) {
     folder = context.scratch();
     CHECK(std::filesystem::is_directory(folder));

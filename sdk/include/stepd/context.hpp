@@ -161,13 +161,9 @@ class Context {
     return configuration<Labels>("stepd.worker_labels").value_or(Labels{});
   }
 
-  /// Returns the path of a folder for this call's temporary files. stepd deletes it however the
-  /// call ends. It needs ABI 1.7.
-  [[nodiscard]] std::string scratch() const {
-    stepd_str path{};
-    detail::granted(detail::ask(*call_, &stepd_host_calls::scratch, &path), "a scratch folder");
-    return std::string(text_of(path));
-  }
+  /// Returns a folder for this call's temporary files. stepd deletes it however the call ends. It
+  /// needs stepd 1.4.
+  [[nodiscard]] std::filesystem::path scratch() const;
 
   /// Returns the job's folder `job.files`, and creates it if it is missing. Throws Retry if no
   /// folder is configured or reachable. It needs stepd 1.4.
@@ -512,6 +508,12 @@ class Context {
 STEPD_INLINE Context::~Context() = default;
 
 STEPD_INLINE Context::Context(stepd_context& call) : call_(&call), facts_(call.host->call(&call)) {}
+
+STEPD_INLINE std::filesystem::path Context::scratch() const {
+  stepd_str path{};
+  detail::granted(detail::ask(*call_, &stepd_host_calls::scratch, &path), "a scratch folder");
+  return text_of(path);
+}
 
 STEPD_INLINE std::filesystem::path Context::files() const {
   stepd_str text{};
