@@ -1,5 +1,6 @@
 #pragma once
 
+#include <filesystem>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -61,6 +62,9 @@ class Performance {
   };
   /// `open` gives the record as a crash leaves it behind: called at first, and after each.
   Performance(Setting setting, const Script& script, std::function<Ground()> open);
+  ~Performance();
+  Performance(const Performance&) = delete;
+  Performance& operator=(const Performance&) = delete;
 
   [[nodiscard]] Played run() &&;
 
@@ -113,6 +117,7 @@ class Performance {
   std::size_t moment_ = 0;
   std::size_t doubts_ = 0;
   CodeRecord code_;
+  std::filesystem::path files_;  // This temporary folder is created when a step's code asks.
   std::uint64_t code_calls_ = 0;
   std::uint64_t code_calls_max_ = 0;  // while tidying up; 0: as many as it takes
   std::string cut_short_;

@@ -1,7 +1,9 @@
 #include "host/model/names.hpp"
+#include "host/model/submit_child.hpp"
 #include "host/rehearsal/performance.hpp"
 #include "host/rules/why.hpp"
 #include "host/runtime/sent_event.hpp"
+#include "host/system/scratch_folder.hpp"
 
 namespace stepd::rehearsal {
 
@@ -36,7 +38,12 @@ class Performance::Needs final : public CodeNeeds, public plugin::EmptyHost {
     if (!answer) return plugin::SendStatus::fenced;
     return runtime::status_of(std::get<runtime::EventAnswer>(*answer));
   }
-  plugin::CheckedJob operator()(const plugin::CheckJob&) const {
+  plugin::JobFolder operator()(const plugin::TellFiles&) const {
+    if (play_.files_.empty()) play_.files_ = plugin::make_scratch_folder({});
+    return {.path = play_.files_};
+  }
+  plugin::CheckedJob operator()(const plugin::CheckJob& wish) const {
+    if (wish.is_submit && !call_.is_function) return submit_child(call_, wish.json);
     play_.code_.note_refused_job(call_.step_index);
     return jobs_not_played;
   }
@@ -50,6 +57,10 @@ class Performance::Needs final : public CodeNeeds, public plugin::EmptyHost {
   Performance& play_;
   const CallRequest& call_;
 };
+
+Performance::~Performance() {
+  if (!files_.empty()) plugin::remove_scratch_folder(files_);
+}
 
 std::optional<runtime::Reply> Performance::answer_to_code(
     const std::function<Event(ReplyToken)>& question) {
@@ -69,6 +80,10 @@ void Performance::call_code(const CallId& id, const CallRequest& request, const 
     cut_short_ = setting_.code->why_silent();
     return;
   }
+  // A submitted job is independent, so the test is the same without it.
+  std::erase_if(own->spawns, [](const Spawn& spawn) {
+    return spawn.definition && submits_for_call(*spawn.definition);
+  });
   code_.note(request, *own, part.asked_to_stop);
   const bool tidying = code_calls_max_ != 0;
   if (tidying ? code_calls_ >= code_calls_max_ : code_.is_worn_out()) {

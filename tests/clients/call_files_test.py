@@ -16,10 +16,11 @@ from case import (Daemon, case, main, require, require_in, shown, step, submit, 
 # Each step writes into a private folder. With an argument, the program runs it in the kit.
 PROGRAMS = {
     "python": [PYTHON, "-B", "-c", """
-import sys, tempfile, stepd, stepd.testing
+import os, sys, tempfile, stepd, stepd.testing
 worker = stepd.Worker()
 @worker.step("files.python")
 def write(call: stepd.Call) -> str:
+    os.rename(tempfile.mkdtemp(dir=os.environ.get("OUTSIDE")), call.files / "moved")
     return tempfile.mkstemp(dir=tempfile.mkdtemp(dir=call.files))[1]
 if sys.argv[1:]:
     kit = stepd.testing.TaskKit(worker)
@@ -49,7 +50,8 @@ def running(daemon: Daemon, language: str) -> Iterator[str]:
     """Yields the id of a job of the language's step."""
     require_node_modules()
     with subprocess.Popen(PROGRAMS[language],
-                          env=ENVIRONMENT | {"STEPD_SERVER": daemon.server}) as worker:
+                          env=ENVIRONMENT | {"STEPD_SERVER": daemon.server,
+                                             "OUTSIDE": str(daemon.place)}) as worker:
         try:
             yield submit(daemon, {"tags": {"customer": language},
                                   "steps": [step("it", f"files.{language}")]})
@@ -72,6 +74,8 @@ def _(daemon: Daemon) -> None:
         require(file.parents[1] == daemon.place / "default/stepd-jobs" / job, file)
         modes = [stat.S_IMODE(each.stat().st_mode) for each in (file, *file.parents[:4])]
         require(modes == [0o640, 0o770, 0o770, 0o770, 0o770], modes)
+        require(language == "node" or "system.posix_acl_access" in os.listxattr(
+            file.parents[1] / "moved"), "a moved folder is closed to stepd")
         daemon.stepctl("erase", "--tag", f"customer={language}", "--yes")
         require(not file.parents[1].exists(), "the folder has outlasted the erasure")
     daemon.stop()

@@ -125,10 +125,27 @@ def _(daemon: Daemon) -> None:
         check_submits_and_settings(daemon)
         check_files(daemon)
 
-        modes = {stat.S_IMODE(each.stat().st_mode)
+        modes = {(stat.S_IMODE(each.stat().st_mode),
+                  "system.posix_acl_access" in os.listxattr(each))
                  for each in daemon.place.glob("default/stepd-jobs/*/private")}
-        require(modes == {0o770}, f"stepd may be unable to empty the folders: {modes}")
+        require(modes == {(0o770, True)}, f"stepd may be unable to empty the folders: {modes}")
     daemon.stop()
+
+
+@case("J22 H8: in a job test, a step's code has files and may submit", (),
+      "rehearsal.real_steps = true")
+def _(daemon: Daemon) -> None:
+    install(daemon, daemon.place / "plugins")
+    daemon.start()
+    job = {"steps": [step("write", "imaging.write", {"name": "a"}),
+                     step("gate", "imaging.gate", {"name": "a"})]}
+
+    tested = daemon.stepctl("--output", "json", "job", "test", "-", "--real", "--yes", "--path",
+                            "gate:refused", given=json.dumps(job))
+
+    [path] = json.loads(tested.stdout)["results"]
+    require(path["ended"] == "compensated", path)
+    require(not daemon.get("/v1/jobs")["jobs"], "the test has submitted a job")
 
 
 @case("J22: a step waits until a files folder is configured", ())

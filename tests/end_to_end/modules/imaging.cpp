@@ -21,8 +21,9 @@ Image thumbnail(stepd::Context&, const Image& image) { return image; }
 
 /// Its undo submits a job only if it finds the file.
 struct Write : stepd::SagaStep<Image, std::string> {
-  static std::string execute(stepd::Context&, const Image& image) {
-    std::filesystem::create_directory(folder() / "private");
+  static std::string execute(stepd::Context& call, const Image& image) {
+    std::filesystem::create_directory(call.scratch() / "private");
+    std::filesystem::rename(call.scratch() / "private", folder() / "private");
     std::ofstream(folder() / "private" / image.name) << "pixels";
     std::filesystem::permissions(folder() / "private", std::filesystem::perms::owner_all);
     return folder();

@@ -5,6 +5,7 @@ import functools
 import os
 import shutil
 import stat
+import sys
 import tempfile
 import weakref
 from collections.abc import Mapping
@@ -35,6 +36,20 @@ def create_job_folder(request: Mapping[str, Any]) -> Path:
     return folder
 
 
+def _inherit_access_list(path: Path) -> bool:
+    """What was moved into a folder lacks that folder's list. Returns whether it has got it now."""
+    own, inherited = "system.posix_acl_access", "system.posix_acl_default"
+    if sys.platform != "linux":
+        return False
+    with contextlib.suppress(OSError):  # The parent has no list.
+        if own not in os.listxattr(path):
+            entries = os.getxattr(path.parent, inherited)
+            for name in (own, inherited) if path.is_dir() else (own,):
+                os.setxattr(path, name, entries)
+            return True
+    return False
+
+
 def share_contents(folder: Path) -> None:
     """An explicit mode, as of `mkdtemp`, masks the inherited rights of stepd and the group."""
     for parent, folders, files in os.walk(folder):
@@ -42,7 +57,9 @@ def share_contents(folder: Path) -> None:
             with contextlib.suppress(OSError):  # It is gone, or another user owns it.
                 mode = path.lstat().st_mode
                 wanted = stat.S_IRWXG if stat.S_ISDIR(mode) else stat.S_IRGRP
-                if not stat.S_ISLNK(mode) and mode & wanted != wanted:
+                if stat.S_ISLNK(mode):
+                    continue
+                if _inherit_access_list(path) or mode & wanted != wanted:
                     path.chmod(stat.S_IMODE(mode) | wanted)
 
 
