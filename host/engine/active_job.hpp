@@ -288,6 +288,7 @@ class ActiveJob {
   bool leaving = false;                  // leaves memory once its last batch is on disk
   bool says_more_later = false;          // its head waits until its batches are on disk
   bool is_surplus = false;               // It leaves for another host, or for lack of memory.
+  std::uint64_t stalled_target = 0;      // It is surplus because this plugin is stalled (Q8).
   bool may_be_evicted = false;           // It may have grown, or was loaded without a claim.
   SourceState source = SourceState::unused;
   JobSize size{};

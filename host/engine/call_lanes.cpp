@@ -4,13 +4,16 @@
 #include <utility>
 
 #include "host/model/record.hpp"
+#include "host/model/shared_catalogue.hpp"
 
 namespace stepd::engine {
 
 CallLanes::Plugin* CallLanes::plugin(std::string_view id) {
   if (spare_slots_ == 0) return nullptr;
   const auto known = plugins_.find(id);
-  return known != plugins_.end() ? &known->second : &plugins_[std::string(id)];
+  if (known != plugins_.end()) return &known->second;
+  const StepType name{.name = "plugin " + std::string(id)};  // No step type has such a name.
+  return &plugins_.emplace(id, Plugin{.target = target_of(name, true)}).first->second;
 }
 
 void CallLanes::wait(Tenant& tenant, bool quick, ReadyStep step, Turn turn) {

@@ -42,7 +42,10 @@ class CallLanes {
   struct Plugin {
     std::size_t taken = 0;
     std::size_t waiting = 0;
+    std::uint64_t target = 0;            // This is the `JobHead::target` of its passed-over jobs.
+    std::size_t checks_without_end = 0;  // See StalledPlugins.
   };
+  using Plugins = std::map<std::string, Plugin, std::less<>>;
 
  private:
   using Place = std::tuple<bool, TimePoint, std::uint64_t>;  // no compensation, turn, arrival
@@ -114,6 +117,10 @@ class CallLanes {
 
   /// The result keeps its address. It is null if there are no spare slots.
   [[nodiscard]] Plugin* plugin(std::string_view id);
+  [[nodiscard]] Plugins& plugins() { return plugins_; }
+  [[nodiscard]] std::size_t ordinary_slots() const { return calls_max_; }
+  /// Says whether all ordinary slots are taken, in lanes that have spare ones.
+  [[nodiscard]] bool is_full() const { return spare_slots_ != 0 && steady_.taken >= steady_.max; }
   /// Says whether all ordinary slots are taken, and spare ones are left.
   [[nodiscard]] bool uses_spare_slots() const {
     return steady_.taken >= steady_.max && steady_.taken < steady_.max + spare_slots_;
@@ -139,7 +146,10 @@ class CallLanes {
     ++tenant.share(quick).taken;
   }
   void give_back(Tenant& tenant, bool quick, Plugin* plugin = nullptr) {
-    if (plugin != nullptr) --plugin->taken;
+    if (plugin != nullptr) {
+      --plugin->taken;
+      plugin->checks_without_end = 0;
+    }
     --lane(quick).taken;
     --tenant.share(quick).taken;
     tenant.share(quick).since = ++places_given_;
@@ -179,7 +189,7 @@ class CallLanes {
   Lane steady_;
   Lane quick_;
   std::map<std::string, Duration, std::less<>> mean_;
-  std::map<std::string, Plugin, std::less<>> plugins_;
+  Plugins plugins_;
 };
 
 }  // namespace stepd::engine

@@ -129,6 +129,7 @@ Turn Engine::turn(std::span<Event> events, Now now) {
     is_in_tree ? state.follow_up_in_tree(*active, next) : state.follow_up(*active);
   }
   state.start_calls();
+  if (state.stalled.update(now.steady)) state.window.note_store_grew();
   state.changes.reserve(state.touched.size());
   state.effects.reserve(state.effects.size() + state.touched.size());
   for (const JobId id : std::exchange(state.touched, {})) {
@@ -166,6 +167,7 @@ std::optional<SteadyPoint> Engine::wake_at() const {
     if (at && (!earliest || at < earliest)) earliest = at;
   };
   consider(state_->window.wake_at());
+  consider(state_->stalled.wake_at());
   if (state_->admit_at) consider(state_->admit_look_at);
   consider(state_->resubscribe_at);
   consider(state_->lines_check_at);

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "host/engine/engine_state.hpp"
+#include "host/rules/step_bodies.hpp"
 
 /// Jobs enter and leave memory here, within the bounds that `JobWindow` sets.
 namespace stepd::engine {
@@ -68,6 +69,30 @@ void Engine::State::relieve_window(ActiveJob& active) {
   withdraw_steps(active);
 }
 
+/// Only a job for which a full window would have had no room is passed over. One that has begun
+/// stays for its deadline.
+void Engine::State::pass_over_if_stalled(ActiveJob& active) {
+  const JobState& job = active.state();
+  if (!settings.shares_work && !window.fills_usual_size()) return;
+  const bool must_stay = active.has_queued() || has_call_alive(job.id) ||
+                         !active.near_bodies.empty() || job.definition->is_own ||
+                         (job.definition->deadline && job.calls != 0);
+  if (must_stay || is_handed_over(active)) return;
+  std::uint64_t target = 0;
+  for (const StepIndex step : job.progress.active) {
+    const bool is_ready = std::holds_alternative<Ready>(job.steps[step].condition) &&
+                          !awaits_condition(job, step) && !active.permits.waits(step) &&
+                          obstacle(job, step, *catalogue) == Obstacle::none;
+    if (!is_ready || is_for_workers(job, step)) return;
+    const std::string_view type = called_type(job, step);
+    const std::uint64_t own = lane_plugin(type)->target;
+    if (lanes.is_quick(type) || !stalled.contains(own) || (target != 0 && target != own)) return;
+    target = own;
+  }
+  active.stalled_target = target;
+  active.is_surplus = target != 0;
+}
+
 void Engine::State::ask_store() {
   if (!types_to_offer.empty()) {
     requests.emplace_back(OfferTypes{std::exchange(types_to_offer, {})});
@@ -80,6 +105,9 @@ void Engine::State::ask_store() {
   if (!ask) return;
   ask->held = tenants.held();
   std::ranges::set_union(foreign_targets, worker_targets, std::back_inserter(ask->foreign_targets));
+  for (const std::uint64_t target : stalled.targets()) {
+    ask->foreign_targets.insert(std::ranges::lower_bound(ask->foreign_targets, target), target);
+  }
   if (const auto& quotas = tenants.quotas()) {
     ask->quotas =
         std::make_shared<const ClaimQuotas>(ClaimQuotas{.quotas = quotas, .steps_per_call = 0});

@@ -105,7 +105,8 @@ void Engine::State::on(CallReported& event) {
     active->source = SourceState::open;
   if (active->size.bytes() + event.outcome.output.view().size() > place_bytes)
     active->may_be_evicted = true;
-  if (ran_here && event.outcome.kind != OutcomeKind::not_started) {
+  // The quick lane returns the calls of a type that blocks its threads, and the type becomes slow.
+  if (ran_here && (track->quick || event.outcome.kind != OutcomeKind::not_started)) {
     lanes.measured(called_type(active->state(), track->step), event.took);
   }
   report(*active, std::move(event));

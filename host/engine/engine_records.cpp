@@ -175,6 +175,7 @@ void Engine::State::follow_up(ActiveJob& active) {
   if ((is_source(active.state()) && call_source(active)) || ending || draining) return;
   if (semaphores.has_damaged_limit()) park_at_damaged_limits(active);
   if (active.is_over_quota && join_quota_backlog(active)) return;
+  if (!stalled.empty()) pass_over_if_stalled(active);
   boost::container::small_vector<StepIndex, 4> for_workers;
   for (const StepIndex step : active.state().progress.active) {
     const StepState& state = active.state().steps[step];
@@ -229,6 +230,8 @@ void Engine::State::start_plugin_calls() {
     }
     if (is_for_workers(active->state(), next->step)) {
       follow_up(*active);  // Workers have replaced its plugin while it waited.
+    } else if (lanes.is_full() && lacks_spare_slot(called_type(active->state(), next->step))) {
+      follow_up(*active);  // Its type has become slow while it waited in the quick lane.
     } else {
       start_call(*active, next->step);
     }
@@ -316,6 +319,10 @@ CallLanes::Plugin* Engine::State::lane_plugin(std::string_view type) {
   return lanes.plugin(loaded == nullptr ? std::string_view() : plugin_id_of(*loaded));
 }
 
+bool Engine::State::lacks_spare_slot(std::string_view type) {
+  return !lanes.is_quick(type) && lane_plugin(type)->taken >= spare_slots_of_plugin;
+}
+
 /// Such a job need not queue behind the backlog of the plugins that hold the slots (Q8).
 bool Engine::State::fits_spare_slots(const JobDefinition& job) {
   if (!lanes.uses_spare_slots() || draining || job.admission) return false;
@@ -359,6 +366,7 @@ void Engine::State::record(ActiveJob& active) {
   if (release && goes_on_elsewhere) {  // it keeps its place among the due jobs (Q8)
     head.due = std::min(now.wall, active.head_on_record.due.value_or(now.wall));
   }
+  if (release && stalled.contains(active.stalled_target)) head.target = active.stalled_target;
   if (release && active.hand_over) head.target = active.hand_over->target;
   if (release && (active.worker_use.is_wanted || ending)) pass_on(active, head);
   record_doubts(active, semaphores);

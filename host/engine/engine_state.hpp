@@ -190,6 +190,8 @@ struct Engine::State {
   void remove_job(ActiveJob& active);
   void weigh(ActiveJob& active);
   void relieve_window(ActiveJob& active);
+  /// Returns the job to the store if it would only wait for a stalled plugin (Q8).
+  void pass_over_if_stalled(ActiveJob& active);
   void ask_store();
   /// Zero: the store is not shared, and the token stays the epoch.
   void raise_fencing_token(Epoch token);
@@ -336,6 +338,7 @@ struct Engine::State {
                   const WorkerSlots::Slot& slot = {}, const Rare<BarredWorkers>& barred = {});
   [[nodiscard]] CallLanes::Plugin* take_lane_slot(ActiveJob& active, CallRequest& request);
   [[nodiscard]] CallLanes::Plugin* lane_plugin(std::string_view type);
+  [[nodiscard]] bool lacks_spare_slot(std::string_view type);
   [[nodiscard]] bool fits_spare_slots(const JobDefinition& job);
   void record(ActiveJob& active);
   void record_new(ActiveJob& active, JobHead head, bool claimed);
@@ -434,7 +437,8 @@ struct Engine::State {
   TenantTable tenants;
   CallTable calls;
   CallLanes lanes;
-  JobWindow window{settings, tenants, lanes};
+  StalledPlugins stalled{lanes, settings.worker_lease / 4};
+  JobWindow window{settings, tenants, lanes, stalled};
   WorkerSlots workers;
   std::optional<SteadyPoint> lines_check_at;  // Stalled steps then return to their backlogs.
   std::multimap<SteadyPoint, CallId> inherited_calls;  // Each is lost then, unless it is adopted.

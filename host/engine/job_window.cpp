@@ -38,9 +38,9 @@ std::size_t JobWindow::steps_ahead(SteadyPoint now) const {
 }
 
 std::size_t JobWindow::room_beside_others(SteadyPoint now) const {
-  const std::size_t wanted = settings_.calls_max + steps_ahead(now);
-  const std::size_t load =
-      lanes_.taken_by_slow_calls() + lanes_.waiting_for_slow_calls() + accepted_now_;
+  const std::size_t spare = stalled_.empty() ? 0 : settings_.spare_slots;
+  const std::size_t wanted = settings_.calls_max + spare + steps_ahead(now);
+  const std::size_t load = lanes_.taken_by_slow_calls() + steps_waiting() + accepted_now_;
   return wanted - std::min(wanted, load);
 }
 

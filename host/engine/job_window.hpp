@@ -10,6 +10,7 @@
 #include "host/engine/call_lanes.hpp"
 #include "host/engine/call_turnover.hpp"
 #include "host/engine/engine.hpp"
+#include "host/engine/stalled_plugins.hpp"
 #include "host/engine/tenant_table.hpp"
 #include "host/model/assertion.hpp"
 
@@ -20,8 +21,9 @@ namespace stepd::engine {
 /// jobs in memory claim beyond the window. Only the engine's thread calls it.
 class JobWindow final {
  public:
-  JobWindow(const EngineSettings& settings, const TenantTable& tenants, const CallLanes& lanes)
-      : settings_(settings), tenants_(tenants), lanes_(lanes) {}
+  JobWindow(const EngineSettings& settings, const TenantTable& tenants, const CallLanes& lanes,
+            const StalledPlugins& stalled)
+      : settings_(settings), tenants_(tenants), lanes_(lanes), stalled_(stalled) {}
 
   void add_job() { ++jobs_; }
   /// The job must be inside the window with no bytes, and have left the tenant table.
@@ -42,18 +44,20 @@ class JobWindow final {
     if (settings_.shares_work) turnover_.call_ended(took, now);
   }
 
-  [[nodiscard]] std::size_t places() const { return places_of(jobs_ - jobs_outside_, bytes_); }
+  [[nodiscard]] std::size_t places() const { return places_of(jobs_inside(), bytes_); }
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
   [[nodiscard]] std::size_t bytes_max() const { return settings_.window * place_bytes; }
   [[nodiscard]] bool lacks_bytes() const { return bytes_ >= bytes_max(); }
+  /// Says whether the window would be full if it had not grown for a stalled plugin.
+  [[nodiscard]] bool fills_usual_size() const { return jobs_ - jobs_outside_ >= settings_.window; }
   [[nodiscard]] bool has_jobs_outside() const { return jobs_outside_ != 0; }
   /// The room reaches beyond the window, so that a few waiting jobs do not send a stream of new
   /// ones through the store. It shrinks where they would only queue here and keep urgent jobs out.
   [[nodiscard]] bool has_room(std::size_t more) const {
     if (lacks_bytes()) return false;
     const std::size_t half = settings_.window / 2;
-    const std::size_t beyond = half - std::min(half, lanes_.waiting_for_slow_calls());
-    return jobs_ - jobs_outside_ + bodies_coming_ + (is_claim_pending_ ? claim_limit_ : 0) + more <=
+    const std::size_t beyond = half - std::min(half, steps_waiting());
+    return jobs_inside() + bodies_coming_ + (is_claim_pending_ ? claim_limit_ : 0) + more <=
            settings_.window + beyond;
   }
   [[nodiscard]] bool has_room_for_body(SteadyPoint now) const {
@@ -107,6 +111,15 @@ class JobWindow final {
   }
 
  private:
+  /// What is in memory when a plugin stalls must not keep other jobs out, so the window grows (Q8).
+  [[nodiscard]] std::size_t jobs_inside() const {
+    const std::size_t jobs = jobs_ - jobs_outside_;
+    return stalled_.empty() ? jobs : jobs - std::min(jobs, settings_.window + settings_.window / 2);
+  }
+  [[nodiscard]] std::size_t steps_waiting() const {
+    const std::size_t steps = lanes_.waiting_for_slow_calls();
+    return steps - std::min(steps, stalled_.waiting());
+  }
   [[nodiscard]] std::size_t steps_ahead(SteadyPoint now) const;
   [[nodiscard]] std::optional<ClaimJobs> claim_beside_others(SteadyPoint now);
   [[nodiscard]] ClaimJobs claim_within(std::size_t limit);
@@ -117,6 +130,7 @@ class JobWindow final {
   const EngineSettings& settings_;
   const TenantTable& tenants_;
   const CallLanes& lanes_;
+  const StalledPlugins& stalled_;
 
   std::size_t jobs_ = 0;
   std::size_t jobs_outside_ = 0;  // These are among `jobs_`.

@@ -27,6 +27,7 @@ void QuickLane::put(std::vector<engine::BoxedCall> requests) {
     std::move(requests.begin(), requests.end(), std::back_inserter(waiting_));
     call_in();
     if (hands_ == 0) given_back = without_worker(std::exchange(waiting_, {}), trouble_);
+    return_calls_of_stuck_types(given_back);
   }
   if (!given_back.empty()) floor_.sink.ended(std::move(given_back));
 }
@@ -146,7 +147,7 @@ engine::CallReported QuickLane::run_next(Worker& self, WorkPlace& place, Lock& l
   const engine::BoxedCall request = std::move(self.chunk.front());
   self.chunk.pop_front();
   --self.share;
-  self.call = request->id;
+  self.call = request.get();
   // Under the lock: a call is in the line, in a chunk or in a slot, so that a stop finds it.
   place.begin(*request, settings_.stuck_after);
   const bool stop = !stopped_early_.empty() && stopped_early_.erase(request->id) != 0;
@@ -154,7 +155,7 @@ engine::CallReported QuickLane::run_next(Worker& self, WorkPlace& place, Lock& l
   if (stop) place.ask_to_stop();
   auto report = place.run(*request, self.ahead.get());
   lock.lock();
-  self.call.reset();
+  self.call = nullptr;
   if (self.stuck) {
     self.stuck = false;
     --stuck_;
@@ -164,10 +165,11 @@ engine::CallReported QuickLane::run_next(Worker& self, WorkPlace& place, Lock& l
 
 void QuickLane::on_stuck(Worker& worker, const engine::CallId& call) {
   Lock lock(mutex_);
-  if (worker.call != call) return;  // it is over meanwhile
+  if (worker.call == nullptr || worker.call->id != call) return;  // it is over meanwhile
   worker.stuck = true;
   ++stuck_;
   give_back(worker);
+  return_calls_of_stuck_types(worker.reports);
   call_in();
   hand_on(worker, lock);
 }
@@ -180,6 +182,25 @@ void QuickLane::give_back(Worker& worker) {
   waiting_.insert(waiting_.begin(), std::make_move_iterator(rest),
                   std::make_move_iterator(worker.chunk.end()));
   worker.chunk.erase(rest, worker.chunk.end());
+}
+
+/// The engine counts these reports as long calls, and gives the next ones a slow slot.
+void QuickLane::return_calls_of_stuck_types(std::vector<engine::CallReported>& reports) {
+  if (stuck_ == 0 || 2 * stuck_ < settings_.workers_max) return;
+  engine::Outcome outcome;
+  outcome.kind = engine::OutcomeKind::not_started;
+  outcome.error = {.code = "no_worker",
+                   .message = "other calls of this type take long, so it needs a call slot",
+                   .details = {}};
+  std::erase_if(waiting_, [&](const engine::BoxedCall& request) {
+    const bool is_stuck = std::ranges::any_of(workers_, [&](const auto& worker) {
+      return worker->stuck && worker->call->type == request->type;
+    });
+    if (!is_stuck) return false;
+    stopped_early_.erase(request->id);
+    reports.push_back({.call = request->id, .outcome = outcome, .took = settings_.stuck_after});
+    return true;
+  });
 }
 
 void QuickLane::hand_on(Worker& worker, Lock& lock) {

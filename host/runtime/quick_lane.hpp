@@ -20,7 +20,8 @@ namespace stepd::runtime {
 /// Few workers for calls that take next to no time: they take them by the chunk, send them ahead to
 /// the process that runs them, and report by the chunk. A call that turns out to take long holds up
 /// those behind it for `stuck_after` at most; then they are taken back to the line, for another
-/// worker.
+/// worker. Once half of all workers are stuck, the calls of their types are returned unstarted, so
+/// that a type that hangs cannot block the lane (Q8).
 class QuickLane {
  public:
   struct Settings {
@@ -49,7 +50,7 @@ class QuickLane {
     std::deque<engine::BoxedCall> chunk;  // what it has taken up and not begun with
     std::size_t share = 0;                // so many of them, from the first on, are run in one way
     std::unique_ptr<plugin::CallsAhead> ahead;  // absent: one by one
-    std::optional<engine::CallId> call;
+    const engine::CallRequest* call = nullptr;  // It is running, unless this is null.
     std::vector<engine::CallReported> reports;  // of calls that are over, not handed on yet
     engine::Duration collected{};               // how long those calls took
     bool stuck = false;
@@ -65,6 +66,7 @@ class QuickLane {
   void release(Worker& self, Lock& lock);
   void on_stuck(Worker& worker, const engine::CallId& call);
   void give_back(Worker& worker);
+  void return_calls_of_stuck_types(std::vector<engine::CallReported>& reports);
   void hand_on(Worker& worker, Lock& lock);
   void take_up(Worker& self);
   void call_in();

@@ -74,6 +74,7 @@ void DueJobs::refresh(TimePoint now) {
 }
 
 std::vector<JobId> DueJobs::choose(TimePoint now, const engine::ClaimJobs& ask) {
+  if (std::exchange(foreign_targets_, ask.foreign_targets) != ask.foreign_targets) forget();
   refresh(now);
   std::vector<DueGroup> due;
   std::vector<Bounds*> bounds_of_due;
@@ -119,6 +120,9 @@ std::vector<DueJob> DueJobs::read(const DueGroup& group, TimePoint until, std::s
       due_.query(std::int64_t{group.priority}, group.tenant, column(group.earliest), column(until));
   while (jobs.size() < count && found.next()) {
     const JobId id{found.integer(0)};
+    const auto target = targets_.find(id.value);
+    if (target != targets_.end() && std::ranges::binary_search(foreign_targets_, target->second))
+      continue;
     if (claimed_.find(id) == nullptr) jobs.push_back({time_of(found.integer(1)), id});
   }
   return jobs;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -24,11 +25,17 @@ class DueJobs {
  public:
   DueJobs(Database& database, const ClaimedJobs& claimed);
 
-  /// The job may have become claimable, or claimable earlier.
-  void note(JobId job) {
+  /// The job may have become claimable, or claimable earlier. Claims that name its `target` among
+  /// their foreign ones pass over it. Targets are kept in memory only, and forgetting one is safe.
+  void note(JobId job, std::uint64_t target = 0) {
+    drop_target(job);
+    if (target != 0) targets_.emplace(job.value, target);
     if (!is_cached_) return;
     noted_.push_back(job);
     if (noted_.size() > noted_max_) forget();
+  }
+  void drop_target(JobId job) {
+    if (!targets_.empty()) targets_.erase(job.value);
   }
   /// Any job may have, or the jobs of a claim were not claimed after all.
   void forget() {
@@ -71,6 +78,8 @@ class DueJobs {
   bool is_cached_ = false;
   TimePoint now_{};
   std::map<Group, Bounds> groups_;
+  boost::unordered_flat_map<std::int64_t, std::uint64_t> targets_;  // by job
+  std::vector<std::uint64_t> foreign_targets_;  // The bounds leave out the jobs with these.
   std::vector<JobId> noted_;
   std::size_t noted_max_ = 0;  // beyond this a scan is cheaper than the lookups
   std::size_t scanned_ = 0;    // groups that the last scan found

@@ -264,7 +264,7 @@ void JobWriter::insert(const NewJob& job) {
     made.take(job.head);
     claimed_.put(job.id, made);
   } else if (job.head.due) {
-    due_.note(job.id);
+    due_.note(job.id, job.head.target);
   }
 }
 
@@ -324,7 +324,8 @@ ChangeResult JobWriter::apply(const Change& change, Exchange& exchange) {
   if (is_held && leaves) claimed_.drop(change.job);
   if (is_held && !leaves) claimed_.put(change.job, after);
   const bool is_left_open = (change.release || !is_held) && !engine::is_settled(after.word);
-  if (is_left_open) due_.note(change.job);
+  if (is_left_open) due_.note(change.job, change.head ? change.head->target : 0);
+  if (engine::is_settled(after.word)) due_.drop_target(change.job);
   if (is_left_open && after.stands_out) types_.note(change.job);
   exchange.apply(change);
   return Committed{};

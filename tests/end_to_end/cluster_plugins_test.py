@@ -202,6 +202,27 @@ def _(daemon):
         wait_for_state(second, job, "succeeded")
 
 
+@case("Q8: a plugin that hangs on all hosts leaves their spare slots to others", ("hash",),
+      'worker_lease = "2s"')
+def _(daemon):
+    note = daemon.place / "note"
+    note.touch()
+    hung = {"steps": [step("it", "leaky.work", {"note": str(note), "then": "wait"})]}
+    delayed = {"delay": "1ms", "steps": [step("it", "hash.file", {"path": "/etc/passwd"})]}
+    with two_hosts(daemon) as cluster:
+        for host in cluster.hosts:
+            install(host, "leaky.so")
+        first, second = cluster.start()
+        first.stepctl("job", "submit", "-", given=f"{json.dumps(hung)}\n" * 300)
+        wait_for("every slot is taken", lambda: all(
+            host.get("/v1/status")["calls_running"] >= 64 for host in cluster.hosts))
+
+        wait_for_state(second, submit(second, delayed), "succeeded")
+
+        note.unlink()
+        wait_for("the backlog is done", lambda: first.get("/v1/status")["jobs"]["succeeded"] == 301)
+
+
 @case("A13: a restart reaches the plugin on another host", ())
 def _(daemon):
     def process() -> int:

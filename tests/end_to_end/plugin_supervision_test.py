@@ -75,17 +75,24 @@ def worker(daemon: Daemon, plugin: Path, *flags: str,
             process.kill()
 
 
-@case("Q8: hung calls and their backlog leave spare slots to other plugins", ("hash",))
+@case("Q8: hung calls and their backlog leave spare slots to other plugins", ("hash",),
+      'worker_lease = "2s"')
 def _(daemon: Daemon) -> None:
     install(daemon)
     daemon.start()
     note = daemon.place / "note"
-    backlog = {"steps": [step("it", "leaky.work", {"note": str(note), "then": "hang"})]}
+    note.touch()
+    backlog = {"steps": [step("it", "leaky.work", {"note": str(note), "then": "wait"})]}
     daemon.stepctl("job", "submit", "-", given=f"{json.dumps(backlog)}\n" * 1700)
     wait_for("every slot is taken", lambda: daemon.get("/v1/status")["calls_running"] == 64)
 
     wait_for_state(daemon, submit(daemon, HASH), "succeeded")
-    daemon.kill()
+    # A delayed job comes from the store, like a retry or the job of a schedule.
+    wait_for_state(daemon, submit(daemon, {"delay": "1ms", "steps": [step("it", *HASH)]}),
+                   "succeeded")
+
+    note.unlink()
+    wait_for("the backlog is done", lambda: daemon.get("/v1/status")["jobs"]["succeeded"] == 1702)
 
 
 @case("O5: silent calls that hold every slot are a problem", (),

@@ -143,6 +143,33 @@ TEST_CASE("a stuck quick call holds the others up only until relief comes") {
   runner.shut_down();
 }
 
+TEST_CASE("Q8: a quick type that hangs leaves threads to the other types") {
+  Fixture<> at;
+  std::latch others_over(1);
+  at.caller.script("demo.stuck", [&](const auto&) {
+    others_over.wait();
+    return ScriptedCaller::succeeded("{}");
+  });
+  CallRunner runner(at.surroundings(),
+                    {.workers = 1, .quick = {.workers_max = 4, .stuck_after = milliseconds(1)}});
+
+  for (std::uint64_t number = 1; number <= 6; ++number) {
+    runner.start(boxed({call(number, "demo.stuck", true)}));
+  }
+  CHECK(at.sink.wait_reports(4));
+  runner.start(boxed({call(7, "demo.any", true)}));
+
+  CHECK(at.sink.heard.wait_until([](const CollectingSink::Heard& all) {
+    const auto is_returned = [](const engine::CallReported& report) {
+      return report.outcome.kind == engine::OutcomeKind::not_started;
+    };
+    return all.reports.size() == 5 && std::ranges::count_if(all.reports, is_returned) == 4;
+  }));
+  others_over.count_down();
+  CHECK(at.sink.wait_reports(7));
+  runner.shut_down();
+}
+
 TEST_CASE("a stuck quick call gives back those sent ahead that have not begun") {
   Fixture<> at;
   std::latch others_over(1);
