@@ -1,14 +1,16 @@
 // A plugin whose steps behave like a careless library.
+#include <sys/inotify.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <chrono>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <new>
+#include <stdexcept>
 #include <stepd/plugin.hpp>
 #include <string>
-#include <thread>
 #include <vector>
 
 namespace {
@@ -20,6 +22,17 @@ struct Work {
   std::string then{};
 };
 BOOST_DESCRIBE_STRUCT(Work, (), (note, then))
+
+/// It ignores a request to stop. A user may have only 128 such watches, so a backlog uses "wait".
+void block_until_deleted(const std::string& file) {
+  const int events = ::inotify_init1(IN_CLOEXEC);
+  if (events < 0) throw std::runtime_error("inotify has no room");
+  if (::inotify_add_watch(events, file.c_str(), IN_DELETE_SELF) >= 0) {
+    inotify_event event{};
+    while (::read(events, &event, sizeof event) < 0 && errno == EINTR) continue;
+  }
+  ::close(events);
+}
 
 int work(stepd::Context& call, const Work& wanted) {
   static std::vector<std::string> leaked;
@@ -33,9 +46,9 @@ int work(stepd::Context& call, const Work& wanted) {
   if (wanted.then == "leak") leaked.emplace_back(std::size_t{150} << 20U, 'x');
   if (wanted.then == "lack" && call.attempt() == 1) throw std::bad_alloc();
   if (wanted.then == "crash") std::abort();
-  while ((wanted.then == "hang" || wanted.then == "wait") && fs::exists(wanted.note)) {
-    std::this_thread::sleep_for(std::chrono::milliseconds(10));
-  }
+  if (wanted.then == "hang") block_until_deleted(wanted.note);
+  while (wanted.then == "wait" && fs::exists(wanted.note))
+    call.sleep(std::chrono::milliseconds(10));
   return ::getpid();
 }
 
