@@ -446,7 +446,7 @@ export default {
   "quotas.more": "“stepctl quota list” shows further tenants.",
   "nav.workers": "Workers", "workers.pools": "Pools", "workers.backlogs": "Backlogs",
   "workers.none": "No worker is connected. Start one with “python -m stepd worker” or " +
-    "“stepd-node worker”.",
+    "“stepd-node worker”, or run your Go program.",
   "workers.no_backlog": "No job waits for a worker or a step type.",
   "workers.state": "State", "workers.name": "Name", "workers.calls": "Calls / slots",
   "workers.capacity": "usable slots: {n}", "workers.suspects": "suspect calls: {n}",

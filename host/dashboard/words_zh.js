@@ -341,7 +341,7 @@ export default {
   "quotas.note": "配额在配置的 [quotas] 表中设置。调用、连接和拒绝次数均为本宿主的数据。",
   "quotas.more": "其余租户请用 stepctl quota list 查看。",
   "nav.workers": "Worker", "workers.pools": "Worker 池", "workers.backlogs": "积压",
-  "workers.none": "没有已连接的 Worker。请用 python -m stepd worker 或 stepd-node worker 启动。",
+  "workers.none": "没有已连接的 Worker。请用 python -m stepd worker 或 stepd-node worker 启动，或者运行你的 Go 程序。",
   "workers.no_backlog": "没有任务在等待 Worker 或步骤类型。",
   "workers.state": "状态", "workers.name": "名称", "workers.calls": "调用 / 槽位",
   "workers.capacity": "可用槽位：{n}", "workers.suspects": "可疑调用：{n}",

@@ -17,7 +17,7 @@ from case import (  # noqa: E402
     Daemon, case, main, require, require_in, shown, step, submit, wait_for, wait_for_state,
     wait_for_step,
 )
-from examples import blocks_of, install_node_package, shell, worker  # noqa: E402
+from examples import blocks_of, install_node_package, shell, use_go, worker  # noqa: E402
 from private_daemon import dev  # noqa: E402
 
 Json = dict[str, Any]
@@ -179,14 +179,18 @@ def _(daemon: Daemon) -> None:
 
 
 def follow_new_project(daemon: Daemon, flags: str) -> None:
-    """Runs the commands of the project's README, apart from those that install packages."""
+    """Runs the commands of the project's README, apart from those of pip and npm."""
     printed = shell(daemon, f"stepctl init shop {flags} && mv shop/* . && rmdir shop")
-    *_, test, start, orders = (each.text.strip() for each in blocks_of(daemon.place / "README.md"))
+    *install, test, start, orders = (each.text.strip()
+                                     for each in blocks_of(daemon.place / "README.md"))
     succeeds, is_refunded = orders.splitlines()
     require_in([test, start, succeeds], printed)
-    require(re.search(r"Ran 2 tests|pass 2", shell(daemon, test)), "the unit tests have not run")
+    if test.startswith("go "):
+        shell(daemon, *install)
+    require(re.search(r"(?s)Ran 2 tests|pass 2|(--- PASS.*){2}", shell(daemon, test, timeout=600)),
+            "the unit tests have not run")
     with dev(daemon, start) as (_, wait_for_output):
-        wait_for_output("connected to stepd")
+        wait_for_output("connected to stepd|stepd: connected")
         wait_for("the function is known", lambda: daemon.get("/v1/workflows")["workflows"])
         require_in("receipt for cup", shell(daemon, succeeds))
         require_in("receipt for", shell(daemon, wait_for_output(r"Run shop\.\w+: +(.*)\n")[1]))
@@ -198,7 +202,7 @@ def follow_new_project(daemon: Daemon, flags: str) -> None:
 @case("init writes a Python project whose README works", ())
 def _(daemon: Daemon) -> None:
     for words, refusal in (("stepd", "reserved by stepd"), ("My-Shop", "lowercase letters"),
-                           ("shop --language go", "python")):
+                           ("shop --language cobol", "python")):
         require_in(refusal, shell(daemon, f"! stepctl init {words}"))
     follow_new_project(daemon, "")
 
@@ -207,6 +211,12 @@ def _(daemon: Daemon) -> None:
 def _(daemon: Daemon) -> None:
     install_node_package(daemon.place)
     follow_new_project(daemon, "--language node")
+
+
+@case("init writes a Go project whose README works", ())
+def _(daemon: Daemon) -> None:
+    use_go()
+    follow_new_project(daemon, "--language go")
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import subprocess
 import sys
 from pathlib import Path
 
@@ -29,9 +30,10 @@ def dev(daemon, command):
     with log.open("wb") as output, start_shell(daemon, f"exec {command}", output) as process:
         try:
             yield process, printed
+        finally:
             if "go run" in command:  # It passes no signal on, so stepctl must stop its group.
                 process.terminate()
-                process.wait(timeout=60)
-        finally:
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    process.wait(timeout=60)
             process.kill()
     wait_for("the private daemon has ended", lambda: not processes_of(f"{daemon.place}/.stepd"))

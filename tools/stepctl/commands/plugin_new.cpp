@@ -94,6 +94,22 @@ ExitCode write_files(const Project& project, bool json, Output& output) {
   return ExitCode::done;
 }
 
+std::string first_commands(std::string_view language) {
+  if (language == "node") {
+    return "  npm install PATH/TO/stepd-*.tgz    # README.md says where to get it\n"
+           "  npm test\n"
+           "  stepctl dev --worker 'node_modules/.bin/stepd-node worker ./app.mjs --reload'\n";
+  }
+  if (language == "go") {
+    return "  go mod edit -replace stepd.invalid/stepd=PATH/TO/stepd/sdk/go\n"
+           "  go mod tidy\n"
+           "  go test -v\n"
+           "  stepctl dev --worker 'go run .'\n";
+  }
+  return "  python3 -m unittest\n"
+         "  stepctl dev --worker 'python3 -m stepd worker app:worker --reload'\n";
+}
+
 }  // namespace
 
 ExitCode write_project(const NewPlugin& plugin, bool json, Output& output) {
@@ -108,13 +124,7 @@ ExitCode write_project(const NewPlugin& plugin, bool json, Output& output) {
 }
 
 ExitCode write_project(const NewApplication& application, bool json, Output& output) {
-  const std::string commands =
-      application.language == "node"
-          ? "  npm install PATH/TO/stepd-*.tgz    # README.md says where to get it\n"
-            "  npm test\n"
-            "  stepctl dev --worker 'node_modules/.bin/stepd-node worker ./app.mjs --reload'\n"
-          : "  python3 -m unittest\n"
-            "  stepctl dev --worker 'python3 -m stepd worker app:worker --reload'\n";
+  const std::string commands = first_commands(application.language);
   return write_files(
       {.name = application.name,
        .noun = "project",

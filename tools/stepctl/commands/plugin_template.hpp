@@ -12,7 +12,7 @@ struct TemplateFile {
   std::string_view text;
 };
 [[nodiscard]] std::span<const TemplateFile> plugin_template(bool saga);
-/// `language` is "python" or "node".
+/// `language` is "python", "node" or "go".
 [[nodiscard]] std::span<const TemplateFile> application_template(std::string_view language);
 
 }  // namespace stepd::stepctl

@@ -30,9 +30,10 @@ CommandWords words_for(const NewPlugin&) {
 }
 
 CommandWords words_for(const NewApplication&) {
-  return {"init", "Create a Python or Node.js project with a saga and its unit test",
+  return {"init", "Create a Python, Node.js or Go project with a saga and its unit tests",
           "  stepctl init shop\n"
-          "  stepctl init shop --language node\n"};
+          "  stepctl init shop --language node\n"
+          "  stepctl init shop --language go\n"};
 }
 
 CommandWords words_for(const ValidatePlugin&) {
@@ -68,6 +69,7 @@ CommandWords words_for(const RunDev&) {
           "change",
           "  stepctl dev\n"
           "  stepctl dev --worker 'python3 -m stepd worker shop:worker --reload'\n"
+          "  stepctl dev --worker 'go run ./cmd/worker'\n"
           "  stepctl dev --plugin build/bank.so\n"
           "  stepctl dev workflows --port 7711\n"};
 }
@@ -102,9 +104,9 @@ void add_options(CLI::App* app, NewApplication& application) {
       ->required()
       ->type_name("");
   app->add_option("--language", application.language,
-                  "python (default) or node; for C++, see: stepctl plugin new")
+                  "python (default), node or go; for C++, see: stepctl plugin new")
       ->type_name("LANGUAGE")
-      ->check(CLI::IsMember({"python", "node"}));
+      ->check(CLI::IsMember({"python", "node", "go"}));
 }
 
 void add_options(CLI::App* app, RunStep& run) {

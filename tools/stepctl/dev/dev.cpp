@@ -167,7 +167,7 @@ void print_next_steps(const Session& session, const RunDev& dev, const fs::path&
   text += "  Definitions:  save a YAML file with `kind: workflow` in " + dev.folder + "\n";
   if (dev.workers.empty() && dev.plugins.empty()) {
     text += "  Your steps:   add --worker 'python3 -m stepd worker MODULE:worker --reload'\n";
-    text += "                or --plugin build/NAME.so\n";
+    text += "                or --worker 'go run .', or --plugin build/NAME.so\n";
   }
   session.output.print(text + "\n");
 }

@@ -164,8 +164,8 @@ ExitCode view_workers(const Session& session, const Answered& answered) {
   }
   if (workers.empty()) {
     session.output.note(
-        "no workers (start one: python -m stepd worker MODULE, stepd-node worker FILE, or stepd "
-        "worker with a plugin)\n");
+        "no workers (start one: python -m stepd worker MODULE, stepd-node worker FILE, your Go "
+        "program, or stepd worker with a plugin)\n");
   }
   std::string tables;
   const auto add = [&](std::string_view list, decltype(&worker_row) row_of, Table table) {
