@@ -168,6 +168,14 @@ def _(daemon):
     require_in(['"chunks": 150,', '"p99_ms"', '"more_memory_mb"'], ran.stdout)
 
 
+@case("the benchmark of Go has a rate for three steps and for each load of tasks", ())
+def _(daemon):
+    ran = run(sys.executable, TREE / "tools/bench/go_tasks.py", daemon.build, "--scale", 0.01,
+              "--rounds", 1)
+
+    require(len(re.findall(r"[1-9][\d.]* jobs/s", ran.stdout)) == 3, ran.stdout)
+
+
 @case("the benchmark at a distance has each row for each number of hosts", ())
 def _(daemon):
     ran = run(sys.executable, TREE / "tools/bench/distance.py", daemon.build, "--scale", 0.02,
