@@ -31,7 +31,7 @@ def dev(daemon, command):
         try:
             yield process, printed
         finally:
-            if "go run" in command:  # It passes no signal on, so stepctl must stop its group.
+            if "--worker" in command:  # A kill would leave the children of its shell behind.
                 process.terminate()
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     process.wait(timeout=60)
