@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"regexp"
 	"strconv"
 	"unicode/utf8"
@@ -30,15 +31,31 @@ func Encode(value any) (text json.RawMessage, err error) {
 	return buffer.Bytes()[:buffer.Len()-1], nil
 }
 
-// Decode is json.Unmarshal, but a number in an interface becomes a json.Number, which keeps 64 bits.
-// Empty text leaves the target as it is.
+// Decode is json.Unmarshal, but a number in an interface becomes a json.Number, which keeps 64 bits,
+// and an integer accepts 2.0, as in JSON Schema. Empty text leaves the target as it is.
 func Decode(text []byte, target any) error {
 	if len(text) == 0 {
 		return nil
 	}
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	return decoder.Decode(target)
+	decode := func(text []byte) error {
+		decoder := json.NewDecoder(bytes.NewReader(text))
+		decoder.UseNumber()
+		return decoder.Decode(target)
+	}
+	err := decode(text)
+	if errors.As(err, new(*json.UnmarshalTypeError)) {
+		return decode(jsonToken.ReplaceAllFunc(text, asInteger))
+	}
+	return err
+}
+
+// asInteger rewrites a number such as 2.0 or 2E0, unless it is so large that it may have been rounded.
+func asInteger(token []byte) []byte {
+	number, err := strconv.ParseFloat(string(token), 64)
+	if err != nil || number != math.Trunc(number) || math.Abs(number) >= 1<<53 {
+		return token
+	}
+	return strconv.AppendInt(nil, int64(number), 10)
 }
 
 var (

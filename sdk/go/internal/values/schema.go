@@ -1,6 +1,7 @@
 package values
 
 import (
+	"bytes"
 	"cmp"
 	"encoding"
 	"encoding/json"
@@ -217,7 +218,7 @@ func typeOf(value any) string {
 	case []any:
 		return "array"
 	case json.Number:
-		if strings.ContainsAny(string(value), ".eE") {
+		if bytes.ContainsAny(asInteger([]byte(value)), ".eE") {
 			return "number"
 		}
 		return "integer"

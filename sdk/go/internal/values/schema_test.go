@@ -2,6 +2,7 @@ package values
 
 import (
 	"encoding/json"
+	"errors"
 	"net/netip"
 	"reflect"
 	"testing"
@@ -58,6 +59,25 @@ func TestCheckNamesTheWrongValueAlsoInARecursiveType(t *testing.T) {
 	} {
 		if err := schema.Check([]byte(text), "args"); err == nil || err.Error() != want {
 			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestAnIntegerAcceptsAWholeNumberInAnyNotation(t *testing.T) {
+	type order struct {
+		Cents, Count, ID int64
+		Note             string
+	}
+	schema, _ := SchemaOf(reflect.TypeFor[order](), true)
+	var got order
+	text := []byte(`{"Cents": 2.5E2, "Count": 2.0, "ID": 9007199254740993, "Note": "2.0"}`)
+	err := errors.Join(schema.Check(text, "args"), Decode(text, &got))
+	if err != nil || got != (order{250, 2, 9007199254740993, "2.0"}) {
+		t.Errorf("%v: %v", got, err)
+	}
+	for _, inexact := range []string{"2.5", "9007199254740993.0"} {
+		if Decode([]byte(inexact), &got.ID) == nil {
+			t.Errorf("%s has become %d", inexact, got.ID)
 		}
 	}
 }
