@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"strings"
 	"time"
 
 	"stepd.invalid/stepd/internal/link"
@@ -88,17 +89,41 @@ func (c *Call) success(output any) *result {
 	return &result{Outcome: "succeeded", Output: text}
 }
 
+// A codedError chooses the result of a call or of a function.
+type codedError interface {
+	error
+	result() (answer *result, failedOperation *int)
+}
+
+// codedResult returns the result of the outermost codedError in a chain, or nil. The message keeps
+// what the wrapping errors have added.
+func codedResult(err error) (answer *result, failedOperation *int) {
+	coded, isCoded := errorAs[codedError](err)
+	if !isCoded {
+		return nil, nil
+	}
+	answer, failedOperation = coded.result()
+	if answer.Message != "" {
+		answer.Message = strings.Replace(err.Error(), coded.Error(), answer.Message, 1)
+	}
+	return answer, failedOperation
+}
+
+func (e *StepError) result() (*result, *int) {
+	answer := &result{Outcome: e.Outcome, Details: e.Details, NoEffect: e.NoEffect}
+	if e.Outcome != OutcomeSuspended {
+		answer.Code, answer.Message = e.Code, cmp.Or[error](e.Err, e).Error()
+	}
+	if after := max(wholeMilliseconds(e.After), 0); after > 0 || e.Outcome == OutcomeSuspended {
+		answer.AfterMs = &after
+	}
+	return answer, nil
+}
+
 // failure returns the result for a handler's error. Libraries replace the error of a context with
 // their own, so after a stop any error but a StepError counts as that stop.
 func (c *Call) failure(err error) *result {
-	if chosen := (*StepError)(nil); errors.As(err, &chosen) {
-		answer := &result{Outcome: chosen.Outcome, Details: chosen.Details, NoEffect: chosen.NoEffect}
-		if chosen.Outcome != OutcomeSuspended {
-			answer.Code, answer.Message = chosen.Code, cmp.Or(chosen.Err, err).Error()
-		}
-		if after := max(wholeMilliseconds(chosen.After), 0); after > 0 || chosen.Outcome == OutcomeSuspended {
-			answer.AfterMs = &after
-		}
+	if answer, _ := codedResult(err); answer != nil {
 		return answer
 	}
 	switch reason, _ := c.stopper.state(); reason {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
@@ -74,11 +75,15 @@ func jobPath(id string) string { return "/v1/jobs/" + url.PathEscape(id) }
 
 // newID returns a UUID of version 7 (RFC 9562), which keeps the store's index cheap to write.
 func newID() string {
-	var random [10]byte
-	rand.Read(random[:])
-	random[0], random[2] = 0x70|random[0]&0x0f, 0x80|random[2]&0x3f
-	at := time.Now().UnixMilli()
-	return fmt.Sprintf("%08x-%04x-%x-%x-%x", at>>16, at&0xffff, random[:2], random[2:4], random[4:])
+	b := make([]byte, 16)
+	binary.BigEndian.PutUint64(b, uint64(time.Now().UnixMilli())<<16)
+	rand.Read(b[6:])
+	return uuidOf(7, b)
+}
+
+func uuidOf(version byte, b []byte) string {
+	b[6], b[8] = b[6]&0x0f|version<<4, b[8]&0x3f|0x80
+	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
 }
 
 // Job returns the job as it is now.

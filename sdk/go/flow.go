@@ -88,11 +88,7 @@ func (f *Flow) Now() time.Time { return time.UnixMilli(f.run.nowMs).UTC() }
 func (f *Flow) Rand() *rand.Rand { return rand.New(flowSource{f}) }
 
 // UUID returns a new UUID of version 4 (RFC 9562). It is as predictable as [Flow.Rand].
-func (f *Flow) UUID() string {
-	b := f.draw()
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
-}
+func (f *Flow) UUID() string { return uuidOf(4, f.draw()) }
 
 type flowSource struct{ flow *Flow }
 

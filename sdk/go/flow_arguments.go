@@ -1,7 +1,6 @@
 package stepd
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -11,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"stepd.invalid/stepd/internal/values"
 )
 
 // This file works on an operation's arguments as a tree of maps, slices and scalars.
@@ -23,9 +24,7 @@ func (secretName) MarshalJSON() ([]byte, error) { return []byte("null"), nil }
 
 // treeOf returns nil unless the text is JSON. Numbers keep their digits.
 func treeOf(text []byte) (tree any) {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	if decoder.Decode(&tree) != nil {
+	if values.Decode(text, &tree) != nil {
 		return nil
 	}
 	return tree

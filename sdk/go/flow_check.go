@@ -47,14 +47,13 @@ func (w *Worker) Replay(exported []byte) error {
 	outermost := cmp.Or(export.OutermostJob, export.Job)
 	flow := newFlow(flowIdentity{export.Job, outermost, cmp.Or(export.FirstJob, outermost),
 		export.Tenant, export.IdempotencyKey}, code)
-	end := flow.run.take(export.Workflow.turn, turnSource{
-		logger:  slog.New(slog.DiscardHandler),
-		history: func() *history { return &export.Workflow.History },
-		// An export may omit large arguments, which then count as removed.
-		arguments: func(numbers []int) []recordedArguments {
-			return append([]recordedArguments{{Operation: numbers[0]}}, export.Workflow.Arguments...)
-		},
-	})
+	past := export.Workflow.History
+	end := flow.run.take(export.Workflow.turn, turnSource{slog.New(slog.DiscardHandler), func(numbers []int) *history {
+		if numbers != nil { // An export may omit large arguments, which then count as removed.
+			past.Arguments = append([]recordedArguments{{Operation: numbers[0]}}, export.Workflow.Arguments...)
+		}
+		return &past
+	}})
 	if end.isSuspended {
 		flow.run.coroutine.unwind()
 	}

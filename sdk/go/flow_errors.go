@@ -9,7 +9,7 @@ import (
 var (
 	// ErrNoEvent means that the [Timeout] of a wait has passed. A function that returns this error
 	// fails with the code "timed_out", and rolls back.
-	ErrNoEvent = errors.New("no event has arrived in time")
+	ErrNoEvent error = Refuse("timed_out", "no event has arrived in time")
 	// ErrWorkflowChanged means that a function's code does not fit its history; see [Worker.Replay].
 	ErrWorkflowChanged = errors.New("the function does not fit its history")
 )
@@ -30,6 +30,10 @@ func (e *StepFailedError) Error() string {
 	return fmt.Sprintf("%s has failed: %s: %s", e.Operation, e.Code, e.Message)
 }
 
+func (e *StepFailedError) result() (*result, *int) {
+	return &result{Outcome: OutcomeFailed, Code: e.Code, Message: e.Message, Details: e.Details}, e.number
+}
+
 // A StepInDoubtError is like a [StepFailedError], but a step without compensation may have taken
 // effect. It is a type of its own, so that code which handles failures does not overlook that.
 type StepInDoubtError StepFailedError
@@ -38,6 +42,8 @@ type StepInDoubtError StepFailedError
 func (e *StepInDoubtError) Error() string {
 	return fmt.Sprintf("%s is in doubt: %s: %s", e.Operation, e.Code, e.Message)
 }
+
+func (e *StepInDoubtError) result() (*result, *int) { return (*StepFailedError)(e).result() }
 
 // err returns the error of an operation that has ended, or nil.
 func (op *operation) err() error {
@@ -52,34 +58,13 @@ func (op *operation) err() error {
 	return failed
 }
 
-// A codedError tells how a function ends. The outermost one in a chain counts.
-type codedError interface {
-	error
-	ending() (answer *result, failedOperation *int)
-}
-
-func (e *StepFailedError) ending() (*result, *int) {
-	return &result{Outcome: OutcomeFailed, Code: e.Code, Message: e.Message, Details: e.Details}, e.number
-}
-
-func (e *StepInDoubtError) ending() (*result, *int) { return (*StepFailedError)(e).ending() }
-
-func (e *StepError) ending() (*result, *int) {
-	answer := &result{Outcome: e.Outcome, Code: e.Code, Details: e.Details}
-	if e.Err != nil {
-		answer.Message = e.Err.Error()
-	}
-	return answer, nil
-}
-
 // permanentEnding returns nil unless the error fails the function. Any other error is a bug.
 func permanentEnding(err error) (answer *result, failedOperation *int) {
-	if coded, isCoded := errorAs[codedError](err); isCoded {
-		if answer, failed := coded.ending(); answer.Outcome == OutcomeFailed || answer.Outcome == OutcomeRefused {
-			return answer, failed
-		}
+	answer, failedOperation = codedResult(err)
+	if answer == nil || (answer.Outcome != OutcomeFailed && answer.Outcome != OutcomeRefused) {
+		return nil, nil
 	}
-	return nil, nil
+	return answer, failedOperation
 }
 
 func isPermanent(err error) bool {
@@ -118,9 +103,4 @@ func changed(format string, args ...any) *turnFault {
 	return &turnFault{code: codeChanged, message: "the function " + fmt.Sprintf(format, args...) +
 		"; restore the code, guard the change with flow.Patched, or move what varies between runs, " +
 		"such as the time or the order of a map, into a step"}
-}
-
-func errorAs[E error](err error) (found E, isFound bool) {
-	isFound = errors.As(err, &found)
-	return found, isFound
 }

@@ -125,7 +125,7 @@ func firstEvent(op *operation, keys ...string) (Event, error) {
 	if events := eventsOf(op, keys[0]); len(events) > 0 {
 		return events[0], nil
 	}
-	return Event{}, Refuse("timed_out", "%w for %q", ErrNoEvent, keys)
+	return Event{}, fmt.Errorf("%w for %q", ErrNoEvent, keys)
 }
 
 // Send acts like [Client.Send], exactly once, and returns the event's id. A rollback does not take
@@ -155,8 +155,7 @@ func (f *Flow) ReplyError(event Event, err error) {
 		return
 	}
 	reply := errorReply{"error", err.Error()}
-	if coded, isCoded := errorAs[codedError](err); isCoded {
-		answer, _ := coded.ending()
+	if answer, _ := codedResult(err); answer != nil {
 		reply = errorReply{answer.Code, answer.Message}
 	}
 	setEntry(&f.run.notes.answer.ErrorReplies, event.ID, reply)

@@ -13,9 +13,10 @@ type functionCode func(*Flow) (any, error)
 
 // A turnSource is what a turn needs beside its message. It is a worker's call, or an export.
 type turnSource struct {
-	logger    *slog.Logger
-	history   func() *history                 // It returns nil if the history cannot be read.
-	arguments func([]int) []recordedArguments // It may return only the first ones.
+	logger *slog.Logger
+	// This returns the history, or else the arguments of at least the first of the given operations.
+	// It returns nil if that cannot be read.
+	history func(argumentsOf []int) *history
 }
 
 // A turnEnd is the result of one turn. It has an answer unless the turn is to be repeated.
@@ -71,7 +72,7 @@ func (e *execution) take(next turn, source turnSource) turnEnd {
 		e.notes.restore(next)
 	}
 	if !isCached && next.Operations > 0 {
-		past := source.history()
+		past := source.history(nil)
 		if past == nil {
 			e.coroutine.unwind()
 			return turnEnd{err: errNoHistory}
@@ -135,7 +136,7 @@ func (e *execution) faultOfReplay() error {
 	case errors.Is(err, ErrWorkflowChanged) || err == errNoHistory:
 		return err
 	}
-	return cmp.Or(e.replay.judgeArguments(e.source.arguments, e.turn.Accepted), e.end.err)
+	return cmp.Or(e.replay.judgeArguments(e.source.history, e.turn.Accepted), e.end.err)
 }
 
 // leaveHistory is called when the function has done all that earlier turns have recorded.
@@ -188,7 +189,7 @@ func (e *execution) takeResult() *operation {
 		e.require(e.notes.checkDraws(e.turn.Memo, e.results))
 		if e.results == len(e.replay.Results) {
 			e.require(e.replay.finish())
-			e.require(e.replay.judgeArguments(e.source.arguments, e.turn.Accepted))
+			e.require(e.replay.judgeArguments(e.source.history, e.turn.Accepted))
 			e.leaveHistory()
 		}
 	}

@@ -57,7 +57,8 @@ type history struct {
 		Digest    string `json:"digest"`
 		Discarded bool   `json:"discarded"`
 	} `json:"operations"`
-	Results []turnResult `json:"results"`
+	Results   []turnResult        `json:"results"`
+	Arguments []recordedArguments `json:"arguments"`
 }
 
 type recordedArguments struct {

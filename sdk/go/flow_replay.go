@@ -1,6 +1,7 @@
 package stepd
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -104,7 +105,7 @@ func (r *replay) awaited() string {
 
 // judgeArguments returns an error unless all changed arguments are harmless, or an operator has
 // accepted them. The function read returns the records of at least the first of the operations.
-func (r *replay) judgeArguments(read func([]int) []recordedArguments, accepted []string) error {
+func (r *replay) judgeArguments(read func([]int) *history, accepted []string) error {
 	numbers, recordedDigests := make([]int, len(r.mismatches)), map[string]bool{}
 	for index, each := range r.mismatches {
 		numbers[index], recordedDigests[each.recorded] = each.number, true
@@ -116,7 +117,7 @@ func (r *replay) judgeArguments(read func([]int) []recordedArguments, accepted [
 	for index, each := range r.mismatches {
 		if _, isRead := records[each.number]; !isRead {
 			clear(records)
-			for _, record := range read(numbers[index:]) {
+			for _, record := range cmp.Or(read(numbers[index:]), &history{}).Arguments {
 				records[record.Operation] = record.Args
 			}
 		}

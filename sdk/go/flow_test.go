@@ -27,7 +27,7 @@ func takeTurn(t *testing.T, flow *Flow, next turn, recorded ...*operationRequest
 		t.Fatal(err)
 	}
 	return flow.run.take(next, turnSource{logger: slog.New(slog.DiscardHandler),
-		history: func() *history { return &past }})
+		history: func([]int) *history { return &past }})
 }
 
 // synctest.Test fails if a goroutine is left over.
@@ -157,5 +157,12 @@ func TestDigestsAndDrawsNeverChange(t *testing.T) {
 
 	if got := digest + " " + drawn; got != "008043fd203ac231 9ce0d05c-c319-4370-bf38-e69376712e9e 267 0.002244440217340826" {
 		t.Fatal(got)
+	}
+}
+
+func TestErrNoEventFailsAFunctionAlsoIfItIsReturnedItself(t *testing.T) {
+	answer, _ := permanentEnding(fmt.Errorf("order 7: %w", ErrNoEvent))
+	if answer == nil || answer.Code != "timed_out" || answer.Message != "order 7: no event has arrived in time" {
+		t.Fatalf("%+v", answer)
 	}
 }

@@ -146,26 +146,17 @@ func (h *functionHandler) serve(ctx context.Context, call *Call) *result {
 }
 
 func sourceOf(ctx context.Context, call *Call) turnSource {
-	return turnSource{
-		logger: call.Log,
-		history: func() *history {
-			var answer struct{ History *history }
-			if values.Decode(call.link.Ask(ctx, link.Fields{"history": true}), &answer) != nil {
-				return nil
-			}
-			return answer.History
-		},
-		arguments: func(numbers []int) []recordedArguments {
-			var answer struct {
-				History struct{ Arguments []recordedArguments }
-			}
-			fields := link.Fields{"history": true, "arguments": numbers}
-			if values.Decode(call.link.Ask(ctx, fields), &answer) != nil {
-				return nil
-			}
-			return answer.History.Arguments
-		},
-	}
+	return turnSource{call.Log, func(numbers []int) *history {
+		fields := link.Fields{"history": true}
+		if numbers != nil {
+			fields["arguments"] = numbers
+		}
+		var answer struct{ History *history }
+		if values.Decode(call.link.Ask(ctx, fields), &answer) != nil {
+			return nil
+		}
+		return answer.History
+	}}
 }
 
 // faultyTurn returns the result of a turn that stepd has to repeat.

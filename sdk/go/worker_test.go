@@ -112,7 +112,7 @@ func TestBadInputIsNamedAndAffectsOnlyItsJob(t *testing.T) {
 	r.StartWorker(r.worker)
 
 	for kind, says := range map[string]string{"panic": "index out of range", "goexit": "runtime.Goexit",
-		"typed nil": "nil pointer", "details": "+Inf", "wrapped": "come back", "channel": "chan int",
+		"typed nil": "nil pointer", "details": "+Inf", "wrapped": "while shipping: come back", "channel": "chan int",
 		"explosive": "no JSON today"} {
 		id := r.start(step.Job(mishap{Kind: kind}))
 		if r.shows("/v1/jobs/"+id, says); kind == "panic" {

@@ -99,18 +99,6 @@ func (l *Link) Leave(grace time.Duration) {
 	l.leave(grace)
 }
 
-// Send sends a message that is about no call, in every session.
-func (l *Link) Send(kind string, fields Fields) {
-	line := fields.line(kind)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, k := range l.keepers {
-		if k.session != nil {
-			k.session.write(entry{line: line})
-		}
-	}
-}
-
 // State is a snapshot of a link.
 type State struct {
 	TakesCalls bool
