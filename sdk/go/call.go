@@ -55,7 +55,7 @@ type Call struct {
 	LastAttempt bool
 	// OutcomeUnknown reports that the previous call may have taken effect.
 	OutcomeUnknown bool
-	// Deadline is when stepd will stop the call, or zero.
+	// Deadline is when stepd will stop the call, or zero. The context itself has no deadline.
 	Deadline time.Time
 	// Labels are those of the worker.
 	Labels []string

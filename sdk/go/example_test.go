@@ -194,10 +194,10 @@ func ExampleTransact() {
 
 // The stock falls once, however often the call is repeated.
 func ExampleCall_Once() {
-	Ship.Handle(stepd.NewWorker(stepd.WorkerConfig{}), func(ctx context.Context, _ Order) (none stepd.None, _ error) {
+	Ship.Handle(stepd.NewWorker(stepd.WorkerConfig{}), stepd.NoOutput(func(ctx context.Context, _ Order) error {
 		tx, err := db.BeginTx(ctx, nil)
 		if err != nil {
-			return none, err
+			return err
 		}
 		defer tx.Rollback()
 		isDue, err := stepd.CallOf(ctx).Once(ctx, stepd.SQL(tx))
@@ -205,8 +205,8 @@ func ExampleCall_Once() {
 			_, err = tx.ExecContext(ctx, "UPDATE stock SET count = count - 1")
 		}
 		if err != nil {
-			return none, err
+			return err
 		}
-		return none, tx.Commit()
-	})
+		return tx.Commit()
+	}))
 }

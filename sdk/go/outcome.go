@@ -72,8 +72,8 @@ func Suspend(after time.Duration) *StepError {
 	return &StepError{Outcome: OutcomeSuspended, Code: "suspended", After: after}
 }
 
-// A StopReason says why a call's context has ended; [context.Cause] returns it. A handler that
-// still returns no error has succeeded.
+// A StopReason says why a call's context has ended; [context.Cause] returns it, whereas the
+// context's Err is always [context.Canceled]. A handler that still returns no error has succeeded.
 type StopReason string
 
 // These are the reasons for which a call is asked to stop.

@@ -161,6 +161,7 @@ func (o OutboxWriter) write(ctx context.Context, kind string, m Message) (string
 
 // Once makes a step's transaction take effect once, however often the call is repeated. Call it
 // first in the transaction, write your data only if it returns true, and commit in either case.
+// Once keeps no output, so a repeat must read that from your data, and call [Call.Submit] again.
 //
 // In a compensation, it returns true once, and only if the step's transaction has committed. If
 // that has not, it can no longer. Once writes a row to the table stepd_once.

@@ -15,6 +15,11 @@ import (
 // None is the type of the arguments or the output of a step that has none.
 type None struct{}
 
+// NoOutput adapts a step's or a workflow's function that returns only an error, for Handle.
+func NoOutput[C, A any](function func(C, A) error) func(C, A) (None, error) {
+	return func(caller C, args A) (None, error) { return None{}, function(caller, args) }
+}
+
 var stepTypeName = regexp.MustCompile(`^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$`)
 
 // A declaration is what a step and a workflow function have in common.

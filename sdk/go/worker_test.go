@@ -105,10 +105,10 @@ func TestBadInputIsNamedAndAffectsOnlyItsJob(t *testing.T) {
 	})
 	// stepd does not check the jobs that a step submits, because their sender may be newer.
 	forward := stepd.NewStep[map[string]any, stepd.None]("test.forward")
-	forward.Handle(r.worker, func(ctx context.Context, args map[string]any) (stepd.None, error) {
-		return stepd.None{}, stepd.CallOf(ctx).Submit(stepd.Job{Name: "forwarded",
+	forward.Handle(r.worker, stepd.NoOutput(func(ctx context.Context, args map[string]any) error {
+		return stepd.CallOf(ctx).Submit(stepd.Job{Name: "forwarded",
 			Steps: []stepd.JobStep{{Type: step.Name(), Args: args}}})
-	})
+	}))
 	r.StartWorker(r.worker)
 
 	for kind, says := range map[string]string{"panic": "index out of range", "goexit": "runtime.Goexit",
