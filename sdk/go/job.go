@@ -160,7 +160,7 @@ func (j Job) isTyped() bool {
 // stated returns more and those fields that are not zero, with durations as stepd writes them.
 func stated(more, fields map[string]any) map[string]any {
 	for name, value := range fields {
-		if value == nil || reflect.ValueOf(value).IsZero() {
+		if isUnstated(value) {
 			delete(fields, name)
 		} else if duration, isDuration := value.(time.Duration); isDuration {
 			fields[name] = durationText(duration)
@@ -168,6 +168,15 @@ func stated(more, fields map[string]any) map[string]any {
 	}
 	maps.Copy(fields, more)
 	return fields
+}
+
+// isUnstated is false for the application's structs, whose zeros would otherwise become defaults.
+func isUnstated(value any) bool {
+	if at, isTime := value.(time.Time); isTime {
+		return at.IsZero()
+	}
+	v := reflect.ValueOf(value)
+	return value == nil || (v.Kind() != reflect.Struct && v.IsZero())
 }
 
 func durationText(d time.Duration) string { return fmt.Sprint(wholeMilliseconds(d), "ms") }
@@ -183,7 +192,8 @@ type literalArgs struct {
 	err  error
 }
 
-var dollarKey = regexp.MustCompile(`[{,]"\$`)
+// A json.RawMessage keeps the escapes of whoever has written it.
+var dollarKey = regexp.MustCompile(`[{,]"(\$|\\u0024)`)
 
 // encodeArgs encodes at once, because the caller may go on to change the value.
 func encodeArgs(args any) literalArgs {

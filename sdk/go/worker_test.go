@@ -386,3 +386,16 @@ func TestAClientReadsAndAwaitsAFunctionsValues(t *testing.T) {
 
 	r.require(err == nil && awaited.ID == math.MaxInt64 && read == awaited, err, awaited, read)
 }
+
+func TestArgumentsArriveAsTheyWereWritten(t *testing.T) {
+	r := newRig(t, "", stepd.WorkerConfig{})
+	type hook struct{ Body json.RawMessage }
+	echo := stepd.NewStep[hook, json.RawMessage]("test.echo")
+	echo.Handle(r.worker, func(_ context.Context, h hook) (json.RawMessage, error) { return h.Body, nil })
+	Charge.Handle(r.worker, charge)
+	r.StartWorker(r.worker)
+
+	escaped := r.settled(r.start(echo.Job(hook{[]byte(`{"\u0024literal": 1}`)})), "succeeded")
+	r.require(strings.HasSuffix(string(escaped.Output), `literal":1}`), string(escaped.Output))
+	r.settled(r.start(stepd.NewJob(stepd.JobStep{Type: Charge.Name(), Args: Order{}})), "succeeded")
+}
