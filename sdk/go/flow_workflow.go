@@ -166,7 +166,8 @@ func faultyTurn(call *Call, err error) *result {
 	}
 	fault, isNamed := errorAs[*turnFault](err)
 	if !isNamed {
-		fault = &turnFault{code: "exception", message: err.Error()}
+		fault = &turnFault{code: "exception", message: err.Error() +
+			" (to fail the job, return stepd.Refuse, or wrap a step's error with %w)"}
 	}
 	if fault.code != codeChanged {
 		call.Log.Error("the workflow function has a bug", "stack", strings.TrimSpace(fault.message+"\n\n"+fault.stack))
