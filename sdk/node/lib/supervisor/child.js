@@ -2,14 +2,13 @@
 // The main thread of a step process: it connects the worker's runner to the supervisor.
 
 const { writeSync } = require("node:fs");
-const net = require("node:net");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { StepdError } = require("../errors.js");
 const { Cells } = require("../worker/cells.js");
 const { AFTER_CALLS, CHANNEL, startThread } = require("../worker/channel.js");
 const { onSignals, runHandlers, scheduleHandlers } = require("../worker/signals.js");
 const { killGroup } = require("../worker/groups.js");
-const { PIPES, RELAYED_SIGNALS, ROLE, lineOf, readPipe } = require("./pipes.js");
+const { PIPES, RELAYED_SIGNALS, ROLE, lineOf, openPipe } = require("./pipes.js");
 const { Programs } = require("./programs.js");
 
 // A module that cannot bind its port fails only just after its import. No call is to blame for it.
@@ -20,10 +19,10 @@ const SETTLE_MS = 30;
  * @param {string} text
  */
 function write(text) {
-  const bytes = Buffer.from(text);
-  for (let done = 0; done < bytes.length;) {
+  for (let done = 0, length = Buffer.byteLength(text); done < length;) {
     try {
-      done += writeSync(PIPES.fromMain, bytes, done);
+      done += done === 0 ? writeSync(PIPES.fromMain, text)
+        : writeSync(PIPES.fromMain, Buffer.from(text), done);
     } catch (error) {
       if (/** @type {NodeJS.ErrnoException} */ (error).code !== "EINTR") killGroup(process.pid);
     }
@@ -37,7 +36,7 @@ class Child {
   #watching = new Promise((resolve) => this.#watcher.once("message", resolve));
   /** @type {NodeJS.Signals} The application gets this signal after its last call. */
   #signal = "SIGTERM";
-  /** @type {net.Socket | undefined} */
+  /** @type {import("node:net").Socket | undefined} */
   #pipe;
   #hasRunCall = false;
   #isDismissed = false;
@@ -82,12 +81,11 @@ class Child {
   #listen(settings, receive) {
     /** @type {string[]} */
     const lines = [];
-    const pipe = this.#pipe = new net.Socket({ fd: PIPES.toMain });
-    return new Promise((resolve, reject) => readPipe(pipe, {
+    return new Promise((resolve, reject) => (this.#pipe = openPipe(PIPES.toMain, {
       line: (line) => lines.push(line),
       message: (/** @type {import("./pipes.js").ToMain} */ message) => {
         this.#isDismissed ||= message.type === "exit";
-        if (message.type === "calls") receive({ ...message, lines: lines.splice(0) });
+        if (message.type === "calls") receive(Object.assign(message, { lines: lines.splice(0) }));
         else if (message.type === "lease") {
           this.#cells.startsUntil = Math.max(this.#cells.startsUntil, message.startsUntil);
         } else if (message.type === "signal") {
@@ -98,7 +96,7 @@ class Child {
         else if (!message.failure) resolve();
         else reject(new StepdError(message.failure.message, message.failure.code));
       },
-    }));
+    })));
   }
 
   /** @param {import("../worker/runner.js").FromRunner} message */

@@ -2,6 +2,9 @@
 // The pipes between the supervisor and a step process. They carry lines: stepd's calls and the
 // runner's results as they are, and any other message as JSON after an exclamation mark.
 
+const net = require("node:net");
+const { StringDecoder } = require("node:string_decoder");
+
 /** @typedef {import("../worker/runner.js").ToRunner} ToRunner */
 /**
  * @typedef {object} Lease
@@ -39,22 +42,55 @@ function lineOf(message) {
 }
 
 /**
- * An unfinished last line is dropped, because its writer has died.
- * @param {import("node:stream").Readable} pipe
- * @param {{ message?: (message: any) => void, line?: (line: string) => void }} listener
+ * @typedef {object} Listener
+ * @property {(message: any) => void} [message]
+ * @property {(line: string) => void} [line]
+ * @property {() => void} [caughtUp] It has had all lines of one read.
  */
-function readPipe(pipe, listener) {
+
+/**
+ * An unfinished last line is dropped, because its writer has died.
+ * @param {Listener} listener
+ * @returns {(text: string) => void}
+ */
+function splitterFor(listener) {
   let unfinished = "";
-  // An error means that the other process has gone, which "close" reports too.
-  return pipe.setEncoding("utf8").on("error", () => {}).on("data", (/** @type {string} */ text) => {
-    const lines = text.split("\n");
-    lines[0] = unfinished + lines[0];
-    unfinished = lines.pop() ?? "";
-    for (const line of lines) {
+  return (text) => {
+    let start = 0;
+    for (let end; (end = text.indexOf("\n", start)) >= 0; start = end + 1) {
+      const line = unfinished + text.slice(start, end);
+      unfinished = "";
       if (line[0] === "!") listener.message?.(JSON.parse(line.slice(1)));
       else listener.line?.(line);
     }
-  });
+    unfinished += text.slice(start);
+    listener.caughtUp?.();
+  };
 }
 
-module.exports = { PIPES, RELAYED_SIGNALS, ROLE, lineOf, readPipe };
+/**
+ * An error means that the other process has gone, which "close" reports too.
+ * @param {import("node:stream").Readable} pipe
+ * @param {Listener} listener
+ */
+function readPipe(pipe, listener) {
+  return pipe.setEncoding("utf8").on("error", () => {}).on("data", splitterFor(listener));
+}
+
+/**
+ * Does the same for a descriptor, and saves the cost of a stream by reading into one buffer.
+ * @param {number} fd
+ * @param {Listener} listener
+ */
+function openPipe(fd, listener) {
+  const buffer = Buffer.alloc(64 << 10);
+  const [decoder, split] = [new StringDecoder(), splitterFor(listener)];
+  const callback = (/** @type {number} */ length) => {
+    split(decoder.write(buffer.subarray(0, length)));
+    return true;
+  };
+  const options = { fd, onread: { buffer, callback } };
+  return new net.Socket(options).on("error", () => {}).resume();
+}
+
+module.exports = { PIPES, RELAYED_SIGNALS, ROLE, lineOf, openPipe, readPipe };

@@ -112,7 +112,12 @@ class Pool {
     if (!call) return;
     call.session.end(call, call.isSuspect ? resultOfSuspect(result) : result);
     if (child.role === "isolated") child.role = "spare";
-    this.link.advanceSoon();
+  }
+
+  /** The results of several processes share a frame, and those of a single one need not wait. */
+  sendResults() {
+    if (this.#children.length === 1) this.link.advance();
+    else this.link.advanceSoon();
   }
 
   /**

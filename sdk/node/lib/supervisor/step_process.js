@@ -30,6 +30,7 @@ const { tether } = require("./tether.js");
  * @typedef {object} Listener
  * @property {(message: import("./pipes.js").FromMain) => void} message
  * @property {(result: string) => void} line
+ * @property {() => void} caughtUp
  * @property {() => void} deadlineChanged
  * @property {(exit: Exit) => void} gone
  */
@@ -110,7 +111,7 @@ class StepProcess {
   /** @param {import("./pipes.js").ToMain} message */
   tellMain(message) {
     this.#pipes[PIPES.toMain]?.write(message.type !== "calls" ? lineOf(message)
-      : `${message.lines.join("\n")}\n${lineOf({ ...message, lines: [] })}`);
+      : `${message.lines.join("\n")}\n!{"type":"calls","places":[${message.places}]}\n`);
   }
 
   /** @param {import("./pipes.js").ToWatcher} message */

@@ -147,6 +147,7 @@ class Supervisor {
       message: (message) => this.#receive(child, message),
       line: (result) => child.pool?.end(child,
         child.wasSignalled && this.#status !== undefined ? sparedAtShutdown(result) : result),
+      caughtUp: () => child.pool?.sendResults(),
       deadlineChanged: () => this.#instructReaper(),
       gone: (exit) => this.#gone(child, exit),
     });

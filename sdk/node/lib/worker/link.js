@@ -161,7 +161,7 @@ class Link {
     this.executor.tick(time);
     for (const client of this.#clients) client.watchLease(time);
     if (time >= this.graceEnd + WIND_UP_MS) this.end();
-    this.#advance();
+    this.advance();
   }
 
   /** All that happens in one turn of the event loop goes into one frame. */
@@ -170,11 +170,11 @@ class Link {
     this.#willAdvance = true;
     setImmediate(() => {
       this.#willAdvance = false;
-      this.#advance();
+      this.advance();
     });
   }
 
-  #advance() {
+  advance() {
     if (this.hasEnded) return;
     if (this.#current.isRetired) this.#clients.push(new SessionClient(this));
     for (const client of this.#clients) client.advance();
