@@ -44,7 +44,7 @@ Await Connection::advance(const Wakeup& wakeup) noexcept {
   if (wakeup.may_read) wire_.allow_read();
   is_due_ = is_due_ || wakeup.is_woken;
   has_had_turn_ = false;
-  if (scope_.ending) wire_.allow_pauses(false);
+  if (scope_.ending && !websocket_) wire_.allow_pauses(false);
   try {
     for (;;) {
       if (!websocket_ && !wire_.flush()) return writable();

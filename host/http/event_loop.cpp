@@ -86,6 +86,7 @@ class EventLoop::Driver : public std::enable_shared_from_this<Driver> {
   Await advance(Lane lane) {
     const unsigned events = events_.exchange(busy);
     armed_ &= ~events;
+    if ((events & writable) != 0) forget_writing();
     loop_.threads.begin_work(lane);
     const Await next = task_->advance({.wake = wake_,
                                        .lane = lane,
@@ -121,6 +122,12 @@ class EventLoop::Driver : public std::enable_shared_from_this<Driver> {
     socket_.async_wait(type, [self = shared_from_this(), event](const boost::system::error_code&) {
       self->signal(event);
     });
+  }
+
+  /// After one wait for writing, Asio would wake the loop whenever the client reads anything.
+  void forget_writing() {
+    boost::system::error_code failure;
+    socket_.assign(socket_.release(), failure);  // After a failure, each wait ends at once.
   }
 
   void detach() {

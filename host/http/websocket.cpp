@@ -3,6 +3,7 @@
 #include <openssl/evp.h>
 #include <openssl/sha.h>
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <vector>
@@ -52,9 +53,30 @@ void WebSocketSender::send(std::string message) {
     queue_.push_back(std::move(message));
     is_closed_ = bytes_ > bytes_max_;
     if (is_closed_) queue_.clear();
-    if (!std::exchange(needs_wake_, false) && !is_closed_) return;
+    if (!std::exchange(is_idle_, false) && !is_closed_) return;
   }
   wake_();
+}
+
+void WebSocketSender::send_at_once(std::string message) {
+  constexpr std::size_t short_bytes_max = 8192;
+  std::unique_lock lock(mutex_);
+  if (!is_idle_ || is_closed_ || message.size() > std::min(short_bytes_max, bytes_max_)) {
+    lock.unlock();
+    return send(std::move(message));
+  }
+  std::string frame;
+  append_frame(frame, Opcode::text, message);
+  wire_.send(frame);
+  if (wire_.flush() && !wire_.is_broken()) return;
+  is_idle_ = false;
+  lock.unlock();
+  wake_();
+}
+
+void WebSocketSender::end_idling() {
+  const std::scoped_lock lock(mutex_);
+  is_idle_ = false;
 }
 
 void WebSocketSender::close() {
@@ -70,7 +92,7 @@ std::string WebSocketSender::take_frames() {
   std::vector<std::string> batch;
   {
     const std::scoped_lock lock(mutex_);
-    needs_wake_ = queue_.empty();
+    is_idle_ = queue_.empty();
     const std::size_t before = bytes_;
     for (; !queue_.empty() && before - bytes_ < batch_bytes; queue_.pop_front()) {
       bytes_ -= queue_.front().size();
@@ -96,11 +118,12 @@ void WebSocketSender::discard() {
 WebSocket::WebSocket(Wire& wire, const Upgrade& upgrade, const Waker& wake)
     : wire_(wire),
       reader_(upgrade.message_bytes_max),
-      sender_(std::make_shared<WebSocketSender>(wake, upgrade.queued_bytes_max)),
+      sender_(std::make_shared<WebSocketSender>(wire, wake, upgrade.queued_bytes_max)),
       receiver_(upgrade.connect(sender_)) {}
 
 std::optional<Await> WebSocket::advance() {
   constexpr int writes_per_turn_max = 4;
+  sender_->end_idling();
   read();
   for (int writes = 0; wire_.flush(); ++writes) {
     if (wire_.is_broken()) return Await{Await::What::end};

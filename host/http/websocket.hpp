@@ -30,29 +30,36 @@ class WebSocketReceiver {
 /// connection has ended. No call blocks or calls the receiver.
 class WebSocketSender {
  public:
-  WebSocketSender(Waker wake, std::size_t bytes_max)
-      : wake_(std::move(wake)), bytes_max_(bytes_max) {}
+  /// The wire is borrowed until `discard`.
+  WebSocketSender(Wire& wire, Waker wake, std::size_t bytes_max)
+      : wire_(wire), wake_(std::move(wake)), bytes_max_(bytes_max) {}
 
   /// If the queue overflows, it is discarded and the connection is closed.
   void send(std::string message);
+  /// Does the same, but the caller itself writes a short message if the connection is idle.
+  void send_at_once(std::string message);
   /// Ends the connection after what is queued, or after three seconds if the client does not read.
   void close();
 
  private:
   friend class WebSocket;
 
-  /// Returns the next messages as frames. Once it has returned none, `send` wakes the connection.
+  /// Returns the next messages as frames. Once it has returned none, the connection is idle.
   [[nodiscard]] std::string take_frames();
+  /// The connection calls this before it uses the wire again.
+  void end_idling();
   [[nodiscard]] bool is_closed() const;
   void discard();
 
+  Wire& wire_;
   const Waker wake_;
   const std::size_t bytes_max_;
 
   mutable std::mutex mutex_;  // It guards what follows.
   std::deque<std::string> queue_;
   std::size_t bytes_ = 0;
-  bool needs_wake_ = false;
+  bool is_idle_ =
+      false;  // The wire is free and has no output, and `send` must wake the connection.
   bool is_closed_ = false;
 };
 

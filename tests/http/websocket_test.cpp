@@ -205,6 +205,22 @@ TEST_CASE("a WebSocket sends the messages of another thread in order and then cl
   CHECK(echo.reads(expected + close_frame(CloseCode::normal)));
 }
 
+TEST_CASE("a WebSocket keeps the order of messages that are written at once or have to wait") {
+  EchoSocket echo;
+  std::string expected;
+
+  // The client reads only at the end, so the socket fills up in the middle of a message.
+  for (int number = 0; number < 3000; ++number) {
+    const std::string message = std::to_string(number) + std::string(4000, 'x');
+    number == 5 ? echo.sender->send(message) : echo.sender->send_at_once(message);
+    expected += server_frame(message);
+  }
+
+  CHECK(echo.reads(expected));
+  echo.write(client_frame(0x81, "afterwards"));
+  CHECK(echo.reads(server_frame("afterwards")));
+}
+
 TEST_CASE("U8: a WebSocket reports a violation before it closes") {
   EchoSocket echo;
 
