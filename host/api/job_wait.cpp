@@ -14,7 +14,12 @@ namespace stepd::http {
 namespace {
 
 constexpr engine::Duration first_interval = std::chrono::seconds(1);
+constexpr engine::Duration shortcut_interval = std::chrono::milliseconds(50);
 constexpr engine::Duration interval_max = std::chrono::seconds(16);
+
+bool is_settling(const engine::Entry& entry) {
+  return std::holds_alternative<engine::Settled>(entry);
+}
 
 /// Reads the job when there is news of it. A row of another host may come without news just after
 /// the subscription has begun, so it also reads at growing intervals.
@@ -25,7 +30,9 @@ class JobWaiter final : public Pending {
         wait_(std::move(wait)),
         then_(std::move(then)),
         read_at_(scope.host.now().steady),
-        end_(read_at_ + wait_.longest) {}
+        end_(read_at_ + wait_.longest) {
+    if (wait_.shortcut) read_at_ = std::min(end_, read_at_ + shortcut_interval);
+  }
 
   std::optional<Answer> poll(const Turn& turn) override {
     const engine::SteadyPoint now = scope_->host.now().steady;
@@ -33,7 +40,10 @@ class JobWaiter final : public Pending {
     if (!subscription_ && !is_over) subscribe(turn.wake);
     // An overloaded host drops news all the time, and must not be asked more for that.
     if (has_lost_news_) read_at_ = std::min(read_at_, last_read_at_ + first_interval);
-    if (!has_news_.exchange(false) && !is_over && now < read_at_) return std::nullopt;
+    const bool has_news = has_news_.exchange(false);
+    const bool is_due = has_settled_.exchange(false) || is_over || now >= read_at_;
+    if (!has_news && !is_due) return std::nullopt;
+    if (!is_due && wait_.shortcut) return wait_.shortcut(*scope_);
     has_lost_news_ = false;
 
     auto loaded = scope_->host.reader().find(wait_.job);
@@ -58,13 +68,14 @@ class JobWaiter final : public Pending {
         scope_->news.subscribe(wait_.job, [this, wake](const std::shared_ptr<SharedNews>& shared) {
           const runtime::JobNews& news = shared->news;
           if (news.dropped == 0 && !concerns(news)) return;
+          if (std::ranges::any_of(news.entries, is_settling)) has_settled_ = true;
           if (!(news.dropped != 0 ? has_lost_news_ : has_news_).exchange(true)) wake();
         });
   }
 
   [[nodiscard]] bool concerns(const runtime::JobNews& news) const {
     return std::ranges::any_of(news.entries, [this](const engine::Entry& entry) {
-      if (!wait_.is_as_wanted) return std::holds_alternative<engine::Settled>(entry);
+      if (!wait_.is_as_wanted) return is_settling(entry);
       return wait_.is_news == nullptr || wait_.is_news(entry);
     });
   }
@@ -76,7 +87,8 @@ class JobWaiter final : public Pending {
   const engine::SteadyPoint end_;
   engine::SteadyPoint last_read_at_{};
   engine::Duration interval_ = first_interval;
-  std::atomic<bool> has_news_ = false;
+  std::atomic<bool> has_news_ = true;  // There may have been some before the subscription.
+  std::atomic<bool> has_settled_ = false;
   std::atomic<bool> has_lost_news_ = false;
   std::unique_ptr<runtime::Host::Subscription> subscription_;  // last: it uses the others
 };

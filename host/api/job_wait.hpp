@@ -20,6 +20,9 @@ struct JobWait {
   std::function<bool(const engine::JobState&)> is_as_wanted{};
   /// With `is_as_wanted`: only journal rows with such an entry cause a read. Null: every row does.
   bool (*is_news)(const engine::Entry&) = nullptr;
+  /// If set, it is tried at first and on news, and may answer the request without the job. The job
+  /// is then read only when it settles, and at growing intervals.
+  std::function<std::optional<Answer>(const Scope&)> shortcut{};
 };
 
 /// Continues a request with the job, or with nothing if the job has been removed. The scope is a

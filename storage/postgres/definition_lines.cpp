@@ -90,8 +90,8 @@ std::optional<engine::StoredDefinition> PostgresReader::definition(
     FROM definition WHERE kind = $1 AND tenant = $2 AND short(name) = short($3)
       AND CASE WHEN $4 = 0 THEN deleted_at IS NULL ELSE version = $4 END
     ORDER BY version DESC LIMIT 1)";
-  return read_first(source_.query(select_sql(postgres::definition_columns, named), key.kind,
-                                  key.tenant, key.name, key.version),
+  return read_first(source_.look_up(select_sql(postgres::definition_columns, named), key.kind,
+                                    key.tenant, key.name, key.version),
                     postgres::read_definition);
 }
 

@@ -225,8 +225,12 @@ std::vector<JobLine> PostgresReader::page(const JobFilter& filter, std::optional
 
 FoundJobs PostgresReader::search(const JobSearch& search) {
   constexpr int matches_column = postgres::count_columns(postgres::job_line_columns);
-  const std::vector<postgres::Rows> walks =
-      postgres::run_walks(source_.begin(), search, postgres::search_sql);
+  // Each view of a function's job walks one tag, and planning that takes far longer than the walk.
+  const bool walks_one_tag =
+      search.tags.size() == 1 && !search.filter.tenant.empty() && search.filter.key.empty();
+  const std::vector<postgres::Rows> walks = postgres::run_walks(
+      source_.begin(walks_one_tag ? postgres::Plans::generic : postgres::Plans::custom), search,
+      postgres::search_sql);
   FoundJobs found;
   for (const postgres::Rows& rows : walks) {
     std::size_t examined = 0;

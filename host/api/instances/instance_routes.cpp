@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -98,6 +99,18 @@ bool may_bring_reply(const engine::Entry& entry) {
          std::holds_alternative<engine::Settled>(entry);
 }
 
+void require_access(const Scope& scope) {
+  if (scope.access.still_admits(scope.caller)) return;  // (X7)
+  refuse(403, "access_ended", "the token or session has ended during the wait; use a valid one");
+}
+
+std::optional<Answer> answer_if_replied(const ReplyWait& wait, const Scope& scope) {
+  const text::JsonText reply = reply_to(scope.host.reader(), wait);
+  if (reply.empty()) return std::nullopt;
+  require_access(scope);
+  return answer_with(reply);
+}
+
 /// The job `settled` is known to have settled. The delivery is read after that, so it names the
 /// successor if it has moved on (I3).
 Answer await_reply(const Scope& scope, const ReplyWait& wait,
@@ -139,10 +152,7 @@ Answer await_reply(const Scope& scope, const ReplyWait& wait,
   const auto go_on = [wait, id, found, pending = fact + " from job " + job + " yet"](
                          const Scope& kept,
                          const std::optional<engine::JobState>& state) -> Answer {
-    if (!kept.access.still_admits(kept.caller)) {  // (X7)
-      refuse(403, "access_ended",
-             "the token or session has ended during the wait; use a valid one");
-    }
+    require_access(kept);
     if (!state || state->settled) return await_reply(kept, wait, id);
     const text::JsonText reply = found->empty() ? reply_to(kept.host.reader(), wait) : *found;
     if (reply.empty()) refuse(404, "value_not_set", pending + "; wait for it");
@@ -152,7 +162,8 @@ Answer await_reply(const Scope& scope, const ReplyWait& wait,
                    {.job = id,
                     .longest = std::max(wait.end - scope.host.now().steady, engine::Duration{}),
                     .is_as_wanted = is_decided,
-                    .is_news = may_bring_reply},
+                    .is_news = may_bring_reply,
+                    .shortcut = std::bind_front(answer_if_replied, wait)},
                    go_on);
 }
 
