@@ -33,6 +33,13 @@ struct DetachedCall {
 };
 struct FinishedCall {};
 
+/// How a call's start relates to its record (H16).
+enum class CallStart : std::uint8_t {
+  after_commit,
+  early,      // It does not wait for the commit of its record.
+  unrecorded  // It was early, and that commit has failed. Its answer will be dropped.
+};
+
 struct CallTrack {
   std::variant<AttachedCall, DetachedCall, FinishedCall> state{};
   StepIndex step = 0;
@@ -48,6 +55,7 @@ struct CallTrack {
   bool adds_slot = false;               // It reads a broker's source, in a slot of its own (M26).
   Duration lease{};                     // This is `WorkerCall::lease`.
   CallLanes::Plugin* plugin = nullptr;  // The call is counted there, unless this is null.
+  CallStart start = CallStart::after_commit;
 
   [[nodiscard]] bool is_over() const { return std::holds_alternative<FinishedCall>(state); }
   [[nodiscard]] const DetachedCall* detached() const { return std::get_if<DetachedCall>(&state); }
@@ -89,6 +97,10 @@ class CallTable {
   }
   [[nodiscard]] bool has_detached(JobId job) const {
     return std::ranges::any_of(of(job), [](const Call& call) { return call.track.detached(); });
+  }
+  [[nodiscard]] bool has_unrecorded(JobId job) const {
+    return std::ranges::any_of(
+        of(job), [](const Call& call) { return call.track.start == CallStart::unrecorded; });
   }
   /// Returns when the last of the job's calls is lost, if each is detached until a time.
   [[nodiscard]] std::optional<SteadyPoint> last_lease_end(JobId job) const {

@@ -80,9 +80,13 @@ void Engine::State::forget(JobId id) {
 /// What failed may have been a change without a row: the next one, which begins a call, may then be
 /// on disk all the same.
 void Engine::State::settle_doubts(JobId id, std::uint64_t calls_on_record) {
-  drop(id, [&](const CallTable::Call& call) {
+  const auto lacks_record = [&](const CallTable::Call& call) {
     return call.track.in_doubt && call.number > calls_on_record;
-  });
+  };
+  for (CallTable::Call& call : calls.of(id)) {
+    if (call.track.start != CallStart::after_commit && lacks_record(call)) disown_turn(id, call);
+  }
+  drop(id, lacks_record);
   for (CallTable::Call& call : calls.of(id)) call.track.in_doubt = false;
 }
 
@@ -137,6 +141,7 @@ Turn Engine::turn(std::span<Event> events, Now now) {
     if (active == nullptr) continue;
     state.record(*active);
     state.weigh(*active);
+    if (active->leaving && !active->ancestors.empty()) state.release_parent_of(*active);
     if (state.window.lacks_bytes()) state.relieve_window(*active);
   }
   for (const JobId id : std::exchange(state.to_forget, {})) state.forget(id);

@@ -95,6 +95,11 @@ void Engine::State::on(CallReported& event) {
     window.note_slow_call_ended(event.took, now.steady);
   if (held.contains(event.call.job) && !has_call_alive(event.call.job)) held.erase(event.call.job);
   ActiveJob* active = find(event.call.job);
+  if (track->start == CallStart::unrecorded) {
+    calls.erase(event.call);
+    if (active && !active->leaving) touch(*active);
+    return;
+  }
   if (!active) {
     defer(event.call.job, std::move(event));
     return;
@@ -466,15 +471,16 @@ void Engine::State::park_refused(ActiveJob& active) {
   take(active, RecordRefused{});
   const JobId id = active.state().id;
   for (const auto& [number, track] : calls.of(id)) {
-    if (track.is_over()) continue;
+    if (track.is_over() || track.start == CallStart::unrecorded) continue;
     held.insert(id);
     effects.push_back({.action = StopCall{{id, number}, StopCause::abandon}});
   }
 }
 
 bool Engine::State::has_call_alive(JobId id) const {
-  return std::ranges::any_of(calls.of(id),
-                             [](const CallTable::Call& call) { return !call.track.is_over(); });
+  return std::ranges::any_of(calls.of(id), [](const CallTable::Call& call) {
+    return !call.track.is_over() && call.track.start != CallStart::unrecorded;
+  });
 }
 
 std::optional<LoadedJob> Engine::State::take_in(LoadedJob loaded) {

@@ -34,6 +34,11 @@ void complete_turn(CallRequest& turn, const JobState& job, const Catalogue& cata
   turn.may_linger = expects_pools && may_linger(job.steps[turn.step_index]);
 }
 
+/// The engine has given such a turn its results, and its job's earlier records are on disk (H16).
+bool may_start_early(const ActiveJob& active, const CallRequest& call) {
+  return call.is_function && call.on_worker && call.flow_records && active.batches_open == 0;
+}
+
 WorkerCall worker_call(const JobState& job, const CallStarted& started, const StepType& pool,
                        const PoolSlots& offered, const EngineSettings& settings) {
   return {.lease = offered.has_call_leases ? call_lease(job, started, pool, settings)
@@ -173,6 +178,7 @@ void Engine::State::follow_up(ActiveJob& active) {
   if (ending && calls.last_lease_end(active.state().id) && !std::exchange(active.is_surplus, true))
     withdraw_steps(active);
   if ((is_source(active.state()) && call_source(active)) || ending || draining) return;
+  if (calls.has_unrecorded(active.state().id)) return;
   if (semaphores.has_damaged_limit()) park_at_damaged_limits(active);
   if (active.is_over_quota && join_quota_backlog(active)) return;
   if (!stalled.empty()) pass_over_if_stalled(active);
@@ -258,19 +264,12 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   };
   assert_that(std::ranges::none_of(calls.of(job.id), is_beside), job.id,
               "a step is not called while one of its calls runs");
-  if (active.permits.find(step) != nullptr) active.permits.use(step);
+  const bool has_permit = active.permits.find(step) != nullptr;
+  if (has_permit) active.permits.use(step);
   auto request = std::make_unique<CallRequest>(request_of(job, step, fencing_token));
-  if (request->deadline) request->deadline = call_deadline(job, end_of_deadline(job), now.wall);
-  if (records) request->flow_records = std::move(records);
-  request->depth = static_cast<std::uint32_t>(active.ancestors.size());
-  if (request->is_function)
-    complete_turn(*request, job, *catalogue, now.steady < pools_expected_until);
+  request->flow_records = std::move(records);
+  complete_request(active, *request);
   const JobDefinition& definition = *job.definition;
-  name_call(*request, definition);
-  request->checkpoint = std::exchange(active.state_on_record, {});
-  if (const auto trace = trace_of(job)) request->trace = trace->call(request->id.number);
-  // The wall clock may have been set back since.
-  request->ready_since = now.steady - std::max(now.wall - job.steps[step].ready_since, Duration{});
   bool adds_slot = false;
   CallLanes::Plugin* plugin = nullptr;
   if (pool != nullptr) {
@@ -288,6 +287,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
     database = definition.transaction->database;
     checks.begun(database);
   }
+  const bool is_early = !has_permit && may_start_early(active, *request);
   calls.add(request->id, {.step = step,
                           .phase = request->phase,
                           .quick = request->quick,
@@ -298,8 +298,24 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
                           .is_own = definition.is_own,
                           .adds_slot = adds_slot,
                           .lease = job.steps[step].worker.lease,
-                          .plugin = plugin});
+                          .plugin = plugin,
+                          .start = is_early ? CallStart::early : CallStart::after_commit});
+  if (is_early) return effects.push_back({.action = StartCall{std::move(request)}});
   active.draft().effects.push_back(StartCall{std::move(request)});
+}
+
+void Engine::State::complete_request(ActiveJob& active, CallRequest& request) {
+  const JobState& job = active.state();
+  if (request.deadline) request.deadline = call_deadline(job, end_of_deadline(job), now.wall);
+  request.depth = static_cast<std::uint32_t>(active.ancestors.size());
+  if (request.is_function)
+    complete_turn(request, job, *catalogue, now.steady < pools_expected_until);
+  name_call(request, *job.definition);
+  request.checkpoint = std::exchange(active.state_on_record, {});
+  if (const auto trace = trace_of(job)) request.trace = trace->call(request.id.number);
+  // The wall clock may have been set back since.
+  request.ready_since =
+      now.steady - std::max(now.wall - job.steps[request.step_index].ready_since, Duration{});
 }
 
 CallLanes::Plugin* Engine::State::take_lane_slot(ActiveJob& active, CallRequest& request) {

@@ -176,6 +176,31 @@ std::shared_ptr<const StepRecords> Engine::State::tallied_records(ActiveJob& act
   return std::make_shared<const StepRecords>(tally->records);
 }
 
+/// A parent that waits only for this body is set aside in the same commit.
+void Engine::State::release_parent_of(const ActiveJob& body) {
+  ActiveJob* parent = body.state().settled ? nullptr : find(body.ancestors.front().job);
+  if (parent == nullptr || std::erase(parent->near_bodies, body.state().id) == 0) return;
+  if (parent->leaving || parent->touched) return;
+  if (parent->batches_open != 0 || !can_be_set_aside(*parent)) return touch(*parent);
+  record(*parent);
+  weigh(*parent);
+  if (parent->leaving && !parent->ancestors.empty()) release_parent_of(*parent);
+}
+
+/// The job's next call gets the same number, so this turn's answer must never reach the job. A turn
+/// that still runs keeps its slot, and the job starts no call until it has ended.
+void Engine::State::disown_turn(JobId id, CallTable::Call& turn) {
+  if (!turn.track.is_over()) {
+    turn.track.start = CallStart::unrecorded;
+    turn.track.in_doubt = false;
+  } else if (const auto waiting = deferred.find(id); waiting != deferred.end()) {
+    std::erase_if(waiting->second, [&turn](const Event& event) {
+      const auto* report = std::get_if<CallReported>(&event);
+      return report != nullptr && report->call.number == turn.number;
+    });
+  }
+}
+
 /// The body may end differently once it has been loaded again.
 void Engine::State::drop_tallies_above(const JobState& lost) {
   const std::optional<ParentLink>& link = lost.definition->parent;

@@ -122,6 +122,10 @@ struct Engine::State {
   static void state_assumptions(ActiveJob& active, Change& change);
   static std::shared_ptr<const StepRecords> tallied_records(ActiveJob& active, StepIndex step);
   void drop_tallies_above(const JobState& lost);
+  /// The body has just been recorded for the last time before it leaves memory.
+  void release_parent_of(const ActiveJob& body);
+  /// The commit that was to record the start of this early turn has failed (H16).
+  void disown_turn(JobId id, CallTable::Call& turn);
 
   // Idempotency keys (engine_keys.cpp)
   /// Completes the parts of a request that its idempotency key is made of.
@@ -336,6 +340,8 @@ struct Engine::State {
   /// A call on a worker comes with its pool and a free slot.
   void start_call(ActiveJob& active, StepIndex step, const StepType* pool = nullptr,
                   const WorkerSlots::Slot& slot = {}, const Rare<BarredWorkers>& barred = {});
+  /// Adds what the job's state alone does not say.
+  void complete_request(ActiveJob& active, CallRequest& request);
   [[nodiscard]] CallLanes::Plugin* take_lane_slot(ActiveJob& active, CallRequest& request);
   [[nodiscard]] CallLanes::Plugin* lane_plugin(std::string_view type);
   [[nodiscard]] bool lacks_spare_slot(std::string_view type);

@@ -51,6 +51,20 @@ void Committer::post(engine::Turn turn) {
   mailbox_.put([&](std::vector<engine::Turn>& turns) { turns.push_back(std::move(turn)); });
 }
 
+void Committer::post(std::vector<engine::Turn> turns) {
+  mailbox_.put(
+      [&](std::vector<engine::Turn>& all) { std::ranges::move(turns, std::back_inserter(all)); });
+}
+
+bool Committer::stand_in_for_engine() {
+  return mailbox_.put_if_asleep([this](std::vector<engine::Turn>&) { stands_in_ = true; });
+}
+
+void Committer::rouse_engine() {
+  const bool is_idle = !has_work() && !mailbox_.stirred();
+  if (!is_idle || !at_.run_engine || !at_.run_engine()) at_.inbox.wake();
+}
+
 void Committer::stop() {
   mailbox_.close();
   if (!thread_.joinable()) return;
@@ -84,6 +98,12 @@ void Committer::run() {
     }
     if (at_.log != nullptr) progress_at_ = at_.clock.steady();
     absorb(turns);
+    if (stands_in_.exchange(false)) {
+      rouse_engine();
+      turns.clear();
+      mailbox_.take_now(turns);
+      absorb(turns);
+    }
     serve_removals();
     if (blocked_) expire_while_held();
     if (last && blocked_) retry_at_.reset();
@@ -183,7 +203,7 @@ void Committer::work(bool last) {
     if (!last && looks_for_bundles_.load()) adopt_bundles();
     if (!last && !unbundlings_.empty()) open_bundle();
     if (holding_.load()) recovered();
-    if (told_engine_) at_.inbox.wake();
+    if (told_engine_) rouse_engine();
     write_job_logs(last);
     if (!last) keep_house();
     follow_log();

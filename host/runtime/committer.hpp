@@ -76,6 +76,8 @@ class Committer {
     JobLogs* job_logs = nullptr;             // Without it, what calls log is not kept.
     SettledJobs* settled = nullptr;          // Without it, settled jobs are not counted.
     std::function<Retention()> retention{};  // Without it, that of the settings holds for good.
+    /// See `EngineThread::turn_here`. Without it, the engine's thread is always woken.
+    std::function<bool()> run_engine{};
   };
 
   /// Called on the committer's thread; must not block.
@@ -99,6 +101,12 @@ class Committer {
 
   /// The engine's thread. Always taken: the engine's window bounds what can be on its way.
   void post(engine::Turn turn);
+  /// Does the same for turns that are to share a commit.
+  void post(std::vector<engine::Turn> turns);
+
+  /// Any thread. If the committer is idle, it takes in the engine's mail before anything else, and
+  /// this returns true. That saves a hand-off on the way to the commit.
+  [[nodiscard]] bool stand_in_for_engine();
 
   /// Any thread. Records a turn that only removes settled jobs, ahead of those that a full disk
   /// holds (D12). It waits and returns the turn's replies, or none if nothing was recorded.
@@ -148,6 +156,7 @@ class Committer {
   };
 
   void run();
+  void rouse_engine();
   void serve_removals();
   void expire_while_held();
   /// Held changes are tried again at once if `remove` returns true.
@@ -218,6 +227,7 @@ class Committer {
   std::atomic<bool> away_{false};
   std::atomic<bool> full_{false};
   std::atomic<bool> leaves_{false};
+  std::atomic<bool> stands_in_{false};
   std::atomic<bool> looks_for_bundles_{false};
   std::atomic<engine::SteadyPoint> progress_at_;  // kept only with a shared store
   std::promise<void> ended_;

@@ -101,26 +101,50 @@ std::optional<engine::OpenWorkerCalls> EngineThread::open_worker_calls() {
 }
 
 void EngineThread::run() {
-  EngineMail mail;
+  std::unique_lock lock(turn_mutex_);
+  take_in_mail(false);
+  while (!is_over_) {
+    const auto until = sleeps_until_ = wake_at();
+    lock.unlock();
+    at_.inbox.wait(until);
+    lock.lock();
+    if (is_over_) return;
+    const bool is_last = at_.inbox.closed();
+    at_.inbox.take_now(mail_);
+    take_in_mail(is_last);
+  }
+}
+
+bool EngineThread::turn_here() {
+  const std::unique_lock lock(turn_mutex_, std::try_to_lock);
+  if (!lock || is_over_ || !at_.inbox.take_as_deputy(mail_)) return false;
+  take_in_mail(false);
+  if (is_over_) return false;
+  const auto due = wake_at();
+  return !due || (sleeps_until_ && *sleeps_until_ <= *due);
+}
+
+void EngineThread::take_in_mail(bool is_last) {
+  is_over_ = true;  // It stays so if the engine throws.
   try {
-    turn(mail);
-    while (true) {
-      mail.clear();
-      const bool last = at_.inbox.closed();
-      at_.inbox.take(mail, wake_at());
-      turn(mail);
-      if (last) return;
-    }
+    turn(mail_);
+    mail_.clear();
+    if (at_.early != nullptr) at_.early->end_wait_if_due(is_last);
+    is_over_ = is_last;
   } catch (const engine::FailedAssertion& failure) {
     if (at_.on_assertion) at_.on_assertion(failure);
     at_.on_failure(failure.what());
   } catch (const std::exception& error) {
     at_.on_failure(error.what());
   }
+  if (is_over_) mail_.clear();  // Nobody waits for answers that will not come.
 }
 
 void EngineThread::turn(EngineMail& mail) {
-  for (const auto& outcome : mail.outcomes) engine_->settled(outcome);
+  for (const auto& outcome : mail.outcomes) {
+    engine_->settled(outcome);
+    if (at_.early != nullptr) at_.early->settled(outcome.batch);
+  }
   if (mail.events_kept) engine_->keep_events_for(*mail.events_kept);
   std::span<engine::Event> rest = mail.events;
   do {
@@ -149,7 +173,10 @@ void EngineThread::turn(EngineMail& mail) {
 }
 
 std::optional<engine::SteadyPoint> EngineThread::wake_at() const {
-  const auto due = engine_->wake_at();
+  auto due = engine_->wake_at();
+  if (const auto end = at_.early != nullptr ? at_.early->wait_end() : std::nullopt) {
+    due = std::min(*end, due.value_or(*end));
+  }
   if (!due) return std::nullopt;
   return std::min(*due, at_.clock.now().steady + engine::Duration(recheck));
 }

@@ -10,12 +10,14 @@
 
 #include "host/engine/engine.hpp"
 #include "host/runtime/clock.hpp"
+#include "host/runtime/early_calls.hpp"
 #include "host/runtime/engine_inbox.hpp"
 
 namespace stepd::runtime {
 
 /// The one thread that owns all job state: takes in what has happened, lets the engine decide, and
-/// hands on what it wants recorded. It sleeps until there is mail or something is due.
+/// hands on what it wants recorded. It sleeps until there is mail or something is due. Meanwhile
+/// another thread may take a short turn in its place.
 class EngineThread {
  public:
   /// Borrowed; all outlive the thread.
@@ -26,6 +28,7 @@ class EngineThread {
     std::function<void(const std::string&)> on_failure;  // the engine threw: it is over
     // Called before `on_failure`, if it was an assertion. May be absent.
     std::function<void(const engine::FailedAssertion&)> on_assertion{};
+    EarlyCalls* early = nullptr;  // It is set if `hand_on` leads through it.
   };
 
   EngineThread(std::unique_ptr<engine::Engine> engine, Surroundings surroundings);
@@ -35,6 +38,10 @@ class EngineThread {
 
   /// Closes the inbox and ends once what is in it has been taken in. May be called twice.
   void stop();
+
+  /// Any other thread that holds no lock. If the engine's thread sleeps and has little mail, this
+  /// takes that in. Returns false if the caller still has to wake the inbox.
+  [[nodiscard]] bool turn_here();
 
   /// Any other thread: starts no more calls, stops all but the requests that may write, and waits
   /// for their end (A12).
@@ -62,6 +69,8 @@ class EngineThread {
 
  private:
   void run();
+  // These three need `turn_mutex_`.
+  void take_in_mail(bool is_last);
   void turn(EngineMail& mail);
   [[nodiscard]] std::optional<engine::SteadyPoint> wake_at() const;
 
@@ -72,8 +81,12 @@ class EngineThread {
   std::atomic<engine::SteadyPoint> turned_at_{at_.clock.steady()};
   std::atomic<engine::SteadyPoint> woken_at_{turned_at_.load()};
 
-  bool winding_down_ = false;        // the engine's thread alone
-  bool finishing_requests_ = false;  // likewise
+  std::mutex turn_mutex_;  // It guards the engine and the next five.
+  EngineMail mail_;
+  std::optional<engine::SteadyPoint> sleeps_until_;
+  bool is_over_ = false;
+  bool winding_down_ = false;
+  bool finishing_requests_ = false;
 
   std::mutex mutex_;  // guards are_calls_over_ and wound_down_
   std::condition_variable changed_;

@@ -83,7 +83,8 @@ void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
                               .log = log_.get(),
                               .job_logs = at_.job_logs,
                               .settled = settled_.get(),
-                              .retention = [this] { return retention(); }},
+                              .retention = [this] { return retention(); },
+                              .run_engine = [this] { return has_engine_ && engine_->turn_here(); }},
       settings_.committer,
       Committer::Listeners{.on_loss =
                                [this](StoreLoss loss, const std::string& message) {
@@ -97,15 +98,29 @@ void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
                            .on_away = listeners_.on_away,
                            .on_expired = listeners_.on_expired,
                            .on_assertion = on_assertion});
+  start_engine(std::move(engine), runner, on_assertion);
+  waiting_.store(false);
+}
+
+void LiveHost::start_engine(
+    std::unique_ptr<engine::Engine> engine, AttemptRunner& runner,
+    const std::function<void(const engine::FailedAssertion&)>& on_assertion) {
+  early_ = std::make_unique<EarlyCalls>(EarlyCalls::Surroundings{
+      .start = std::bind_front(&AttemptRunner::start, &runner),
+      .post = [this](std::vector<engine::Turn> turns) { committer_->post(std::move(turns)); },
+      .wake = [this] { inbox_.wake(); },
+      .clock = at_.clock});
   engine_ = std::make_unique<EngineThread>(
       std::move(engine),
       EngineThread::Surroundings{
           .inbox = inbox_,
           .clock = at_.clock,
-          .hand_on = [this](engine::Turn turn) { committer_->post(std::move(turn)); },
+          .hand_on = [this](engine::Turn turn) { early_->hand_on(std::move(turn)); },
           .on_failure = [this](const std::string& why) { lose(HostLoss::engine_failed, why); },
-          .on_assertion = on_assertion});
-  waiting_.store(false);
+          .on_assertion = on_assertion,
+          .early = early_.get()});
+  has_engine_ = true;
+  inbox_.set_deputy([this] { return committer_->stand_in_for_engine(); });
 }
 
 void LiveHost::wait_for_room(const std::string& reason) {
@@ -489,6 +504,13 @@ void LiveHost::set_draining(bool draining) {
 std::optional<engine::OpenWorkerCalls> LiveHost::open_worker_calls() {
   if (waiting_.load() || !is_up() || closed_.load()) return std::nullopt;
   return engine_->open_worker_calls();
+}
+
+void LiveHost::await_record(const engine::CallId& call) {
+  while (!early_->await_record(call, std::chrono::milliseconds(100))) {
+    if (!closed_.load() && !committer_->holding()) continue;
+    throw storage::StoreError(storage::StoreError::Kind::away, "the store takes no writes now");
+  }
 }
 
 void LiveHost::quotas_changed(engine::Quotas quotas) {

@@ -124,6 +124,10 @@ class LiveHost final : public Host, public AttemptSink {
   /// Returns nothing if the engine does not run, or does not answer within a second.
   [[nodiscard]] std::optional<engine::OpenWorkerCalls> open_worker_calls();
 
+  /// Returns once the commit that records this call's start has been decided, which for most calls
+  /// is at once (H16). Throws StoreError while the store takes no writes.
+  void await_record(const engine::CallId& call);
+
   /// Gives the engine new quotas of calls and of priority. See `http::TenantQuotas::replace`.
   void quotas_changed(engine::Quotas quotas);
 
@@ -237,6 +241,8 @@ class LiveHost final : public Host, public AttemptSink {
 
   class Answers;
 
+  void start_engine(std::unique_ptr<engine::Engine> engine, AttemptRunner& runner,
+                    const std::function<void(const engine::FailedAssertion&)>& on_assertion);
   [[nodiscard]] Retention retention() const;
   [[nodiscard]] AskJobs ask_jobs();
   [[nodiscard]] engine::Epoch take_store();
@@ -296,8 +302,10 @@ class LiveHost final : public Host, public AttemptSink {
 
   Listeners listeners_;
   std::unique_ptr<LogFollower> log_;
+  std::unique_ptr<EarlyCalls> early_;
   std::unique_ptr<Committer> committer_;
   std::unique_ptr<EngineThread> engine_;
+  std::atomic<bool> has_engine_{false};  // The committer starts first, and must wait for this.
 };
 
 }  // namespace stepd::runtime

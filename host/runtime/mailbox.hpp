@@ -2,6 +2,7 @@
 
 #include <condition_variable>
 #include <cstddef>
+#include <functional>
 #include <mutex>
 #include <optional>
 #include <utility>
@@ -26,9 +27,9 @@ class Mailbox {
   /// Any thread. `fill(Contents&)` adds to what has collected; it runs under the lock.
   template <typename Fill>
   void put(Fill&& fill) {
-    const std::unique_lock lock(mutex_);
+    std::unique_lock lock(mutex_);
     std::forward<Fill>(fill)(contents_);
-    wake_owner();
+    announce(lock);
   }
 
   /// The same without waking the owner: somebody will, by `wake` or `put`, in a moment.
@@ -46,21 +47,47 @@ class Mailbox {
     room_.wait(lock, [this] { return closed_ || contents_.size() < capacity_; });
     if (closed_) return false;
     std::forward<Fill>(fill)(contents_);
-    wake_owner();
+    announce(lock);
+    return true;
+  }
+
+  /// Does as `put`, but only if the owner sleeps, and returns whether it does.
+  template <typename Fill>
+  [[nodiscard]] bool put_if_asleep(Fill&& fill) {
+    std::unique_lock lock(mutex_);
+    if (!asleep_) return false;
+    std::forward<Fill>(fill)(contents_);
+    wake_owner(lock);
+    return true;
+  }
+
+  /// Call this once at most. A lone item for a sleeping owner is then first offered to the deputy.
+  /// If that returns true, another thread has promised to call `take_as_deputy` or `wake`.
+  void set_deputy(std::function<bool()> deputy) {
+    const std::unique_lock lock(mutex_);
+    deputy_ = std::move(deputy);
+  }
+
+  /// Takes the contents in the owner's place, unless the owner is awake or they are many.
+  [[nodiscard]] bool take_as_deputy(Contents& emptied) {
+    constexpr std::size_t items_max = 8;
+    const std::unique_lock lock(mutex_);
+    if (!asleep_ || contents_.size() > items_max || contents_.size() >= capacity_) return false;
+    std::swap(contents_, emptied);
     return true;
   }
 
   /// Makes the owner look up though there may be nothing for it.
   void wake() {
-    const std::unique_lock lock(mutex_);
-    wake_owner();
+    std::unique_lock lock(mutex_);
+    wake_owner(lock);
   }
 
   /// Wakes everybody; what has been put is still handed out.
   void close() {
     const std::unique_lock lock(mutex_);
-    closed_ = true;
-    wake_owner();
+    closed_ = stirred_ = true;
+    letters_.notify_one();
     room_.notify_all();
   }
 
@@ -68,15 +95,14 @@ class Mailbox {
   /// until there is something, somebody wakes it, the mailbox closes or `until` has come.
   void take(Contents& emptied, std::optional<engine::SteadyPoint> until) {
     std::unique_lock lock(mutex_);
-    const auto roused = [this] { return stirred_ || closed_; };
-    asleep_ = true;
-    if (until) {
-      letters_.wait_until(lock, *until, roused);
-    } else {
-      letters_.wait(lock, roused);
-    }
-    asleep_ = false;
+    wait(lock, until);
     hand_over(emptied);
+  }
+
+  /// The owner: waits as `take` does, but takes nothing.
+  void wait(std::optional<engine::SteadyPoint> until) {
+    std::unique_lock lock(mutex_);
+    wait(lock, until);
   }
 
   /// The owner: the same without waiting.
@@ -97,6 +123,26 @@ class Mailbox {
   }
 
  private:
+  void wait(std::unique_lock<std::mutex>& lock, std::optional<engine::SteadyPoint> until) {
+    const auto roused = [this] { return stirred_ || closed_; };
+    asleep_ = true;
+    if (until) {
+      letters_.wait_until(lock, *until, roused);
+    } else {
+      letters_.wait(lock, roused);
+    }
+    asleep_ = false;
+  }
+
+  void announce(std::unique_lock<std::mutex>& lock) {
+    if (deputy_ && asleep_ && contents_.size() == 1) {
+      lock.unlock();
+      if (deputy_()) return;
+      lock.lock();
+    }
+    wake_owner(lock);
+  }
+
   void hand_over(Contents& emptied) {
     stirred_ = false;
     const bool was_full = contents_.size() >= capacity_;
@@ -104,15 +150,19 @@ class Mailbox {
     if (was_full) room_.notify_all();
   }
 
-  void wake_owner() {
+  /// The lock is released first, because an owner that runs at once would only block on it.
+  void wake_owner(std::unique_lock<std::mutex>& lock) {
+    const bool needs_signal = std::exchange(asleep_, false);
     stirred_ = true;
-    if (asleep_) letters_.notify_one();
+    lock.unlock();
+    if (needs_signal) letters_.notify_one();
   }
 
   const std::size_t capacity_;
   mutable std::mutex mutex_;
   std::condition_variable letters_;
   std::condition_variable room_;
+  std::function<bool()> deputy_;
   Contents contents_;
   bool stirred_ = false;
   bool asleep_ = false;

@@ -25,24 +25,38 @@ void load_checkpoints(runtime::AttemptSink& sink, PreparedCall& call) {
   }
 }
 
+std::shared_ptr<flow::GuardedTurn> turn_for(const engine::CallRequest& request,
+                                            const Surroundings& at, const engine::Limits& limits) {
+  const auto check = [&at, &request](plugin::CheckJob wish) {
+    return std::get<plugin::CheckedJob>(at.sink.answer(request, std::move(wish)));
+  };
+  const flow::FlowCall call{
+      .request = request, .reader = at.host.reader(), .limits = limits, .now = at.clock.now().wall};
+  return std::make_shared<flow::GuardedTurn>(call, check,
+                                             [&at, &request] { at.host.await_record(request.id); });
+}
+
 bool is_no_json(std::string_view checkpoint) {
   return !checkpoint.empty() && text::find_syntax_fault(checkpoint, stored_depth_max);
 }
 
 }  // namespace
 
+bool prepare_from_memory(PreparedCall& call, const Surroundings& at, const engine::Limits& limits) {
+  engine::CallRequest& request = *call.request;
+  if (!request.secrets.empty() || (request.has_blobs && !request.flow_records)) return false;
+  auto turn = turn_for(request, at, limits);
+  if (!turn->begin_from_memory()) return false;
+  request.turn = turn->json();
+  call.turn = std::move(turn);
+  return true;
+}
+
 std::optional<engine::Outcome> prepare(PreparedCall& call, const Surroundings& at,
                                        const engine::Limits& limits) try {
   engine::CallRequest& request = *call.request;
   if (request.is_function && !request.is_adopted) {
-    const auto check = [&at, &request](plugin::CheckJob wish) {
-      return std::get<plugin::CheckedJob>(at.sink.answer(request, std::move(wish)));
-    };
-    call.turn = std::make_shared<flow::FunctionTurn>(flow::FlowCall{.request = request,
-                                                                    .reader = at.host.reader(),
-                                                                    .limits = limits,
-                                                                    .now = at.clock.now().wall},
-                                                     check);
+    call.turn = turn_for(request, at, limits);
     if (auto outcome = call.turn->begin()) return outcome;
     request.turn = call.turn->json();
   } else if (request.has_blobs && !request.is_adopted) {

@@ -3,7 +3,7 @@
 #include <memory>
 #include <optional>
 
-#include "host/flow/functions/function_turn.hpp"
+#include "host/flow/functions/guarded_turn.hpp"
 #include "host/text/blotter.hpp"
 #include "host/workers/surroundings.hpp"
 
@@ -14,8 +14,8 @@ namespace stepd::workers {
 struct PreparedCall {
   std::shared_ptr<engine::CallRequest> request{};  // Tasks and unwritten log lines share it.
   text::Blotter secrets{};
-  std::shared_ptr<flow::FunctionTurn> turn{};  // Tasks share it. It borrows the request.
-  std::uint64_t secrets_digest = 0;            // See CallTicket.
+  std::shared_ptr<flow::GuardedTurn> turn{};  // Tasks share it. It borrows the request.
+  std::uint64_t secrets_digest = 0;           // See CallTicket.
   // This is the checkpoint of execute, in another phase. The request has only that of its own.
   std::string execute_checkpoint{};
   std::string memos{};  // These are the elements of a JSON list.
@@ -28,5 +28,9 @@ struct PreparedCall {
 /// Reads what the call needs, which may block. Returns an outcome if the call is not to be made.
 [[nodiscard]] std::optional<engine::Outcome> prepare(PreparedCall& call, const Surroundings& at,
                                                      const engine::Limits& limits);
+
+/// Prepares a function's turn without blocking. Returns false if that needs `prepare`.
+[[nodiscard]] bool prepare_from_memory(PreparedCall& call, const Surroundings& at,
+                                       const engine::Limits& limits);
 
 }  // namespace stepd::workers

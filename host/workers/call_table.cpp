@@ -530,11 +530,15 @@ void CallTable::report(const Call& call, engine::CallReported reported) {
                        reported.outcome.kind == OutcomeKind::suspended;
   if (call.reads_history && goes_on) reported.outcome = busy_outcome();
   if (!call.turn || call.reads_history) return pending_.reports.push_back(std::move(reported));
+  if (!std::exchange(pending_.has_run_turn, true)) {
+    if (auto outcome = call.turn->end_from_memory(reported.outcome, worker_of(call.session))) {
+      reported.outcome = *std::move(outcome);
+      return pending_.reports.push_back(std::move(reported));
+    }
+  }
   tasks_.put([this, request = call.request, turn = call.turn, worker = worker_of(call.session),
               reported = std::move(reported)]() mutable -> TaskThreads::Completion {
-    std::string name = std::move(reported.outcome.worker);
     reported.outcome = turn->end(reported.outcome, worker);
-    reported.outcome.worker = std::move(name);
     return [this, reported = std::move(reported)]() mutable {
       pending_.reports.push_back(std::move(reported));
     };

@@ -49,8 +49,8 @@ struct Call {
   std::optional<engine::Error> over_budget{};
   std::optional<engine::Error> fault{};  // It parks the step, unless its process has died.
   Checkpoints checkpoints{};
-  std::shared_ptr<flow::FunctionTurn> turn{};  // See PreparedCall.
-  bool reads_history = false;                  // A task uses the turn.
+  std::shared_ptr<flow::GuardedTurn> turn{};  // See PreparedCall.
+  bool reads_history = false;                 // A task uses the turn.
   std::optional<engine::StopCause> stop_cause{};
   bool awaits_process = false;     // It is isolated, and its time does not count yet (U10).
   engine::SteadyPoint began_at{};  // Its timeout counts from here.
@@ -74,6 +74,7 @@ struct Pending {
   bool slots_may_differ = false;
   bool members_may_differ = false;  // It stays until the catalogue has been compared.
   bool lines_differ = false;        // The list of workers has changed in more than its calls.
+  bool has_run_turn = false;        // One change begins or ends only one turn without a task.
   std::vector<StepLogLine> step_lines{};
   std::vector<cluster::LogLine> lines{};
 };

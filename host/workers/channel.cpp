@@ -19,13 +19,13 @@ void Channel::replace(std::uint64_t number, std::string message) {
   kept = std::move(message);
 }
 
-void Channel::flush(Link& link) {
+void Channel::flush(Link& link, bool at_once) {
   while (sent_ < kept_.size()) {
     std::string frame = kept_[sent_++];
     while (sent_ < kept_.size() && frame.size() + kept_[sent_].size() < frame_bytes_max) {
       frame.append(1, '\n').append(kept_[sent_++]);
     }
-    link.send(std::move(frame));
+    at_once ? link.send_at_once(std::move(frame)) : link.send(std::move(frame));
   }
 }
 

@@ -17,8 +17,8 @@ class Channel {
   std::uint64_t post(std::string message);
   /// Replaces the message with this number, unless it is acknowledged.
   void replace(std::uint64_t number, std::string message);
-  /// Sends what is queued, in as few frames as possible.
-  void flush(Link& link);
+  /// Sends what is queued, in as few frames as possible. See `Link::send_at_once`.
+  void flush(Link& link, bool at_once);
   /// Forgets the messages up to this number. Throws BadMessage if that one was never sent.
   void acknowledge(std::uint64_t received);
   /// Queues the messages after this number again. Throws BadMessage if they are not all kept.

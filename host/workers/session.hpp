@@ -106,8 +106,8 @@ struct Session {
   [[nodiscard]] bool takes_calls() const {
     return is_reachable() && stage == Stage::working && !is_drained;
   }
-  void flush() {
-    if (connection != nullptr) channel.flush(*connection->link);
+  void flush(bool at_once = false) {
+    if (connection != nullptr) channel.flush(*connection->link, at_once);
   }
 };
 

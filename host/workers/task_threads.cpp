@@ -17,8 +17,10 @@ void TaskThreads::start() {
 }
 
 void TaskThreads::put(Task task) {
-  const std::scoped_lock lock(mutex_);
-  queue_.push_back(std::move(task));
+  {
+    const std::scoped_lock lock(mutex_);
+    queue_.push_back(std::move(task));
+  }
   queued_.notify_one();
 }
 

@@ -32,7 +32,10 @@ void WorkerHub::change(const Work& work) {
   std::unique_lock lock(mutex_);
   now_ = at_.clock.now();
   work();
-  for (Session* session : std::exchange(pending_.unflushed, {})) session->flush();
+  pending_.has_run_turn = false;
+  // The event loop writes to several workers, so that the committer is not held up by many.
+  const bool is_alone = pending_.unflushed.size() == 1;
+  for (Session* session : std::exchange(pending_.unflushed, {})) session->flush(is_alone);
   sessions_.publish();
   if (!pending_.reports.empty()) at_.sink.ended(std::exchange(pending_.reports, {}));
   const auto lines = std::exchange(pending_.lines, {});
@@ -256,9 +259,13 @@ void WorkerHub::start(std::vector<engine::BoxedCall> requests) {
 }
 
 void WorkerHub::prepare_and_send(engine::BoxedCall request) {
-  preparing_.insert(request->id);
-  tasks_.put([this, call = PreparedCall{
-                        .request = std::move(request)}]() mutable -> TaskThreads::Completion {
+  PreparedCall call{.request = std::move(request)};
+  if (call.request->is_function && !std::exchange(pending_.has_run_turn, true) &&
+      prepare_from_memory(call, at_, settings_.limits)) {
+    return calls_.send(std::move(call), sessions_.pools());
+  }
+  preparing_.insert(call.request->id);
+  tasks_.put([this, call = std::move(call)]() mutable -> TaskThreads::Completion {
     auto outcome = prepare(call, at_, settings_.limits);
     return [this, call = std::move(call), outcome = std::move(outcome)]() mutable {
       const engine::CallId id = call.request->id;

@@ -26,6 +26,8 @@ class Link {
   virtual ~Link() = default;
   /// Queues one text message.
   virtual void send(std::string frame) = 0;
+  /// Does the same, but may write the message on the caller's thread, which saves a hand-off.
+  virtual void send_at_once(std::string frame) = 0;
   /// Ends the connection after what is queued, or after a few seconds if the peer does not read.
   virtual void close() = 0;
 };

@@ -15,6 +15,8 @@ namespace {
 constexpr auto loop_of_three = R"({"steps":[{"id":"a","for_each":[1,2,3],"step":"plain"}]})";
 constexpr auto loop_in_loop = R"({"steps":[{"id":"a","for_each":[1,2],"parallel":2,
     "steps":[{"id":"b","for_each":[1,2],"step":"plain"}]}]})";
+constexpr auto loop_in_loop_of_one = R"({"steps":[{"id":"a","for_each":[1],
+    "steps":[{"id":"b","for_each":[1],"step":"plain"}]}]})";
 
 class SteppedLoop {
  public:
@@ -73,6 +75,20 @@ TEST_CASE("B9: a loop of three takes eight commits and no claim with a single sl
   CHECK(loop.host.claims == claims);
   REQUIRE(loop.host.started.back().flow_records);
   CHECK(loop.host.started.back().flow_records->children.size() == 3);
+}
+
+TEST_CASE("B9: a parent is set aside in the same commit as its last body") {
+  SteppedLoop loop(loop_in_loop_of_one);
+  loop.run(2);
+  const engine::CallId wait = loop.host.started.at(2).id;
+  const std::uint64_t commits = loop.host.store.commits();
+
+  loop.host.end_call(wait, testing::awaits("approval"));
+  loop.host.settle();
+
+  CHECK(loop.host.load().jobs == 0);
+  CHECK(loop.host.store.commits() == commits + 1);
+  CHECK(loop.host.reader().find(loop.job)->head.word == engine::JobWord::waiting);
 }
 
 TEST_CASE("B9 B1: a new body is not called if a pause or a cancel above it is on its way") {

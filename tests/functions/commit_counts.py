@@ -32,12 +32,12 @@ def commits_of_run(rig: Rig, steps: list[object]) -> int:
     return commits(rig) - before
 
 
-def require_commits(rig: Rig, name: str, steps: list[object], expected: int) -> None:
+def require_commits(rig: Rig, name: str, steps: list[object], *allowed: int) -> None:
     counts = [commits_of_run(rig, steps)]
-    while min(counts) > expected and len(counts) < RUNS_MAX:
+    while min(counts) > min(allowed) and len(counts) < RUNS_MAX:
         counts.append(commits_of_run(rig, steps))
     print(f"{name}: {counts}", flush=True)
-    require(min(counts) == expected, f"{name} takes {min(counts)} commits instead of {expected}")
+    require(min(counts) in allowed, f"{name} takes {min(counts)} commits instead of {allowed}")
 
 
 def main() -> None:
@@ -51,7 +51,10 @@ def main() -> None:
             function = step("it", f"{variant}.interpret", shared | body)
             require_commits(rig, f"plain steps in {variant}", plain, 4)
             require_commits(rig, f"a loop in {variant}", [plain[0] | {"for_each": [1, 2, 3]}], 8)
-            require_commits(rig, f"a function in {variant}", [function], 8)
+            # Each of three turns saves a commit if its worker answers within 2 ms (H16). A worker
+            # without a cache asks for the history, which is read only after that commit.
+            allowed = (8,) if variant == "cpp" or variant.endswith("uncached") else (5, 6, 7)
+            require_commits(rig, f"a function in {variant}", [function], *allowed)
 
 
 if __name__ == "__main__":

@@ -109,9 +109,10 @@ class Sweep:
             self.jobs[run.ledger.name].traces.append(trace)
             # Otherwise the gate does not hold every commit, or the store is read wrongly. The job
             # and each call have two commits, which calls that run together may share (B9).
+            # On a worker, a call's result may share its commit with the next call (H16).
             calls = sum(line["phase"] != "begin" for line in run.lines())
             shared = sum(len(node["of"]) - 1 for node in run.body if node["do"] == "all")
-            require(len(trace) >= 2 * (1 + calls - shared),
+            require(len(trace) >= 2 + (calls - shared) * (1 if run.variant in WORKERS else 2),
                     f"too few commits of {run.ledger} were seen")
             if run.name == "sequence" and run.variant in WORKERS:
                 begins, cache = len(run.lines()) - calls, WORKERS[run.variant][1]

@@ -34,7 +34,7 @@ stepd_add_system_test("long/functions/H6: the test kits agree with stepd on 300 
 foreach(store sqlite postgres)
   stepd_add_system_test("long/functions/H3 H10: random programs meet deploys on ${store}"
     ${deploys} --store ${store} --programs 100 ${in_long_run})
-  stepd_add_system_test("functions/B9: a function or a loop of three takes 8 commits on ${store}"
+  stepd_add_system_test("functions/B9 H16: functions and loops share their commits on ${store}"
     ${CMAKE_CURRENT_LIST_DIR}/commit_counts.py --store ${store} --variants python node go cpp
     --lease 60 LABELS release)
   foreach(victim host workers)

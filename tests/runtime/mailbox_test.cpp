@@ -26,6 +26,26 @@ TEST_CASE("a mailbox hands over all that has collected in its order") {
   CHECK_FALSE(mailbox.stirred());
 }
 
+TEST_CASE("a deputy takes a lone item of a sleeping owner and leaves many to it") {
+  Mailbox<Letters> mailbox(100);
+  int offers = 0;
+  mailbox.set_deputy([&offers] { return ++offers != 0; });
+  Letters of_owner;
+  Letters of_deputy;
+  CHECK_FALSE(mailbox.take_as_deputy(of_deputy));
+  std::thread owner([&] { mailbox.take(of_owner, std::nullopt); });
+  while (!mailbox.take_as_deputy(of_deputy)) std::this_thread::yield();
+
+  put_one(mailbox, 1);
+  CHECK(mailbox.take_as_deputy(of_deputy));
+  mailbox.put([](Letters& letters) { letters = {2, 3}; });
+  owner.join();
+
+  CHECK(offers == 1);
+  CHECK(of_deputy == Letters{1});
+  CHECK(of_owner == Letters{2, 3});
+}
+
 TEST_CASE("a full mailbox still takes from those inside the ring") {
   Mailbox<Letters> mailbox(1);
   put_one(mailbox, 1);

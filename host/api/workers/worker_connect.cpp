@@ -13,6 +13,7 @@ class WorkerLink final : public workers::Link {
  public:
   explicit WorkerLink(std::shared_ptr<WebSocketSender> sender) : sender_(std::move(sender)) {}
   void send(std::string frame) override { sender_->send(std::move(frame)); }
+  void send_at_once(std::string frame) override { sender_->send_at_once(std::move(frame)); }
   void close() override { sender_->close(); }
 
  private:
