@@ -313,6 +313,10 @@ class ActiveJob {
   Rare<BodyTallies> tallies{};
   // This batch creates the body, which is in memory already. It is 0 after the first call (B9).
   BatchId admitted_in = 0;
+  // These three let a busy instance await its next event in memory (I9).
+  bool was_idle = false;    // It had rested for long when it was loaded.
+  bool may_linger = false;  // It is such an instance's wait, and has not begun to wait.
+  SteadyPoint lingers_until{};
 
  private:
   /// A step that ends before any code has had its event does not use that up (E12).

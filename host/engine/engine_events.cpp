@@ -499,6 +499,7 @@ std::optional<LoadedJob> Engine::State::take_in(LoadedJob loaded) {
   const JobSize size(*folded, loaded);
   ActiveJob& active = add_job(*std::move(folded), size);
   active.trim() = std::move(trim);
+  active.was_idle = now.wall - active.state().last_at > settings.set_aside_after;
   Due aside;
   if (loaded.head.due) {
     aside = {*loaded.head.due, loaded.head.wait};

@@ -362,6 +362,7 @@ void Engine::State::record(ActiveJob& active) {
   if (is_decided) checks.forget(active.state().id);
   if (!active.permits.empty() && !active.leaving) return_permits(active);
   active.reset_timers(now, leaps, false);
+  if (active.may_linger) begin_lingering(active);
   note_timer(active);
   const bool removed = active.draft().remove;
   JobHead head = head_of(active);
@@ -605,7 +606,8 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
       return false;
     }
   }
-  const bool is_awaited = !active.near_bodies.empty() || active.tenant->keeps_call_for(job.id);
+  const bool is_awaited = !active.near_bodies.empty() || now.steady < active.lingers_until ||
+                          active.tenant->keeps_call_for(job.id);
   if (is_awaited && !is_handed_over(active) && !ending) return false;
   const auto look_at = active.look_at();
   if (!look_at || is_handed_over(active)) return true;
@@ -622,7 +624,10 @@ void Engine::State::forget_if_settled(ActiveJob& active) {
 }
 
 void Engine::State::note_timer(ActiveJob& active) {
-  const auto look_at = active.leaving ? std::nullopt : active.look_at();
+  auto look_at = active.leaving ? std::nullopt : active.look_at();
+  if (now.steady < active.lingers_until && !active.leaving) {
+    look_at = std::min(active.lingers_until, look_at.value_or(active.lingers_until));
+  }
   timers.set(active.state().id, active.timer_set, look_at);
   active.timer_set = look_at;
 }

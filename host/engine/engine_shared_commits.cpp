@@ -3,6 +3,8 @@
 #include <utility>
 
 #include "host/engine/engine_state.hpp"
+#include "host/model/function_instance.hpp"
+#include "host/rules/wait_rules.hpp"
 
 /// A body and its parent share commits (B9). The body's first call is recorded with its creation,
 /// and the parent's next call with the body's end. The engine decides both ahead of the store, and
@@ -145,6 +147,9 @@ void Engine::State::admit_claimed_bodies(ActiveJob& parent) {
     ActiveJob& body = add_job(std::move(job), size);
     body.head_on_record = made.head;
     body.admitted_in = batch;
+    const JobDefinition& definition = *body.state().definition;
+    body.may_linger = function_instance_of(definition) != nullptr && !parent.was_idle &&
+                      definition.steps.size() == 1 && is_event_wait(definition.steps.front());
     set_ancestors(body, std::exchange(made.ancestors, {}));
     touch(body);
     made.is_in_memory = true;
@@ -174,6 +179,15 @@ std::shared_ptr<const StepRecords> Engine::State::tallied_records(ActiveJob& act
     return nullptr;
   }
   return std::make_shared<const StepRecords>(tally->records);
+}
+
+/// Another host's event would reach this one late, so the wait then stays only for its own commit.
+void Engine::State::begin_lingering(ActiveJob& wait) const {
+  constexpr Duration alone = std::chrono::milliseconds(50);
+  if (!std::holds_alternative<Suspended>(wait.state().steps.front().condition)) return;
+  wait.may_linger = false;
+  if (!window.is_crowded())
+    wait.lingers_until = now.steady + (settings.shares_work ? Duration(1) : alone);
 }
 
 /// A parent that waits only for this body is set aside in the same commit.

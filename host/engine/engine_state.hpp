@@ -122,6 +122,7 @@ struct Engine::State {
   static void state_assumptions(ActiveJob& active, Change& change);
   static std::shared_ptr<const StepRecords> tallied_records(ActiveJob& active, StepIndex step);
   void drop_tallies_above(const JobState& lost);
+  void begin_lingering(ActiveJob& wait) const;
   /// The body has just been recorded for the last time before it leaves memory.
   void release_parent_of(const ActiveJob& body);
   /// The commit that was to record the start of this early turn has failed (H16).

@@ -91,6 +91,36 @@ TEST_CASE("B9: a parent is set aside in the same commit as its last body") {
   CHECK(loop.host.reader().find(loop.job)->head.word == engine::JobWord::waiting);
 }
 
+TEST_CASE("I9: a busy instance takes an event that comes soon without a claim") {
+  const auto pause = GENERATE(std::chrono::milliseconds(49), std::chrono::milliseconds(51));
+  testing::TurnByTurn host{{testing::plain("unused")}};
+  engine::Catalogue types;
+  types.types["wait.event"] = {.name = "wait.event"};
+  host.turn(engine::CatalogueChanged{std::make_shared<const engine::Catalogue>(types)});
+  engine::JobDefinition job =
+      *accepted(R"({"steps":[{"id":"a","for_each":[1],"step":"wait.event"}]})", {});
+  job.message = engine::MessageLink{.id = "first", .is_function_instance = true};
+  host.submit(std::make_shared<const engine::JobDefinition>(job));
+  host.settle();
+  const engine::Limits limits;
+  const engine::CallRequest loop = host.started.at(0);
+  host.end_call(loop.id, flow::run_flow({loop, host.reader(), limits, host.now.wall}));
+  host.settle();
+  host.end_call(host.started.at(1).id, testing::awaits("say"));
+  host.settle();
+
+  host.pass(pause);
+  const std::size_t claims = host.claims;
+  const std::size_t in_memory = host.load().jobs;
+  host.send("second", "say");
+  host.settle();
+
+  const bool is_soon = pause < std::chrono::milliseconds(50);
+  CHECK(in_memory == (is_soon ? 2 : 0));
+  CHECK((host.claims == claims) == is_soon);
+  CHECK(host.started.size() == 3);
+}
+
 TEST_CASE("B9 B1: a new body is not called if a pause or a cancel above it is on its way") {
   const auto verb = GENERATE(engine::Verb::Kind::pause, engine::Verb::Kind::cancel);
   const bool pauses = verb == engine::Verb::Kind::pause;
