@@ -117,6 +117,11 @@ Answer await_reply(const Scope& scope, const ReplyWait& wait,
                    std::optional<engine::JobId> settled) {
   storage::Reader& reader = scope.host.reader();
   const auto letter = delivery_of(reader, wait.tenant, wait.message);
+  if (!letter && !settled && !reader.message(wait.tenant, wait.message)) {
+    refuse(404, "no_such_message",
+           "there is no message " + text::in_quotes(wait.message) +
+               "; use the id of a send (see: GET /v1/messages)");
+  }
   if (const text::JsonText reply = reply_to(reader, wait); !reply.empty()) {
     return answer_with(reply);
   }
@@ -221,11 +226,6 @@ Answer send_to_instance(const Scope& scope, Request& request) {
 
 Answer show_reply(const Scope& scope, Request& request) {
   const engine::Duration longest = wait_of(request.query).value_or(engine::Duration{});
-  if (!scope.host.reader().message(request.tenant, request.subject)) {
-    refuse(404, "no_such_message",
-           "there is no message " + text::in_quotes(request.subject) +
-               "; use the id of a send (see: GET /v1/messages)");
-  }
   return await_reply(scope,
                      {.tenant = request.tenant,
                       .message = request.subject,
