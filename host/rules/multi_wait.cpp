@@ -83,9 +83,8 @@ std::variant<MultiWait, std::string> parse_multi_wait(std::string_view args) {
     return "has unusable keys; pass 1 to 100 strings of 1 to 200 bytes without control characters";
   }
   if (!limit.empty()) {
-    const char* const end = limit.data() + limit.size();
-    const auto read = std::from_chars(limit.data(), end, wait.limit);
-    const bool is_number = read.ec == std::errc{} && read.ptr == end;
+    const auto read = std::from_chars(limit.data(), limit.data() + limit.size(), wait.limit);
+    const bool is_number = read.ec == std::errc{} && read.ptr == limit.data() + limit.size();
     if (!is_number || wait.limit == 0 || wait.limit > MultiWait::limit_max) {
       return "has an unusable limit; pass a whole number from 1 to 1000";
     }

@@ -29,6 +29,7 @@ std::string TrialRecords::files() const {
   return files_.path();
 }
 
+// NOLINTBEGIN(bugprone-derived-method-shadowing-base-method): these replace the default answers.
 class TrialPorts::Answers final : public plugin::EmptyHost {
  public:
   explicit Answers(TrialPorts& ports) : ports_(ports) {}
@@ -60,6 +61,7 @@ class TrialPorts::Answers final : public plugin::EmptyHost {
  private:
   TrialPorts& ports_;
 };
+// NOLINTEND(bugprone-derived-method-shadowing-base-method)
 
 plugin::HostAnswer TrialPorts::answer(plugin::CallQuestion question) {
   return plugin::answered_by(Answers(*this), question);

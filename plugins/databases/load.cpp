@@ -157,9 +157,10 @@ void append_copy_text(std::string& data, const Cell& cell) {
   if (is_null(cell)) return nullptr;
   if (cell.kind == Cell::Kind::boolean) return cell.text == "true";
   if (cell.kind == Cell::Kind::number && driver.dialect == stepd::SqlDialect::sqlite) {
-    const char* const end = cell.text.data() + cell.text.size();
+    const char* const begin = cell.text.data();
+    const char* const end = begin + cell.text.size();
     const auto parses = [&](auto& number) {
-      const auto read = std::from_chars(cell.text.data(), end, number);
+      const auto read = std::from_chars(begin, end, number);
       return read.ec == std::errc{} && read.ptr == end;
     };
     if (std::int64_t whole = 0; parses(whole)) return whole;

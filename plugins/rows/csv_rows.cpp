@@ -105,6 +105,7 @@ class CsvRows final : public RowReader {
       file_.refuse(file_.line(), "the file ends before its header: check what has written it");
     }
     header_line_ = line();
+    names.reserve(record_.size());
     for (std::size_t at = 0; at < record_.size(); ++at) names.emplace_back(trimmed(record_[at]));
     return names;
   }

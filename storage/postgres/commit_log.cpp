@@ -93,7 +93,7 @@ LockUse CommitLog::lock_use() const {
 }
 
 LogRow& CommitLog::Transaction::row() {
-  if (permit_wait_) await_permit_lock();
+  await_permit_lock();
   if (has_row_) return row_;
   if (server_.empty()) connection().sync();
   if (epoch_ == Epoch{}) {
@@ -132,7 +132,9 @@ void CommitLog::Transaction::take_permit_lock() {
 
 /// The log is read again, because it has the numbers that the lock's last holder has used.
 void CommitLog::Transaction::await_permit_lock() {
-  const auto [before, after] = *std::exchange(permit_wait_, std::nullopt);
+  if (!permit_wait_) return;
+  const auto [before, after] = *permit_wait_;
+  permit_wait_.reset();
   if (after.empty()) connection().sync();
   const auto age_in = [this](const Rows& rows) {
     return std::clamp(std::chrono::microseconds(rows.front().get<std::int64_t>(0)), {}, age());

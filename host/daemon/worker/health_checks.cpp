@@ -10,8 +10,8 @@ namespace stepd::daemon {
 namespace {
 
 http::Handler health_handler(std::function<http::Reply(std::string_view)> reply_to) {
-  const http::RequestHandler answer = [reply = std::move(reply_to)](const http::Head& head,
-                                                                    http::Body&) -> http::Answer {
+  http::RequestHandler answer = [reply = std::move(reply_to)](const http::Head& head,
+                                                              http::Body&) -> http::Answer {
     return reply(head.path);
   };
   return {.connected = [answer](const auto&, http::Carries, const auto&) { return answer; },

@@ -13,6 +13,7 @@ namespace stepd::client {
 class SearchTime {
  public:
   SearchTime() = default;
+  // NOLINTBEGIN(google-explicit-constructor)
   /// A text that stepd reads.
   SearchTime(std::string text) : text_(std::move(text)) {}
   /// The same from a string literal.
@@ -29,6 +30,7 @@ class SearchTime {
     text_ = detail::json_of(second).get_string().c_str();
     text_.insert(text_.size() - 1, "." + std::to_string(1'000'000 + fraction.count()).substr(1));
   }
+  // NOLINTEND(google-explicit-constructor)
 
   /// Returns what the API takes, or an empty text if no time is set.
   [[nodiscard]] const std::string& text() const { return text_; }

@@ -159,8 +159,9 @@ class WorkflowPlay final {
     Body* wait = nullptr;
     for (Body& body : bodies_) {
       if (body.stage != Stage::running || !body.awaited) continue;
+      const auto& awaited = *body.awaited;
       for (ScriptedEvent& event : script_->events) {
-        if (event.is_taken || event.at > now_ || !body.awaited->awaits(event.key)) continue;
+        if (event.is_taken || event.at > now_ || !awaited.awaits(event.key)) continue;
         if (oldest != nullptr && std::pair(oldest->at, oldest) <= std::pair(event.at, &event))
           continue;
         oldest = &event;
