@@ -94,6 +94,20 @@ def _(daemon: Daemon) -> None:
     require_in("bury_worker", str(daemon.get("/v1/audit")))
 
 
+@case("U25: why advises a burial that works for a worker with the default name", (), CONFIG)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    dead = worker_on(daemon, "box:7")
+    call = called(daemon, dead)
+
+    dead.cut()
+
+    wait_for("why has the command", lambda: "-> stepctl worker bury box:7" in printed(
+        daemon, "job", "why", call["job"]))
+    method, path = reason(daemon, call["job"], "running")["next"][0].split()
+    require(daemon.ask(method, path, "{}")[0] == 200, f"{path} is refused")
+
+
 @case("U25 U26: restarts do not lengthen a wait until an adoption or a crash voids its end", (),
       CONFIG)
 def _(daemon: Daemon) -> None:

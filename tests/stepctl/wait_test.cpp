@@ -264,10 +264,14 @@ TEST_CASE("a job that its key names and that was removed since cannot be waited 
 
 TEST_CASE(
     "who waits without a terminal is told of the first failure and no longer than asked for") {
+  const auto [outcome, cause] = GENERATE(table<std::string, std::string>(
+      {{R"("retry","error":{"code":"unreachable","message":"no bank"})", "unreachable: no bank"},
+       {R"("timed_out")", "timed_out"}}));
   const std::string failure =
       "event: journal\nid: 2\ndata: {\"row\":2,\"at\":\"2026-03-01T12:00:01Z\",\"entries\":["
-      "{\"type\":\"call_ended\",\"step\":\"a\",\"call\":1,\"outcome\":\"retry\",\"error\":"
-      "{\"code\":\"unreachable\",\"message\":\"no bank\"}},"
+      "{\"type\":\"call_ended\",\"step\":\"a\",\"call\":1,\"outcome\":" +
+      outcome +
+      "},"
       "{\"type\":\"step_moved\",\"step\":\"a\",\"state\":\"retrying\"}]}\n\n";
   std::string again = failure;
   again.replace(again.find("id: 2"), 5, "id: 3").replace(again.find("row\":2"), 6, "row\":3");
@@ -282,7 +286,7 @@ TEST_CASE(
 
   CHECK(end.code == 1);
   CHECK(end.out == "J-1\n");
-  CHECK(end.err ==
-        "step a failed: unreachable: no bank; it will be retried (stepctl job why J-1)\n"
-        "error: job J-1 has not settled within 1s; it keeps running\n");
+  CHECK(end.err == "step a failed: " + cause +
+                       "; it will be retried (stepctl job why J-1)\n"
+                       "error: job J-1 has not settled within 1s; it keeps running\n");
 }

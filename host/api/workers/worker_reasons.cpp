@@ -9,6 +9,17 @@
 #include "host/rules/label_choice.hpp"
 
 namespace stepd::http {
+namespace {
+
+/// A worker's default name is HOST:PID, but a colon in a path begins the verb.
+std::string for_path(std::string name) {
+  for (auto at = name.find(':'); at != std::string::npos; at = name.find(':', at)) {
+    name.replace(at, 1, "%3A");
+  }
+  return name;
+}
+
+}  // namespace
 
 std::string running_worker(const workers::Workers* workers, const engine::JobState& job,
                            engine::StepIndex step) {
@@ -42,7 +53,7 @@ engine::Reason WorkerReasons::of_call(engine::Reason reason, const engine::JobSt
     reason.message +=
         name == workers::unknown_worker ? "all workers that have not returned" : "that worker";
     reason.message += " as dead,";
-    reason.hints = {{"bury_worker", name}};
+    reason.hints = {{"bury_worker", for_path(name)}};
   } else {
     reason.message += "; its host has ended, and its request may still be open, so";
   }

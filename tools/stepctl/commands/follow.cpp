@@ -105,7 +105,11 @@ class BoardFollower final : public Follower {
     const std::string type = text_at(entry, "type");
     const std::string step = text_at(entry, "step");
     const std::string state = text_at(entry, "state");
-    if (type == "call_ended") last_error_[step] = error_text(entry);
+    if (type == "call_ended") {
+      // A call that timed out has an outcome, but no error.
+      const std::string error = error_text(entry);
+      last_error_[step] = error.empty() ? text_at(entry, "outcome") : error;
+    }
     if (type != "step_moved") return;
     parked_.erase(step);
     if (state == "parked") parked_[step] = error_text(entry);

@@ -52,6 +52,15 @@ std::string shell_word(const std::string& text) {
   return std::ranges::all_of(text, is_plain) ? text : in_shell_quotes(text);
 }
 
+/// The daemon encodes the colon of a name such as HOST:PID when it puts the name into a path.
+std::string with_colons(std::string name) {
+  constexpr std::string_view colon = "%3A";
+  for (auto at = name.find(colon); at != std::string::npos; at = name.find(colon, at)) {
+    name.replace(at, colon.size(), ":");
+  }
+  return name;
+}
+
 /// A body behind a request, such as ` {"key":"k"}`, has the command's further arguments.
 struct Body {
   std::string arguments{};  // Each follows a space.
@@ -94,7 +103,7 @@ std::string with_commands(std::string text) {
       if (!in_path) continue;
       const Body body = body_in(std::string_view(text).substr(end));
       std::string command = "stepctl " + operation.command.name;
-      if (!in_path->empty()) command.append(" ").append(*in_path);
+      if (!in_path->empty()) command.append(" ").append(with_colons(std::string(*in_path)));
       command += body.arguments;
       text.replace(at, end + body.length - at, command);
       at += command.size() - 1;  // the subject is a user's text
