@@ -522,6 +522,21 @@ const tests = {
     assert.deepEqual(await Promise.all(["a", "b"].map(turnOf)), ["a", "b"]);
   },
 
+  async "options after a definition cause a warning, because they are ignored"() {
+    const warnings = [];
+    const note = ({ code, message }) => code === "stray_options" && warnings.push(message);
+    process.on("warning", note);
+    const worker = new Worker();
+    for (const kind of ["step", "define", "workflow"]) {
+      worker[kind](`shop.${kind}`, () => {}, { queue: { concurrency: 1 } });
+      worker[kind](`shop.${kind}_plain`, () => {});
+    }
+    await sleep(0);
+    process.off("warning", note);
+    assert.equal(warnings.length, 3);
+    assert.match(warnings[2], /shop\.workflow are ignored.*\{ execute, queue \}/);
+  },
+
   "a call's line keeps its unsafe integers, and a long turn stays a turn for the link"() {
     const line = (args, more = "") => `{"type":"call","call":7,"args":${args}${more}}`;
     const expected = [1790000000000000, 9007199254740991, 9007199254740993n, -10000000000000001n];

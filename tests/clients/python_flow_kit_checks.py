@@ -96,6 +96,9 @@ def check_the_example_and_its_rollbacks():
         "shop.ship#1": ["shop.charge#1", "shop.reserve#1"]}
     with raises(WorkflowBug, 'kit.stub("mail.send"'):
         kit.run(shop.order, order=13)
+    kit.stub("mail.send", "sent")
+    with raises(TypeError, "the stub of mail.send is not a function"):
+        kit.run(shop.order, order=13)
     kit.stub("mail.send", lambda to, **_: mails.append(to))
     assert kit.run(shop.order, order=13).succeeded and mails == ["customer13@example.org"]
     with raises(StepFailed, "stolen"):

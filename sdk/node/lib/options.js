@@ -13,6 +13,19 @@ function checkOptions(owner, options, known) {
 }
 
 /**
+ * Warns of options after a definition, which have no effect. Programs of 1.3 may pass them.
+ * @param {string} type
+ * @param {unknown} options
+ */
+function warnOfStrayOptions(type, options) {
+  if (options?.constructor !== Object) return;
+  const names = Object.keys(options).join(", ");
+  if (names === "") return;
+  process.emitWarning(`the options after the definition of ${type} are ignored: write one object, `
+    + `as in { execute, ${names} }`, { type: "StepdWarning", code: "stray_options" });
+}
+
+/**
  * Returns the option `defaults`, which names the release that a program was written for.
  * @param {unknown} defaults
  * @returns {"1.4" | undefined}
@@ -23,4 +36,4 @@ function knownDefaults(defaults) {
     `defaults is ${JSON.stringify(defaults)}, which this package does not know: use "1.4"`);
 }
 
-module.exports = { checkOptions, knownDefaults };
+module.exports = { checkOptions, knownDefaults, warnOfStrayOptions };

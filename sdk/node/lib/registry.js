@@ -2,7 +2,7 @@
 // The steps and hooks of a step server or a worker.
 
 const { guardGetters, toSend } = require("./inferred.js");
-const { checkOptions } = require("./options.js");
+const { checkOptions, warnOfStrayOptions } = require("./options.js");
 const { convertedSchemas, parsedArguments } = require("./standard_schema.js");
 const { JOB_SETTINGS, Step } = require("./workflow/handles.js");
 
@@ -130,8 +130,10 @@ class Registry {
   /**
    * @param {string} stepType
    * @param {StepDefinition | StepDefinition["execute"]} definition
+   * @param {unknown} [stray]
    */
-  step(stepType, definition) {
+  step(stepType, definition, stray) {
+    warnOfStrayOptions(stepType, stray);
     if (!STEP_TYPE.test(stepType)) {
       throw new TypeError(
         `"${stepType}" is not a step type: write lowercase words with dots, as in "shop.charge"`);
@@ -164,8 +166,10 @@ class Registry {
   /**
    * @param {string} stepType
    * @param {StepDefinition | StepDefinition["execute"]} definition
+   * @param {unknown} [stray]
    */
-  define(stepType, definition) {
+  define(stepType, definition, stray) {
+    warnOfStrayOptions(stepType, stray);
     const entry = /** @type {Entry} */ (this.step(stepType, definition).#steps.get(stepType));
     entry.hasHandle = true;
     return new Step(stepType, this, entry.step);

@@ -6,7 +6,7 @@ const os = require("node:os");
 const { isGeneratorFunction } = require("node:util/types");
 const { currentCall } = require("./current_call.js");
 const { StepdError } = require("./errors.js");
-const { checkOptions, knownDefaults } = require("./options.js");
+const { checkOptions, knownDefaults, warnOfStrayOptions } = require("./options.js");
 const {
   Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled,
 } = require("./outcomes.js");
@@ -129,9 +129,9 @@ class Worker extends Registry {
   }
 
   /** @param {Parameters<Registry["step"]>} given */
-  step(...[type, definition]) {
+  step(...[type, definition, stray]) {
     this.#requireStopped("define its steps before it starts");
-    return super.step(type, withDefaults(definition, this.#options));
+    return super.step(type, withDefaults(definition, this.#options), stray);
   }
 
   /** @param {Lifespan} lifespan */
@@ -155,8 +155,10 @@ class Worker extends Registry {
   /**
    * @param {string} name
    * @param {any} definition
+   * @param {unknown} [stray]
    */
-  workflow(name, definition) {
+  workflow(name, definition, stray) {
+    warnOfStrayOptions(name, stray);
     if (typeof definition === "object") {
       checkOptions(`the workflow function ${name}`, definition, WORKFLOW_FIELDS);
     }

@@ -123,6 +123,9 @@ class Caller:
             self.limits.check_arguments(args, question["step"])
         if stub:
             given = stub.function if phase == "execute" else stub.compensate
+            if given and not callable(given):
+                raise TypeError(f"the stub of {target} is not a function: to give it an output, "
+                                "write `lambda **args: OUTPUT`")
             if given and step:
                 args = step._load_arguments(args)
             result = given(**args) if given else None
