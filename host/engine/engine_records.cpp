@@ -35,8 +35,11 @@ void complete_turn(CallRequest& turn, const JobState& job, const Catalogue& cata
 }
 
 /// The engine has given such a turn its results, and its job's earlier records are on disk (H16).
-bool may_start_early(const ActiveJob& active, const CallRequest& call) {
-  return call.is_function && call.on_worker && call.flow_records && active.batches_open == 0;
+/// No other step may be active on disk or in memory. It could get the turn's number if the commit
+/// fails, and after a crash the next host would adopt the turn's answer as its result (U12).
+bool may_start_early(const ActiveJob& active, const CallRequest& call, const CallTable& calls) {
+  return call.is_function && call.on_worker && call.flow_records && active.batches_open == 0 &&
+         active.state().progress.active.size() == 1 && calls.of(call.id.job).empty();
 }
 
 WorkerCall worker_call(const JobState& job, const CallStarted& started, const StepType& pool,
@@ -120,7 +123,11 @@ void Engine::State::fire_timers(bool clock_leapt) {
   }
   for (const JobId id : due) {
     ActiveJob* active = find(id);
-    if (!active || active->leaving) continue;
+    if (!active) continue;
+    if (active->leaving) {
+      note_timer(*active);  // Otherwise the timer would stay due until the job's commit.
+      continue;
+    }
     const TimePassed passed = active->over(now);
     const bool is_to_check = is_prepared(active->state()) && !passed.steps.empty();
     const auto& transaction = active->state().definition->transaction;
@@ -287,7 +294,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
     database = definition.transaction->database;
     checks.begun(database);
   }
-  const bool is_early = !has_permit && may_start_early(active, *request);
+  const bool is_early = !has_permit && may_start_early(active, *request, calls);
   calls.add(request->id, {.step = step,
                           .phase = request->phase,
                           .quick = request->quick,

@@ -18,6 +18,24 @@ constexpr auto loop_in_loop = R"({"steps":[{"id":"a","for_each":[1,2],"parallel"
 constexpr auto loop_in_loop_of_one = R"({"steps":[{"id":"a","for_each":[1],
     "steps":[{"id":"b","for_each":[1],"step":"plain"}]}]})";
 
+/// Leaves an instance that has just begun to wait for the event "say".
+void start_lingering_instance(testing::TurnByTurn& host) {
+  engine::Catalogue types;
+  types.types["wait.event"] = {.name = "wait.event"};
+  host.turn(engine::CatalogueChanged{std::make_shared<const engine::Catalogue>(types)});
+  engine::JobDefinition job =
+      *accepted(R"({"steps":[{"id":"a","for_each":[1],"step":"wait.event"}]})", {});
+  job.message = engine::MessageLink{.id = "first", .is_function_instance = true};
+  host.submit(std::make_shared<const engine::JobDefinition>(job));
+  host.settle();
+  const engine::Limits limits;
+  const engine::CallRequest loop = host.started.at(0);
+  host.end_call(loop.id, flow::run_flow({loop, host.reader(), limits, host.now.wall}));
+  host.settle();
+  host.end_call(host.started.at(1).id, testing::awaits("say"));
+  host.settle();
+}
+
 class SteppedLoop {
  public:
   explicit SteppedLoop(const std::string& json, std::size_t slots = 64) {
@@ -94,20 +112,7 @@ TEST_CASE("B9: a parent is set aside in the same commit as its last body") {
 TEST_CASE("I9: a busy instance takes an event that comes soon without a claim") {
   const auto pause = GENERATE(std::chrono::milliseconds(49), std::chrono::milliseconds(51));
   testing::TurnByTurn host{{testing::plain("unused")}};
-  engine::Catalogue types;
-  types.types["wait.event"] = {.name = "wait.event"};
-  host.turn(engine::CatalogueChanged{std::make_shared<const engine::Catalogue>(types)});
-  engine::JobDefinition job =
-      *accepted(R"({"steps":[{"id":"a","for_each":[1],"step":"wait.event"}]})", {});
-  job.message = engine::MessageLink{.id = "first", .is_function_instance = true};
-  host.submit(std::make_shared<const engine::JobDefinition>(job));
-  host.settle();
-  const engine::Limits limits;
-  const engine::CallRequest loop = host.started.at(0);
-  host.end_call(loop.id, flow::run_flow({loop, host.reader(), limits, host.now.wall}));
-  host.settle();
-  host.end_call(host.started.at(1).id, testing::awaits("say"));
-  host.settle();
+  start_lingering_instance(host);
 
   host.pass(pause);
   const std::size_t claims = host.claims;
@@ -119,6 +124,19 @@ TEST_CASE("I9: a busy instance takes an event that comes soon without a claim") 
   CHECK(in_memory == (is_soon ? 2 : 0));
   CHECK((host.claims == claims) == is_soon);
   CHECK(host.started.size() == 3);
+}
+
+TEST_CASE("I9: the engine sleeps while the end of a lingering wait awaits a slow commit") {
+  testing::TurnByTurn host{{testing::plain("unused")}};
+  start_lingering_instance(host);
+  host.send("second", "say");
+  host.settle();
+  host.end_call(host.started.at(2).id, {});
+
+  host.skip(std::chrono::milliseconds(60));
+  host.turn();
+
+  CHECK(host.wake_at().value_or(engine::SteadyPoint::max()) > host.now.steady);
 }
 
 TEST_CASE("B9 B1: a new body is not called if a pause or a cancel above it is on its way") {

@@ -64,7 +64,7 @@ std::map<std::string, int> play_stories(std::uint64_t count) {
 }
 
 TEST_CASE("H16: no story of chance lets an early turn use a result that is lost") {
-  auto seen = play_stories<storage::testing::InMemory>(300);
+  auto seen = play_stories<storage::testing::InMemory>(1000);
 
   if (!tests::uses_default_seeds()) return;
   for (const char* situation :

@@ -187,6 +187,7 @@ class FunctionWorld {
     posted_.clear();
     running_.clear();
     started_.clear();
+    early_calls_.clear();
     epoch_ = store_.acquire();
     engine_ = std::make_unique<Engine>(
         EngineSettings{.epoch = epoch_, .highest_id = store_.highest_id()}, catalogue_);
@@ -197,6 +198,7 @@ class FunctionWorld {
       for (const BoxedCall& call : calls) {
         require(call->is_function, "D1: a step starts before its commit");
         last_early_[call->id.job] = call->id;
+        early_calls_.insert(call->id);
         ++seen["early turn"];
       }
       start(std::move(calls));
@@ -220,6 +222,9 @@ class FunctionWorld {
   void start(std::vector<BoxedCall> calls) {
     for (BoxedCall& call : calls) {
       require(started_.insert(call->id).second, "A8: two running calls have one number");
+      // The next host could adopt the turn's answer as the result of this call (U12).
+      require(call->flow_job || call->phase != Phase::execute || !early_calls_.contains(call->id),
+              "H16: another step gets the number of an early turn");
       running_.push_back({std::move(call)});
     }
   }
@@ -367,6 +372,7 @@ class FunctionWorld {
   std::vector<Turn> posted_;
   std::deque<Running> running_;
   std::set<CallId> started_;
+  std::set<CallId> early_calls_;  // These are the ones that this host has started.
   std::map<JobId, CallId> last_early_;
   std::map<JobId, Cached> cache_;
   std::map<ReplyToken, std::shared_ptr<const JobDefinition>> unanswered_;
