@@ -313,9 +313,9 @@ class ActiveJob {
   Rare<BodyTallies> tallies{};
   // This batch creates the body, which is in memory already. It is 0 after the first call (B9).
   BatchId admitted_in = 0;
-  // These three let a busy instance await its next event in memory (I9).
-  bool was_idle = false;    // It had rested for long when it was loaded.
-  bool may_linger = false;  // It is such an instance's wait, and has not begun to wait.
+  // These three fields let a busy instance await its next event in memory (I9).
+  bool was_idle = false;    // When the job was loaded, it had been idle for `set_aside_after`.
+  bool may_linger = false;  // The job is a busy instance's wait, and is not suspended yet.
   SteadyPoint lingers_until{};
 
  private:

@@ -181,7 +181,8 @@ std::shared_ptr<const StepRecords> Engine::State::tallied_records(ActiveJob& act
   return std::make_shared<const StepRecords>(tally->records);
 }
 
-/// Another host's event would reach this one late, so the wait then stays only for its own commit.
+/// An event that another host receives would reach a wait in memory late. So beside other hosts,
+/// the wait stays only until its own commit (I9).
 void Engine::State::begin_lingering(ActiveJob& wait) const {
   constexpr Duration alone = std::chrono::milliseconds(50);
   if (!std::holds_alternative<Suspended>(wait.state().steps.front().condition)) return;

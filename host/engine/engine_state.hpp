@@ -341,7 +341,7 @@ struct Engine::State {
   /// A call on a worker comes with its pool and a free slot.
   void start_call(ActiveJob& active, StepIndex step, const StepType* pool = nullptr,
                   const WorkerSlots::Slot& slot = {}, const Rare<BarredWorkers>& barred = {});
-  /// Adds what the job's state alone does not say.
+  /// Fills in the fields that depend on the clock, the catalogue or the job in memory.
   void complete_request(ActiveJob& active, CallRequest& request);
   [[nodiscard]] CallLanes::Plugin* take_lane_slot(ActiveJob& active, CallRequest& request);
   [[nodiscard]] CallLanes::Plugin* lane_plugin(std::string_view type);

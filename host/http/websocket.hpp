@@ -58,8 +58,8 @@ class WebSocketSender {
   mutable std::mutex mutex_;  // It guards what follows.
   std::deque<std::string> queue_;
   std::size_t bytes_ = 0;
-  bool is_idle_ =
-      false;  // The wire is free and has no output, and `send` must wake the connection.
+  // While it is set, the wire is free and has no output, and `send` must wake the connection.
+  bool is_idle_ = false;
   bool is_closed_ = false;
 };
 

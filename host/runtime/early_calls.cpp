@@ -22,7 +22,7 @@ std::vector<engine::BoxedCall> take_early_calls(engine::Turn& turn) {
   return calls;
 }
 
-/// The turn records only the start of this call and the result that the call is given.
+/// Says whether the engine's turn records only this call's start and the result that it is given.
 bool serves_only(const engine::Turn& turn, const engine::CallRequest& call) {
   const auto is_its = [job = call.id.job](const engine::Change& change) {
     return change.job == job || (change.for_parent && change.for_parent->parent.job == job);

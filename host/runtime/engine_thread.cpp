@@ -137,7 +137,7 @@ void EngineThread::take_in_mail(bool is_last) {
   } catch (const std::exception& error) {
     at_.on_failure(error.what());
   }
-  if (is_over_) mail_.clear();  // Nobody waits for answers that will not come.
+  if (is_over_) mail_.clear();  // This releases the threads that await an answer.
 }
 
 void EngineThread::turn(EngineMail& mail) {

@@ -14,7 +14,7 @@ GuardedTurn::GuardedTurn(FlowCall call, CheckJob check, std::function<void()> aw
         await_record_();
       }) {}
 
-/// The turn makes an outcome of the exception, which the caller drops because of `has_read_`.
+/// FunctionTurn converts the exception to an outcome, which is dropped because `has_read_` is set.
 void GuardedTurn::note_read() {
   has_read_ = true;
   if (!may_block_) throw std::runtime_error("the turn needs the store");
