@@ -169,7 +169,9 @@ def _(daemon):
     require({each["version"] for each in daemon.get("/v1/plugins")["plugins"]
              if each["id"] == "checkout"} == {"9.77.1"}, "the build was deployed")
 
-    require_in("9.77.3", deploy(3, "--replay").stdout)
+    accepted = deploy(3, "--replay")
+    require_in("9.77.3", accepted.stdout)
+    require_in("replayed 2 running functions, and none conflicts", accepted.stderr)
     patched = start(daemon, "approval", "new")
     wait_until_event_is_awaited(daemon, patched, "new")
     going_back = json.loads(deploy(1, "--dry-run", "--output", "json").stdout)

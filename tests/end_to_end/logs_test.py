@@ -131,7 +131,7 @@ def _(daemon):
     one = json.loads(daemon.stepctl("job", "logs", job, "--step", "each[1]", "--json").stdout)
     require((one["text"], one["level"], one["attempt"]) == ("did b", "info", 1), one)
     require(said(daemon, one["job"]) == [("each", "did b")], "the body lacks its own line")
-    require_in("has logged nothing in a step no",
+    require_in(["has logged nothing in a step no", f"stepctl job show {job}"],
                daemon.stepctl("job", "logs", job, "--step", "no").stderr)
     require_in("stepd_job_log_lines_total 7\n", daemon.ask("GET", "/metrics")[1])
 

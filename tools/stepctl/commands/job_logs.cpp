@@ -133,7 +133,8 @@ ExitCode run(const Session& session, const ShowLogs& command) {
   if (!printer.has_printed()) {
     const std::string step = printable(asked.text("step"));
     session.output.note("job " + asked.text("id") + " has logged nothing" +
-                        (step.empty() ? "" : " in a step " + step) + "\n");
+                        (step.empty() ? "" : " in a step " + step) +
+                        " (for its errors, see: stepctl job show " + asked.text("id") + ")\n");
   }
   return ExitCode::done;
 }

@@ -77,7 +77,7 @@ std::optional<ExitCode> report_replay(const Session& session, const json::object
                                      "build continues them; guard the change with flow.patched(), "
                                      "or deploy without --replay");
   }
-  session.output.note("0 of " + functions + " would park\n");
+  session.output.note("replayed " + functions + ", and none conflicts with this build\n");
   return is_dry_run ? std::optional(ExitCode::done) : std::nullopt;
 }
 
