@@ -48,6 +48,12 @@ std::string newer_in_definition(std::string_view encoded) {
   return feature.empty() ? format : std::string(feature);
 }
 
+bool has_committed(storage::Reader& reader, storage::StepOfJob step) try {
+  return flow::committed_results(reader, step).count != 0;
+} catch (const engine::UnreadableRecord&) {
+  return false;  // The checkpoint's format is too new for this release as well.
+}
+
 /// Only the checkpoints of steps with bodies are stepd's own. The others belong to plugins.
 std::string newer_in_checkpoints(storage::Reader& reader, const engine::JobState& job) {
   for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
@@ -58,8 +64,7 @@ std::string newer_in_checkpoints(storage::Reader& reader, const engine::JobState
       if (!executes_bodies && blob.phase != engine::Phase::compensate) continue;
       std::string found = newer_format(blob.bytes, "checkpoint", previous::checkpoint_format);
       if (found.empty()) continue;
-      const bool has_committed = flow::committed_results(reader, {job.id, step}).count != 0;
-      return has_committed ? std::string(commit_feature) : found;
+      return has_committed(reader, {job.id, step}) ? std::string(commit_feature) : found;
     }
   }
   return {};
