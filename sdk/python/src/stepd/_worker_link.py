@@ -82,6 +82,13 @@ class Link:
             self._is_woken = True
             post(self.loop, self._flush)
 
+    def send_here(self) -> None:
+        """Does as `wake`, but in a step process the caller's thread runs `flush` itself."""
+        if self.is_supervised and not self._is_woken:
+            self._flush()
+        else:
+            self.wake()
+
     def wake_soon(self) -> None:
         """Has the messages sent in a millisecond, together with those that follow."""
         if not self._is_woken and not self._is_timed:

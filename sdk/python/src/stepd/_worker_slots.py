@@ -235,8 +235,11 @@ class Slots:
             self._end(call, fields)
             self._fill(self._lanes[call.is_turn])
             more_follow = len(self._calls) > self._running or self._running > _MANY_CALLS
+            was_last = not self._calls
         if more_follow:
             self._link.wake_soon()
+        elif was_last:
+            self._link.send_here()  # No other result could share the message.
         else:
             self._link.wake()
 

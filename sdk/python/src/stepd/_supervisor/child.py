@@ -103,7 +103,7 @@ class StepRunner:
                                "memory") from None
         self._exit = asyncio.Event()
         self._pipe = Pipe(socket.socket(fileno=inherited.socket), self._loop, self._receive,
-                          lambda: os.killpg(0, signal.SIGKILL))
+                          lambda: os.killpg(0, signal.SIGKILL), self._link.lock)
         worker._connection = self
         self._lifespans = enter_lifespans(worker._lifespans, self._step_loop)
 
@@ -187,13 +187,15 @@ class StepRunner:
             self._link.renew_allowances()
 
     def _flush(self) -> None:
-        if not (lines := self._link.take()):
-            return
-        if (self._memory_bytes_max and any(line.startswith(RESULT) for line in lines)
-                and (size := resident_bytes()) > self._memory_bytes_max):
-            self._retire(f"it has {size >> 20} MB, which is over --memory-max")
-        self._pipe.send({"type": "lines", "lines": lines, "at": now(),
-                         "signalled": self._was_signalled})
+        """Any thread may call it. The lock keeps the lines in their order."""
+        with self._link.lock:
+            if not (lines := self._link.take()):
+                return
+            if (self._memory_bytes_max and any(line.startswith(RESULT) for line in lines)
+                    and (size := resident_bytes()) > self._memory_bytes_max):
+                self._retire(f"it has {size >> 20} MB, which is over --memory-max")
+            self._pipe.send({"type": "lines", "lines": lines, "at": now(),
+                             "signalled": self._was_signalled})
 
     def _note_signal(self) -> None:
         self._was_signalled = True

@@ -1,6 +1,7 @@
 """What connects the supervisor and a step process: a socket, and a little shared memory."""
 
 import asyncio
+import contextlib
 import marshal
 import mmap
 import socket
@@ -8,7 +9,7 @@ import struct
 from collections.abc import Callable
 from typing import Any
 
-from .._worker_link import now
+from .._worker_link import now, post
 
 #: This environment variable gives a step process the descriptors of its socket and scoreboard.
 DESCRIPTORS = "STEPD_STEP_PROCESS"
@@ -22,11 +23,14 @@ class Pipe:
     """Carries plain values in `marshal`'s format, so that a call's JSON is parsed only once.
 
     It is used in `loop`, and never blocks. Unlike a transport of asyncio, it can be read on demand.
+    With a `lock`, any thread may send.
     """
 
     def __init__(self, end: socket.socket, loop: asyncio.AbstractEventLoop,
-                 on_value: Callable[[Any], None], on_end: Callable[[], None]) -> None:
+                 on_value: Callable[[Any], None], on_end: Callable[[], None],
+                 lock: contextlib.AbstractContextManager[Any] = contextlib.nullcontext()) -> None:
         self._socket = end
+        self._lock = lock
         self._loop = loop
         self._on_value = on_value
         self._on_end = on_end
@@ -37,13 +41,15 @@ class Pipe:
         loop.add_reader(end.fileno(), self.read)
 
     def send(self, value: Any) -> None:
-        if not self._is_open:
-            return
-        data, is_waiting = marshal.dumps(value), bool(self._unsent)
-        self._unsent += _LENGTH.pack(len(data))
-        self._unsent += data
-        if not is_waiting and not self._write():
-            self._loop.add_writer(self._socket.fileno(), self._write_rest)
+        data = marshal.dumps(value)
+        with self._lock:
+            if not self._is_open:
+                return
+            is_waiting = bool(self._unsent)
+            self._unsent += _LENGTH.pack(len(data))
+            self._unsent += data
+            if not is_waiting and not self._write():
+                post(self._loop, self._await_room)
 
     def read(self) -> bool:
         """Returns whether anything had arrived."""
@@ -67,11 +73,12 @@ class Pipe:
         return count > 0
 
     def close(self) -> None:
-        if self._is_open:
-            self._is_open = False
-            self._loop.remove_reader(self._socket.fileno())
-            self._loop.remove_writer(self._socket.fileno())
-            self._socket.close()
+        with self._lock:
+            if self._is_open:
+                self._is_open = False
+                self._loop.remove_reader(self._socket.fileno())
+                self._loop.remove_writer(self._socket.fileno())
+                self._socket.close()
 
     def _write(self) -> bool:
         """Returns whether nothing is left."""
@@ -83,9 +90,14 @@ class Pipe:
             self._unsent.clear()  # `read` reports the end, after what the other side has sent.
         return not self._unsent
 
+    def _await_room(self) -> None:
+        if self._is_open:
+            self._loop.add_writer(self._socket.fileno(), self._write_rest)
+
     def _write_rest(self) -> None:
-        if self._write():
-            self._loop.remove_writer(self._socket.fileno())
+        with self._lock:
+            if self._write():
+                self._loop.remove_writer(self._socket.fileno())
 
 
 class Scoreboard:
