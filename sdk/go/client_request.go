@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"stepd.invalid/stepd/api"
+	"stepd.invalid/stepd/internal/link"
 	"stepd.invalid/stepd/internal/values"
 )
 
@@ -157,7 +158,10 @@ func (c *Client) open(ctx context.Context, r request) (*http.Response, *Error) {
 	switch {
 	case err != nil && connected.Load():
 		return nil, c.lost(err)
-	case errors.Is(err, fs.ErrPermission) || errors.As(err, new(*tls.CertificateVerificationError)):
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return nil, newError(ErrNotAllowed, "cannot_connect", "cannot connect to stepd at %s: %w%s",
+			c.route.server, err, link.CertificateRemedy)
+	case errors.Is(err, fs.ErrPermission):
 		return nil, newError(ErrNotAllowed, "cannot_connect", "cannot connect to stepd at %s: %w", c.route.server, err)
 	case err != nil:
 		return nil, newError(ErrUnreachable, "unreachable",

@@ -9,7 +9,7 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "workers"))
 from applications import TREE, Application  # noqa: E402
-from case import case, main, require, step, wait_for, wait_for_state  # noqa: E402
+from case import case, main, require, require_in, step, wait_for, wait_for_state  # noqa: E402
 from harness import Fleet, listed_workers, submit  # noqa: E402
 from nginx import behind_nginx, token_file  # noqa: E402
 from relay import Relay  # noqa: E402
@@ -42,6 +42,9 @@ def _(daemon):
         apps = [stack.enter_context(Application(daemon, language)) for language in LANGUAGES]
         for app in apps:
             app.fails("Refused", "bad_address", "connect", server=front.url + "?a", says="/PREFIX")
+            app.ask("connect", server=front.url, timeout_ms=500)
+            app.send("submit", job=NOOP)
+            require_in("STEPD_CA_FILE", app.reply()["message"])
             app.ask("connect", **settings)
             job = app.ask("submit", job=waiting_for(app.language))["id"]
             app.send("follow", id=job, pause="row")

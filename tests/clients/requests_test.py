@@ -238,7 +238,7 @@ def tokens_and_tenants(daemon, app, port):
     settings = {"server": f"{'tls' if tls else 'tcp'}:127.0.0.1:{port}", "tenant": "acme"}
     if tls:
         app.ask("connect", **settings, token_file=str(token))
-        app.fails("NotAllowed", "cannot_connect", "submit", job=NOOP, says="certificate")
+        app.fails("NotAllowed", "cannot_connect", "submit", job=NOOP, says="STEPD_CA_FILE")
         settings["ca_file"] = str(daemon.place / "cert.pem")
     app.ask("connect", **settings)
     app.fails("NotAllowed", None, "submit", job=NOOP)

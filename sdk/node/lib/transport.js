@@ -26,11 +26,16 @@ const PROXY_STATUSES = [429, 500, 502, 503, 504];
 /** @type {WeakMap<Error, number>} The milliseconds for which a proxy has asked to wait. */
 const retryDelays = new WeakMap();
 
+/** @type {(error: unknown) => boolean} */
+const isUntrusted = (error) => /CERT|UNABLE_TO_VERIFY/.test(Object(error).code);
+
 /** @param {unknown} error */
 function messageOf(error) {
   // Connecting to a name with several addresses fails with an AggregateError without a message.
   if (error instanceof AggregateError) return error.errors.map(String).join("; ");
-  return error instanceof Error ? error.message : String(error);
+  const message = error instanceof Error ? error.message : String(error);
+  if (!isUntrusted(error)) return message;
+  return `${message} (check the host name, or trust the certificate with STEPD_CA_FILE)`;
 }
 
 /** @param {unknown} value */
@@ -369,7 +374,7 @@ class Transport {
   /** @param {NodeJS.ErrnoException} cause */
   #notConnected(cause) {
     const message = `cannot connect to stepd at ${this.server}: ${messageOf(cause)}`;
-    if (/EACCES|CERT|UNABLE_TO_VERIFY/.test(cause.code ?? "")) {
+    if (cause.code === "EACCES" || isUntrusted(cause)) {
       return new errors.NotAllowed(message, "cannot_connect", { cause });
     }
     return new errors.Unreachable(`${message} (start stepd, or set STEPD_SERVER)`, "unreachable",

@@ -3,13 +3,18 @@ package link
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
 	"github.com/coder/websocket"
 )
+
+// CertificateRemedy ends the message about a certificate that cannot be verified.
+const CertificateRemedy = " (check the host name, or trust the certificate with STEPD_CA_FILE)"
 
 // Both sides keep each message until a ping covers it, so a busy worker pings more often.
 const trafficPerPing = 1 << 19
@@ -97,6 +102,9 @@ func (c *connection) serve(ctx context.Context) error {
 }
 
 func dialFailure(response *http.Response, err error) error {
+	if errors.As(err, new(*tls.CertificateVerificationError)) {
+		return fmt.Errorf("%w%s", err, CertificateRemedy)
+	}
 	if response == nil || response.Body == nil {
 		return err
 	}

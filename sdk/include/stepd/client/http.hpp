@@ -174,6 +174,8 @@ class HttpConnection {
     answer_.trouble = error_[0] != '\0' ? &error_[0] : curl_easy_strerror(code);
     if (code == CURLE_COULDNT_CONNECT && reason != 0) {
       answer_.trouble = std::strerror(static_cast<int>(reason));
+    } else if (code == CURLE_PEER_FAILED_VERIFICATION) {
+      answer_.trouble += " (check the host name, or trust the certificate with STEPD_CA_FILE)";
     }
   }
 

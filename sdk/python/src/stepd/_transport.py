@@ -373,6 +373,8 @@ class Transport:
 
     def not_connected(self, cause: OSError) -> errors.Error:
         message = f"cannot connect to stepd at {self.server}: {str(cause) or 'timed out'}"
+        if isinstance(cause, ssl.SSLCertVerificationError):
+            message += " (check the host name, or trust the certificate with STEPD_CA_FILE)"
         if isinstance(cause, (PermissionError, ssl.SSLCertVerificationError)):
             return errors.NotAllowed(message, "cannot_connect")
         return errors.Unreachable(message + " (start stepd, or set STEPD_SERVER)", "unreachable")
