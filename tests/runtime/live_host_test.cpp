@@ -307,9 +307,9 @@ TEST_CASE("J8: a job waits for its step type and goes on when the plugin arrives
 }
 
 TEST_CASE("D2: what a host leaves unfinished the next one carries on") {
-  Fixture first;
-  std::latch go_on(1);
+  std::latch go_on(1);  // The call may wait for it until the fixture has ended.
   tests::Watched<bool> begun;
+  Fixture first;
   first.caller.script("demo.b", [&](const auto&) {
     begun.change([](bool& value) { value = true; });
     go_on.wait();
