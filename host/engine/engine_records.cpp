@@ -34,6 +34,10 @@ void complete_turn(CallRequest& turn, const JobState& job, const Catalogue& cata
   turn.may_linger = expects_pools && may_linger(job.steps[turn.step_index]);
 }
 
+// A busy engine starts no turn early (H16). That would save no commit, and in a backlog it makes
+// more functions leave memory and be loaded again.
+constexpr std::size_t early_turn_jobs_max = 4;
+
 /// The engine has given such a turn its results, and its job's earlier records are on disk (H16).
 /// No other step may be active on disk or in memory. It could get the turn's number if the commit
 /// fails, and after a crash the next host would adopt the turn's answer as its result (U12).
@@ -294,7 +298,9 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
     database = definition.transaction->database;
     checks.begun(database);
   }
-  const bool is_early = !has_permit && may_start_early(active, *request, calls);
+  const bool is_busy = workers.has_waiting() || (slot.type != nullptr && slot.type->is_behind) ||
+                       touched.size() > early_turn_jobs_max;
+  const bool is_early = !has_permit && !is_busy && may_start_early(active, *request, calls);
   calls.add(request->id, {.step = step,
                           .phase = request->phase,
                           .quick = request->quick,

@@ -75,6 +75,17 @@ TEST_CASE("H16: no story of chance lets an early turn use a result that is lost"
   }
 }
 
+TEST_CASE("H16: no turn starts early while steps wait for a worker") {
+  storage::testing::InMemory backend;
+  FunctionWorld world(backend.store(), backend.reader());
+  for (int job = 0; job < 20; ++job) world.submit();
+
+  world.finish();
+
+  CHECK(world.seen["job succeeds"] == 20);
+  CHECK(world.seen["early turn"] <= 2 * FunctionWorld::operations);  // The backlog has ended then.
+}
+
 TEMPLATE_TEST_CASE("H16: a store commits a result together with its turn", "",
                    storage::testing::InSqlite, storage::testing::InPostgres) {
   CHECK(play_stories<TestType>(5)["job succeeds"] != 0);
