@@ -245,10 +245,10 @@ void Engine::State::start_plugin_calls() {
         !may_call(*active, next->step)) {
       continue;
     }
-    if (is_for_workers(active->state(), next->step)) {
-      follow_up(*active);  // Workers have replaced its plugin while it waited.
-    } else if (lanes.is_full() && lacks_spare_slot(called_type(active->state(), next->step))) {
-      follow_up(*active);  // Its type has become slow while it waited in the quick lane.
+    // While the step waited, workers may have replaced its plugin, or its type become slow.
+    if (is_for_workers(active->state(), next->step) ||
+        (lanes.is_full() && lacks_spare_slot(called_type(active->state(), next->step)))) {
+      follow_up(*active);
     } else {
       start_call(*active, next->step);
     }

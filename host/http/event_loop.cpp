@@ -127,7 +127,8 @@ class EventLoop::Driver : public std::enable_shared_from_this<Driver> {
   /// After one wait for writing, Asio would wake the loop whenever the client reads anything.
   void forget_writing() {
     boost::system::error_code failure;
-    socket_.assign(socket_.release(), failure);  // After a failure, each wait ends at once.
+    // NOLINTNEXTLINE(bugprone-unused-return-value): after a failure, each wait ends at once.
+    socket_.assign(socket_.release(), failure);
   }
 
   void detach() {

@@ -38,6 +38,7 @@ class Performance::Needs final : public CodeNeeds, public plugin::EmptyHost {
     if (!answer) return plugin::SendStatus::fenced;
     return runtime::status_of(std::get<runtime::EventAnswer>(*answer));
   }
+  // NOLINTBEGIN(bugprone-derived-method-shadowing-base-method): these replace the default answers.
   plugin::JobFolder operator()(const plugin::TellFiles&) const {
     if (play_.files_.empty()) play_.files_ = plugin::make_scratch_folder({});
     return {.path = play_.files_};
@@ -47,6 +48,7 @@ class Performance::Needs final : public CodeNeeds, public plugin::EmptyHost {
     play_.code_.note_refused_job(call_.step_index);
     return jobs_not_played;
   }
+  // NOLINTEND(bugprone-derived-method-shadowing-base-method)
   plugin::CheckedUndo operator()(const plugin::CheckUndo&) const { return jobs_not_played; }
 
  private:

@@ -106,7 +106,8 @@ TEST_CASE("B9: a parent is set aside in the same commit as its last body") {
 
   CHECK(loop.host.load().jobs == 0);
   CHECK(loop.host.store.commits() == commits + 1);
-  CHECK(loop.host.reader().find(loop.job)->head.word == engine::JobWord::waiting);
+  const auto stored = loop.host.reader().find(loop.job);
+  CHECK((stored && stored->head.word == engine::JobWord::waiting));
 }
 
 TEST_CASE("I9: a busy instance takes an event that comes soon without a claim") {

@@ -83,7 +83,8 @@ class FunctionWorld {
       }
       batch.add(std::move(turn), {});
     }
-    if (batch.size() != 0 && crashes.contains(++commits)) fault = crashes.at(commits);
+    const std::size_t records = batch.size();
+    if (records != 0 && crashes.contains(++commits)) fault = crashes.at(commits);
     if (fault != Fault::dies_before) batch.commit(store_, epoch_);
     if (refused) store_.take_again(*refused);
     has_died_ = fault == Fault::dies_before || fault == Fault::dies_after;
@@ -120,7 +121,7 @@ class FunctionWorld {
       run_engine();
       if (commit() || run_call() || !events_.empty() || !outcomes_.empty()) continue;
       clock.pass(early_->wait_end() ? runtime::EarlyCalls::wait_max : 7s);
-      for (const JobId id : unsettled()) operate(fold(reader_.find(id).value()));
+      for (const JobId id : unsettled()) operate(on_disk(id));
     }
     require(running_.empty(), "a call outlasts the engine's work");
     for (const storage::JobLine& line : reader_.page({.child = false}, {}, 100)) judge(line.id);
@@ -217,7 +218,11 @@ class FunctionWorld {
     }
   }
 
-  JobState on_disk(JobId job) { return fold(reader_.find(job).value()); }
+  JobState on_disk(JobId job) {
+    const auto loaded = reader_.find(job);
+    if (!loaded) throw std::logic_error("a job is missing from the store");
+    return fold(*loaded);
+  }
 
   void start(std::vector<BoxedCall> calls) {
     for (BoxedCall& call : calls) {
@@ -268,7 +273,7 @@ class FunctionWorld {
       if (auto outcome = call.turn->end_from_memory(call.answer, 1)) return outcome;
       return call.turn->end(call.answer, 1);
     }
-    const auto check = [this](plugin::CheckJob wish) -> plugin::CheckedJob {
+    const auto check = [this](const plugin::CheckJob& wish) -> plugin::CheckedJob {
       JobDefinition job{.name = "operation"};
       job.steps.push_back({.id = "step", .type = wish.step_type, .args = JsonText(wish.json)});
       return validated(std::move(job));
@@ -290,7 +295,9 @@ class FunctionWorld {
   std::string output_before(JobId function, int operation) {
     for (; operation-- > 0;) {
       const auto child = reader_.child(function, {0, std::to_string(operation)});
-      require(child && child->outcome, "D1: an operation starts before the last result is on disk");
+      if (!child || !child->outcome) {
+        throw std::logic_error("D1: an operation starts before the last result is on disk");
+      }
       if (!child->discarded) return child->outcome->output.text();
     }
     return "0";

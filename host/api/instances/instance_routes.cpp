@@ -129,9 +129,11 @@ Answer await_reply(const Scope& scope, const ReplyWait& wait,
   if (letter && letter->state == storage::LetterState::dead) {
     // A replay would start the instance without its state, so the resume comes first (I4).
     const std::string cause = letter->job ? cause_of_end(state_of(reader, *letter->job)) : "";
-    const std::string resume = cause.empty() ? ""
-                                             : "job " + engine::to_text(*letter->job) +
-                                                   " has ended" + cause + "; resume that job, or ";
+    std::string resume;
+    if (letter->job && !cause.empty()) {
+      resume =
+          "job " + engine::to_text(*letter->job) + " has ended" + cause + "; resume that job, or ";
+    }
     refuse(404, "no_such_value",
            fact + ", because nobody has read it: " + resume + "replay or discard dead letter " +
                std::to_string(letter->number.value) + " (see: GET /v1/dead-letters)");
