@@ -1,7 +1,7 @@
 /* The stepd plugin ABI, major 1: plain C, so that any compiler, C++ library or Boost version may
  * build a plugin that loads into any later stepd of the same major.
  *
- * 1.6 is frozen: whatever it declares keeps its place, its type and its meaning. A later minor
+ * 1.7 is frozen: whatever it declares keeps its place, its type and its meaning. A later minor
  * version only appends: behind the last field of a struct, and new names.
  *
  * Rules of the boundary
@@ -134,6 +134,7 @@ typedef struct stepd_call {
   /* end of 1.5 */
 
   stepd_str first_job_id; /* the job that was submitted first: the same through all its resumes */
+  /* end of 1.7 */
 } stepd_call;
 
 /* Why a step did not succeed; built by the plugin, copied by the host. */
@@ -409,6 +410,7 @@ typedef struct stepd_step {
    * is gets `queue`, `priority`, `tags` and `runs_on`, unless it states them. `queue` is a name, or
    * has the fields of a queue. A plugin that states any of them needs the minor version 7. */
   stepd_str settings_json;
+  /* end of 1.7 */
 } stepd_step;
 
 /* The host as a whole, for init; it and what it hands out live as long as the process. Its
