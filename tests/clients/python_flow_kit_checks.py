@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import datetime
+import enum
 import gc
 import inspect
 import itertools
@@ -205,6 +206,22 @@ def check_a_replacing_compensation_is_called_like_any_step():
 
     assert WorkflowKit(worker).run(function).compensated == ["test.do#1"]
     assert [(call.output, call.execute_key) for call in calls] == [(None, calls[0].idempotency_key)]
+
+
+def check_an_event_key_may_be_a_uuid_or_an_enum():
+    order, paid = uuid.UUID(int=5), enum.Enum("Key", {"PAID": "paid"}).PAID
+    worker = stepd.Worker()
+
+    @worker.workflow("test.it")
+    async def function(flow):
+        return [(await flow.event(key)).data for key in (order, paid, ("other", "last"))]
+
+    kit = WorkflowKit(worker)
+    for data, key in enumerate((str(order), "paid", "last")):
+        kit.event(key, data)
+    ran = kit.run(function)
+    assert ran.output == [0, 1, 2]
+    assert list(ran.operations) == ["wait.event#1", "wait.event#2", "stepd.events#1"]
 
 
 def check_options_values_and_doubt():

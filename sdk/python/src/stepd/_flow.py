@@ -200,7 +200,8 @@ class Operations:
 
         The result is None after `timeout`.
         """
-        if not isinstance(key, str):
+        # A single key may be any value whose JSON is a string, such as a UUID or an Enum.
+        if isinstance(key, (list, tuple)):
             return self._multi_wait(first_event_of, key, 1, timeout=timeout)
         return self._bundled("wait.event", event_of, key=key, on_timeout="go_on", timeout=(
             None if timeout is None else self._duration("wait.event", timeout)))
