@@ -28,6 +28,12 @@ foreach(source IN LISTS sources)
     FIXTURES_REQUIRED sdk_headers LABELS integration)
 endforeach()
 
+# <filesystem> declares std::quoted, which would win over a plugin's own function of that name.
+add_test(NAME "sdk/a plugin's headers do not include filesystem" COMMAND ${STEPD_GXX} -std=c++20
+  -I${headers} -M ${headers}/stepd/messages.hpp ${headers}/stepd/workflow.hpp)
+set_tests_properties("sdk/a plugin's headers do not include filesystem" PROPERTIES
+  FAIL_REGULAR_EXPRESSION "/filesystem[ \n]")
+
 # What follows is built against the SDK as its Debian package holds it.
 set(package ${CMAKE_CURRENT_BINARY_DIR}/sdk_package)
 set(installed ${package}/root/usr)

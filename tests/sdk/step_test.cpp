@@ -434,7 +434,7 @@ TEST_CASE("a rehearsed call has a scratch folder until it ends") {
   auto rehearsal = scripted([](stepd::Context& context) {
     folder = context.scratch();
     CHECK(std::filesystem::is_directory(folder));
-    CHECK(context.scratch() == folder);
+    CHECK(context.scratch() == folder.string());
   });
 
   CHECK(rehearsal.execute(stepd::Nothing{}).outcome == Outcome::succeeded);

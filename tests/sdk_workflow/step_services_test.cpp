@@ -8,13 +8,13 @@ namespace workflow_test {
 namespace {
 
 void write_label(stepd::Context& call, const Item& item) {
-  std::ofstream(stepd::current_call()->files() / item.id) << "label";
+  std::ofstream(stepd::current_call()->files() + "/" + item.id) << "label";
   call.submit<ship>(item, {{"delay", "1h"}});
   if (call.attempt() == 1) throw stepd::Retry{"busy", "the printer is busy"};
 }
 
 bool has_label(stepd::Context& call, const Item& item) {
-  return std::filesystem::exists(call.files() / item.id);
+  return std::filesystem::exists(call.files() + "/" + item.id);
 }
 
 std::string dispatch(Flow& flow, const Item& item) {

@@ -6,7 +6,6 @@
 #include <chrono>
 #include <cmath>
 #include <cstdint>
-#include <filesystem>
 #include <functional>
 #include <limits>
 #include <map>
@@ -161,13 +160,13 @@ class Context {
     return configuration<Labels>("stepd.worker_labels").value_or(Labels{});
   }
 
-  /// Returns a folder for this call's temporary files. stepd deletes it however the call ends. It
-  /// needs stepd 1.4.
-  [[nodiscard]] std::filesystem::path scratch() const;
+  /// Returns the path of a folder for this call's temporary files. stepd deletes it however the
+  /// call ends. It needs stepd 1.4.
+  [[nodiscard]] std::string scratch() const;
 
-  /// Returns the job's folder `job.files`, and creates it if it is missing. Throws Retry if no
-  /// folder is configured or reachable. It needs stepd 1.4.
-  [[nodiscard]] std::filesystem::path files() const;
+  /// Returns the path of the folder `job.files`, and creates it if it is missing. Throws Retry if
+  /// no folder is configured or reachable. It needs stepd 1.4.
+  [[nodiscard]] std::string files() const;
 
   /// Submits an independent job, once and only if this call succeeds. `job` is a job document, such
   /// as client::Job::json() returns. It needs stepd 1.4.
@@ -509,18 +508,18 @@ STEPD_INLINE Context::~Context() = default;
 
 STEPD_INLINE Context::Context(stepd_context& call) : call_(&call), facts_(call.host->call(&call)) {}
 
-STEPD_INLINE std::filesystem::path Context::scratch() const {
+STEPD_INLINE std::string Context::scratch() const {
   stepd_str path{};
   detail::granted(detail::ask(*call_, &stepd_host_calls::scratch, &path), "a scratch folder");
-  return text_of(path);
+  return std::string(text_of(path));
 }
 
-STEPD_INLINE std::filesystem::path Context::files() const {
+STEPD_INLINE std::string Context::files() const {
   stepd_str text{};
   const auto status = detail::ask(*call_, &stepd_host_calls::files, &text);
   if (status == STEPD_INVALID) throw Retry{"no_files_folder", std::string(text_of(text))};
   detail::granted(status, "the job's files");
-  return text_of(text);
+  return std::string(text_of(text));
 }
 
 STEPD_INLINE void Context::submit(const boost::json::object& job) {

@@ -22,15 +22,15 @@ Image thumbnail(stepd::Context&, const Image& image) { return image; }
 /// Its undo submits a job only if it finds the file.
 struct Write : stepd::SagaStep<Image, std::string> {
   static std::string execute(stepd::Context& call, const Image& image) {
-    std::filesystem::create_directory(call.scratch() / "private");
-    std::filesystem::rename(call.scratch() / "private", folder() / "private");
+    std::filesystem::create_directory(call.scratch() + "/private");
+    std::filesystem::rename(call.scratch() + "/private", folder() / "private");
     std::ofstream(folder() / "private" / image.name) << "pixels";
     std::filesystem::permissions(folder() / "private", std::filesystem::perms::owner_all);
     return folder();
   }
   static void compensate(stepd::Context& call, const Image& image,
                          const std::optional<std::string>&) {
-    if (std::filesystem::remove(call.files() / "private" / image.name))
+    if (std::filesystem::remove(call.files() + "/private/" + image.name))
       call.submit<thumbnail>({"removed " + image.name});
   }
 };
@@ -45,7 +45,7 @@ std::string study(stepd::Flow& flow, const Image& image) {
 
 /// It refuses as long as the job's folder lacks the file.
 void gate(stepd::Context& call, const Image& image) {
-  if (image.name == "gated" && !std::filesystem::exists(call.files() / "open"))
+  if (image.name == "gated" && !std::filesystem::exists(call.files() + "/open"))
     throw stepd::Refused{"closed", "the gate is closed"};
 }
 

@@ -41,7 +41,7 @@ int work(stepd::Context& call, const Work& wanted) {
     fs::create_directory(folder / "unpacked");
     std::ofstream(folder / "unpacked/image") << "pixels";
     fs::permissions(folder / "unpacked", fs::perms::owner_read | fs::perms::owner_exec);
-    std::ofstream(wanted.note) << call.scratch().string() + "\n";
+    std::ofstream(wanted.note) << call.scratch() + "\n";
   }
   if (wanted.then == "leak") leaked.emplace_back(std::size_t{150} << 20U, 'x');
   if (wanted.then == "lack" && call.attempt() == 1) throw std::bad_alloc();
