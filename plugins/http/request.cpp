@@ -126,7 +126,8 @@ void sign(Outgoing& outgoing, const std::string& secret, const Client& client, I
   if (no_effect) throw stepd::Retry{code, message, details_of(incoming), true};
   // AWS answers a slow upload with 400, and its SDKs retry that.
   if (status == 400 && aws_error_code(incoming).starts_with("RequestTimeout")) {
-    throw stepd::Retry{code, message + ", because the request timed out", details_of(incoming)};
+    throw stepd::Retry{code, message + ", because the request timed out", details_of(incoming),
+                       true};
   }
   if (is_permanent_error(status)) {
     if (wants_retry) throw stepd::Retry{code, message, details_of(incoming), true};

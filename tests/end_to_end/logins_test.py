@@ -407,6 +407,11 @@ def _(daemon):
         found = wait_for_step(daemon, job, "it", "retrying")
         wait = datetime.fromisoformat(found["due"].replace("Z", "+00:00")).timestamp() - time.time()
         require(seconds / 2 < wait <= seconds + 1 and found["effect"] == "none", found)
+    answers.append((400, {}, "X-Amzn-ErrorType: RequestTimeout"))
+    upload = step("it", "http.request", {"connection": "shop", "method": "POST", "url": "/"},
+                  retry={"initial": "1h"})
+    found = wait_for_step(daemon, submit(daemon, {"steps": [upload]}), "it", "retrying")
+    require(found["effect"] == "none", found)
     job = start((500, {"__type": "ThrottlingException"}, "Retry-After: 600"))
     require(wait_for_step(daemon, job, "it", "retrying")["effect"] != "none", "a 500 proves it")
 
