@@ -146,5 +146,22 @@ def _(daemon):
                    daemon.ask("GET", f"/v1/jobs/{job}:watch?chunks=true")[1])
 
 
+@case("plugins of ABI 1.7 state defaults and settings and have folders and submit jobs", plugins=(),
+      config='files = "PLACE"\n' + GREETINGS)
+def _(daemon):
+    start_with_all(daemon)
+    for name in (name for name in PLUGINS if name == "today" or name >= "v1_7."):
+        declared = daemon.get(f"/v1/step-types/{name}.hand_on")
+        require((declared["defaults"], declared["outage"]) == ("1.4", "7s"), declared)
+
+        job = post_step(daemon, f"{name}.hand_on", word="x")
+        done = wait_for_state(daemon, job, "succeeded")
+        require(done["priority"] == 3 and done["steps"][0]["output"] == {"word": job}, done)
+        require(list(daemon.place.glob(f"**/{job}/{name}")), "the job's folder is empty")
+        handed, = daemon.stepctl("-q", "job", "list", "--name", name).stdout.split()
+        kept = wait_for_state(daemon, handed, "succeeded")["steps"][0]["output"]
+        require(kept == {"word": "x", "greeting": "hello"}, kept)
+
+
 if __name__ == "__main__":
     sys.exit(main())

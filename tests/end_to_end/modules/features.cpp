@@ -1,4 +1,4 @@
-// With tests/abi/1.6/everything.cpp, uses every feature of the SDK; both_modes_test.py fails when
+// With tests/abi/1.7/everything.cpp, uses every feature of the SDK; both_modes_test.py fails when
 // one is missing. The test makes build 2 by changing the last digit of the version.
 #include <concepts>
 #include <fstream>
