@@ -7,6 +7,7 @@
 
 #include "host/plugin/module_folder.hpp"
 #include "host/plugin/plugin_libraries.hpp"
+#include "host/system/scratch_folder.hpp"
 
 namespace stepd::workshop {
 namespace {
@@ -44,9 +45,6 @@ ModuleCopy::~ModuleCopy() {
   if (!folder_.empty()) remove();
 }
 
-void ModuleCopy::remove() const {
-  std::error_code left_behind;  // nothing that anybody could act on
-  std::filesystem::remove_all(folder_, left_behind);
-}
+void ModuleCopy::remove() const { plugin::remove_scratch_folder(folder_); }
 
 }  // namespace stepd::workshop

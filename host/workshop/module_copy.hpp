@@ -25,6 +25,7 @@ class ModuleCopy final {
   [[nodiscard]] const plugin::PluginFile& original() const { return original_; }
   /// Where it is loaded from.
   [[nodiscard]] const std::filesystem::path& file() const { return file_; }
+  [[nodiscard]] const std::filesystem::path& folder() const { return folder_; }
   /// Removes the folder before its time, because this process ends. Any thread.
   void remove() const;
 

@@ -10,6 +10,7 @@
 #include "host/diagnostics/sanitizers.hpp"
 #include "host/diagnostics/symbolizer.hpp"
 #include "host/plugin/plugin_libraries.hpp"
+#include "host/system/scratch_folder.hpp"
 
 namespace stepd::workshop {
 
@@ -39,10 +40,13 @@ class StopWatch final {
   std::jthread thread_;
 };
 
-contained::ProcessSettings settings_of(const TrialProcess::Setting& setting) {
+contained::ProcessSettings settings_of(const ModuleCopy& module,
+                                       const TrialProcess::Setting& setting) {
   const auto program = contained::plugin_program(std::filesystem::read_symlink("/proc/self/exe"));
   return {
       .command = {program.string(), std::string(contained::trial_flag), to_text(setting.tricks)},
+      // The scratch folders of killed calls are removed with the copy.
+      .scratch = plugin::make_scratch_folder(module.folder()),
       .stop_grace = setting.stop_grace,
       // The daemon's `start_limit` is not known here.
       .process = {.start_limit = std::chrono::minutes(10)},
@@ -60,7 +64,7 @@ contained::ProcessSettings settings_of(const TrialProcess::Setting& setting) {
 }  // namespace
 
 TrialProcess::TrialProcess(const ModuleCopy& module, const Setting& setting)
-    : floor_(settings_of(setting)),
+    : floor_(settings_of(module, setting)),
       live_(contained::LiveProcess::start(floor_, module.original().note.id, module.file())) {}
 
 TrialProcess::~TrialProcess() { static_cast<void>(end()); }
