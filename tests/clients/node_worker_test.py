@@ -124,7 +124,9 @@ def _(daemon):
     (daemon.place / "token").write_text(token.stdout, "utf-8")
 
     with worker(daemon, *flags):
-        wait_for_line(daemon, "signed certificate (check the host name")
+        # Newer versions of Node.js put their own advice between these two.
+        wait_for_line(daemon, "signed certificate")
+        wait_for_line(daemon, "(check the host name")
     with worker(daemon, *flags, "--ca-file", "chain.pem", "--name", "till", "--concurrency", "3",
                 module="old.cjs:mine") as process:
         require(version(daemon) == 7, "another function has run")

@@ -210,7 +210,10 @@ def _(daemon: Daemon) -> None:
 
         for job in jobs:
             ended = wait_for_state(daemon, job, "failed")
-            require(ended["error"]["code"] == "timed_out", ended)
+            # A gRPC call to a step server has the step's own deadline, so either can fire first.
+            is_server = ended["steps"][0]["type"] == "by.grpc"
+            codes = ("timed_out", "grpc_deadline_exceeded") if is_server else ("timed_out",)
+            require(ended["error"]["code"] in codes, ended)
             require(ended["steps"][0]["effect"] == "none", ended)
 
 
