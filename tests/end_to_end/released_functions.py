@@ -17,13 +17,23 @@ from case import require, require_sqlite, wait_for
 TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/clients"))
 from applications import NODE_MODULES, PYTHON, environment_of, require_node_modules  # noqa: E402
+from go_programs import go_environment, toolchain  # noqa: E402
 
 LANGUAGES = ("cpp", "python", "node")
 PLUGINS = ("message", "wait")
 PLUGIN = "released_functions.so"
 
 
+def with_go(*languages: str) -> tuple[str, ...]:
+    """Adds Go if it is installed. The archives have it from release 1.4.0 on."""
+    return (*languages, "go") if toolchain() else languages
+
+
 def worker_command(place, language, tree):
+    if language == "go":
+        subprocess.run(["go", "build", "-o", place / "functions", flows.ARCHIVES / "functions.go"],
+                       cwd=tree / "tests/go", env=go_environment(), check=True)
+        return [place / "functions"]
     if language == "python":
         return [PYTHON, "-B", flows.ARCHIVES / "functions.py"]
     require_node_modules()

@@ -15,10 +15,9 @@ from applications import PYTHON, environment_of  # noqa: E402
 
 
 @contextlib.contextmanager
-def worker(daemon, tree):
+def worker(daemon, tree, program="instances.py"):
     environment = environment_of(daemon) | {"PYTHONPATH": str(tree / "sdk/python/src")}
-    with subprocess.Popen([PYTHON, "-B", flows.ARCHIVES / "instances.py"],
-                          env=environment) as process:
+    with subprocess.Popen([PYTHON, "-B", flows.ARCHIVES / program], env=environment) as process:
         try:
             yield
         finally:

@@ -1,4 +1,4 @@
-"""Runs a release on each store and packs what it leaves, for make_flows and make_functions."""
+"""Runs a release on each store and packs what it leaves, for the make scripts of this folder."""
 
 import contextlib
 import lzma

@@ -1,7 +1,7 @@
 """The worker whose histories make_functions records. Its operations must never change.
 
 A job's call at the point `stop`, in the phase `phase`, is open when the release stops.
-functions.mjs and functions.cpp have the same functions.
+functions.mjs, functions.go and functions.cpp have the same functions.
 """
 
 import asyncio
