@@ -224,7 +224,9 @@ def _(daemon):
     daemon.stepctl("event", "send", "approve/mistyped", "--data", "7")
     require_in("bad_result", error_of(daemon, job))
     require_in(["sets it aside", f"job retry {job}"], daemon.stepctl("job", "why", job).stdout)
-    daemon.stepctl("job", "retry", job)
+    # The command is refused while the function's own retry is running.
+    wait_for("it is retried",
+             lambda: daemon.stepctl("job", "retry", job, check=False).returncode == 0)
     wait_until_event_is_awaited(daemon, job, "mistyped")
     timeout = shown(daemon, daemon.get(f"/v1/jobs/{job}/children")["children"][-1]["id"])
     require(86_000_000 < int(timeout["steps"][0]["args"]["timeout"][:-2]) < 86_400_000, timeout)

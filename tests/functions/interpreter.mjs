@@ -14,7 +14,7 @@ import {
 const [NAME, CACHE, MODE] = process.argv.slice(2);
 const VERSION = process.env.STEPD_BUILD; // deploys.py sets this.
 const ERRORS = { refused: Refused, failed: Failed, unknown: EffectUnknown };
-const worker = new Worker({ concurrency: 1000, workflowCache: Number(CACHE) });
+const worker = new Worker({ concurrency: 800, workflowCache: Number(CACHE) });
 
 const record = (ledger, line) => appendFileSync(ledger, `${JSON.stringify(line)}\n`);
 const recorder = (phase) => ({ ledger, name, seen }, call) =>

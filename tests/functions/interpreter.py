@@ -16,7 +16,8 @@ from stepd.testing import WorkflowKit
 NAME = sys.argv[1]
 VERSION = os.environ.get("STEPD_BUILD")  # deploys.py sets this.
 ERRORS = {"refused": Refused, "failed": Failed, "unknown": EffectUnknown}
-worker = Worker(concurrency=1000, workflow_cache=int(sys.argv[2]))
+# In deploys.py, twelve workers share the 10,000 slots of one host.
+worker = Worker(concurrency=800, workflow_cache=int(sys.argv[2]))
 
 
 def record(ledger, **line):
