@@ -7,6 +7,7 @@ import sys
 import released_flows as flows
 import released_functions as functions
 import released_instances as instances
+import released_wallets as wallets
 from case import CASES, case, main, require, require_in, run_stepd
 from postgres import Cluster
 from released_test import WITH, kept, open_whole
@@ -134,6 +135,21 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         instances.require_conversation_goes_on(daemon, "ab4c4858", cluster.server)
+
+
+@case("H2: functions that release 1.4.0 began on PostgreSQL end with their keys",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    with Cluster(daemon) as cluster:
+        functions.require_same_end(daemon, "0cf3ae95", functions.with_go(*functions.LANGUAGES),
+                                   cluster.server, released_sdks=True)
+
+
+@case("H15 I7: commits and batches and defaults and keys of release 1.4.0 hold on PostgreSQL",
+      flows.PLUGINS, flows.CONFIG)
+def _(daemon):
+    with Cluster(daemon) as cluster:
+        wallets.require_same_end(daemon, "0cf3ae95", cluster.server)
 
 
 @case("A11: loops and catches and rollbacks that 16cae557 began on PostgreSQL end with their keys",

@@ -10,12 +10,14 @@ from case import case, main, require, require_sqlite
 from released_flows import unpack_sources
 
 TREE = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/released"))
+sys.path[:0] = [str(TREE / "tests/released"), str(TREE / "tests/clients")]
+from go_programs import go_environment  # noqa: E402
 from names import names_of  # noqa: E402
 
 CLIENTS = ("clients/requests_test.py", *(
     f"the {language} client runs jobs and acts on them and repeats lost requests"
     for language in ("Python", "Node")))
+GO_CLIENT = (CLIENTS[0], "the Go client runs jobs and acts on them and repeats lost requests")
 STEP_SERVERS = ("end_to_end/step_servers_test.py", *(
     f"J10: functions of a {language} server are steps with every outcome"
     for language in ("Python", "Node")))
@@ -82,6 +84,17 @@ def _(daemon):
 @case("the clients and step servers and configuration keys of release 1.3.0 work", ())
 def _(daemon):
     run_released_cases(daemon, "ab4c4858", CLIENTS, STEP_SERVERS, CONFIGURATIONS)
+
+
+@case("the clients and step servers and configuration keys of release 1.4.0 work", ())
+def _(daemon):
+    run_released_cases(daemon, "0cf3ae95", CLIENTS, STEP_SERVERS, CONFIGURATIONS)
+
+
+@case("the Go client of release 1.4.0 works", ())
+def _(daemon):
+    go_environment()  # This skips the case if there is no Go.
+    run_released_cases(daemon, "0cf3ae95", GO_CLIENT)
 
 
 @case("the routes and fields and commands and metrics of every release exist")

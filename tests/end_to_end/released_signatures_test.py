@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The Python and Node packages keep every public name and every valid call of each release."""
+"""The Python, Node and Go packages keep the public names and the valid calls of each release."""
 
 import os
 import shutil
@@ -13,6 +13,7 @@ from released_flows import unpack_sources
 TREE = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(TREE / "tests/clients"), str(TREE / "sdk/python/src")]
 from applications import NODE_MODULES, require_node_modules  # noqa: E402
+from go_programs import go_environment  # noqa: E402
 from stepd.steps import Step  # noqa: E402
 
 RELEASES = sorted(file.name.removesuffix(".tar.xz")
@@ -79,6 +80,30 @@ def require_reported(daemon, check, folder, planted):
         file.write_text(text.replace(old, new), "utf-8")
 
     require_in([report for *_, report in planted], breaks_of(check, released, broken))
+
+
+def require_go_programs_compile(released: Path) -> None:
+    """Compiles the release's test programs and examples with today's module and dependencies."""
+    programs = released / "tests/go"
+    (programs / "examples").mkdir()
+    for file in released.glob("sdk/go/*example_test.go"):
+        shutil.copy(file, programs / "examples" / file.name.replace("_test", ""))
+    shutil.copy(TREE / "tests/go/go.sum", programs)
+    module = (TREE / "tests/go/go.mod").read_text("utf-8")
+    (programs / "go.mod").write_text(module.replace("../..", str(TREE)), "utf-8")
+    # Unlike `go build`, this compiles the programs without linking them.
+    ended = subprocess.run(["go", "list", "-export", "./..."], cwd=programs, env=go_environment(),
+                           capture_output=True, text=True, check=False)
+    require(ended.returncode == 0, f"the programs of {released.name} are broken:\n{ended.stderr}")
+
+
+@case("the Go programs of every release compile with today's module", ())
+def _(daemon):
+    releases = [unpack_sources(commit, daemon.place) for commit in RELEASES]
+    with_go = [released for released in releases if (released / "tests/go").exists()]
+    require(with_go, "no release has Go programs")
+    for released in with_go:
+        require_go_programs_compile(released)
 
 
 @case("the Python package keeps the signatures of every release", ())

@@ -13,6 +13,7 @@ import uuid
 import released_flows as flows
 import released_functions as functions
 import released_instances as instances
+import released_wallets as wallets
 from case import (
     case, main, require, require_in, require_sqlite, submit, wait_for, wait_for_state,
 )
@@ -185,6 +186,25 @@ def _(daemon):
       flows.CONFIG)
 def _(daemon):
     instances.require_conversation_goes_on(daemon, "ab4c4858")
+
+
+@case("H2: functions that release 1.4.0 began end with their keys", functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    functions.require_same_end(daemon, "0cf3ae95", functions.with_go(*functions.LANGUAGES),
+                               released_sdks=True)
+
+
+@case("H2: Python and Node and Go functions of release 1.4.0 end with their keys on today's SDKs",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    functions.require_same_end(daemon, "0cf3ae95", functions.with_go("python", "node"),
+                               released_sdks=False)
+
+
+@case("H15 I7: commits and batches and defaults and keys of release 1.4.0 still hold",
+      flows.PLUGINS, flows.CONFIG)
+def _(daemon):
+    wallets.require_same_end(daemon, "0cf3ae95")
 
 
 def rebuild_under_a_waiting_job(daemon, file):
