@@ -197,6 +197,17 @@ class Page:
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_bytes(base64.b64decode(answer["data"]))
 
+    def log_in_as(self, token):
+        """Logs out and in again. The daemon may refuse a refresh that overlaps with the logout, so
+        the console's reports of status 401 until the new session has begun are dropped."""
+        events = self._browser.events
+        earlier = len(events)
+        self.click("#leave")
+        self.write("#token input", token)
+        self.click("#token button")
+        self.wait("!document.querySelector('#token')")
+        events[earlier:] = [it for it in events[earlier:] if "401 (Unauthorized)" not in str(it)]
+
     def troubles(self):
         """Errors, refusals of the content policy and exceptions that the console has shown."""
         self.value("0")  # what was told before has arrived then

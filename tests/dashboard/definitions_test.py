@@ -149,9 +149,7 @@ def _(daemon):
         confirm(page)
         page.wait_for_text("h1", "succeeded")
 
-        page.click("#leave")
-        page.write("#token input", daemon.stepctl("token", "add", "ann", "--role", "read").stdout)
-        page.click("#token button")
+        page.log_in_as(daemon.stepctl("token", "add", "ann", "--role", "read").stdout)
         page.click("nav a", "Schedules")
         page.click("#schedules a", "yearly")
         page.wait("document.querySelectorAll('#verbs button:disabled').length === 4")

@@ -74,9 +74,7 @@ def _(daemon):
         page.click("#hosts button", "Resume")
         confirm(page)
         require(host_states(one) == {"host1": "active"}, host_states(one))
-        page.click("#leave")
-        page.write("#token input", one.stepctl("token", "add", "ann", "--role", "operate").stdout)
-        page.click("#token button")
+        page.log_in_as(one.stepctl("token", "add", "ann", "--role", "operate").stdout)
         page.wait("document.querySelectorAll('#hosts button:disabled').length === 1")
         troubles = [each for each in page.troubles() if f"/v1/hosts/{epoch}" not in str(each)]
         require(troubles == [], f"the console shows {troubles}")

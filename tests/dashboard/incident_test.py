@@ -426,9 +426,7 @@ def _(daemon):
         look_at_all(browser, daemon, {"connections": ("/connections", ".row"),
                                       "audit": ("/audit", ".row"), "tokens": ("/tokens", ".row")})
 
-        page.click("#leave")
-        page.write("#token input", secrets["ann"])
-        page.click("#token button")
+        page.log_in_as(secrets["ann"])
         page.wait("location.pathname + location.search === '/jobs?tenant=acme'")
         page.click("nav a", "Overview")
         page.wait_for_text("#needs", "Nothing needs attention")

@@ -48,7 +48,7 @@ def _(daemon):
     with repeated_backups(daemon, folder) as said:
         wait_for("it waits for stepd", lambda: "no stepd answers" in said())
         daemon.start()
-        more_backups(said, 1)
+        wait_for("the first backup gets a warning", lambda: BESIDE in said())
         daemon.kill()
         daemon.start()
         job = submit(daemon, ("demo.noop",), "--wait").split()[0]
