@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -33,6 +34,16 @@ async def use_async_client(settings):
     require(update.kind == "settled" and update.data.state == "succeeded", update)
 
 
+def require_hint_at_ca_file(app):
+    """A client reports its last attempt, so a deadline in the handshake hides the hint."""
+    def error_other_than_timeout():
+        app.send("submit", job=NOOP)
+        message = app.reply()["message"]
+        return not re.search("timed out|timeout", message) and message
+
+    require_in("STEPD_CA_FILE", wait_for("a handshake ends in time", error_other_than_timeout))
+
+
 @case("X50: the clients follow jobs behind nginx while stepd restarts", ("demo", "wait"))
 def _(daemon):
     with behind_nginx(daemon) as front, contextlib.ExitStack() as stack:
@@ -43,8 +54,7 @@ def _(daemon):
         for app in apps:
             app.fails("Refused", "bad_address", "connect", server=front.url + "?a", says="/PREFIX")
             app.ask("connect", server=front.url, timeout_ms=500)
-            app.send("submit", job=NOOP)
-            require_in("STEPD_CA_FILE", app.reply()["message"])
+            require_hint_at_ca_file(app)
             app.ask("connect", **settings)
             job = app.ask("submit", job=waiting_for(app.language))["id"]
             app.send("follow", id=job, pause="row")
