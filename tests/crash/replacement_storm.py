@@ -164,9 +164,11 @@ class Storm:
 
     def judge_what_is_held(self, before):
         wait_for("one process is left", lambda: len(self.children()) <= before["processes"])
+        # The daemon closes the descriptors of a process only after that has ended.
+        descriptors_max = before["descriptors"] + 5
+        wait_for(f"the daemon holds at most {descriptors_max} descriptors",
+                 lambda: self.held()["descriptors"] <= descriptors_max)
         after = self.held()
-        if after["descriptors"] > before["descriptors"] + 5:
-            raise Trouble(f"descriptors leak: {before} before, {after} after")
         growth_max = MEMORY_GROWTH_MAX
         if self.is_sanitized():
             growth_max += SANITIZER_KEEPS * self.replacements
