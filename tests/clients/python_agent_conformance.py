@@ -18,7 +18,7 @@ class Engine:
     def __init__(self, client):
         self._client = client
         self._numbers = {}
-        self.worker = stepd.Worker(defaults="1.4", workflow_cache=0)
+        self.worker = stepd.Worker(workflow_cache=0)
 
     def durability(self):
         return StepdDurability(self.worker)
@@ -56,7 +56,7 @@ class TestStepd(DurableEngineSuite):
 
     @pytest.fixture
     def engine(self):
-        with stepd.Client(defaults="1.4") as client:
+        with stepd.Client() as client:
             engine = Engine(client)
             yield engine
             engine.worker.stop()

@@ -19,7 +19,7 @@ from stepd.pydantic_ai import StepdDurability, WaitForApproval
 from stepd.steps import Refused
 from stepd.testing import WorkflowKit
 
-worker = stepd.Worker(defaults="1.4")
+worker = stepd.Worker()
 PHOTO = b"\x89PNG\xff\x00"
 
 

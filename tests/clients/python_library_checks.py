@@ -29,7 +29,7 @@ from stepd.testing import WorkflowKit
 
 agents.set_tracing_disabled(True)
 settings.configure(USE_TZ=True)
-worker = stepd.Worker(defaults="1.4", workflow_cache=0)  # Each turn is a replay.
+worker = stepd.Worker(workflow_cache=0)  # Each turn is a replay.
 
 
 @worker.step("library.echo")
@@ -179,7 +179,7 @@ def check_the_users_own_clocks_and_threads_are_refused():
 
 
 def check_with_daemon():
-    with worker, stepd.Client(defaults="1.4") as client:
+    with worker, stepd.Client() as client:
         for function, output in OUTPUTS.items():
             job = client.run(function.job(), timeout=60)
             assert job.output == output, job

@@ -5,7 +5,7 @@ import { json } from "node:stream/consumers";
 import { WorkflowKit } from "../../sdk/node/lib/testing.js";
 import { Worker } from "../../sdk/node/lib/worker.js";
 
-const worker = new Worker({ defaults: "1.4" });
+const worker = new Worker();
 
 async function perform(flow, node) {
   const { keys, limit, linger, timeout } = node;

@@ -11,7 +11,7 @@ from stepd import Flow, Worker
 from stepd.steps import Refused
 from stepd.testing import WorkflowKit
 
-worker = Worker(defaults="1.4")
+worker = Worker()
 
 
 async def perform(flow: Flow, node: dict[str, Any]) -> Any:

@@ -5,7 +5,7 @@ import { appendFileSync, existsSync } from "node:fs";
 import { Refused, StepFailed, Worker } from "../../sdk/node/lib/worker.js";
 
 const { WALLET_CACHE = 100 } = process.env;
-const worker = new Worker({ defaults: "1.4", workflowCache: Number(WALLET_CACHE) });
+const worker = new Worker({ workflowCache: Number(WALLET_CACHE) });
 
 const charge = worker.define("wallet.charge", {
   execute({ ledger, item }, call) {

@@ -9,7 +9,7 @@ from pathlib import Path
 from stepd import Flow, StepFailed, Worker
 from stepd.steps import Call, Refused
 
-worker = Worker(defaults="1.4", workflow_cache=int(os.environ.get("WALLET_CACHE", 100)))
+worker = Worker(workflow_cache=int(os.environ.get("WALLET_CACHE", 100)))
 #: The old version neither commits nor continues.
 VERSION = os.environ.get("WALLET_VERSION")
 

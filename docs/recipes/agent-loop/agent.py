@@ -14,7 +14,7 @@ TOOLS: Any = [{"type": "function", "function": {"name": "send_mail", "parameters
 MAIL_URL = os.environ["OPENAI_BASE_URL"] + "/mail"  # The example's server also stands in for mail.
 LINES_SHOWN, ROUNDS_MAX, HISTORY_BYTES_MAX = 30, 5, 200_000
 
-worker = Worker(defaults="1.4")
+worker = Worker()
 model = openai.AsyncOpenAI(max_retries=0)  # stepd does the retries.
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import stepd
 
-client = stepd.Client(defaults="1.4")
+client = stepd.Client()
 
 
 class Chat(BaseHTTPRequestHandler):

@@ -1,6 +1,5 @@
 kind: workflow
 name: approval
-defaults: "1.4"
 args_schema:
   type: object
   required: [chat, expense]

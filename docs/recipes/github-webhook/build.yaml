@@ -23,7 +23,6 @@ per_key: {key: args.repository, concurrency: 1}
 ---
 kind: workflow
 name: build
-defaults: "1.4"
 queue: builds
 args_schema: {type: object, required: [repository, ref, commit]}
 steps:

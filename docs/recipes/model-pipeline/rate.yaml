@@ -1,6 +1,5 @@
 kind: workflow
 name: rate
-defaults: "1.4"
 args_schema: {type: object, required: [review]}
 steps:
   - id: local

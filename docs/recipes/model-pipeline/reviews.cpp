@@ -72,7 +72,6 @@ int score(stepd::Context& call, const stepd::Nothing& /*args*/) {
 
 STEPD_PLUGIN("reviews", "1.0.0", plugin) {
   using namespace reviews;
-  plugin.defaults("1.4");
   plugin.on_init<Settings>(load_model);
   plugin.saga<Fetch>("reviews.fetch");
   plugin.step<score>("reviews.score").read_only();

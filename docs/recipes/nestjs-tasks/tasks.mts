@@ -3,7 +3,7 @@
 import { Refused, Worker } from "stepd/worker";
 import { InvalidPhoto, PhotosService } from "./photos.service.mjs";
 
-export const worker = new Worker({ defaults: "1.4", timeoutMs: 60000 });
+export const worker = new Worker({ timeoutMs: 60000 });
 
 let photos: PhotosService;
 worker.lifespan(() => {

@@ -1,7 +1,7 @@
 import { Client } from "stepd";
 import { scan } from "./tasks.mjs";
 
-const client = new Client({ defaults: "1.4" });
+const client = new Client();
 
 // A controller does this.
 const jobs = await client.submitMany(["a.jpg", "b.jpg"].map((photo) => scan.job({ photo })));

@@ -1,6 +1,5 @@
 kind: workflow
 name: report
-defaults: "1.4"
 args_schema: {type: object, required: [name, from, to]}
 steps:
   - id: write

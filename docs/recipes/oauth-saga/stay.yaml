@@ -1,6 +1,5 @@
 kind: workflow
 name: stay
-defaults: "1.4"
 args_schema: {type: object, required: [guest, patience]}
 steps:
   - id: reserve

@@ -75,6 +75,5 @@ Fulfilled fulfil(stepd::Flow& flow, const Order& order) {
 }  // namespace
 
 STEPD_PLUGIN("fulfil", "1.0.0", plugin) {
-  plugin.defaults("1.4");
   plugin.workflow<fulfil>("shop.fulfil");
 }

@@ -4,7 +4,7 @@ import { type Flow, Refused, StepFailed, Worker } from "stepd/worker";
 type Order = { account: string; total: number; lines: { sku: string }[]; card?: string };
 type Payment = { method: string };
 
-const worker = new Worker({ defaults: "1.4" });
+const worker = new Worker();
 export default worker;
 
 async function pay(flow: Flow, { account, card }: Order): Promise<Payment> {

@@ -6,7 +6,7 @@ from typing import Any
 from stepd import Flow, StepFailed, Worker
 from stepd.steps import Refused
 
-worker = Worker(defaults="1.4")
+worker = Worker()
 
 
 async def pay(flow: Flow, account: str, card: str | None) -> Any:

@@ -1,6 +1,5 @@
 kind: workflow
 name: order
-defaults: "1.4"
 args_schema: {type: object, required: [account, total, lines]}
 queue: accounts
 tags: {account: {$ref: /args/account}}

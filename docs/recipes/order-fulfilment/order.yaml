@@ -1,6 +1,5 @@
 kind: workflow
 name: order
-defaults: "1.4"
 args_schema: {type: object, required: [account, total, lines]}
 queue: accounts
 tags: {account: {$ref: /args/account}}
@@ -33,14 +32,12 @@ output: {paid_by: {$ref: /steps/pay/output/method}}
 ---
 kind: workflow
 name: charge
-defaults: "1.4"
 args_schema: {type: object, required: [card]}
 steps:
   - {id: charge, step: payment.charge, args: {card: {$ref: /args/card}}}
 ---
 kind: workflow
 name: invoice
-defaults: "1.4"
 args_schema: {type: object, required: [account]}
 steps:
   - {id: send, step: payment.invoice, args: {account: {$ref: /args/account}}}

@@ -1,6 +1,5 @@
 kind: workflow
 name: export
-defaults: "1.4"
 args_schema: {type: object, required: [api]}
 steps:
   - id: pages

@@ -10,7 +10,6 @@ per_key:
 ---
 kind: workflow
 name: sync
-defaults: "1.4"
 args_schema: {type: object, required: [api, ids]}
 steps:
   - id: fetch

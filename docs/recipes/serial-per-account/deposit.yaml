@@ -4,7 +4,6 @@ per_key: {key: args.account, concurrency: 1}
 ---
 kind: workflow
 name: deposit
-defaults: "1.4"
 args_schema: {type: object, required: [api, account, cents]}
 queue: accounts
 steps:

@@ -65,7 +65,6 @@ void mail_failed(Saga& saga, const stepd::Fault<SendMail>& fault) {
 
 STEPD_PLUGIN("sign_up", "1.0.0", plugin) {
   using namespace sign_up;
-  plugin.defaults("1.4");
   plugin.message_saga<State>("sign_up.saga")
       .initiated_by<Requested>(start)
       .orchestrates<LinkOpened>(verify)

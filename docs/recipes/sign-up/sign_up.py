@@ -7,7 +7,7 @@ from typing import Any
 from stepd import Flow, Worker
 
 VERIFY_WITHIN = timedelta(seconds=int(os.environ.get("VERIFY_WITHIN", 24 * 3600)))
-worker = Worker(defaults="1.4")
+worker = Worker()
 
 
 async def failure_of(flow: Flow, token: str) -> str | None:

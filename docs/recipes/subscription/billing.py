@@ -9,7 +9,7 @@ from stepd import Flow, Worker
 from stepd.steps import Call
 
 PRICE = 900
-worker = Worker(defaults="1.4")
+worker = Worker()
 
 
 @worker.step("billing.charge")

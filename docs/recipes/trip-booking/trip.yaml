@@ -1,6 +1,5 @@
 kind: workflow
 name: trip
-defaults: "1.4"
 args_schema: {type: object, required: [api, traveller, starts]}
 steps:
   - id: book

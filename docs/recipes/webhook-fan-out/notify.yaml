@@ -1,6 +1,5 @@
 kind: workflow
 name: notify
-defaults: "1.4"
 args_schema: {type: object, required: [urls, event]}
 steps:
   - id: send

@@ -160,7 +160,6 @@ bool obey(const Shop& shop, const std::vector<std::string>& words) {
   const Database& database = *connection.database;
   if (command == "order" && (words.size() == 4 || dies)) {
     Client client({}, {shop.tenant, {}, {}});
-    client.defaults("1.4");
     const Order order{number_in(words[1]), number_in(words[2]), words[3]};
     if (!dies) {
       const auto placed = place(client, database, shop, order);

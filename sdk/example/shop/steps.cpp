@@ -55,7 +55,6 @@ class Pay : public stepd::SagaStep<Payment, Receipt> {
 };
 
 STEPD_PLUGIN("example.shop", "1.0.0", plugin) {
-  plugin.defaults("1.4");
   const auto settings = std::make_shared<Settings>();
   plugin.on_init<Settings>([settings](const Settings& given) { *settings = given; });
   plugin.saga<Pay>("shop.pay", settings);

@@ -1,7 +1,7 @@
 // An order as a saga: if a step fails for good, stepd undoes the steps before it.
 import { Refused, Worker } from "stepd/worker";
 
-export const worker = new Worker({ defaults: "1.4" });
+export const worker = new Worker();
 
 const charge = worker.define("my_app.charge", {
   // A step may be called again after a crash, so give its key to the payment service.

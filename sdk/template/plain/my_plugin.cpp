@@ -15,7 +15,6 @@ Reply greet(stepd::Context& context, const Greeting& greeting) {
 
 STEPD_PLUGIN("my_plugin", "0.1.0", plugin) {
   using namespace std::chrono_literals;
-  plugin.defaults("1.4");
   plugin.step<greet>("my_plugin.greet")
       .title("Greet")
       .default_value(&Greeting::times, 1)

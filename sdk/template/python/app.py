@@ -5,7 +5,7 @@ import logging
 import stepd
 from stepd.steps import Refused
 
-worker = stepd.Worker(defaults="1.4")
+worker = stepd.Worker()
 
 
 @worker.step("my_app.charge")

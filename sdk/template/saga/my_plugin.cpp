@@ -21,7 +21,6 @@ void Reserve::compensate(stepd::Context& context, const Order&, const std::optio
 
 STEPD_PLUGIN("my_plugin", "0.1.0", plugin) {
   using namespace std::chrono_literals;
-  plugin.defaults("1.4");
   plugin.saga<Reserve>("my_plugin.reserve", std::make_shared<Shelf>())
       .title("Reserve")
       .timeout(30s)

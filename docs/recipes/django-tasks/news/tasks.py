@@ -13,7 +13,7 @@ import stepd
 import stepd.django
 from .models import Reader
 
-worker = stepd.Worker(defaults="1.4", timeout=60)
+worker = stepd.Worker(timeout=60)
 files: dict[str, TextIO] = {}
 
 
@@ -61,5 +61,5 @@ def subscribe(email: str) -> None:
 
 def install_schedules() -> None:
     """The deploy script calls this."""
-    client = stepd.Client(defaults="1.4")
+    client = stepd.Client()
     client.schedule("digest", "0 7 * * mon", digest.job(), zone="Europe/Berlin")
