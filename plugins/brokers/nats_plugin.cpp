@@ -2,6 +2,6 @@
 
 #include "plugins/brokers/steps.hpp"
 
-STEPD_PLUGIN("nats", "0.1.6", plugin) {
+STEPD_PLUGIN("nats", "0.1.7", plugin) {
   brokers::describe(plugin, std::make_shared<brokers::Brokers>(brokers::nats));
 }

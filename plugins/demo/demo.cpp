@@ -229,7 +229,7 @@ void tick(stepd::Context& context, const Ticks& ticks) {
 
 }  // namespace demo
 
-STEPD_PLUGIN("demo", "1.0.6", plugin) {
+STEPD_PLUGIN("demo", "1.0.7", plugin) {
   using namespace demo;
   plugin.step<greet>("demo.greet")
       .title("Greet somebody")

@@ -168,7 +168,7 @@ class All : public stepd::DistributedTask<All, Numbers, State, Report> {
 
 }  // namespace factor
 
-STEPD_PLUGIN("factor", "1.0.6", plugin) {
+STEPD_PLUGIN("factor", "1.0.7", plugin) {
   using namespace factor;
   plugin.step<one>("factor.one")
       .title("Factor a whole number")

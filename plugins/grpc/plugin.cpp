@@ -3,6 +3,6 @@
 
 #include "plugins/grpc/steps.hpp"
 
-STEPD_PLUGIN("grpc", "0.1.6", plugin) {
+STEPD_PLUGIN("grpc", "0.1.7", plugin) {
   rpc::describe(plugin, std::make_shared<std::optional<rpc::Servers>>());
 }

@@ -199,7 +199,7 @@ class Tree : public stepd::DistributedTask<Tree, Path, TreeState, TreeHash> {
 
 }  // namespace hash
 
-STEPD_PLUGIN("hash", "1.0.6", plugin) {
+STEPD_PLUGIN("hash", "1.0.7", plugin) {
   using namespace hash;
   plugin.step<file>("hash.file").title("Hash a file").description("SHA-256 of a regular file.");
   plugin.step<folder>("hash.folder")

@@ -3,6 +3,6 @@
 
 #include "plugins/http/request.hpp"
 
-STEPD_PLUGIN("http", "0.3.2", plugin) {
+STEPD_PLUGIN("http", "0.3.3", plugin) {
   http::describe(plugin, std::make_shared<std::optional<http::Client>>());
 }

@@ -30,7 +30,7 @@ Published publish(stepd::Context& context, const Wanted& wanted) {
 
 }  // namespace message
 
-STEPD_PLUGIN("message", "1.0.6", plugin) {
+STEPD_PLUGIN("message", "1.0.7", plugin) {
   using message::Wanted;
   plugin.step<message::publish>("message.publish")
       .title("Publish a message")

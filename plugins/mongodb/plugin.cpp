@@ -2,4 +2,4 @@
 
 #include "plugins/mongodb/steps.hpp"
 
-STEPD_PLUGIN("mongodb", "0.1.5", plugin) { mongodb::describe(plugin); }
+STEPD_PLUGIN("mongodb", "0.1.6", plugin) { mongodb::describe(plugin); }

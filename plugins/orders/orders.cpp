@@ -92,7 +92,7 @@ void describe_consumers(stepd::Plugin& plugin) {
 
 }  // namespace orders
 
-STEPD_PLUGIN("orders", "1.0.6", plugin) {
+STEPD_PLUGIN("orders", "1.0.7", plugin) {
   orders::describe_saga(plugin);
   orders::describe_consumers(plugin);
   orders::describe_payouts(plugin);

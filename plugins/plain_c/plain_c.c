@@ -134,12 +134,12 @@ static const stepd_plugin plugin = {
     .struct_size = sizeof(stepd_plugin),
     .abi_minor_needed = 0,
     .id = TEXT("plain_c"),
-    .version = TEXT("1.0.6"),
+    .version = TEXT("1.0.7"),
     .sdk = TEXT("plain C"),
     .step_count = sizeof steps / sizeof *steps,
     .steps = steps,
 };
 
-STEPD_NOTE("plain_c", "1.0.6", 0u);
+STEPD_NOTE("plain_c", "1.0.7", 0u);
 
 const stepd_plugin* stepd_plugin_v1(void) { return &plugin; }

@@ -97,7 +97,7 @@ class ReadPage : public stepd::Step<PageRequest, Page> {
 
 }  // namespace rows
 
-STEPD_PLUGIN("file_rows", "0.1.0", plugin) {
+STEPD_PLUGIN("file_rows", "0.1.1", plugin) {
   const auto shared = std::make_shared<rows::Shared>();
   plugin.on_init<rows::Settings>(
       [shared](const rows::Settings& settings) { shared->settings = settings; });

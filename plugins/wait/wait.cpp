@@ -91,7 +91,7 @@ void send(stepd::Context& context, const Message& message) {
 
 }  // namespace wait
 
-STEPD_PLUGIN("wait", "1.1.4", plugin) {
+STEPD_PLUGIN("wait", "1.1.5", plugin) {
   using namespace wait;
   plugin.step<wait::sleep>("wait.sleep")
       .title("Wait for a while")
