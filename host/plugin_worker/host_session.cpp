@@ -75,17 +75,16 @@ Clock::time_point HostSession::exit_at(const Call& call) const {
 }
 
 void HostSession::tick() {
-  const bool is_cut_off = !has_lease();
-  bool has_expired = !has_call_leases_ && Clock::now() - renewed_at_ >= lease_ * 3 / 4;
+  bool has_expired = false;
   for (const auto& [number, call] : calls_) {
     // The stop comes a little early, so that `kill_after` ends a hung call before the worker exits.
-    if ((is_cut_off || has_call_leases_) && Clock::now() >= exit_at(*call) - lease_ * 3 / 10) {
+    if (Clock::now() >= exit_at(*call) - lease_ * 3 / 10) {
       call->stop.request_stop();
       has_expired = has_expired || Clock::now() >= exit_at(*call);
     }
     send_beat(*call);
   }
-  if (is_cut_off) shared_.answered.notify_all();
+  if (!has_lease()) shared_.answered.notify_all();
   const bool has_nothing_to_say =
       calls_.empty() &&
       std::ranges::all_of(outbox_.entries(), [](const auto& entry) { return entry.call == 0; });
@@ -236,27 +235,10 @@ void HostSession::take(std::string_view line) {
 }
 
 void HostSession::take_welcome(const Message& welcome) {
-  if (welcome.json_unless_null("labels").empty()) {
-    return give_up("the server does not confirm the worker's labels; upgrade it to stepd 1.2");
+  const auto features = list_in(welcome, "features");
+  if (std::ranges::find(features, R"("1.5")") == features.end()) {
+    return give_up("this worker needs stepd 1.5; upgrade the server");
   }
-  const auto states_defaults = [](const auto& entry) {
-    return entry.second->type.defaults != engine::Defaults::unstated;
-  };
-  const auto has_settings = [](const auto& entry) { return bool(entry.second->type.declared); };
-  const auto knows = [&welcome](std::string_view feature) {
-    return welcome.json_unless_null("features").find(text::in_quotes(feature)) !=
-           std::string_view::npos;
-  };
-  if (std::ranges::any_of(shared_.offer.steps, states_defaults) && !knows("defaults")) {
-    return give_up("the server does not know the plugin's defaults; upgrade it to stepd 1.4");
-  }
-  if (std::ranges::any_of(shared_.offer.steps, has_settings) && !knows("settings")) {
-    return give_up(
-        "the server does not know the settings of the plugin's steps, such as a queue; upgrade it "
-        "to stepd 1.4");
-  }
-  has_memos_ = knows("memos");
-  has_call_leases_ = welcome.flag("call_leases");
   if (welcome.flag("resumed")) {
     outbox_.acknowledge(welcome.required("received"));
     outbox_.rewind();
@@ -293,7 +275,6 @@ void HostSession::take_error(const Message& error) {
 void HostSession::take_call(const Message& message) {
   const SharedCall call = read_call(message, shared_.offer.steps);
   call->request.worker_labels = shared_.labels;
-  call->request.lacks_memos = !has_memos_;
   last_call_ = call->number;
   if (shared_.is_leaving || is_draining_ || !has_lease())
     return end_call(*call, {.kind = engine::OutcomeKind::not_started});
@@ -308,7 +289,7 @@ void HostSession::take_call(const Message& message) {
 void HostSession::split_off(const Numbers& calls) {
   if (calls.empty()) return;
   const auto old = std::make_shared<HostSession>(shared_);
-  old->is_draining_ = old->has_call_leases_ = true;
+  old->is_draining_ = true;
   old->id_ = id_;
   old->lease_ = lease_;
   old->renewed_at_ = renewed_at_;
@@ -341,9 +322,7 @@ void HostSession::keep_only(const Numbers& calls) {
   for (const auto& [number, open] : shared_.asks) {
     if (open.call->session == this && open.answer.empty()) outbox_.post({.text = open.question});
   }
-  // A stepd before 1.3 ignores `draining` in `hello`.
-  if (shared_.is_leaving || (is_draining_ && !has_call_leases_))
-    outbox_.post({.text = MessageWriter("drain").take()});
+  if (shared_.is_leaving) outbox_.post({.text = MessageWriter("drain").take()});
 }
 
 void HostSession::end_session() {

@@ -154,8 +154,6 @@ class HostSession {
   const plugin::FileDescriptor wakeups_;
   Link link_ = Link::down;
   bool is_draining_ = false;
-  bool has_call_leases_ = false;  // stepd then decides when the session is over.
-  bool has_memos_ = false;
   std::string id_;  // It is empty between two sessions of the protocol.
   Clock::duration lease_ = engine::worker_lease;
   Clock::time_point renewed_at_{};

@@ -192,34 +192,6 @@ Finding check_eight_at_once(Trial& trial, Chance&) {
   return finding ? *std::move(finding) : passed("eight calls at once end as one does");
 }
 
-Finding check_oldest_host(Trial& trial, Chance&) {
-  if (auto why = trial.why_not_plain()) return *std::move(why);
-  auto process = trial.start({.oldest_table = true});
-  const auto job = trial.job();
-  const CallEnd end = Trial::settle(*process, *job, Phase::execute);
-  auto fault = fault_of(end);
-  if (end.death()) process = trial.start();
-  trial.undo(process, *job);
-  if (fault) {
-    fault->says =
-        "with the host functions of ABI 1.0 and nothing behind them: " + fault->says +
-        "; ask STEPD_HAS_FUNCTION before a newer one is called, or declare the ABI it needs";
-    return *std::move(fault);
-  }
-  const auto& plain = *trial.plain().outcome();
-  if (end.outcome()->kind == plain.kind) return passed("needs nothing beyond ABI 1.0");
-  const auto counted = counted_call(trial, process, Phase::execute);
-  const auto* const count = std::get_if<Count>(&counted);
-  if (count != nullptr && count->needs_newer) {
-    return passed(
-        "calls host functions that came after ABI 1.0; with a host that has none of them "
-        "it " +
-        words_of(*end.outcome()));
-  }
-  return failed("with the host functions of ABI 1.0 it " + words_of(*end.outcome()) +
-                "; with this host's it " + words_of(plain));
-}
-
 }  // namespace
 
 std::span<const ConductCheck> conduct_checks() {
@@ -236,8 +208,7 @@ std::span<const ConductCheck> conduct_checks() {
       ConductCheck{"key", check_key},
       ConductCheck{"compensate_crash", check_compensate_crash},
       ConductCheck{"compensate_twice", check_compensate_twice},
-      ConductCheck{"compensate_without_execute", check_compensate_without_execute},
-      ConductCheck{"oldest_host", check_oldest_host}};
+      ConductCheck{"compensate_without_execute", check_compensate_without_execute}};
   return checks;
 }
 

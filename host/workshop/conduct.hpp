@@ -1,9 +1,7 @@
 #pragma once
 
-#include <memory>
 #include <span>
 #include <string_view>
-#include <variant>
 
 #include "host/workshop/trial.hpp"
 
@@ -16,12 +14,6 @@ struct ConductCheck {
 };
 /// In the order in which they are made.
 [[nodiscard]] std::span<const ConductCheck> conduct_checks();
-
-/// What a call asks of its host when nothing disturbs it, or what is wrong with it. `after` is a
-/// process for what comes before and after that call.
-[[nodiscard]] std::variant<Count, Finding> counted_call(Trial& trial,
-                                                        std::unique_ptr<TrialProcess>& after,
-                                                        engine::Phase phase);
 
 // Those of conduct_crash.cpp.
 [[nodiscard]] Finding check_crash(Trial& trial, Chance& chance);

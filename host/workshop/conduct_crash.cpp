@@ -119,6 +119,24 @@ std::optional<Finding> try_point(Trial& trial, std::unique_ptr<TrialProcess>& af
   return fault;
 }
 
+/// Counts what a call asks of its host when nothing disturbs it, or says what is wrong with it.
+/// `after` is a process for what comes before and after that call.
+std::variant<Count, Finding> counted_call(Trial& trial, std::unique_ptr<TrialProcess>& after,
+                                          Phase phase) {
+  const auto job = trial.job();
+  if (phase == Phase::compensate) static_cast<void>(Trial::settle(*after, *job, Phase::execute));
+  Count count;
+  const Listener listener{
+      .log = [&count](std::int32_t, std::string_view message, std::string_view fields) {
+        count = contained::told_count(message, fields).value_or(count);
+      }};
+  auto process = trial.start({.counts = true});
+  const CallEnd end = process->call(*job, {.phase = phase, .limit = Trial::call_max}, listener);
+  if (auto fault = fault_of(end)) return *std::move(fault);
+  if (phase == Phase::execute) trial.undo(after, *job);
+  return count;
+}
+
 Finding crash_everywhere(Trial& trial, Phase phase, Chance& chance) {
   auto after = trial.start();
   const auto counted = counted_call(trial, after, phase);
@@ -146,22 +164,6 @@ Finding crash_everywhere(Trial& trial, Phase phase, Chance& chance) {
 }
 
 }  // namespace
-
-std::variant<Count, Finding> counted_call(Trial& trial, std::unique_ptr<TrialProcess>& after,
-                                          Phase phase) {
-  const auto job = trial.job();
-  if (phase == Phase::compensate) static_cast<void>(Trial::settle(*after, *job, Phase::execute));
-  Count count;
-  const Listener listener{
-      .log = [&count](std::int32_t, std::string_view message, std::string_view fields) {
-        count = contained::told_count(message, fields).value_or(count);
-      }};
-  auto process = trial.start({.counts = true});
-  const CallEnd end = process->call(*job, {.phase = phase, .limit = Trial::call_max}, listener);
-  if (auto fault = fault_of(end)) return *std::move(fault);
-  if (phase == Phase::execute) trial.undo(after, *job);
-  return count;
-}
 
 Finding check_crash(Trial& trial, Chance& chance) {
   if (trial.type().not_repeatable && !trial.type().offers_probe) {

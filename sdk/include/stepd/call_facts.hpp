@@ -30,14 +30,14 @@ class CallFacts {
   /// A UUID.
   [[nodiscard]] std::string_view job_id() const noexcept { return text_of(facts_->job_id); }
   /// Returns the job that was submitted. In a loop, a sub-workflow or a function's operation,
-  /// job_id names the body instead. A host older than ABI 1.4 always gives job_id.
+  /// job_id names the body instead.
   [[nodiscard]] std::string_view outermost_job_id() const noexcept {
-    const bool is_body = STEPD_HAS(facts_, outermost_job_id) && facts_->outermost_job_id.len != 0;
+    const bool is_body = facts_->outermost_job_id.len != 0;
     return is_body ? text_of(facts_->outermost_job_id) : job_id();
   }
-  /// Like outermost_job_id, but the same through all resumes. It is empty before stepd 1.4.
+  /// Like outermost_job_id, but the same through all resumes.
   [[nodiscard]] std::string_view first_job_id() const noexcept {
-    return STEPD_HAS(facts_, first_job_id) ? text_of(facts_->first_job_id) : std::string_view{};
+    return text_of(facts_->first_job_id);
   }
   /// As the job's file has it; empty when it has none.
   [[nodiscard]] std::string_view job_name() const noexcept { return text_of(facts_->job_name); }
@@ -68,7 +68,7 @@ class CallFacts {
   /// call. The result is then a second longer than that, so that the host reports the timeout.
   [[nodiscard]] std::chrono::milliseconds request_timeout(
       std::chrono::milliseconds usual) const noexcept {
-    if (!STEPD_HAS(facts_, step_timeout_ms) || facts_->step_timeout_ms == 0) return usual;
+    if (facts_->step_timeout_ms == 0) return usual;
     return std::chrono::milliseconds(facts_->step_timeout_ms) + std::chrono::seconds(1);
   }
   /// The same for every call of this phase of this step, and of no other.
@@ -82,12 +82,10 @@ class CallFacts {
   /// This call's place in its trace, to be sent on as the header of that name (W3C Trace Context);
   /// empty where traces are off.
   [[nodiscard]] std::string_view traceparent() const noexcept {
-    return STEPD_HAS(facts_, traceparent) ? text_of(facts_->traceparent) : std::string_view{};
+    return text_of(facts_->traceparent);
   }
   /// The `tracestate` header that came with the job's `traceparent`; empty if there was none.
-  [[nodiscard]] std::string_view tracestate() const noexcept {
-    return STEPD_HAS(facts_, tracestate) ? text_of(facts_->tracestate) : std::string_view{};
-  }
+  [[nodiscard]] std::string_view tracestate() const noexcept { return text_of(facts_->tracestate); }
   /// Adds both to a map of headers, unless traces are off or the map has a `traceparent`.
   template <class Headers>
   void add_traceparent(Headers& headers) const {

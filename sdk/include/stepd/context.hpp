@@ -78,7 +78,7 @@ class Context {
   template <class T>
   [[nodiscard]] std::optional<T> output_of(std::string_view step_id) const {
     stepd_str text{};
-    const auto status = detail::ask(*call_, &stepd_host_calls::output_of, borrowed(step_id), &text);
+    const auto status = call_->host->output_of(call_, borrowed(step_id), &text);
     if (!detail::granted(status, "an earlier output")) return std::nullopt;
     return read<T>(text, detail::rules_of_earlier_output);
   }
@@ -93,8 +93,8 @@ class Context {
   template <class T>
   [[nodiscard]] std::optional<T> checkpoint(Phase phase) const {
     stepd_str text{};
-    const auto status = detail::ask(*call_, &stepd_host_calls::checkpoint_load,
-                                    static_cast<std::int32_t>(phase), &text);
+    const auto status =
+        call_->host->checkpoint_load(call_, static_cast<std::int32_t>(phase), &text);
     if (!detail::granted(status, "a checkpoint")) return std::nullopt;
     return read<T>(text, detail::rules_of_own_record);
   }
@@ -102,8 +102,7 @@ class Context {
   template <class T>
   void save_checkpoint(const T& value) {
     const auto text = record_of(value);
-    detail::granted(detail::ask(*call_, &stepd_host_calls::checkpoint_save, borrowed(text)),
-                    "the checkpoint");
+    detail::granted(call_->host->checkpoint_save(call_, borrowed(text)), "the checkpoint");
   }
 
   /// Calls `make` once and answers what it made then, in this call and in every later one. The
@@ -122,8 +121,7 @@ class Context {
       }
     }();
     const auto text = record_of(value);
-    const auto status =
-        detail::ask(*call_, &stepd_host_calls::memo_save, borrowed(key), borrowed(text));
+    const auto status = call_->host->memo_save(call_, borrowed(key), borrowed(text));
     if (detail::granted(status, "a memo")) return value;
     auto first = remembered<Value>(key);
     return first ? *std::move(first) : std::move(value);
@@ -138,8 +136,8 @@ class Context {
   template <class T>
   [[nodiscard]] std::optional<T> remembered(std::string_view key, Phase phase) const {
     stepd_str text{};
-    const auto status = detail::ask(*call_, &stepd_host_calls::memo_load,
-                                    static_cast<std::int32_t>(phase), borrowed(key), &text);
+    const auto status =
+        call_->host->memo_load(call_, static_cast<std::int32_t>(phase), borrowed(key), &text);
     if (!detail::granted(status, "a memo")) return std::nullopt;
     return read<T>(text, detail::rules_of_own_record);
   }
@@ -148,7 +146,7 @@ class Context {
   template <class T>
   [[nodiscard]] std::optional<T> configuration(std::string_view key) const {
     stepd_str text{};
-    const auto status = detail::ask(*call_, &stepd_host_calls::config, borrowed(key), &text);
+    const auto status = call_->host->config(call_, borrowed(key), &text);
     if (!detail::granted(status, "a configuration value")) return std::nullopt;
     if constexpr (std::is_same_v<T, std::string>) return std::string(text_of(text));
     return detail::configured_value<T>(text_of(text));
@@ -161,15 +159,15 @@ class Context {
   }
 
   /// Returns the path of a folder for this call's temporary files. stepd deletes it however the
-  /// call ends. It needs stepd 1.4.
+  /// call ends.
   [[nodiscard]] std::string scratch() const;
 
   /// Returns the path of the folder `job.files`, and creates it if it is missing. Throws Retry if
-  /// no folder is configured or reachable. It needs stepd 1.4.
+  /// no folder is configured or reachable.
   [[nodiscard]] std::string files() const;
 
   /// Submits an independent job, once and only if this call succeeds. `job` is a job document, such
-  /// as client::Job::json() returns. It needs stepd 1.4.
+  /// as client::Job::json() returns.
   void submit(const boost::json::object& job);
   /// Submits a job of a step class of this plugin. `fields` are further fields of the job:
   /// `context.submit<Remind>({.order = 42}, {{"delay", "3d"}})`.
@@ -189,16 +187,15 @@ class Context {
   template <class Span>
   [[noreturn]] void suspend_until(std::chrono::sys_time<Span> time) {
     const auto whole = std::chrono::ceil<std::chrono::milliseconds>(time);
-    detail::granted(detail::ask(*call_, &stepd_host_calls::suspend_until,
-                                std::int64_t{whole.time_since_epoch().count()}),
-                    "a suspension");
+    detail::granted(
+        call_->host->suspend_until(call_, std::int64_t{whole.time_since_epoch().count()}),
+        "a suspension");
     throw detail::Suspended{};
   }
   /// The same, from now on.
   template <class Number, class Period>
   [[noreturn]] void suspend_for(std::chrono::duration<Number, Period> span) {
-    detail::granted(detail::ask(*call_, &stepd_host_calls::suspend_for, whole_milliseconds(span)),
-                    "a suspension");
+    detail::granted(call_->host->suspend_for(call_, whole_milliseconds(span)), "a suspension");
     throw detail::Suspended{};
   }
 
@@ -227,8 +224,7 @@ class Context {
   void sleep_durably(std::string_view name, std::chrono::duration<Number, Period> span) {
     stepd_str unused{};
     if (ended(name, &unused) != STEPD_NONE) return;
-    detail::granted(detail::ask(*call_, &stepd_host_calls::suspend_named, borrowed(name),
-                                whole_milliseconds(span)),
+    detail::granted(call_->host->suspend_named(call_, borrowed(name), whole_milliseconds(span)),
                     "a durable sleep");
     throw detail::Suspended{};
   }
@@ -238,8 +234,8 @@ class Context {
   void send_event(std::string_view key, const T& data, std::string_view id = {}) {
     const auto text = detail::json_text_of(data);
     const std::string own = std::string(idempotency_key()) + "/" + std::string(key);
-    const auto status = detail::ask(*call_, &stepd_host_calls::send_event,
-                                    borrowed(id.empty() ? own : id), borrowed(key), borrowed(text));
+    const auto status = call_->host->send_event(call_, borrowed(id.empty() ? own : id),
+                                                borrowed(key), borrowed(text));
     // Of the step's own the first one counts, whatever it would say now.
     if (detail::granted(status, "an event") || id.empty()) return;
     throw Failed{"event_id_taken", "the id of the event for " + std::string(key) +
@@ -267,8 +263,7 @@ class Context {
   void spawn(std::string_view key, const boost::json::value& job) {
     const auto text = detail::text_of_value(job);
     stepd_str refusal{};
-    const auto status =
-        detail::ask(*call_, &stepd_host_calls::spawn, borrowed(key), borrowed(text), &refusal);
+    const auto status = call_->host->spawn(call_, borrowed(key), borrowed(text), &refusal);
     if (status == STEPD_INVALID && refusal.len != 0) {
       throw Failed{"job_refused", "the job " + std::string(key) +
                                       " is not accepted: " + std::string(text_of(refusal))};
@@ -279,13 +274,12 @@ class Context {
   /// once when all have. The job does not settle before they have either.
   void wait_for_children() {
     if (call_->host->children_open(call_) == 0) return;
-    detail::granted(detail::ask(*call_, &stepd_host_calls::suspend_for_children),
-                    "a wait for its jobs");
+    detail::granted(call_->host->suspend_for_children(call_), "a wait for its jobs");
     throw detail::Suspended{};
   }
   /// Suspends until more of them than the `seen` highest number have settled.
   [[noreturn]] void suspend_for_another_child(std::uint32_t seen) {
-    detail::granted(detail::ask(*call_, &stepd_host_calls::suspend_for_another_child, seen),
+    detail::granted(call_->host->suspend_for_another_child(call_, seen),
                     "a wait for one of its jobs");
     throw detail::Suspended{};
   }
@@ -293,7 +287,7 @@ class Context {
   template <class T = boost::json::value>
   [[nodiscard]] std::optional<Child<T>> child(std::string_view key) const {
     stepd_str text{};
-    const auto status = detail::ask(*call_, &stepd_host_calls::child_result, borrowed(key), &text);
+    const auto status = call_->host->child_result(call_, borrowed(key), &text);
     if (!detail::granted(status, "one of its jobs")) return std::nullopt;
     return detail::child_in<T>(read<detail::ToldChild>(text, detail::rules_of_own_record));
   }
@@ -301,8 +295,7 @@ class Context {
   template <class T = boost::json::value>
   [[nodiscard]] std::vector<Child<T>> settled_children(std::uint32_t after) const {
     stepd_str text{};
-    detail::granted(detail::ask(*call_, &stepd_host_calls::settled_children, after, &text),
-                    "its jobs");
+    detail::granted(call_->host->settled_children(call_, after, &text), "its jobs");
     const auto list = read<std::vector<detail::ToldChild>>(text, detail::rules_of_own_record);
     std::vector<Child<T>> children;
     for (const auto& child : list) children.push_back(detail::child_in<T>(child));
@@ -334,8 +327,7 @@ class Context {
   template <class T>
   void checkpoint_with_answer(const T& value) {
     const auto text = record_of(value);
-    detail::granted(detail::ask(*call_, &stepd_host_calls::checkpoint_with_answer, borrowed(text)),
-                    "the checkpoint");
+    detail::granted(call_->host->checkpoint_with_answer(call_, borrowed(text)), "the checkpoint");
   }
 
   /// Whether the host would keep this as the step's output. A step that has succeeded and returns
@@ -362,8 +354,7 @@ class Context {
   /// Waits in this thread; throws Cancelled as soon as the call is asked to stop.
   template <class Number, class Period>
   void sleep(std::chrono::duration<Number, Period> span) {
-    detail::granted(detail::ask(*call_, &stepd_host_calls::sleep_ms, whole_milliseconds(span)),
-                    "a sleep");
+    detail::granted(call_->host->sleep_ms(call_, whole_milliseconds(span)), "a sleep");
   }
 
   /// What a std::stop_token would be asked. There is none: the host is asked, and calls nobody.
@@ -376,19 +367,16 @@ class Context {
   [[nodiscard]] int stop_fd() const { return call_->host->stop_fd(call_); }
 
   /// Still alive: defers the heartbeat time-out.
-  void heartbeat() {
-    detail::granted(detail::ask(*call_, &stepd_host_calls::heartbeat), "a heartbeat");
-  }
+  void heartbeat() { detail::granted(call_->host->heartbeat(call_), "a heartbeat"); }
   /// How much is done, from 0 to 1; a sign of life too.
   void progress(double fraction, std::string_view note = {}) {
     const auto permille = std::isfinite(fraction) ? std::clamp(fraction, 0.0, 1.0) * 1000.0 : 0.0;
-    detail::granted(detail::ask(*call_, &stepd_host_calls::progress,
-                                static_cast<std::uint32_t>(std::lround(permille)), borrowed(note)),
+    detail::granted(call_->host->progress(call_, static_cast<std::uint32_t>(std::lround(permille)),
+                                          borrowed(note)),
                     "progress");
   }
   /// Sends a text, or any value that could be an output, to those who follow the submitted job. It
-  /// never waits for them or fails the call: a chunk of over 64 KiB becomes a gap. A host before
-  /// ABI 1.6 ignores it.
+  /// never waits for them or fails the call: a chunk of over 64 KiB becomes a gap.
   template <class T>
   void stream(const T& chunk) {
     std::string json;
@@ -401,7 +389,7 @@ class Context {
     } catch (const BadValue&) {
       json.clear();
     }
-    static_cast<void>(detail::ask(*call_, &stepd_host_calls::stream, borrowed(json)));
+    call_->host->stream(call_, borrowed(json));
   }
 
   /// The event first, then fields: `context.info("transfer sent", {{"cents", 2500}})`.
@@ -440,9 +428,8 @@ class Context {
     const auto status = ended(key, &text);
     if (status == STEPD_TIMED_OUT) return std::nullopt;
     if (status == STEPD_OK) return detail::event_in<T>(text_of(text));
-    detail::granted(
-        detail::ask(*call_, &stepd_host_calls::suspend_for_event, borrowed(key), timeout_ms),
-        "a wait for an event");
+    detail::granted(call_->host->suspend_for_event(call_, borrowed(key), timeout_ms),
+                    "a wait for an event");
     throw detail::Suspended{};
   }
 
@@ -452,7 +439,7 @@ class Context {
   };
   [[nodiscard]] UndoRequest ask_to_undo(std::string_view key) {
     stepd_str refusal{};
-    const auto status = detail::ask(*call_, &stepd_host_calls::undo_child, borrowed(key), &refusal);
+    const auto status = call_->host->undo_child(call_, borrowed(key), &refusal);
     if (status != STEPD_INVALID || refusal.len == 0) return {status};
     return {status, std::string(text_of(refusal))};
   }
@@ -510,13 +497,13 @@ STEPD_INLINE Context::Context(stepd_context& call) : call_(&call), facts_(call.h
 
 STEPD_INLINE std::string Context::scratch() const {
   stepd_str path{};
-  detail::granted(detail::ask(*call_, &stepd_host_calls::scratch, &path), "a scratch folder");
+  detail::granted(call_->host->scratch(call_, &path), "a scratch folder");
   return std::string(text_of(path));
 }
 
 STEPD_INLINE std::string Context::files() const {
   stepd_str text{};
-  const auto status = detail::ask(*call_, &stepd_host_calls::files, &text);
+  const auto status = call_->host->files(call_, &text);
   if (status == STEPD_INVALID) throw Retry{"no_files_folder", std::string(text_of(text))};
   detail::granted(status, "the job's files");
   return std::string(text_of(text));
@@ -525,7 +512,7 @@ STEPD_INLINE std::string Context::files() const {
 STEPD_INLINE void Context::submit(const boost::json::object& job) {
   const auto text = detail::text_of_value(job);
   stepd_str refusal{};
-  const auto status = detail::ask(*call_, &stepd_host_calls::submit, borrowed(text), &refusal);
+  const auto status = call_->host->submit(call_, borrowed(text), &refusal);
   if (status == STEPD_INVALID && refusal.len != 0) {
     throw Failed{"job_refused", "the job is not submitted: " + std::string(text_of(refusal))};
   }
@@ -550,7 +537,7 @@ STEPD_INLINE void Context::undo_children() {
 STEPD_INLINE std::optional<Child<boost::json::value>> Context::child_undo(
     std::string_view key) const {
   stepd_str text{};
-  const auto status = detail::ask(*call_, &stepd_host_calls::child_undo, borrowed(key), &text);
+  const auto status = call_->host->child_undo(call_, borrowed(key), &text);
   if (!detail::granted(status, "the undo of one of its jobs")) return std::nullopt;
   return detail::child_in<boost::json::value>(
       read<detail::ToldChild>(text, detail::rules_of_own_record));
@@ -577,8 +564,7 @@ STEPD_INLINE void Context::require_children_undone() {
 
 STEPD_INLINE stepd_status Context::ended(std::string_view key, stepd_str* event) {
   const std::uint32_t index = waits_[std::string(key)]++;
-  const auto status =
-      detail::ask(*call_, &stepd_host_calls::wait_result, borrowed(key), index, event);
+  const auto status = call_->host->wait_result(call_, borrowed(key), index, event);
   detail::granted(status, "how a wait ended");
   return status;
 }

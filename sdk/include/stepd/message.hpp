@@ -115,7 +115,7 @@ BOOST_DESCRIBE_STRUCT(ToldFault, (), (message, subscriber, error))
 
 [[nodiscard]] inline std::optional<ToldLetter> told_letter(stepd_context& call) {
   stepd_str text{};
-  const auto status = ask(call, &stepd_host_calls::letter, &text);
+  const auto status = call.host->letter(&call, &text);
   if (!granted(status, "the message of this call")) return std::nullopt;
   return JsonReader(rules_of_own_record).from_text<ToldLetter>(text_of(text));
 }
@@ -143,16 +143,13 @@ template <class Message>
 inline void publish(stepd_context& call, std::string_view type, std::string_view body,
                     const PublishOptions& how) {
   const std::string headers = how.headers.empty() ? std::string() : text_of_value(how.headers);
-  if (!headers.empty() && call.host->abi_minor < 2) {
-    throw_host_refusal(STEPD_UNSUPPORTED, "message headers");
-  }
   const stepd_message message{sizeof(stepd_message), 0,
                               borrowed(how.name),    borrowed(type),
                               borrowed(how.id),      borrowed(how.correlation),
                               borrowed(how.to),      borrowed(body),
                               borrowed(headers)};
   stepd_str refusal{};
-  const auto status = ask(call, &stepd_host_calls::publish, &message, &refusal);
+  const auto status = call.host->publish(&call, &message, &refusal);
   if (status == STEPD_INVALID && refusal.len != 0) {
     throw Failed{"message_refused", "the message " + std::string(type) +
                                         " is not published: " + std::string(text_of(refusal))};

@@ -148,7 +148,7 @@ typedef struct stepd_error {
   /* end of 1.2 */
 
   /* 1, with STEPD_RETRY from execute: this call took no effect. What an earlier call may have done
-   * stays possible. A host before 1.3 ignores it. */
+   * stays possible. */
   uint32_t no_effect;
   uint32_t reserved_2; /* 0 */
 } stepd_error;
@@ -167,7 +167,7 @@ typedef struct stepd_message {
   stepd_str body_json;   /* an object */
   /* end of 1.1 */
 
-  stepd_str headers_json; /* an object of at most 64 KiB; a host before 1.2 ignores it */
+  stepd_str headers_json; /* an object of at most 64 KiB */
   /* end of 1.2 */
 } stepd_message;
 
@@ -378,7 +378,7 @@ typedef struct stepd_step {
 
   /* A call of execute that only reads takes no effect, however it ends. With read_only_argument,
    * that holds only if the argument of this name is one of the strings in read_only_values, after
-   * the defaults of args_schema are filled in. A host before 1.3 ignores all of this. */
+   * the defaults of args_schema are filled in. */
   uint32_t read_only;                /* 1: execute only reads */
   uint32_t read_only_value_count;    /* of `read_only_values`; 0 without an argument */
   stepd_str read_only_argument;      /* "method"; absent: it always only reads */
@@ -392,18 +392,18 @@ typedef struct stepd_step {
   /* end of 1.4 */
 
   /* Its calls send requests, on which a service may work so long after a hang-up. A rollback and an
-   * orderly stop let such a call finish. A host before 1.5 ignores this. */
+   * orderly stop let such a call finish. */
   int64_t request_timeout_ms; /* 0: it sends none */
   uint32_t request_flags;     /* STEPD_REQUESTS_* */
   uint32_t reserved_3;        /* 0 */
   /* end of 1.5 */
 
   /* A call goes on for at most so long while stepd or its database is out of reach, and is repeated
-   * only afterwards if its process has died. A host before 1.7 ignores this. */
+   * only afterwards if its process has died. */
   int64_t outage_ms; /* 0: not stated */
 
-  /* The release whose defaults it was written for, "1.4"; absent: those of 1.0. A plugin that
-   * states it needs the minor version 7, so that an older host refuses the plugin. */
+  /* It is "1.4" or absent, and has no effect. A host of release 1.4 gives a saga step only five
+   * attempts if it is absent. */
   stepd_str defaults;
 
   /* An object, or absent. `limit` has the fields of a limit on its calls. A job whose only step it

@@ -161,7 +161,7 @@ class DefinedPlugin {
 /// function that describes it. Once per plugin, at namespace scope, outside any namespace.
 #define STEPD_PLUGIN(ID, VERSION, PLUGIN)                                            \
   static void stepd_describe_plugin(::stepd::Plugin& PLUGIN);                        \
-  STEPD_NOTE(ID, VERSION, 0u);                                                       \
+  STEPD_NOTE(ID, VERSION, STEPD_ABI_MINOR);                                          \
   extern "C" STEPD_EXPORT const stepd_plugin* stepd_plugin_v1() noexcept {           \
     return ::stepd::detail::DefinedPlugin<&stepd_describe_plugin>::abi(ID, VERSION); \
   }                                                                                  \

@@ -7,9 +7,9 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <stdexcept>
 #include <stepd/json_reader.hpp>
 #include <stepd/separate_compilation.hpp>
-#include <stepd/stated_defaults.hpp>
 #include <stepd/step.hpp>
 #include <stepd/step_definition.hpp>
 #include <stepd/text.hpp>
@@ -51,9 +51,12 @@ class Plugin {
   Plugin(const Plugin&) = delete;
   Plugin& operator=(const Plugin&) = delete;
 
-  /// States the release whose defaults all its step types were written for. Under "1.4", a saga
-  /// step is retried for about an hour instead of 15 s. The plugin then needs stepd 1.4.
-  void defaults(std::string_view release) { defaults_ = detail::checked_defaults(release); }
+  /// Has no effect. Throws std::invalid_argument for a value other than "1.4".
+  void defaults(std::string_view release) {
+    if (release == "1.4") return;
+    throw std::invalid_argument("the defaults \"" + std::string(release) +
+                                "\" are not known; remove the call of plugin.defaults()");
+  }
 
   /// Sets the retry policy of all its steps and consumers. A field that a step states wins.
   void retry(const RetryPolicy& policy) { retry_ = detail::abi_of(policy); }
@@ -119,8 +122,7 @@ class Plugin {
   MessageSaga<State> message_saga(std::string_view type);
 
   /// A workflow function, `Output order(stepd::Flow&, const Arguments&)`, which is also a step
-  /// type: `plugin.workflow<order>("shop.order")`. Needs <stepd/workflow.hpp> and a host with
-  /// ABI 1.3.
+  /// type: `plugin.workflow<order>("shop.order")`. Needs <stepd/workflow.hpp>.
   template <auto Function>
   StepDefinition<false> workflow(std::string_view type);
 
@@ -142,7 +144,6 @@ class Plugin {
     configure_ = [describe = std::move(describe)](Plugin& plugin, std::string_view configuration) {
       describe(plugin, detail::settings_of<Settings>(configuration));
     };
-    if (abi_.abi_minor_needed < 1) abi_.abi_minor_needed = 1;
   }
 
   /// Runs once, before any call, with the plugin's configuration. What it throws refuses the
@@ -207,7 +208,6 @@ class Plugin {
 
   std::string id_;
   std::string version_;
-  std::string defaults_;
   stepd_retry_policy retry_{};  // Its size is zero unless it is stated.
   std::chrono::milliseconds timeout_{};
   std::vector<std::unique_ptr<detail::StepRecord>> records_;  // the ABI points into them
@@ -228,12 +228,11 @@ STEPD_INLINE Plugin::Plugin(std::string_view id, std::string_view version)
 STEPD_INLINE const stepd_plugin& Plugin::abi() {
   if (abi_.struct_size != 0) return abi_;
   for (const auto& record : records_) {
-    record->abi.defaults = borrowed(defaults_);
+    record->abi.defaults = borrowed("1.4");  // Only a host of release 1.4 reads it.
     if (record->abi.is_workflow == 0 && record->abi.is_message_saga == 0) add_policies(*record);
-    if (!record->settings.empty() && abi_.abi_minor_needed < 7) abi_.abi_minor_needed = 7;
     steps_.push_back(&completed(*record));
   }
-  if (!defaults_.empty() && abi_.abi_minor_needed < 7) abi_.abi_minor_needed = 7;
+  abi_.abi_minor_needed = STEPD_ABI_MINOR;
   abi_.id = borrowed(id_);
   abi_.version = borrowed(version_);
   abi_.sdk = borrowed(built_with);

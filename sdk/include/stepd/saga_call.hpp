@@ -119,9 +119,8 @@ class SagaCall {
   }
 
   void set_timeout(std::string_view name, std::int64_t milliseconds) {
-    detail::granted(
-        detail::ask(context_.abi(), &stepd_host_calls::set_timeout, borrowed(name), milliseconds),
-        "a time-out");
+    stepd_context& call = context_.abi();
+    detail::granted(call.host->set_timeout(&call, borrowed(name), milliseconds), "a time-out");
   }
 
   Context& context_;

@@ -154,7 +154,7 @@ class StepCallbacks {
  private:
   [[nodiscard]] static std::optional<Output> own_output(stepd_context& call) {
     stepd_str text{};
-    const auto status = ask(call, &stepd_host_calls::own_output, &text);
+    const auto status = call.host->own_output(&call, &text);
     if (!granted(status, "the output of execute")) return std::nullopt;
     return JsonReader(rules_of_own_record).from_text<Output>(text_of(text));
   }

@@ -273,8 +273,7 @@ class StepDefinition {
     return *this;
   }
 
-  /// Defines a limit on its calls, under the type's name: `limit({{"concurrency", 4}})`. A plugin
-  /// that uses this or one of the next five needs stepd 1.4.
+  /// Defines a limit on its calls, under the type's name: `limit({{"concurrency", 4}})`.
   StepDefinition& limit(const boost::json::object& fields) { return set("limit", fields); }
   /// Names the queue of its jobs, which are those that have it as their only step. A job's own
   /// fields win over this and the next four.

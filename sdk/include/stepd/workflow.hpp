@@ -72,7 +72,7 @@ class WorkflowCall final {
  private:
   [[nodiscard]] static Turn turn_of(stepd_context& call) {
     stepd_str text{};
-    const auto status = ask(call, &stepd_host_calls::workflow_turn, &text);
+    const auto status = call.host->workflow_turn(&call, &text);
     if (status == STEPD_NONE) {
       throw Refused{"no_turn",
                     "a workflow function cannot be called as a single step; run it in a job, or "
@@ -133,8 +133,8 @@ class WorkflowCall final {
   }
 
   void set_answer(const std::string& json) {
-    const auto status =
-        ask(context_->abi(), &stepd_host_calls::set_workflow_answer, borrowed(json));
+    stepd_context& call = context_->abi();
+    const auto status = call.host->set_workflow_answer(&call, borrowed(json));
     if (status != STEPD_INVALID && status != STEPD_TOO_BIG) {
       granted(status, "the answer of a workflow function");
       return;
@@ -218,7 +218,6 @@ StepDefinition<false> Plugin::workflow(std::string_view type) {
                   detail::has_json_form<Valued<typename S::Output>>());
     detail::StepRecord& record = add<S>(type, &records_);
     record.abi.is_workflow = 1;
-    abi_.abi_minor_needed = 3;
     return StepDefinition<false>(record);
   }
 }

@@ -146,23 +146,14 @@ struct VerbAnswer {
 
 namespace detail {
 
-/// Gives the job the client's `defaults`, unless it has its own.
-[[nodiscard]] inline boost::json::object with_defaults(boost::json::object job,
-                                                       const std::string& defaults) {
-  if (!defaults.empty()) job.emplace("defaults", defaults);
-  return job;
-}
-
-/// The job with a key, so that a repeat makes no second one, and with the client's `defaults`.
-/// Under those, a generated key has a mark that lets stepd forget it together with the job.
-[[nodiscard]] inline boost::json::object with_key(boost::json::object job,
-                                                  const std::string& defaults) {
-  job = with_defaults(std::move(job), defaults);
+/// Returns the job with a key, so that a repeat makes no second one. A generated key has a mark
+/// that lets stepd forget it together with the job.
+[[nodiscard]] inline boost::json::object with_key(boost::json::object job) {
   if (job.contains("key")) return job;
   if (job.contains("idempotency")) {
     throw Refused(Refusal::own("key_needed", "a job with idempotency needs a key of your own"));
   }
-  job["key"] = (defaults.empty() ? "" : "auto~") + random_id();
+  job["key"] = "auto~" + random_id();
   return job;
 }
 

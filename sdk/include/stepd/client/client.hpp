@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <stdexcept>
 #include <stepd/client/answers.hpp>
 #include <stepd/client/batch.hpp>
 #include <stepd/client/errors.hpp>
@@ -12,7 +13,6 @@
 #include <stepd/client/search.hpp>
 #include <stepd/client/transaction.hpp>
 #include <stepd/client/watching.hpp>
-#include <stepd/stated_defaults.hpp>
 #include <string>
 #include <utility>
 #include <vector>
@@ -79,15 +79,16 @@ class Client {
       : requests_(connected(server.empty() ? detail::usual_server() : detail::server_at(server),
                             settings)) {}
 
-  /// States the release whose defaults its jobs were written for, as `Plugin::defaults` does. Call
-  /// it before any other method. Throws std::invalid_argument for a value other than "1.4".
+  /// Has no effect. Throws std::invalid_argument for a value other than "1.4".
   void defaults(std::string_view release) {
-    requests_->state_defaults(stepd::detail::checked_defaults(release));
+    if (release == "1.4") return;
+    throw std::invalid_argument("the defaults \"" + std::string(release) +
+                                "\" are not known; remove the call of client.defaults()");
   }
 
   /// Submits a job, which is on disk when this returns. One without a key gets a random one.
   Submitted submit(const Job& job) {
-    const boost::json::object keyed = detail::with_key(job.json(), requests_->defaults());
+    const boost::json::object keyed = detail::with_key(job.json());
     const std::string key = detail::text_at(keyed, "key");
     return detail::submitted_in(requests_->post("/v1/jobs", keyed, key), key);
   }
@@ -123,7 +124,7 @@ class Client {
   void unschedule(const std::string& name);
 
   /// Lists the jobs that match: `for (const JobLine& job : client.search({.state = {"parked"}}))`.
-  /// Under `defaults`, it leaves out bodies and successful undos unless the filter asks for them.
+  /// It leaves out bodies and successful undos unless the filter asks for them.
   [[nodiscard]] JobSearch search(const JobFilter& filter = {}) { return {*requests_, filter}; }
   /// The job as it stands now.
   JobRecord job(const std::string& id) { return JobRecord(requests_->get(path_of(id))); }
@@ -156,7 +157,7 @@ class Client {
   /// not set within `at_most`. Throws NotFound if the job has settled without it.
   std::optional<boost::json::value> value(const std::string& job, const std::string& name,
                                           std::chrono::milliseconds at_most = {}) {
-    return awaited("client.value", path_of(job) + "/value?name=" + detail::encoded(name), at_most);
+    return awaited(path_of(job) + "/value?name=" + detail::encoded(name), at_most);
   }
 
   /// Sends an event to the live job of this workflow function and instance, or starts one for it.
@@ -167,7 +168,7 @@ class Client {
   /// reply within `at_most`. Throws Refused for an error reply, and NotFound if none will come.
   std::optional<boost::json::value> reply(const std::string& id,
                                           std::chrono::milliseconds at_most = {}) {
-    return awaited("client.reply", "/v1/messages/" + detail::encoded(id) + "/reply", at_most);
+    return awaited("/v1/messages/" + detail::encoded(id) + "/reply", at_most);
   }
   /// Returns an instance's newest `job`, its `state`, and its values as `saved`. Throws NotFound.
   boost::json::object instance(const std::string& function, const std::string& name) {
@@ -277,7 +278,7 @@ class Client {
                                   const boost::json::value& output = {});
   VerbAnswer act(const std::string& job, const std::string& verb, const Request& request,
                  boost::json::object body = {});
-  std::optional<boost::json::value> awaited(const char* method, const std::string& path,
+  std::optional<boost::json::value> awaited(const std::string& path,
                                             std::chrono::milliseconds at_most);
 
   std::unique_ptr<detail::Requests> requests_;  // stays where it is when the client is moved
@@ -300,8 +301,7 @@ inline std::unique_ptr<detail::Requests> Client::connected(detail::Server server
                                             settings.timeout);
 }
 
-inline std::optional<boost::json::value> Client::awaited(const char* method,
-                                                         const std::string& path,
+inline std::optional<boost::json::value> Client::awaited(const std::string& path,
                                                          std::chrono::milliseconds at_most) {
   constexpr detail::Span slice_max{30'000};  // Proxies end requests that are silent for longer.
   const detail::TimeLeft time(at_most);
@@ -313,11 +313,6 @@ inline std::optional<boost::json::value> Client::awaited(const char* method,
     if (told.status == 200) return std::move(answer["value"]);
     Refusal refusal = detail::refusal_in(told.status, answer);
     if (refusal.code == "value_not_set") continue;
-    if (told.status == 404 && refusal.code != "no_such_value" && refusal.code != "no_such_job" &&
-        refusal.code != "no_such_message") {
-      throw Error(Refusal::own("host_too_old",
-                               std::string(method) + " needs a newer stepd; upgrade stepd"));
-    }
     detail::throw_refusal(std::move(refusal));
   } while (pause.wait(time));
   return std::nullopt;
@@ -327,7 +322,7 @@ inline void Client::apply_schedule(const std::string& name, const Job& job,
                                    boost::json::object document) {
   document["kind"] = "schedule";
   document["name"] = name;
-  document["job"] = detail::with_defaults(job.json(), requests_->defaults());
+  document["job"] = job.json();
   boost::json::object body;
   body["documents"].emplace_array().emplace_back(std::move(document));
   requests_->post("/v1/definitions:apply", body, name);

@@ -207,7 +207,7 @@ class Job {
   }
   /// Which build of a plugin it runs on: "compatible", "exact" or "latest".
   Job& pin(std::string_view pin) { return set("pin", detail::json_of(pin)); }
-  /// The release whose defaults it was written for, "1.4". An `Outbox` has no client to state it.
+  /// Has no effect. stepd refuses a value other than "1.4".
   Job& defaults(std::string_view release) { return set("defaults", detail::json_of(release)); }
   /// When the key's last job has settled without success, run it anew instead of returning it.
   Job& rerun_unsuccessful() { return set("on_settled", "rerun_unsuccessful"); }

@@ -110,7 +110,7 @@ class PreparedJob {
   std::string database_;
   std::string id_;
   std::string execute_key_;
-  std::size_t depth_max_ = 0;  // of the daemon; 0: an older one, which does not verify a submit
+  std::size_t depth_max_ = 0;  // This is the daemon's limit on the nesting of JSON.
   boost::json::object submit_;
   bool committed_ = false;
   bool written_ = false;
@@ -158,7 +158,7 @@ inline void require_row(std::int64_t rows, const std::string& database) {
 inline PreparedJob::PreparedJob(detail::Requests& requests, const std::string& database,
                                 const Job& job)
     : requests_(&requests), database_(database) {
-  boost::json::object body = detail::with_key(job.json(), requests.defaults());
+  boost::json::object body = detail::with_key(job.json());
   boost::json::value& transaction = body["transaction"];
   if (!transaction.is_object()) transaction.emplace_object();
   transaction.get_object()["database"] = database;
@@ -175,10 +175,6 @@ inline PreparedJob::PreparedJob(detail::Requests& requests, const std::string& d
   }
   // The row of one that is still discarded does not go in.
   committed_ = state != "prepared" && state != "discarded";
-  if (!committed_ && execute_key_.empty()) {
-    throw Error(
-        Refusal::own("too_old", "this stepd knows nothing of transactions: update it", id_));
-  }
 }
 
 template <class Connection>
@@ -255,7 +251,7 @@ inline OnceRow PreparedJob::row(const boost::json::value& output) const {
 
 inline std::string PreparedJob::output_text(const boost::json::value& output) const {
   if (output.is_null()) return {};
-  return detail::output_text(output, depth_max_ == 0 ? detail::configurable_depth_max : depth_max_);
+  return detail::output_text(output, depth_max_);
 }
 
 inline void PreparedJob::throw_no_row() const {
@@ -281,7 +277,7 @@ inline bool PreparedJob::submit() noexcept {
   try {
     const std::string path = "/v1/jobs/" + detail::encoded(id_) + ":submit";
     // The daemon reads the output from the row, which knows of savepoints that were rolled back.
-    const bool is_checked = depth_max_ != 0 && !submit_.contains("verified");
+    const bool is_checked = !submit_.contains("verified");
     if (is_checked) submit_.erase("output");
     const boost::json::object answer = requests_->call(detail::Requests::posted(path, submit_, id_),
                                                        std::min(at_most, requests_->timeout()));

@@ -195,9 +195,6 @@ class Requests {
   Requests& operator=(const Requests&) = delete;
 
   [[nodiscard]] Span timeout() const { return timeout_; }
-  /// Returns what the client states, or an empty text.
-  [[nodiscard]] const std::string& defaults() const { return defaults_; }
-  void state_defaults(std::string release) { defaults_ = std::move(release); }
 
   /// The answer, good or not. Repeats while nobody answers or stepd says that it cannot now; throws
   /// Unreachable or Unsure when the time is up.
@@ -306,7 +303,6 @@ class Requests {
   const Server server_;
   const std::vector<std::string> headers_;
   const Span timeout_;
-  std::string defaults_;
   std::mutex mutex_;
   std::vector<std::unique_ptr<HttpConnection>> idle_;  // as many as threads have asked at once
 };

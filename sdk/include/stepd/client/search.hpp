@@ -84,7 +84,7 @@ class JobSearch {
 
   /// `Client::search` calls this.
   JobSearch(detail::Requests& requests, JobFilter filter) : requests_(&requests) {
-    if (!requests.defaults().empty() && !filter.body.value_or(false)) {
+    if (!filter.body.value_or(false)) {
       filter.body = false;
       filter.successful_undo = filter.successful_undo.value_or(false);
     }

@@ -56,7 +56,7 @@ class Transaction {
     }
     if (!known) find_out();
     // The transaction held the row just before a COMMIT that succeeded.
-    if (database_.is_bundled() && job_.depth_max_ != 0) job_.submit_["verified"] = true;
+    if (database_.is_bundled()) job_.submit_["verified"] = true;
     return {job_.id(), false, job_.submit_soon()};
   }
 
@@ -182,7 +182,7 @@ class Transaction {
                      "use prepare(), write_row() and submit() in it"));
   }
   constexpr int attempts_max = 3;
-  const Job keyed(with_key(job.json(), requests.defaults()));
+  const Job keyed(with_key(job.json()));
   for (int attempt = 1;; ++attempt) {
     PreparedJob start = prepared(requests, database.name(), keyed);
     if (start.committed()) return {start.id(), true, true};

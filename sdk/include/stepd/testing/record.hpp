@@ -95,7 +95,7 @@ struct Surroundings {
   std::string execute_key{};       // If it is empty, it is made from the job's and the step's id.
   std::string outermost_job_id{};  // If it is empty, the step does not run in a body.
   bool retries = true;  // If it is false, Rehearsal::run returns after each failed attempt.
-  std::size_t args_bytes_max = 1'048'576;  // It holds only for a plugin that states `defaults`.
+  std::size_t args_bytes_max = 1'048'576;  // Larger arguments throw std::length_error.
   std::string first_job_id{};              // If it is empty, the job has not been resumed.
   JobFiles files{};                        // All calls and runs of a test share this folder.
 };

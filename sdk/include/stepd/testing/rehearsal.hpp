@@ -24,13 +24,20 @@
 #include <stepd/testing/rehearsed_call.hpp>
 #include <stepd/testing/rehearsed_host.hpp>
 #include <stepd/testing/rehearsed_message.hpp>
-#include <stepd/testing/under_defaults.hpp>
+#include <stepd/testing/size_limits.hpp>
 #include <stepd/text.hpp>
 #include <string>
 #include <string_view>
 #include <type_traits>
 #include <utility>
 #include <vector>
+
+namespace stepd::detail {
+
+/// A saga step gets so many attempts unless it states a number.
+inline constexpr std::uint32_t saga_step_attempts = 20;
+
+}  // namespace stepd::detail
 
 namespace stepd::testing {
 
@@ -56,9 +63,8 @@ class Rehearsal {
   /// A step type as the ABI describes it; crashes by fencing.
   explicit Rehearsal(const stepd_step& step) : step_(&step) {
     if (step.retry != nullptr) surroundings.attempts_max = step.retry->attempts_max;
-    if (surroundings.attempts_max == 0 && step.kind == STEPD_KIND_SAGA &&
-        detail::states_defaults(step)) {
-      surroundings.attempts_max = detail::saga_attempts_under_defaults;
+    if (surroundings.attempts_max == 0 && step.kind == STEPD_KIND_SAGA) {
+      surroundings.attempts_max = detail::saga_step_attempts;
     }
   }
 
@@ -279,14 +285,13 @@ class Rehearsal {
     if (callback == nullptr) {
       throw std::logic_error(std::string(text_of(step_->type)) + " has no callback for this phase");
     }
-    const bool has_limits = detail::states_defaults(*step_);
     const std::string_view type = text_of(step_->type);
-    if (has_limits) detail::check_arguments_size(arguments.size(), type, surroundings);
+    detail::check_arguments_size(arguments.size(), type, surroundings);
     RehearsedCall one(RehearsedHost::table(),
                       {*step_, surroundings, record, observed, crash, crash_by_, letter}, phase,
                       arguments);
     auto ending = one.run(callback);
-    if (has_limits) detail::check_output_size(one.output_bytes(), type, surroundings);
+    detail::check_output_size(one.output_bytes(), type, surroundings);
     note(phase, ending);
     if (phase == Phase::execute && only_reads(*step_, arguments)) record.effect_possible = false;
     return ending;

@@ -37,9 +37,7 @@ class WorkflowPlay final {
   [[nodiscard]] bool play(const stepd_step& function, const JsonText& arguments) {
     Body& root = bodies_.emplace_back();
     root.asked.args = arguments;
-    if (script_->states_defaults) {
-      check_arguments_size(arguments.text().size(), text_of(function.type), script_->surroundings);
-    }
+    check_arguments_size(arguments.text().size(), text_of(function.type), script_->surroundings);
     root.started = now_;
     begin_function(root, function);
     if (!run_to_end(script_->stop_at)) {
@@ -222,7 +220,7 @@ class WorkflowPlay final {
 
   void begin(Body& body) {
     const AskedOperation& asked = body.asked;
-    if (script_->states_defaults) check_arguments(body);
+    check_arguments(body);
     body.started = now_;
     if (asked.within) {
       agenda_.emplace(Due(now_ + *asked.within, body.path), [this, &body] { time_out(body); });
@@ -301,7 +299,7 @@ class WorkflowPlay final {
                  around.tenant,
                  body.prefix() + key,
                  with_secrets(*script_, body.asked),
-                 {.started_at_ms = now_.time_since_epoch().count(), .features = features_of_kit()},
+                 {.started_at_ms = now_.time_since_epoch().count()},
                  around.outermost_job_id,
                  around.first_job_id};
     body.turn.workflow.instance = script_->instance;
@@ -444,7 +442,7 @@ class WorkflowPlay final {
   }
 
   void end(Body& body, const Ending& ending, testing::Time at) {
-    if (script_->states_defaults && ending.output) {
+    if (ending.output) {
       check_output_size(ending.output->size(), body.name.empty() ? "the function" : body.name,
                         script_->surroundings);
     }

@@ -139,7 +139,6 @@ class WorkflowRehearsal {
                           std::string(text_of(function_->type)) +
                           "; export one with stepctl job operations");
     }
-    turn.workflow.features = detail::features_of_kit();
     const detail::TakenTurn taken = detail::take_turn(*function_, turn);
     for (const std::string& patch : taken.answer().missed_patches) {
       warn(turn.step_type + " does not reach the recorded patch \"" + patch +
@@ -190,7 +189,6 @@ class WorkflowRehearsal {
     if (before_each_run_) before_each_run_();
     detail::WorkflowScript script = script_;
     script.surroundings = surroundings;
-    script.states_defaults = detail::states_defaults(*function_);
     if (surroundings.outermost_job_id.empty())
       script.surroundings.outermost_job_id = surroundings.job_id;
     if (surroundings.job_id == Surroundings{}.job_id) {

@@ -64,7 +64,6 @@ struct WorkflowScript {
   std::string instance{};
   std::string run_suffix{};  // It gives the steps of this run their own idempotency keys.
   std::vector<std::string> undisturbed_names{};  // The failing operation was chosen from these.
-  bool states_defaults = false;
   std::size_t continue_after = 500;
   std::optional<testing::Time> stop_at{};
 
@@ -110,8 +109,6 @@ class StepPlay final {
         arguments_(with_secrets(script, asked)),
         type_(script.find(asked.step)),
         retry_(asked.retry) {
-    const std::uint32_t attempts_of_saga_step =
-        script.states_defaults ? saga_attempts_under_defaults : 5;
     if (const auto stub = script.stubs.find(asked.type()); stub != script.stubs.end()) {
       stub_ = &stub->second;
     } else if (type_ == nullptr) {
@@ -121,7 +118,7 @@ class StepPlay final {
     }
     if (type_ != nullptr && type_->retry != nullptr) inherit(*type_->retry);
     attempts_max_ = retry_.attempts_max.value_or(
-        asked.compensate || has_compensation() ? attempts_of_saga_step : 0);
+        asked.compensate || has_compensation() ? saga_step_attempts : 0);
     if (stub_ != nullptr) return;
     real_ = std::make_unique<testing::Rehearsal>(*type_);
     testing::Surroundings& around = real_->surroundings = script.surroundings;

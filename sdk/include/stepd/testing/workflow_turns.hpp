@@ -85,12 +85,6 @@ BOOST_DESCRIBE_STRUCT(TurnAnswer, (),
                       (start, discard, patches, missed_patches, lost_to_timer, more, memo, values,
                        defer, unread, read, replies, operations, error_replies, commit))
 
-/// The feature `arguments` is left out, because a history has all the arguments that are known.
-[[nodiscard]] inline JsonText features_of_kit() {
-  return JsonText(R"(["set","unset","submit","defer","within","more","runs_on","reply",)"
-                  R"("commit","events","send"])");
-}
-
 inline void print_kit_warning(const std::string& warning) {
   std::fprintf(stderr, "stepd: warning: %s\n", warning.c_str());
 }
@@ -133,9 +127,8 @@ struct TakenTurn {
   call.surroundings.step_id = turn.step;
   call.surroundings.tenant = turn.tenant;
   call.surroundings.execute_key = turn.idempotency_key;
-  if (states_defaults(function)) {  // WorkflowPlay checks the sizes, against the test's limits.
-    call.surroundings.args_bytes_max = call.surroundings.text_max = std::string::npos;
-  }
+  // WorkflowPlay checks the sizes, against the test's limits.
+  call.surroundings.args_bytes_max = call.surroundings.text_max = std::string::npos;
   call.record.turn = json_text_of(turn.workflow);
   const ClockShift shift(repeat * shift_seconds);
   testing::Ending ending = call.execute(turn.args);

@@ -261,7 +261,6 @@ class Flow {
                   std::is_convertible_v<const T&, std::string_view>) {
       return send(function, instance, key, JsonText(value_text(data)).value(), options);
     } else {
-      replay_->require_feature("send", "flow.send");
       boost::json::object others{{"function", function}, {"instance", instance}, {"key", key}};
       if (!options.id.empty()) others["id"] = options.id;
       return create(detail::send_type, detail::any_arguments("data", data, others),
@@ -360,10 +359,7 @@ class Flow {
   /// recorded when the function next waits or ends. Only the outermost function can commit.
   void commit() { requests_.commit(); }
   /// Returns true once the history is so long that the function should continue as new.
-  [[nodiscard]] bool should_continue() {
-    replay_->require_feature("commit", "flow.should_continue");
-    return replay_->should_continue();
-  }
+  [[nodiscard]] bool should_continue() { return replay_->should_continue(); }
   /// Commits, ends the instance's job, and starts its successor with these arguments and all unread
   /// events. It leaves the function as a wait does, by throwing Suspended.
   template <class Arguments = boost::json::object>
@@ -451,12 +447,9 @@ class Flow {
   [[nodiscard]] std::string_view outermost_job_id() const {
     return replay_->origin() != nullptr ? job_id() : context_->facts().outermost_job_id();
   }
-  /// Like outermost_job_id, but the same through all resumes. It needs stepd 1.4.
+  /// Like outermost_job_id, but the same through all resumes.
   [[nodiscard]] std::string_view first_job_id() const {
     const CallFacts facts = context_->facts();
-    if (facts.first_job_id().empty()) {
-      replay_->fail("host_too_old", "flow.first_job_id() needs stepd 1.4; upgrade stepd");
-    }
     const bool is_resumed = facts.first_job_id() != facts.outermost_job_id();
     return is_resumed ? facts.first_job_id() : outermost_job_id();
   }
@@ -530,7 +523,6 @@ class Flow {
                                            const OperationOptions& options) {
     constexpr std::size_t keys_max = 100;
     constexpr std::size_t limit_max = 1000;
-    replay_->require_feature("events", "a wait for several keys or events");
     if (keys.empty() || keys.size() > keys_max || batch.limit == 0 || batch.limit > limit_max) {
       replay_->fail("bad_operation", "a wait has " + std::to_string(keys.size()) +
                                          " keys and the limit " + std::to_string(batch.limit) +

@@ -86,7 +86,6 @@ class Replay final {
     for (const RecordedArguments& given : turn_.arguments) {
       if (given.operation == number) return given.fits ? nullptr : &given.args;
     }
-    if (!has_feature("arguments")) refuse_arguments(number);
     unchecked_.push_back(number);
     return nullptr;
   }
@@ -253,11 +252,6 @@ class Replay final {
   [[nodiscard]] Memo& memo() { return memo_; }
   [[nodiscard]] const std::string& instance() const { return turn_.instance; }
 
-  void require_feature(const char* feature, const std::string& use) {
-    if (has_feature(feature)) return;
-    fail("host_too_old",
-         use + " needs a newer stepd than the one that runs this job; upgrade stepd");
-  }
   /// Stops the turn because the function does not fit its history.
   [[noreturn]] void changed(const std::string& difference) {
     fault_ = change(difference);
@@ -331,8 +325,7 @@ class Replay final {
     std::erase_if(discards, [this](std::size_t number) { return number >= recorded_count(); });
     std::size_t sent = 0;
     for (const auto& [number, request] : new_.started()) {
-      const bool is_full = sent != 0 && answer.size() + request.size() > portion_bytes_max;
-      if (is_full && has_feature("more")) break;
+      if (sent != 0 && answer.size() + request.size() > portion_bytes_max) break;
       if (operations_[number].is_discarded) discards.push_back(recorded_count() + sent);
       answer.append(sent++ == 0 ? "" : ",") += request;
     }
@@ -367,7 +360,7 @@ class Replay final {
     for (const std::size_t number : settled_) {
       if (is_unread(number)) unread.push_back(number);
     }
-    if (!unread.empty() || (may_have_events() && has_feature("unread"))) {
+    if (!unread.empty() || may_have_events()) {
       append_field(answer, "unread", json_text_of(unread));
     }
     std::vector<std::size_t> read = discards_;
@@ -405,7 +398,7 @@ class Replay final {
         changed("starts " + name_of(number) + " where the history " + next_in_history());
       }
       // A request beyond the first portion is not needed, because the next turn makes it again.
-      if (new_.bytes_before_last() > portion_bytes_max && has_feature("more")) new_.free_last();
+      if (new_.bytes_before_last() > portion_bytes_max) new_.free_last();
     }
   }
 
@@ -437,10 +430,6 @@ class Replay final {
   }
 
   [[nodiscard]] std::size_t recorded_count() const { return turn_.history.operations.size(); }
-
-  [[nodiscard]] bool has_feature(const char* name) const {
-    return turn_.features.text().find(json_text_of(std::string(name))) != std::string::npos;
-  }
 
   /// The host needs an empty list of unread events only then, so other functions save its cost.
   [[nodiscard]] bool may_have_events() const {

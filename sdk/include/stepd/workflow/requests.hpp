@@ -84,7 +84,6 @@ class FlowRequests final {
              "within and runs_on; set them on its steps");
     }
     if (options.within) {
-      replay_->require_feature("within", "the option within of operation " + name);
       settings += ",\"within\":" + json_text(bounded_duration_text(*options.within));
     }
     settings += runs_on_field(options, target == Target::step ? type : "");
@@ -128,7 +127,6 @@ class FlowRequests final {
     constexpr std::size_t count_max = 100;
     constexpr std::size_t bytes_max = 1U << 20U;
     if (!replay_->is_running()) return;
-    replay_->require_feature("defer", "flow.defer");
     const std::string name = next_name(deferred_counts_, type, options.id);
     const std::string what = "the deferred step " + name;
     if (type == submit_type) refuse(what + " submits a job; call flow.submit instead");
@@ -156,7 +154,6 @@ class FlowRequests final {
     constexpr std::size_t value_bytes_max = 65'536;
     constexpr std::size_t total_bytes_max = 262'144;
     if (!replay_->is_running()) return;
-    replay_->require_feature("set", "flow.set");
     const std::string what = "flow.set(" + json_text(name) + ")";
     if (name.empty() || name.size() > name_bytes_max || has_control_character(name)) {
       refuse(what + " needs a name of 1 to 200 bytes without control characters");
@@ -177,7 +174,6 @@ class FlowRequests final {
 
   void unset(const std::string& name) {
     if (!replay_->is_running()) return;
-    replay_->require_feature("unset", "flow.unset");
     remove_value(name);
     unset_.insert(name);
   }
@@ -187,7 +183,6 @@ class FlowRequests final {
   }
   void reply_error(const std::string& id, const std::string& code, const std::string& message) {
     if (!replay_->is_live()) return;
-    replay_->require_feature("commit", "flow.reply_error");
     if (code.empty()) refuse("flow.reply_error has an empty code; pass one such as \"declined\"");
     add_reply(error_replies_, id, [&] {
       return json_text(boost::json::object{{"code", code}, {"message", message}});
@@ -196,13 +191,11 @@ class FlowRequests final {
 
   void commit() {
     if (!replay_->is_running()) return;
-    replay_->require_feature("commit", "flow.commit");
     committed_results_ = replay_->results_taken();
     committed_replies_.merge(replies_);
   }
 
   [[noreturn]] void continue_as_new(const std::function<std::string()>& write) {
-    replay_->require_feature("commit", "flow.continue_as_new");
     std::string arguments = checked_value("flow.continue_as_new", {}, write).text();
     if (!arguments.starts_with('{')) {
       refuse("the arguments of flow.continue_as_new are no object; pass the function's struct");
@@ -256,7 +249,6 @@ class FlowRequests final {
     constexpr std::size_t count_max = 1000;
     constexpr std::size_t bytes_max = 1U << 20U;
     if (!replay_->is_live()) return;
-    replay_->require_feature("reply", "flow.reply");
     if (id.empty()) refuse("flow.reply has an empty id; pass the event, or its id");
     const std::string what = "the reply to " + json_text(id);
     JsonText value = checked_value(what, id, write);
@@ -295,7 +287,6 @@ class FlowRequests final {
   [[nodiscard]] std::string runs_on_field(const OperationOptions& options, std::string_view type) {
     const std::string label = options.runs_on.empty() ? defined_label(type) : options.runs_on;
     if (label.empty()) return {};
-    replay_->require_feature("runs_on", "the option runs_on");
     return ",\"runs_on\":" + json_text(label);
   }
 
@@ -359,7 +350,6 @@ class FlowRequests final {
   void check_submit(const std::string& name, const OperationArguments& job,
                     const std::string& settings) {
     constexpr std::size_t bytes_max = 1U << 20U;
-    replay_->require_feature("submit", "flow.submit");
     if (!settings.empty())
       refuse("operation " + name + " takes no option but id; set the others in the job");
     if (job.has_secrets()) {

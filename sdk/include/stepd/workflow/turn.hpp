@@ -124,7 +124,6 @@ struct Turn {
   std::vector<std::string> patches{};
   std::vector<TurnResult> results{};
   TurnHistory history{};
-  JsonText features = JsonText();  // The list stays text, because few turns look at it.
   bool more = false;
   JsonFields memo{};
   std::vector<RecordedArguments> arguments{};
@@ -134,7 +133,7 @@ struct Turn {
   bool should_continue = false;
 };
 BOOST_DESCRIBE_STRUCT(Turn, (),
-                      (started_at_ms, operations, patches, results, history, features, more, memo,
-                       arguments, origins, accepted, instance, should_continue))
+                      (started_at_ms, operations, patches, results, history, more, memo, arguments,
+                       origins, accepted, instance, should_continue))
 
 }  // namespace stepd::detail

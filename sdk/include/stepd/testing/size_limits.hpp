@@ -1,22 +1,13 @@
 #pragma once
 
-#include <stepd/plugin.h>
-
 #include <cstddef>
-#include <cstdint>
 #include <stdexcept>
 #include <stepd/testing/record.hpp>
 #include <string>
 #include <string_view>
 
-/// What the test kit does differently for a plugin that states `defaults`.
+/// The test kit applies stepd's limits on the size of arguments and outputs.
 namespace stepd::detail {
-
-inline constexpr std::uint32_t saga_attempts_under_defaults = 20;
-
-[[nodiscard]] inline bool states_defaults(const stepd_step& step) {
-  return STEPD_HAS(&step, defaults) && step.defaults.len != 0;
-}
 
 [[nodiscard]] inline std::length_error too_large(const std::string& subject, std::size_t bytes,
                                                  const std::string& setting, std::size_t limit,
