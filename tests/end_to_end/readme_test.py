@@ -69,7 +69,7 @@ def readme_saga(daemon: Daemon) -> None:
         printed("stepd is running")
         require_output(text, run_commands(daemon, text, lines))
         require(daemon.get("/v1/step-types/trip.book")["retry"]["attempts_max"] == 20,
-                "the plugin's defaults do not count")
+                "a saga step does not get 20 attempts")
 
 
 @case("the transfer of the bank's page succeeds", ("bank",), BANK)

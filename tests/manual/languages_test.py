@@ -13,8 +13,9 @@ from case import case, main, require  # noqa: E402
 from sdk_names import MEMBERS  # noqa: E402
 
 PAGE = TREE / "docs/reference/languages.md"
-# These members are public only for the SDK's own use.
-INTERNAL = {"abi"}
+# The table omits `abi`, which is public only for the SDK's own use, and `defaults`, which has no
+# effect.
+UNLISTED = {"abi", "defaults"}
 
 
 def names_in(cell):
@@ -62,7 +63,7 @@ def faults_of(text, flags):
                     yield f"{place}: the table says no, but the SDK has {sorted(found)}"
             listed = {name for row in rows for name in names_in(row[column])}
             yield from (f"{head[0]} in {language}: {name} needs a row"
-                        for name in sorted(members - listed - INTERNAL))
+                        for name in sorted(members - listed - UNLISTED))
 
 
 def worker_flags(build):
