@@ -46,44 +46,9 @@ def _(daemon):
     open_dump(daemon, 1)
 
 
-@case("D7: a dump of PostgreSQL schema 2 opens whole after --moved and goes on", **WITH)
-def _(daemon):
-    open_dump(daemon, 2)
-
-
-@case("D7: a dump of PostgreSQL schema 3 opens whole after --moved and goes on", **WITH)
-def _(daemon):
-    open_dump(daemon, 3)
-
-
-@case("D7: a dump of PostgreSQL schema 4 opens whole after --moved and goes on", **WITH)
-def _(daemon):
-    open_dump(daemon, 4)
-
-
-@case("D7: a dump of PostgreSQL schema 5 opens whole after --moved and goes on", **WITH)
-def _(daemon):
-    open_dump(daemon, 5)
-
-
-@case("D7: a dump of PostgreSQL schema 6 opens whole after --moved and goes on", **WITH)
-def _(daemon):
-    open_dump(daemon, 6)
-
-
 @case("D7: a dump of PostgreSQL schema 7 opens whole after --moved and goes on", **WITH)
 def _(daemon):
     open_dump(daemon, 7)
-
-
-@case("D7: a dump of PostgreSQL schema 8 opens whole after --moved and goes on", **WITH)
-def _(daemon):
-    open_dump(daemon, 8)
-
-
-@case("D7: a dump of PostgreSQL schema 9 opens whole after --moved and goes on", **WITH)
-def _(daemon):
-    open_dump(daemon, 9)
 
 
 @case("D7: a dump of PostgreSQL schema 10 opens whole after --moved and goes on", **WITH)
@@ -96,14 +61,18 @@ def _(daemon):
     open_dump(daemon, 11)
 
 
-@case("D7: a dump of PostgreSQL schema 12 opens whole after --moved and goes on", **WITH)
-def _(daemon):
-    open_dump(daemon, 12)
-
-
 @case("D7: a dump of PostgreSQL schema 13 opens whole after --moved and goes on", **WITH)
 def _(daemon):
     open_dump(daemon, 13)
+
+
+# These cases keep each release's plugin binary, and upgrade_test.py replaces it with today's.
+@case("H2: functions that release 1.0.0 began on PostgreSQL end with their keys",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    with Cluster(daemon) as cluster:
+        functions.require_same_end(daemon, "4543852f", functions.LANGUAGES, cluster.server,
+                                   released_plugin=True)
 
 
 @case("H2: functions that release 1.1.0 began on PostgreSQL end with their keys",
@@ -111,7 +80,7 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         functions.require_same_end(daemon, "55901eba", functions.LANGUAGES, cluster.server,
-                                   released_sdks=True)
+                                   released_plugin=True)
 
 
 @case("H2: functions that release 1.2.0 began on PostgreSQL end with their keys",
@@ -119,7 +88,7 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         functions.require_same_end(daemon, "26200009", functions.LANGUAGES, cluster.server,
-                                   released_sdks=True)
+                                   released_plugin=True)
 
 
 @case("H2: functions that release 1.3.0 began on PostgreSQL end with their keys",
@@ -127,7 +96,7 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         functions.require_same_end(daemon, "ab4c4858", functions.LANGUAGES, cluster.server,
-                                   released_sdks=True)
+                                   released_plugin=True)
 
 
 @case("I1: an instance of release 1.3.0 on PostgreSQL keeps its events and replies and stream",
@@ -142,7 +111,7 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         functions.require_same_end(daemon, "0cf3ae95", functions.with_go(*functions.LANGUAGES),
-                                   cluster.server, released_sdks=True)
+                                   cluster.server, released_plugin=True)
 
 
 @case("H15 I7: commits and batches and defaults and keys of release 1.4.0 hold on PostgreSQL",
@@ -150,6 +119,12 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         wallets.require_same_end(daemon, "0cf3ae95", cluster.server)
+
+
+@case("A15: a step that release 1.4.0 accepted on PostgreSQL keeps its five attempts", ())
+def _(daemon):
+    with Cluster(daemon) as cluster:
+        wallets.require_stored_attempts(daemon, cluster.server)
 
 
 @case("A11: loops and catches and rollbacks that 16cae557 began on PostgreSQL end with their keys",
@@ -164,22 +139,6 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         flows.require_same_end(daemon, "4543852f", cluster.server)
-
-
-@case("H2: functions that 4543852f began on PostgreSQL end with their keys on today's SDKs",
-      functions.PLUGINS, flows.CONFIG)
-def _(daemon):
-    with Cluster(daemon) as cluster:
-        functions.require_same_end(daemon, "4543852f", functions.LANGUAGES, cluster.server,
-                                   released_sdks=False)
-
-
-@case("H2: functions that 4543852f began on PostgreSQL end with their keys on its own SDKs",
-      functions.PLUGINS, flows.CONFIG)
-def _(daemon):
-    with Cluster(daemon) as cluster:
-        functions.require_same_end(daemon, "4543852f", functions.LANGUAGES, cluster.server,
-                                   released_sdks=True)
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from case import case, main, require, require_in, require_sqlite, wait_for
 from dtm_client import Participant, ask, branch, saga, same, status_of, wait_for_status
+from released_flows import require_way_back
 
 RELEASED = Path(__file__).resolve().parents[1] / "released/upgrade"
 SHORT_EVENTS = '[retention]\nevents = "1s"\n'  # Y4 keeps those of an open transaction
@@ -71,6 +72,7 @@ def finish_released(daemon, commit, topic_branches):
     export = daemon.stepctl("job", "export").stdout
     records = [base64.b64decode(json.loads(line)["record"]) for line in export.splitlines()[:-1]]
     require("old-secret" not in str([shown, export, records]), "the header is shown")
+    require_way_back(daemon)
 
 
 @case("DTM transactions that release a7f0a74 has begun finish with their branch ids",

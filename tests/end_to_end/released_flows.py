@@ -9,9 +9,10 @@ import subprocess
 import tarfile
 from pathlib import Path
 
-from case import SETTLED, Skip, require, run_stepd, wait_for, wait_for_state
+from case import SETTLED, Skip, require, require_in, run_stepd, wait_for, wait_for_state
 
-ARCHIVES = Path(__file__).resolve().parents[1] / "released/upgrade"
+TREE = Path(__file__).resolve().parents[2]
+ARCHIVES = TREE / "tests/released/upgrade"
 PLUGINS = ("wait",)
 CONFIG = """workers = 32
 [retention]
@@ -37,12 +38,19 @@ def unpack(archive, place, folder="."):
 
 
 def unpack_sources(commit, place):
-    """Returns a new folder with the release's packages and those of its tests that are kept."""
+    """Returns a new folder with the release's packages, manual and tests, from git history."""
     tree = place / commit
-    tree.mkdir()
-    subprocess.run(["tar", "-xmf", ARCHIVES.parent / f"sources/{commit}.tar.xz", "-C", tree],
-                   check=True)
+    export(commit, tree, "README.md", "docs", "sdk", "tests", "tools", ":!tests/abi",
+           ":!tests/released")
     return tree
+
+
+def export(commit: str, folder: Path, *paths: str) -> None:
+    archive = subprocess.run(["git", "-C", TREE, "archive", commit, *paths], capture_output=True,
+                             check=False)
+    require(archive.returncode == 0, f"this needs git history: {archive.stderr.decode()}")
+    folder.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "-xC", folder], input=archive.stdout, check=True)
 
 
 def calls_in(daemon):
@@ -101,6 +109,7 @@ def require_way_back(daemon):
     """A program of a release uses no new feature, so the previous release can read its records."""
     ended = run_stepd(daemon, "--downgrade", "--dry-run")
     require(ended.returncode == 0, ended.stdout + ended.stderr)
+    require_in("stepd 1.4 can read all definitions and jobs", ended.stdout)
 
 
 def require_same_end(daemon, commit, server=None):

@@ -96,15 +96,16 @@ def require_replay_by_installed_plugin(daemon):
             f"{last} did not run on the installed build: {plugins}")
 
 
-def require_same_end(daemon, commit, languages, server=None, *, released_sdks):
+def require_same_end(daemon, commit, languages, server=None, *, released_plugin=False,
+                     released_packages=False):
     """The jobs end as with the release, after the same calls with the same idempotency keys."""
     if not server:
         require_sqlite("a released SQLite file")
     flows.unpack(flows.ARCHIVES / f"{commit}-functions.tar.xz", daemon.place,
                  "postgres" if server else "sqlite")
     told = json.loads((daemon.place / "told.json").read_text("utf-8"))
-    tree = flows.unpack_sources(commit, daemon.place) if released_sdks else TREE
-    if "cpp" in languages and not released_sdks:
+    tree = flows.unpack_sources(commit, daemon.place) if released_packages else TREE
+    if "cpp" in languages and not released_plugin:
         shutil.copy(daemon.build / "tests" / PLUGIN, daemon.place / "plugins")
 
     now = finish(daemon, languages, tree, server)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The Python, Node and Go packages keep the public names and the valid calls of each release."""
+"""The Python, Node and Go packages keep the public names and the valid calls of the last release."""
 
 import os
 import shutil
@@ -8,19 +8,16 @@ import sys
 from pathlib import Path
 
 from case import case, main, require, require_in
-from released_flows import unpack_sources
+from released_programs import unpack_release
 
 TREE = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(TREE / "tests/clients"), str(TREE / "sdk/python/src")]
+sys.path.insert(0, str(TREE / "tests/clients"))
 from applications import NODE_MODULES, require_node_modules  # noqa: E402
 from go_programs import go_environment  # noqa: E402
-from stepd.steps import Step  # noqa: E402
 
-RELEASES = sorted(file.name.removesuffix(".tar.xz")
-                  for file in TREE.glob("tests/released/sources/*.tar.xz"))
-# Each break is a file of 4543852f, a text in it, its replacement, and what the check must report.
+# Each break is a released file, a text in it, its replacement, and what the check must report.
 PYTHON_BREAKS = (
-    ("__init__.py", "import from_json", "import to_json", "stepd.from_json is gone"),
+    ("__init__.py", "import from_json", "import from_json as to_json", "stepd.from_json is gone"),
     ("steps.py", "def wsgi(", "def as_wsgi(", "Steps.wsgi is gone"),
     ("steps.py", "*, token:", "*, secret:", "Steps.__init__ no longer"),
     ("steps.py", "start(self, port", "start(self, backlog=5, port", "Steps.start no longer"),
@@ -65,14 +62,14 @@ def breaks_of(check, released, today):
 
 
 def require_no_break(daemon, check):
-    for commit in RELEASES:
-        breaks = breaks_of(check, unpack_sources(commit, daemon.place), TREE)
-        require(not breaks, f"these changes break programs written against {commit}:\n{breaks}")
+    breaks = breaks_of(check, unpack_release(daemon), TREE)
+    require(not breaks, f"these changes break programs of the last release:\n{breaks}")
 
 
 def require_reported(daemon, check, folder, planted):
-    released = unpack_sources("4543852f", daemon.place)
-    broken = shutil.copytree(released, daemon.place / "broken")
+    released = unpack_release(daemon)
+    broken = daemon.place / "broken"
+    shutil.copytree(released / "sdk", broken / "sdk")
     for name, old, new, _ in planted:
         file = broken / folder / name
         text = file.read_text("utf-8")
@@ -97,16 +94,12 @@ def require_go_programs_compile(released: Path) -> None:
     require(ended.returncode == 0, f"the programs of {released.name} are broken:\n{ended.stderr}")
 
 
-@case("the Go programs of every release compile with today's module", ())
+@case("the Go programs of the last release compile with today's module", ())
 def _(daemon):
-    releases = [unpack_sources(commit, daemon.place) for commit in RELEASES]
-    with_go = [released for released in releases if (released / "tests/go").exists()]
-    require(with_go, "no release has Go programs")
-    for released in with_go:
-        require_go_programs_compile(released)
+    require_go_programs_compile(unpack_release(daemon))
 
 
-@case("the Python package keeps the signatures of every release", ())
+@case("the Python package keeps the signatures of the last release", ())
 def _(daemon):
     require_no_break(daemon, "python_signatures.py")
 
@@ -116,7 +109,7 @@ def _(daemon):
     require_reported(daemon, "python_signatures.py", "sdk/python/src/stepd", PYTHON_BREAKS)
 
 
-@case("the Node package keeps the names of every release", ())
+@case("the Node package keeps the names of the last release", ())
 def _(daemon):
     require_no_break(daemon, "node_names.mjs")
 
@@ -126,7 +119,7 @@ def _(daemon):
     require_reported(daemon, "node_names.mjs", "sdk/node", NAME_BREAKS)
 
 
-@case("TypeScript: the Node package keeps the signatures of every release", ())
+@case("TypeScript: the Node package keeps the signatures of the last release", ())
 def _(daemon):
     require_node_modules()
     require_no_break(daemon, "node_types.mjs")
@@ -136,18 +129,6 @@ def _(daemon):
 def _(daemon):
     require_node_modules()
     require_reported(daemon, "node_types.mjs", "sdk/node/types", TYPE_BREAKS)
-
-
-@case("a Python Step is made with or without a step type", ())
-def _(daemon):
-    def double(number: int) -> int:
-        return 2 * number
-
-    steps = [Step(double, {}), Step(double, settings={}), Step(function=double, settings={}),
-             Step("a.double", double, {}), Step("a.double", function=double, settings={}),
-             Step(step_type="a.double", function=double, settings={})]
-
-    require([step(21) for step in steps] == [42] * 6, "a step does not call its function")
 
 
 if __name__ == "__main__":

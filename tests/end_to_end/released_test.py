@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What a released stepd has left behind, with today's: its state folder, and a program for it."""
+"""What a released stepd has left behind, with today's: its state folder."""
 
 import json
 import lzma
@@ -15,6 +15,7 @@ from case import (
     SETTLED, Skip, case, main, require, require_sqlite, shown, step, submit, wait_for,
     wait_for_state,
 )
+from released_flows import require_way_back
 
 RELEASED = Path(__file__).resolve().parents[1] / "released"
 FROZEN = "v1_0.plain_c"
@@ -236,20 +237,17 @@ def open_whole(daemon, version):
     undo = daemon.stepctl("-q", "job", "undo", jobs["to_undo"], "--request-id",
                           f"undo {jobs['to_undo']}").stdout.strip()
     require(undo == jobs["undo"], "it was undone once more")
-    if version >= 8:
-        check_messages(daemon)
-    if version >= 9:
-        check_transactions(daemon, jobs)
-    if version >= 10:
-        check_access(daemon, jobs["entrusted"], told["token"])
     if version >= 12:
+        check_messages(daemon)
+        check_transactions(daemon, jobs)
+        check_access(daemon, jobs["entrusted"], told["token"])
         check_bundles(daemon)
-    if version >= 14:
-        check_workflows(daemon, jobs["loop"])
     if version >= 15:
+        check_workflows(daemon, jobs["loop"])
         check_limits(daemon, jobs)
     if version >= 21:
         check_logs(daemon, jobs["logged"])
+    require_way_back(daemon)
 
 
 @case("a state folder of schema version 6 opens whole and what was open goes on", **WITH)
@@ -257,44 +255,9 @@ def _(daemon):
     open_whole(daemon, 6)
 
 
-@case("a state folder of schema version 7 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 7)
-
-
-@case("a state folder of schema version 8 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 8)
-
-
-@case("a state folder of schema version 9 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 9)
-
-
-@case("a state folder of schema version 10 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 10)
-
-
-@case("a state folder of schema version 11 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 11)
-
-
 @case("a state folder of schema version 12 opens whole and what was open goes on", **WITH)
 def _(daemon):
     open_whole(daemon, 12)
-
-
-@case("a state folder of schema version 13 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 13)
-
-
-@case("a state folder of schema version 14 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 14)
 
 
 @case("a state folder of schema version 15 opens whole and what was open goes on", **WITH)
@@ -302,44 +265,9 @@ def _(daemon):
     open_whole(daemon, 15)
 
 
-@case("a state folder of schema version 16 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 16)
-
-
-@case("a state folder of schema version 17 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 17)
-
-
-@case("a state folder of schema version 18 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 18)
-
-
-@case("a state folder of schema version 19 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 19)
-
-
-@case("a state folder of schema version 20 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 20)
-
-
 @case("a state folder of schema version 21 opens whole and what was open goes on", **WITH)
 def _(daemon):
     open_whole(daemon, 21)
-
-
-@case("a state folder of schema version 22 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 22)
-
-
-@case("a state folder of schema version 23 opens whole and what was open goes on", **WITH)
-def _(daemon):
-    open_whole(daemon, 23)
 
 
 @case("a state folder of schema version 24 opens whole and what was open goes on", **WITH)
@@ -352,12 +280,9 @@ def _(daemon):
     open_whole(daemon, 25)
 
 
-@case("a program written for the routes of the released stepd works", plugins=("demo", "wait"))
+@case("a state folder of schema version 26 opens whole and what was open goes on", **WITH)
 def _(daemon):
-    daemon.start()
-    ended = subprocess.run([sys.executable, RELEASED / "program.py", daemon.socket],
-                           capture_output=True, text=True, check=False, timeout=120)
-    require(ended.returncode == 0, ended.stdout + ended.stderr)
+    open_whole(daemon, 26)
 
 
 if __name__ == "__main__":

@@ -8,10 +8,18 @@ from pathlib import Path
 from typing import Any
 
 import released_flows as flows
-from case import Daemon, require, require_in, require_sqlite, shown, step, submit, wait_for_state
+from case import (
+    SETTLED, Daemon, require, require_in, require_sqlite, shown, step, submit, wait_for,
+    wait_for_state,
+)
 from postgres import Postgres
 from raw_worker import RawWorker
 from released_instances import TREE, worker
+
+QUICKLY = {"initial": "1ms", "max": "1ms"}
+# Neither this job nor its worker states `defaults` or a number of attempts.
+FAILING = {"name": "failing", "steps": [
+    step("charge", "shop.charge", {"failures": 100}, retry=QUICKLY)]}
 
 
 def send(daemon: Daemon, name: str, key: str, item: str) -> None:
@@ -80,4 +88,23 @@ def require_same_end(daemon: Daemon, commit: str, server: Postgres | None = None
     told = json.loads((daemon.place / "told.json").read_text("utf-8"))
 
     flows.require_same_jobs(finish(daemon, TREE, server), told)
-    # Release 1.3 cannot read this store. Once 1.4 is the previous release, require_way_back holds.
+    flows.require_way_back(daemon)
+
+
+def require_stored_attempts(daemon: Daemon, server: Postgres | None = None) -> None:
+    """Starts the job that make_attempts has left delayed, and submits the same job again."""
+    if not server:
+        require_sqlite("a released SQLite file")
+    flows.unpack(flows.ARCHIVES / "f56e7377-attempts.tar.xz", daemon.place,
+                 "postgres" if server else "sqlite")
+    flows.start_restored(daemon, server)
+    stored, = daemon.stepctl("-q", "job", "list", "--name", "failing").stdout.split()
+
+    with worker(daemon, TREE, "wallets.py"):
+        wait_for("the worker has connected", lambda: daemon.get("/v1/workers")["workers"])
+        daemon.stepctl("job", "retry", stored)
+        attempts = [wait_for_state(daemon, job, *SETTLED)["steps"][0]["attempts"]
+                    for job in (stored, submit(daemon, FAILING))]
+
+    require(attempts == [5, 20], f"the stored and the new job have made {attempts} attempts")
+    flows.require_way_back(daemon)

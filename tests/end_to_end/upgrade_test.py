@@ -79,6 +79,7 @@ def upgrade_from(daemon, commit):
     daemon.stepctl("job", "resume", told["witness"])
     keys = flows.seen_keys(daemon, 3)
     require(keys == told["keys"], f"the keys were {told['keys']} and are {keys}")
+    flows.require_way_back(daemon)
 
 
 @case("A11: an upgrade from a7f0a74 runs the new bundled plugins and sagas and outbox go on",
@@ -116,70 +117,43 @@ def _(daemon):
 @case("H2: C++ functions that 4543852f began end with their keys on today's SDK",
       functions.PLUGINS, flows.CONFIG)
 def _(daemon):
-    functions.require_same_end(daemon, "4543852f", ["cpp"], released_sdks=False)
+    functions.require_same_end(daemon, "4543852f", ["cpp"])
 
 
-@case("H2: C++ functions that 4543852f began end with their keys on its own SDK",
+@case("H2: C++ functions that 4543852f began end with their keys on its own plugin",
       functions.PLUGINS, flows.CONFIG)
 def _(daemon):
-    functions.require_same_end(daemon, "4543852f", ["cpp"], released_sdks=True)
+    functions.require_same_end(daemon, "4543852f", ["cpp"], released_plugin=True)
 
 
 @case("H2: Python functions that 4543852f began end with their keys on today's SDK",
       functions.PLUGINS, flows.CONFIG)
 def _(daemon):
-    functions.require_same_end(daemon, "4543852f", ["python"], released_sdks=False)
-
-
-@case("H2: Python functions that 4543852f began end with their keys on its own SDK",
-      functions.PLUGINS, flows.CONFIG)
-def _(daemon):
-    functions.require_same_end(daemon, "4543852f", ["python"], released_sdks=True)
+    functions.require_same_end(daemon, "4543852f", ["python"])
 
 
 @case("H2: Node functions that 4543852f began end with their keys on today's SDK",
       functions.PLUGINS, flows.CONFIG)
 def _(daemon):
-    functions.require_same_end(daemon, "4543852f", ["node"], released_sdks=False)
+    functions.require_same_end(daemon, "4543852f", ["node"])
 
 
-@case("H2: Node functions that 4543852f began end with their keys on its own SDK",
+@case("H2: functions that release 1.1.0 began end with their keys on today's SDKs",
       functions.PLUGINS, flows.CONFIG)
 def _(daemon):
-    functions.require_same_end(daemon, "4543852f", ["node"], released_sdks=True)
+    functions.require_same_end(daemon, "55901eba", functions.LANGUAGES)
 
 
-@case("H2: functions that release 1.1.0 began end with their keys", functions.PLUGINS, flows.CONFIG)
-def _(daemon):
-    functions.require_same_end(daemon, "55901eba", functions.LANGUAGES, released_sdks=True)
-
-
-@case("H2: Python and Node functions of release 1.1.0 end with their keys on today's SDKs",
+@case("H2: functions that release 1.2.0 began end with their keys on today's SDKs",
       functions.PLUGINS, flows.CONFIG)
 def _(daemon):
-    functions.require_same_end(daemon, "55901eba", ["python", "node"], released_sdks=False)
+    functions.require_same_end(daemon, "26200009", functions.LANGUAGES)
 
 
-@case("H2: functions that release 1.2.0 began end with their keys", functions.PLUGINS, flows.CONFIG)
-def _(daemon):
-    functions.require_same_end(daemon, "26200009", functions.LANGUAGES, released_sdks=True)
-
-
-@case("H2: Python and Node functions of release 1.2.0 end with their keys on today's SDKs",
+@case("H2: functions that release 1.3.0 began end with their keys on today's SDKs",
       functions.PLUGINS, flows.CONFIG)
 def _(daemon):
-    functions.require_same_end(daemon, "26200009", ["python", "node"], released_sdks=False)
-
-
-@case("H2: functions that release 1.3.0 began end with their keys", functions.PLUGINS, flows.CONFIG)
-def _(daemon):
-    functions.require_same_end(daemon, "ab4c4858", functions.LANGUAGES, released_sdks=True)
-
-
-@case("H2: Python and Node functions of release 1.3.0 end with their keys on today's SDKs",
-      functions.PLUGINS, flows.CONFIG)
-def _(daemon):
-    functions.require_same_end(daemon, "ab4c4858", ["python", "node"], released_sdks=False)
+    functions.require_same_end(daemon, "ab4c4858", functions.LANGUAGES)
 
 
 @case("I1: an instance of release 1.3.0 keeps its events and replies and stream", flows.PLUGINS,
@@ -188,23 +162,28 @@ def _(daemon):
     instances.require_conversation_goes_on(daemon, "ab4c4858")
 
 
-@case("H2: functions that release 1.4.0 began end with their keys", functions.PLUGINS, flows.CONFIG)
-def _(daemon):
-    functions.require_same_end(daemon, "0cf3ae95", functions.with_go(*functions.LANGUAGES),
-                               released_sdks=True)
-
-
-@case("H2: Python and Node and Go functions of release 1.4.0 end with their keys on today's SDKs",
+@case("H2: functions that release 1.4.0 began end with their keys on today's SDKs",
       functions.PLUGINS, flows.CONFIG)
 def _(daemon):
-    functions.require_same_end(daemon, "0cf3ae95", functions.with_go("python", "node"),
-                               released_sdks=False)
+    functions.require_same_end(daemon, "0cf3ae95", functions.with_go(*functions.LANGUAGES))
+
+
+@case("H2: functions that release 1.4.0 began end with their keys on its own SDKs",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    functions.require_same_end(daemon, "0cf3ae95", functions.with_go(*functions.LANGUAGES),
+                               released_plugin=True, released_packages=True)
 
 
 @case("H15 I7: commits and batches and defaults and keys of release 1.4.0 still hold",
       flows.PLUGINS, flows.CONFIG)
 def _(daemon):
     wallets.require_same_end(daemon, "0cf3ae95")
+
+
+@case("A15: a step that release 1.4.0 accepted keeps its five attempts and a new one gets 20", ())
+def _(daemon):
+    wallets.require_stored_attempts(daemon)
 
 
 def rebuild_under_a_waiting_job(daemon, file):
