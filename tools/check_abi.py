@@ -131,11 +131,11 @@ def check(root):
     return [Finding(TODAY, 0, *one) for one in sorted(found or unraised)], len(paths)
 
 
-RAISED = ("#define STEPD_ABI_MINOR 0u", "#define STEPD_ABI_MINOR 1u")
+RAISED = ("#define STEPD_ABI_MINOR 7u", "#define STEPD_ABI_MINOR 8u")
 MORE_CONSTANTS = ("#define STEPD_OK 0", "#define STEPD_OK 0\n#define STEPD_MORE 9")
-END = "  /* end of 1.0 */\n} stepd_host_calls;"
+END = "  /* end of 1.7 */\n} stepd_host_calls;"
 
-# What is done to 1.0, and which rule that breaks.
+# What is done to 1.7, and which rule that breaks.
 PLANTS = (
     ("nothing", [], None),
     ("a function is appended", [RAISED, (END, "  void (*more)(void);\n" + END)], None),
@@ -146,7 +146,7 @@ PLANTS = (
      [("stepd_str tenant;", "stepd_str other;"), ("stepd_str job_id;", "stepd_str tenant;"),
       ("stepd_str other;", "stepd_str job_id;")], "field"),
     ("a field is of another type", [("uint64_t call;", "int64_t call;")], "field"),
-    ("a field is taken away", [("  stepd_str execute_key;", "  ")], "field"),
+    ("a field is taken away", [("  stepd_str first_job_id;", "  ")], "field"),
     ("a function takes something else",
      [("(*suspend_for)(stepd_context*, int64_t ms)", "(*suspend_for)(stepd_context*, int32_t ms)")],
      "field"),
@@ -174,7 +174,7 @@ PLANTS = (
 
 
 def self_test():
-    frozen = Path(__file__).resolve().parent.parent / "sdk/abi/plugin_1_0.h"
+    frozen = Path(__file__).resolve().parent.parent / "sdk/abi/plugin_1_7.h"
     text = frozen.read_text(encoding="utf-8")
     missed = 0
     for what, edits, rule in PLANTS:

@@ -62,7 +62,7 @@ def check_everything(daemon, job):
 
 def check_outermost_job(daemon):
     """Plugins know this job from ABI 1.4 on."""
-    names = [name for name in PLUGINS if not name.startswith(("v1_0.", "v1_1.", "v1_2.", "v1_3."))]
+    names = [name for name in PLUGINS if not name.startswith(("v1_0.", "v1_1.", "v1_3."))]
     job = post(daemon, {"steps": [{"id": f"loop{at}", "for_each": [0], "step": f"{name}.outermost"}
                                   for at, name in enumerate(names)]})
     outputs = [one["output"] for one in wait_for_state(daemon, job, "succeeded")["steps"]]
@@ -118,7 +118,7 @@ def _(daemon):
       config=GREETINGS)
 def _(daemon):
     start_with_all(daemon)
-    for name in (name for name in PLUGINS if not name.startswith(("v1_0.", "v1_1.", "v1_2."))):
+    for name in (name for name in PLUGINS if not name.startswith(("v1_0.", "v1_1."))):
         for word, effect in (("read", "none"), ("nothing", "none"), ("write", "possible")):
             job = post_step(daemon, f"{name}.look", word=word)
             looked = finish(daemon, job)
@@ -146,13 +146,13 @@ def _(daemon):
                    daemon.ask("GET", f"/v1/jobs/{job}:watch?chunks=true")[1])
 
 
-@case("plugins of ABI 1.7 state defaults and settings and have folders and submit jobs", plugins=(),
+@case("plugins of ABI 1.7 state settings and have folders and submit jobs", plugins=(),
       config='files = "PLACE"\n' + GREETINGS)
 def _(daemon):
     start_with_all(daemon)
     for name in (name for name in PLUGINS if name == "today" or name >= "v1_7."):
         declared = daemon.get(f"/v1/step-types/{name}.hand_on")
-        require((declared["defaults"], declared["outage"]) == ("1.4", "7s"), declared)
+        require(declared["outage"] == "7s", declared)
 
         job = post_step(daemon, f"{name}.hand_on", word="x")
         done = wait_for_state(daemon, job, "succeeded")
