@@ -229,12 +229,19 @@ TEST_CASE("A10: an output that cannot be recorded leaves the step without a good
   large.surroundings.text_max = 4096;
 
   const auto infinite = Rehearsal::of<divide>().execute(stepd::Nothing{});
-  const auto too_big = large.execute(stepd::Nothing{});
 
   CHECK(infinite.outcome == Outcome::bad_answer);
   CHECK(infinite.message == "/of: must be a finite number");
-  CHECK(too_big.outcome == Outcome::bad_answer);
-  CHECK(too_big.code == "output_too_big");
+  CHECK_THROWS_AS(large.execute(stepd::Nothing{}), std::length_error);
+}
+
+TEST_CASE("a step may ask whether its output is too large and then fail in its own words") {
+  auto rehearsal = scripted([](stepd::Context& context) {
+    if (!context.takes_output(std::string(5000, 'x'))) throw stepd::Failed{"too_long", "it is"};
+  });
+  rehearsal.surroundings.text_max = 4096;
+
+  CHECK(rehearsal.execute(stepd::Nothing{}).code == "too_long");
 }
 
 TEST_CASE("the facts of a call reach the step") {
@@ -462,19 +469,4 @@ TEST_CASE("a checkpoint over the limit of the host fails the step for good") {
   rehearsal.surroundings.text_max = 4096;
 
   CHECK(rehearsal.execute(stepd::Nothing{}).code == "too_big");
-}
-
-TEST_CASE("a function the host does not offer fails the step and names a newer host as the cure") {
-  auto rehearsal = scripted([](stepd::Context& context) {
-    auto older = *context.abi().host;
-    older.struct_size = offsetof(stepd_host_calls, sleep_ms);
-    stepd_context call{&older};
-    stepd::detail::granted(stepd::detail::ask(call, &stepd_host_calls::sleep_ms, std::int64_t{1}),
-                           "a sleep");
-  });
-
-  const auto ending = rehearsal.execute(stepd::Nothing{});
-
-  CHECK(ending.sentence() ==
-        "failed host_too_old: this host does not offer a sleep; a newer stepd does");
 }

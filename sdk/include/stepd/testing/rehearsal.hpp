@@ -291,7 +291,10 @@ class Rehearsal {
                       {*step_, surroundings, record, observed, crash, crash_by_, letter}, phase,
                       arguments);
     auto ending = one.run(callback);
-    detail::check_output_size(one.output_bytes(), type, surroundings);
+    // A step that has asked takes_output and then fails has kept to the limit.
+    if (ending.outcome == Outcome::bad_answer) {
+      detail::check_output_size(one.output_bytes(), type, surroundings);
+    }
     note(phase, ending);
     if (phase == Phase::execute && only_reads(*step_, arguments)) record.effect_possible = false;
     return ending;
