@@ -1,6 +1,7 @@
 """What the C++ client has beyond the shared scenarios, and its private daemon."""
 
 import os
+import re
 import shutil
 import sys
 from pathlib import Path
@@ -51,7 +52,7 @@ def schedules_and_tags(daemon, app):
     daemon.stepctl("schedule", "run", "morning")
     job, = wait_for("the schedule has made a job",
                     lambda: app.ask("search", filter={"tags": {"who": "Eve", "number": "7"}}))
-    require(wait_for_state(daemon, job, "succeeded")["defaults"] == "1.4", "no defaults")
+    wait_for_state(daemon, job, "succeeded")
     require(app.ask("tags", id=job)["who"] == "Eve", "the record has no tags")
 
     for _ in range(2):
@@ -59,12 +60,20 @@ def schedules_and_tags(daemon, app):
     require(daemon.get("/v1/schedules")["schedules"] == [], "the schedule is left")
 
 
-def search_under_defaults(daemon, app):
+def search_without_bodies(daemon, app):
     loop = submit(daemon, {"name": "loop", "steps": [
         {"id": "each", "for_each": [1, 2], "steps": [step("it", "demo.noop")]}]})
     wait_for_state(daemon, loop, "succeeded")
     require(app.ask("search", filter={})[0] == loop, "the search lists bodies")
     require(len(app.ask("search", filter={"body": True})) == 2, "the search hides bodies")
+
+
+def defaults_change_nothing(daemon, app):
+    for stated in ({"defaults": "1.4"}, {}):
+        app.ask("connect", **stated)
+        job, _ = app.ask("start", type="demo.greet", name="Ada", times=1)
+        key = daemon.get(f"/v1/jobs/{job}")["key"]
+        require(re.fullmatch("auto~[0-9a-f]{32}", key), key)
 
 
 def chunks(daemon, app):
@@ -95,9 +104,9 @@ def _(daemon):
     shutil.copy(daemon.build / "tests/talker.so", daemon.place / "plugins")
     daemon.start()
     with Application(daemon, "c++") as app:
-        app.ask("connect", defaults="1.4")
-        for scenario in (typed_starts, schedules_and_tags, search_under_defaults, chunks,
-                         any_request):
+        app.ask("connect")
+        for scenario in (typed_starts, schedules_and_tags, search_without_bodies, chunks,
+                         defaults_change_nothing, any_request):
             scenario(daemon, app)
 
 

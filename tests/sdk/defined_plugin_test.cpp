@@ -129,7 +129,6 @@ TEST_CASE("a plugin is described by its configuration as often as it is asked") 
   const auto* one = shops_with(R"({"shops": {"shop.three": 3}})");
 
   CHECK(shops().step_count == 0);
-  CHECK(shops().abi_minor_needed == 1);
   CHECK_FALSE(shops().extension("stepd.something/1"));
   REQUIRE(two);
   REQUIRE(one);

@@ -148,7 +148,6 @@ TEST_CASE("how a saga hears its messages reaches the host") {
   CHECK(heard_by(mailer, "site.send_mail").flags == 0);
   const std::string schema(stepd::text_of(heard_by(mailer, "site.send_mail").body_schema));
   CHECK_THAT(schema, Catch::Contains("\"email\"") && !Catch::Contains("additionalProperties"));
-  CHECK(abi.abi_minor_needed == 0);
 }
 
 TEST_CASE("M15: a saga that restarts says so with every message that begins it") {

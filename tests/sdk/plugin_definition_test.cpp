@@ -49,7 +49,7 @@ TEST_CASE("everything said of a step type reaches the host") {
 
   CHECK(stepd::text_of(abi.id) == "test.plugin");
   CHECK(stepd::text_of(abi.version) == "2.1.0");
-  CHECK(abi.abi_minor_needed == 0);
+  CHECK(abi.abi_minor_needed == STEPD_ABI_MINOR);
   CHECK(stepd::text_of(step.type) == "test.saga");
   CHECK(step.kind == STEPD_KIND_SAGA);
   CHECK(step.version == 3);

@@ -173,7 +173,7 @@ TEST_CASE_METHOD(Shop, "H5: large operations start in portions") {
     const auto large = flow.start<ship>({std::string(8U << 20U, 'x')}, {.id = "large"});
     return json::value(flow.first(small, large).index());
   };
-  const auto portion = first_answer(body, R"({"features": ["more"]})");
+  const auto portion = first_answer(body);
   REQUIRE(portion.at("start").as_array().size() == 1);
   CHECK(portion.at("more") == true);
 
@@ -192,7 +192,7 @@ TEST_CASE_METHOD(Shop, "H5: a turn asks for another if it has dropped requests b
     const auto large = flow.start<ship>({std::string(8U << 20U, 'x')}, {.id = "large"});
     return json::value(flow.first(large, flow.start<ship>()).index());
   };
-  const auto portion = first_answer(body, R"({"features": ["more"]})");
+  const auto portion = first_answer(body);
   CHECK(portion.at("start").as_array().size() == 1);
   CHECK(portion.at("more") == true);
 }
@@ -267,16 +267,6 @@ TEST_CASE_METHOD(Shop, "H4: bad uses of set and submit and defer name the call a
         while (true) flow.defer<Reserve>();
       },
       "shop.reserve#101 exceeds");
-
-  for (const Use& use : std::vector<Use>{[](Flow& flow) { flow.set("a", "text"); },
-                                         [](Flow& flow) { flow.submit<pack>(); },
-                                         [](Flow& flow) { flow.defer<ship>(); },
-                                         [](Flow& flow) { flow.sleep(1s, {.within = 1s}); }}) {
-    current_body() = body_of(use);
-    stepd::testing::Rehearsal old_host(plugin, "shop.order");
-    old_host.record.turn = "{}";
-    CHECK_THAT(old_host.execute(stepd::Nothing{}).sentence(), Contains("retry host_too_old"));
-  }
 }
 
 }  // namespace workflow_test

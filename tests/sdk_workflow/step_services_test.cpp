@@ -46,17 +46,5 @@ TEST_CASE("the steps of a test share a temporary folder and only a success submi
   CHECK(stepd::current_call() == nullptr);
 }
 
-TEST_CASE("only the settings of a step's jobs keep a plugin from loading on stepd 1.3") {
-  stepd::Plugin with_policies("shop", "1");
-  with_policies.retry({.attempts_max = 3});
-  with_policies.timeout(1min);
-  with_policies.step<write_label>("shop.write_label");
-  stepd::Plugin with_queue("shop", "1");
-  with_queue.step<ship>("shop.ship").queue("parcels");
-
-  CHECK(with_policies.abi().abi_minor_needed == 0);
-  CHECK(with_queue.abi().abi_minor_needed == 7);
-}
-
 }  // namespace
 }  // namespace workflow_test

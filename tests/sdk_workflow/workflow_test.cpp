@@ -21,16 +21,7 @@ json::value reserve_and_ship(Flow& flow) {
   return json::value(reservation);
 }
 
-TEST_CASE_METHOD(Shop, "only a plugin with a workflow function needs ABI 1.3") {
-  stepd::Plugin configurable("other", "1");
-  configurable.workflow<pack>("other.pack");
-  configurable.on_configuration<Item>([](stepd::Plugin&, const Item&) {});
-  stepd::Plugin plain("plain", "1");
-  plain.step<ship>("plain.ship");
-
-  CHECK(configurable.abi().abi_minor_needed == 3);
-  CHECK(configurable.abi().steps[0]->is_workflow == 1);
-  CHECK(plain.abi().abi_minor_needed == 0);
+TEST_CASE_METHOD(Shop, "a workflow function and a step cannot be rehearsed as each other") {
   CHECK(stepd::testing::Rehearsal(plugin, "shop.pack").run(Item{"a"}).code == "no_turn");
   CHECK_THROWS_WITH(WorkflowRehearsal(plugin, "shop.ship"), Contains("no workflow function"));
 }

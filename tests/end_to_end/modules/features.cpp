@@ -233,7 +233,6 @@ void describe_saga(stepd::Plugin& plugin) {
 }  // namespace
 
 STEPD_PLUGIN("features", STEPD_TEST_FEATURES_VERSION, plugin) {
-  plugin.defaults("1.4");
   describe_steps(plugin);
   describe_saga(plugin);
   plugin.on_configuration<Settings>([](stepd::Plugin& configured, const Settings& settings) {

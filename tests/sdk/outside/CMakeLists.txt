@@ -2,7 +2,7 @@
 cmake_minimum_required(VERSION 3.25)
 project(outside LANGUAGES C CXX)
 
-find_package(stepd 0.1 REQUIRED COMPONENTS client)
+find_package(stepd 1.4 REQUIRED COMPONENTS client)
 
 stepd_add_plugin(hello hello.cpp)
 set(plugins hello)

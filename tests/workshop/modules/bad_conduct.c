@@ -131,14 +131,6 @@ static stepd_outcome throwing(void* self, stepd_context* context) {
   return STEPD_RETRY;
 }
 
-/* Calls what a host may offer some day, without asking whether this one does. */
-__attribute__((no_sanitize("address", "undefined"))) static stepd_outcome oldest_host(
-    void* self, stepd_context* context) {
-  (void)self;
-  const char* const behind = (const char*)context->host + sizeof *context->host;
-  return *(const volatile char*)behind == 77 ? STEPD_RETRY : succeed(context, yes);
-}
-
 static const char name_schema[] =
     "{\"type\":\"object\",\"properties\":{\"name\":{\"type\":\"string\"}},\"required\":[\"name\"],"
     "\"additionalProperties\":false}";
@@ -169,7 +161,6 @@ STEP(compensate_twice, .kind = STEPD_KIND_SAGA, .execute = well, .compensate = c
 STEP(compensate_without_execute, .kind = STEPD_KIND_SAGA, .execute = well,
      .compensate = compensate_without_execute);
 STEP(throwing, .kind = STEPD_KIND_SAGA, .execute = well, .compensate = throwing);
-STEP(oldest_host, .execute = oldest_host);
 STEP(schemas, .execute = well, ARGS(default_schema));
 
 static const stepd_step* const steps[] = {&valid_step,
@@ -185,7 +176,6 @@ static const stepd_step* const steps[] = {&valid_step,
                                           &compensate_twice_step,
                                           &compensate_without_execute_step,
                                           &throwing_step,
-                                          &oldest_host_step,
                                           &schemas_step};
 static const stepd_plugin plugin = PLUGIN("test.bad_conduct", "1.0.0", steps);
 

@@ -1,4 +1,4 @@
-// The C++ test kit under a plugin's `defaults`.
+// The C++ test kit applies stepd's attempts and size limits.
 #include <catch2/catch.hpp>
 #include <string>
 
@@ -25,8 +25,7 @@ std::string text_of_size(stepd::Context&, const Size& size) {
 }
 
 struct Program {
-  explicit Program(bool states_defaults) {
-    if (states_defaults) plugin.defaults("1.4");
+  Program() {
     plugin.saga<Down>("shop.down");
     plugin.step<ship>("shop.ship");
     plugin.step<text_of_size>("shop.text");
@@ -45,19 +44,16 @@ struct Program {
 
 }  // namespace
 
-TEST_CASE("A15: the kit gives a saga step 20 attempts if its plugin states defaults") {
+TEST_CASE("A15: the kit gives a saga step 20 attempts") {
   const auto pay = [](Flow& flow) { return flow.run("shop.down", json::object{}); };
-  Program today(true);
+  Program program;
 
-  CHECK_THAT(Program(false).run(pay).ending.message, Contains("attempt 5"));
-  CHECK_THAT(today.run(pay).ending.message, Contains("attempt 20"));
-  CHECK(stepd::testing::Rehearsal(today.plugin, "shop.down").run(stepd::Nothing{}).message ==
+  CHECK_THAT(program.run(pay).ending.message, Contains("attempt 20"));
+  CHECK(stepd::testing::Rehearsal(program.plugin, "shop.down").run(stepd::Nothing{}).message ==
         "attempt 20");
-  CHECK(today.plugin.abi().abi_minor_needed == 7);
-  CHECK_THROWS_WITH(today.plugin.defaults("1.5"), Contains(R"(use "1.4")"));
 }
 
-TEST_CASE("A15: the kit refuses what is too large for stepd if the plugin states defaults") {
+TEST_CASE("A15: the kit refuses what is too large for stepd") {
   const auto sends = [](Flow& flow) {
     flow.run<ship>({.id = std::string(2000, 'x')});
     return json::value();
@@ -66,17 +62,29 @@ TEST_CASE("A15: the kit refuses what is too large for stepd if the plugin states
   const auto returns = [](Flow&) { return json::value(std::string(2000, 'x')); };
   stepd::testing::Surroundings small;
   small.args_bytes_max = small.text_max = 1000;
-  Program today(true);
+  Program program;
 
-  CHECK(Program(false).run(sends, small).ending.outcome == Outcome::succeeded);
-  CHECK(today.run(sends).ending.outcome == Outcome::succeeded);
-  CHECK_THROWS_WITH(today.run(sends, small),
+  CHECK(program.run(sends).ending.outcome == Outcome::succeeded);
+  CHECK_THROWS_WITH(program.run(sends, small),
                     Contains("shop.ship#1 have 2009 bytes, but stepd's args_bytes_max is 1000") &&
                         Contains("job.files"));
-  CHECK_THROWS_WITH(today.run(gets, small), Contains("shop.text has 2002 bytes"));
-  CHECK_THROWS_WITH(today.run(returns, small), Contains("output_bytes_max is 1000"));
-  CHECK_THROWS_WITH(stepd::testing::Rehearsal(today.plugin, "shop.text").run(Size{1 << 20}),
+  CHECK_THROWS_WITH(program.run(gets, small), Contains("shop.text has 2002 bytes"));
+  CHECK_THROWS_WITH(program.run(returns, small), Contains("output_bytes_max is 1000"));
+  CHECK_THROWS_WITH(stepd::testing::Rehearsal(program.plugin, "shop.text").run(Size{1 << 20}),
                     Contains("output_bytes_max is 1048576"));
+}
+
+TEST_CASE("A15: a plugin may state defaults and is described the same without them") {
+  Program stated;
+  stated.plugin.defaults("1.4");
+  Program silent;
+
+  for (Program* program : {&stated, &silent}) {
+    CHECK(program->plugin.abi().abi_minor_needed == STEPD_ABI_MINOR);
+    CHECK(stepd::text_of(program->plugin.abi().steps[0]->defaults) == "1.4");
+    CHECK(stepd::testing::Rehearsal(program->plugin, "shop.down").surroundings.attempts_max == 20);
+  }
+  CHECK_THROWS_WITH(stated.plugin.defaults("1.5"), Contains("remove the call"));
 }
 
 }  // namespace workflow_test
