@@ -118,8 +118,12 @@ def _(daemon):
     daemon.start()
     with deployed(daemon, "python"):
         job = reaches(daemon, submit(daemon, ("app.retired",)))
+        reaches(daemon, submit(daemon, {"steps": [
+            {"id": "each", "for_each": "[1]", "steps": [{"id": "it", "step": "app.retired"}]}]}))
         for language in COMMANDS:
-            require_in("lacks the function", would_park(daemon, language, "2")[job])
+            listed = would_park(daemon, language, "2")
+            require_in("lacks the function", listed[job])
+            require(len(listed) == 2, f"{language} omits the function in a loop's body: {listed}")
         join(daemon, {"app.retired": {"workflow": True}, "app.say": {}})
         for language in COMMANDS:
             require(not would_park(daemon, language, "2"), "a served function is listed")

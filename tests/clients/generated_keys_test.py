@@ -25,7 +25,7 @@ def _(daemon):
         began_ms = time.time_ns() // 10**6
         subprocess.run(command, env=environment, check=True, timeout=60)
 
-        key = uuid.UUID(daemon.get("/v1/jobs")["jobs"][0]["key"])
+        key = uuid.UUID(daemon.get("/v1/jobs")["jobs"][0]["key"].removeprefix("auto~"))
         require(key.version == 7 and began_ms <= key.int >> 80 <= time.time_ns() // 10**6, key)
 
 

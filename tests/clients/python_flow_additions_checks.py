@@ -92,7 +92,7 @@ def check_within_and_attempts():
             ("test.plain", 600, True, "StepFailed timed_out", 600, 0),
             ("test.plain", 0, False, "StepFailed timed_out", 0, 0),
             ("test.saga", 2, False, "StepFailed timed_out", 2, 1),
-            ("test.saga", None, False, "StepFailed busy", 15, 1)]:
+            ("test.saga", None, False, "StepFailed busy", 3511, 1)]:
         ran = kit.run(workflow)
         assert [ran.output, ran.elapsed.seconds, len(ran.compensated)] == expected, ran
     step = "test.plain"
@@ -169,7 +169,7 @@ def check_set_submit_defer_and_sleep_until():
     assert [each.injected for each in kit.fail_each(workflow)] == ["shop.reserve#1", "wait.event#1"]
 
 
-def check_bad_input_and_an_old_daemon():
+def check_bad_input():
     async def function(flow):
         use(flow)
 
@@ -186,8 +186,6 @@ def check_bad_input_and_an_old_daemon():
             (lambda flow: flow.submit(shop.order.job(1)), "await flow.submit")]:
         with raises(WorkflowBug, message):
             run(function)
-        with raises(WorkflowBug, "needs a newer stepd"):
-            answers(function, {})
     for use, message in [(lambda flow: shop.order.job("1"), "do not fit shop.order"),
                          (lambda flow: flow.sleep_until(datetime.datetime(2027, 1, 1)), "zone")]:
         with raises(WorkflowBug, message):
@@ -225,10 +223,8 @@ def check_a_replay_sends_only_its_new_replies():
         flow.reply("new", 2)
 
     ran = run(function)
-    answer, = answers(function, ran.history["workflow"] | {"features": ["reply"]})
+    answer, = answers(function, ran.history["workflow"])
     assert (ran.replies, answer["replies"]) == ({"old": None, "new": 2}, {"new": 2})
-    with raises(WorkflowBug, "upgrade stepd"):
-        answers(function, {})
 
 
 def check_a_failure_keeps_what_is_committed_and_its_error_replies():
@@ -248,8 +244,6 @@ def check_a_failure_keeps_what_is_committed_and_its_error_replies():
 
     assert (ran.compensated, ran.replies) == (["shop.reserve#2"], {"paid": 1}), ran
     assert ran.error_replies == {"declined": {"code": "no_funds", "message": "too little"}}, ran
-    with raises(WorkflowBug, "upgrade stepd"):
-        answers(function_that(lambda flow: flow.commit()), {"features": ["reply"]})
     with raises(WorkflowBug, "error with a code"):
         run(function_that(lambda flow: flow.reply("a", error=ValueError())))
 
@@ -298,8 +292,8 @@ def check_large_answers_come_in_portions_also_in_a_replay():
         operations.pop().cancel()
         await asyncio.gather(*operations)
 
-    more = {"features": ["more"], "more": True, "operations": 9}
-    first, second = answers(function, {"features": ["more"]}, more)
+    more = {"more": True, "operations": 9}
+    first, second = answers(function, {}, more)
     assert (len(first["start"]), first["more"], first["discard"]) == (9, True, [])
     assert (len(second["start"]), second.get("more"), second["discard"]) == (2, None, [10])
     history = {"operations": first["start"], "results": []}

@@ -1,4 +1,4 @@
-"""Plays the hosts of an embedded worker, for what real ones do only by chance or by age (U18).
+"""Plays the hosts of an embedded worker, for what real ones do only by chance (U18).
 
 python_worker_test.py runs it.
 """
@@ -32,7 +32,9 @@ class Host:
         self._write()
 
     def welcome(self, session, **fields):
-        self.send({"type": "welcome", "session": session, "lease_ms": 600_000} | fields)
+        self.send({"type": "welcome", "session": session, "lease_ms": 600_000,
+                   "features": ["1.5"], "frame_bytes_max": 1 << 24, "output_bytes_max": 1 << 20,
+                   "checkpoint_bytes_max": 1 << 20} | fields)
 
     def next(self):
         """Answers pings, and returns the next other message."""
@@ -94,18 +96,14 @@ def check_sessions_keep_their_calls_apart(listener):
 
     worker.start()
     old = Host(listener)
-    old.welcome("old", call_leases=True)
+    old.welcome("old")
     old.send(call(1))
     assert begun.acquire(timeout=PATIENCE)
     old.send({"type": "drain"})
 
-    released = Host(listener)  # It would number its calls from 1.
-    released.welcome("released")
-    released.expect("bye")
-
     new = Host(listener)
     assert new.hello["last_call"] == 1 and not new.hello["draining"], new.hello
-    new.welcome("new", call_leases=True)
+    new.welcome("new")
     new.expect("capacity", slots=1)
     new.send(call(2))
     assert begun.acquire(timeout=PATIENCE)
@@ -115,8 +113,9 @@ def check_sessions_keep_their_calls_apart(listener):
     old.close()
     old = Host(listener)
     assert old.hello["session"] == "old" and old.hello["draining"], old.hello
-    old.welcome("adopter", adopted=[1])  # This host is too old to know `draining`.
-    old.expect("drain")
+    old.welcome("adopter", adopted=[1])
+    old.send(call(3))  # Its answer shows that the worker has read the welcome.
+    old.expect("result", call=3, outcome="not_started")
 
     leaving = threading.Thread(target=worker.stop, args=(PATIENCE,))
     leaving.start()

@@ -17,7 +17,7 @@ from daemon import Daemon  # noqa: E402
 PREFORK = """
 import contextvars, decimal, threading, stepd
 decimal.getcontext().rounding = decimal.ROUND_HALF_UP
-shop = contextvars.ContextVar("shop")
+shop = contextvars.ContextVar("shop", default="unset")
 shop.set("imported")
 worker = stepd.Worker()
 @worker.step("app.plain")
@@ -37,15 +37,14 @@ def hang() -> None:
         print("unlocked")
 """
 PER_CONTEXT = """
-import contextvars, sqlite3, stepd
+import contextvars, os, sqlite3, stepd
 current = contextvars.ContextVar("connection", default=None)
-contextvars.ContextVar("region").set("eu")
 def db():
     if current.get() is None:
         current.set(sqlite3.connect(":memory:", check_same_thread=False))
     return current.get()
 imported = db()
-worker = stepd.Worker(isolate_context=__name__ == "__main__")
+worker = stepd.Worker(**{"isolate_context": False} if "SHARES" in os.environ else {})
 @worker.step("app.plain")
 def plain() -> bool:
     return db() is imported
@@ -200,7 +199,7 @@ def _(test: Supervised) -> None:
         test.finish(name, "interrupted")
 
 
-@case("Python steps get the import's context, and a single slot is the main thread", ())
+@case("Python steps get a copy of decimal's context, and a single slot is the main thread", ())
 def _(daemon: Daemon) -> None:
     daemon.start()
     with Supervised(daemon, "python") as test:
@@ -216,25 +215,25 @@ def _(daemon: Daemon) -> None:
             for kind in "plain", "later", "plain":
                 job = wait_for_state(daemon, submit(daemon, (f"app.{kind}", {})), "succeeded")
                 is_main = bool(flags) and kind == "plain"
-                require(job["output"] == ["imported", "2.67", is_main], job)
+                require(job["output"] == ["unset", "2.67", is_main], job)
             test.stop()
 
 
-@case("Python steps share the import's objects unless their context is isolated", ())
+@case("A15: Python steps share the import's objects only with isolate_context=False", ())
 def _(daemon: Daemon) -> None:
     daemon.start()
     with Supervised(daemon, "python") as test:
         test.write("app.py", PER_CONTEXT)
-        test.command = "python3"
-        for arguments, shares in (("app.py", False),
-                                  ("-m stepd worker app --isolate-context", False),
-                                  ("-m stepd worker app", True)):
+        test.command = "env"
+        for arguments, shares in (
+                ("python3 app.py", False), ("python3 -m stepd worker app", False),
+                ("SHARES=1 python3 app.py", True), ("SHARES=1 python3 -m stepd worker app", True),
+                ("SHARES=1 python3 -m stepd worker app --isolate-context", False)):
             test.start(arguments)
             for kind in "plain", "later":
                 job = wait_for_state(daemon, submit(daemon, (f"app.{kind}", {})), "succeeded")
                 require(job["output"] is shares, job)
             test.stop()
-            require(("isolate_context=True: connection\n" in test.served()) == shares, arguments)
 
 
 @case("the guide's hook reports to Sentry with the import's tags and no other job's user", ())
@@ -253,7 +252,6 @@ def _(daemon: Daemon) -> None:
 
         event = json.loads((test.folder / "event").read_text("utf-8"))
         require(event == [None, {"region": "eu", "job": job, "step": "app.bill"}], event)
-        require("isolate_context" not in test.served(), test.served())
 
 
 @case("a CommonJS module exports a promise of its worker, or a function that returns one", ())

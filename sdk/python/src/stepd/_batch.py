@@ -19,7 +19,7 @@ _Portion = list[tuple[str, bytes]]
 def submit_many(transport: Caller, jobs: Iterable[Mapping[str, Any]]) -> list[Submitted]:
     results: list[Submitted | errors.Error] = []
     try:
-        for portion in _portions(with_key(job, transport.defaults) for job in jobs):
+        for portion in _portions(map(with_key, jobs)):
             _submit_portion(transport, portion, results)
         for result in results:
             if isinstance(result, errors.Error):

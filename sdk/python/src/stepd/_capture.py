@@ -101,5 +101,5 @@ class Capture:
         if job_id not in self._prepared or verb not in ("submit", "check"):
             refuse_request(method, path)
         if verb == "submit":
-            return self.add_job(self._prepared[job_id], job_id)
+            return self.add_job(self._prepared[job_id], job_id) | {"accepted": True}
         return {"state": "queued" if job_id in self.jobs else "discarded"}

@@ -74,7 +74,7 @@ def _new_worker() -> Worker:
                  "name their modules in the option MODULES")
     declared = {task.queue_name for task in known_tasks.values()}
     queues = {queue for backend in backends for queue in backend.queues or declared}
-    worker = Worker(defaults="1.4", labels=sorted(queues))
+    worker = Worker(labels=sorted(queues))
     for step_type, task in list(known_tasks.items()):
         _offer(worker, step_type, task)
     return worker

@@ -127,7 +127,6 @@ class Operations:
 
         The job is submitted once, and a rollback of this function leaves it alone.
         """
-        self._replay.require("submit", "flow.submit")
         if self._options:
             self._replay.refuse(f"flow.submit cannot have {min(self._options)}: set that in the "
                                 "job, and pass only id to flow.options")
@@ -156,7 +155,6 @@ class Operations:
 
         The step that was deferred last runs first.
         """
-        self._replay.require("defer", "flow.defer")
         if extra := self._options.keys() & {"compensate", "within"}:
             self._replay.refuse(f"a deferred step cannot have {min(extra)}: remove that option")
         request, text, _ = self._request(step, values, args)
@@ -218,7 +216,6 @@ class Operations:
     def send(self, function: "Workflow[Any, Any] | str", instance: str, key: str, data: Any = None,
              *, id: str | None = None) -> Operation[str]:
         """Like `client.send`. It cannot be compensated, and the result is the event's id."""
-        self._replay.require("send", "flow.send")
         return self._bundled(SEND, lambda output: str(output["id"]),
                              function=function._type if isinstance(function, Step) else function,
                              instance=instance, key=key, data=data, id=id)
@@ -258,7 +255,6 @@ class Operations:
 
     def _multi_wait(self, load: Callable[[Any], _R], keys: str | Sequence[str], limit: int,
                     **times: Duration | None) -> Operation[_R]:
-        self._replay.require("events", "a wait for several keys or events")
         try:
             args = multi_wait_arguments(keys, limit)
         except ValueError as error:
@@ -301,7 +297,6 @@ class Operations:
             args = step._noted(given, args)
         request = {"step": target, "args": args, **self._options}
         if isinstance(step, Step) and "runs_on" in step._job_fields:
-            self._replay.require("runs_on", "the option runs_on")
             request.setdefault("runs_on", step._job_fields["runs_on"])
         if secrets:
             request["secrets"] = secrets
@@ -367,7 +362,6 @@ class Flow(Operations):
 
     def set(self, name: str, value: Any) -> None:
         """Stores a value with the job, for `client.value`. It is committed with the turn."""
-        self._replay.require("set", "flow.set")
         try:
             if self._replay.accepts("flow.set"):
                 self._replay.additions.set(name, value)
@@ -376,7 +370,6 @@ class Flow(Operations):
 
     def unset(self, name: str) -> None:
         """Removes a value, if there is one of this name."""
-        self._replay.require("unset", "flow.unset")
         if not isinstance(name, str):
             self._replay.refuse("flow.unset takes the name of a value: pass a string")
         if self._replay.accepts("flow.unset"):
@@ -390,10 +383,8 @@ class Flow(Operations):
         The reply is recorded with the turn. If that fails, only errors and the replies before
         `commit` are. The first reply to an event counts.
         """
-        self._replay.require("reply", "flow.reply")
         field = "replies"
         if error is not None:
-            self._replay.require("commit", "an error reply")
             if not isinstance(error, PERMANENT) or value is not None:
                 self._replay.refuse("flow.reply takes either a value, or an error with a code: "
                                     "pass a StepFailed, or Refused(code, message)")
@@ -411,14 +402,12 @@ class Flow(Operations):
 
         It is recorded with the turn. Only the outermost function can commit.
         """
-        self._replay.require("commit", "flow.commit")
         if self._replay.accepts("flow.commit"):
             self._replay.commit()
 
     @property
     def should_continue(self) -> bool:
         """True once the history is so long that the function should `continue_as_new`."""
-        self._replay.require("commit", "flow.should_continue")
         return self._replay.should_continue()
 
     def continue_as_new(self, /, **args: Any) -> Awaitable[NoReturn]:
@@ -427,7 +416,6 @@ class Flow(Operations):
         The successor gets all unread events. Await it: the function then goes no further, and a
         `finally` block can start no operation.
         """
-        self._replay.require("commit", "flow.continue_as_new")
         request = self._request(self._function, (), args)[0]
         if "secrets" in request:
             self._replay.refuse("flow.continue_as_new has a flow.secret: pass the secret's name")
@@ -471,10 +459,7 @@ class Flow(Operations):
         `runs_on` is the label that the worker needs, for the compensation too.
         """
         options: Json = {}
-        if within is not None:
-            self._replay.require("within", "the option within")
         if runs_on is not None:
-            self._replay.require("runs_on", "the option runs_on")
             options["runs_on"] = runs_on
         try:
             if id is not None and (not isinstance(id, str) or not id or "#" in id):

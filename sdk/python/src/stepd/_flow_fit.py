@@ -88,7 +88,7 @@ class RecordedArguments:
 
     def __init__(self, turn: Json, ask: Callable[[list[int]], list[Json]] | None) -> None:
         self._operations: list[Json] = turn["history"]["operations"]
-        self._ask = ask if "arguments" in (turn.get("features") or ()) else None
+        self._ask = ask
         #: For each step type: the last portion that stepd has sent.
         self._portions: dict[str, dict[int, Any]] = {}
         self._exported = {each["operation"]: each.get("args") for each in turn.get("arguments", ())}

@@ -90,7 +90,7 @@ class WorkflowKit:
     `instance` is the functions' `flow.instance`. The kit starts no successor.
     `flow.should_continue` is true after `continue_after` operations.
 
-    If the worker states `defaults`, arguments and outputs beyond stepd's limits are bugs too.
+    Arguments and outputs beyond stepd's limits are bugs too.
     `limits` may have other values for `args_bytes_max` and `output_bytes_max`.
     """
 
@@ -100,7 +100,7 @@ class WorkflowKit:
                  continue_after: int = CONTINUE_AFTER) -> None:
         self._continue_after = continue_after
         self._worker = worker
-        self._limits = Limits(limits, worker)
+        self._limits = Limits(limits)
         self._instance = instance
         self._key_prefix = key_prefix
         self._secrets = dict(secrets or {})
@@ -136,7 +136,7 @@ class WorkflowKit:
             **args: _P.kwargs) -> WorkflowRun[_R]:
         """Runs the function to its end, and rolls it back if it fails."""
         data = checked_arguments(function, values, args)
-        return self._run(function, data, self._simulation(function))
+        return self._run(function, data, self._simulation())
 
     def fail_each(self, function: Workflow[_P, _R], /, *values: _P.args,
                   **args: _P.kwargs) -> list[WorkflowRun[_R]]:
@@ -145,13 +145,13 @@ class WorkflowKit:
         It leaves out submits, and waits without which the function would never end.
         """
         data, runs = checked_arguments(function, values, args), []
-        self._run(function, data, plain := self._simulation(function))
+        self._run(function, data, plain := self._simulation())
         paths = [body.path for body in plain.bodies]
         for body in plain.bodies:
             if body.target == SUBMIT or re.search("(^|/)deferred ", body.path):
                 continue
             try:
-                runs.append(self._run(function, data, self._simulation(function, body.path, paths)))
+                runs.append(self._run(function, data, self._simulation(body.path, paths)))
             except WaitsForEver:
                 if body.target not in WAITS:
                     raise
@@ -182,12 +182,12 @@ class WorkflowKit:
         finally:
             replay.close()
 
-    def _simulation(self, root: Step[Any, Any], failing: str | None = None,
+    def _simulation(self, failing: str | None = None,
                     plain_paths: Sequence[str] = ()) -> Simulation:
         # A counter would repeat in another process, and tests often seed `random`.
         key_prefix = self._key_prefix or f"test-{os.urandom(8).hex()}"
-        caller = Caller(self._worker, self._stubs, self._secrets, key_prefix,
-                        root._type in self._worker._defaults_of, self._limits, self._files)
+        caller = Caller(self._worker, self._stubs, self._secrets, key_prefix, self._limits,
+                        self._files)
         return Simulation(caller, self._events, failing, plain_paths, self._instance,
                           self._continue_after, self._stop_ms)
 

@@ -97,8 +97,6 @@ class Caller:
     secrets: Mapping[str, str]
     #: Each run of a kit is other work, so its steps get other idempotency keys.
     key_prefix: str
-    #: The function or task under test states `defaults`, which its operations inherit.
-    has_defaults: bool
     limits: Limits
     files: TemporaryFiles
     messages: list[Json] = field(default_factory=list)
@@ -108,9 +106,6 @@ class Caller:
     chunks: list[Any] = field(default_factory=list)
     #: The idempotency key of the step, and the name, of each job of `call.save`.
     saved_jobs: set[tuple[str, str]] = field(default_factory=set)
-
-    def saga_attempts_max(self, step_type: str) -> int:
-        return 20 if self.has_defaults or step_type in self.registry._defaults_of else 5
 
     def arguments(self, request: Json) -> Any:
         return with_secrets(request["args"], request.get("secrets", {}),

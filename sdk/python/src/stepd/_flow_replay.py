@@ -45,6 +45,8 @@ class Replay(WarningLog):
     ask_arguments: Callable[[list[int]], list[Json]] | None = None
     #: The test kit sets it, and gets the lineage of the task that has made each operation.
     lineages: dict[str, int] | None = None
+    #: The test kit clears it, because it takes an answer of any size.
+    sends_portions = True
     #: The size of what the function has sent and, in a worker, received. It stands for its memory.
     data_bytes = 0
     _has_converted = False
@@ -97,7 +99,6 @@ class Replay(WarningLog):
         The first call needs the turn's `history`, unless this is also the first turn.
         """
         self.call = call
-        self._features = turn.get("features") or ()
         self._is_long = "should_continue" in turn
         if self._main is None:
             self._begin_as_recorded(turn)
@@ -113,8 +114,7 @@ class Replay(WarningLog):
         unread = self._waits_for_events.keep_unread()
         answer = self._last_answer(self._main) if self._has_ended() else self._suspension()
         fields = answer.setdefault("workflow", {})
-        if "unread" in self._features:
-            fields["unread"] = unread
+        fields["unread"] = unread
         if self.additions.pending:
             fields.update(self.additions.take(
                 has_failed=answer["outcome"] not in ("suspended", "succeeded")))
@@ -141,7 +141,7 @@ class Replay(WarningLog):
         size = 0
         for each in self._new_starts:
             size += each._bytes
-            if size > _PORTION_BYTES_MAX and starts and "more" in self._features:
+            if size > _PORTION_BYTES_MAX and starts and self.sends_portions:
                 fields["more"] = True
                 break
             starts.append(each._request)
@@ -178,11 +178,6 @@ class Replay(WarningLog):
 
     def refuse(self, message: str) -> NoReturn:
         self.loop.fail(WorkflowBug(message))
-
-    def require(self, feature: str, what: str) -> None:
-        if feature not in self._features:
-            self.refuse(f"{what} needs a newer stepd than the one that runs this job; upgrade "
-                        "stepd")
 
     def accepts(self, what: str) -> bool:
         """Returns False once the run is closed, and refuses a use from outside the function."""

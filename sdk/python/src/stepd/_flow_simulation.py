@@ -25,13 +25,11 @@ from ._transport import Json
 from ._value_notes import without_notes
 from ._values import literal
 
-#: The kit takes an answer of any size, so it needs no portions.
-FEATURES = ["set", "unset", "submit", "defer", "within", "arguments", "unread", "runs_on", "reply",
-            "commit", "events", "send"]
 START_MS = 1_767_225_600_000  # 2026-01-01T00:00:00Z
 _OPERATIONS_MAX = 10_000
 CONTINUE_AFTER = 500
 _LEVELS_MAX = 8
+_SAGA_ATTEMPTS_MAX = 20
 #: Replaying after every result takes quadratic time, so later only every power of two is checked.
 _REPLAYS_MAX = 128
 
@@ -79,7 +77,8 @@ class _Log(Channel):
 
 def take_turn(replay: Replay, turn: Json, registry: Registry | None = None) -> Json:
     """The function gets a copy of the results, and its output is checked as a worker would."""
-    turn = copy.deepcopy(turn) | {"features": FEATURES}
+    turn = copy.deepcopy(turn)
+    replay.sends_portions = False
     with watching(replay.call.step_type):
         answer = replay.turn(replay.call, turn)
     if registry:
@@ -355,7 +354,7 @@ class Simulation:
             "phase": phase, "step": body.path, "idempotency_key": own_key,
             "output": None if phase == "execute" else body.output,
             "execute_key": own_key if phase == "execute" else key,
-        }, self.caller.saga_attempts_max(body.target) if is_limited else None)
+        }, _SAGA_ATTEMPTS_MAX if is_limited else None)
 
 
 def _require_success(body: Body, result: Json) -> None:
@@ -506,9 +505,9 @@ class Function:
         if self._keys.is_ordered:
             return
         replay = self._new_replay()
-        replay.is_muted = True
+        replay.is_muted, replay.sends_portions = True, False
         turn = {"started_at_ms": self._started_at_ms, "operations": 0, "results": [],
-                "features": FEATURES, "memo": self._memo, "instance": self._simulation.instance}
+                "memo": self._memo, "instance": self._simulation.instance}
         for name in unstable_keys(self._keys, replay, turn):
             self.replay.warn(
                 f"the arguments of {self._path_of(name)} depend on the time or the order of "

@@ -20,8 +20,8 @@ _CODE = "no_files_folder"
 def create_job_folder(request: Mapping[str, Any]) -> Path:
     """It never creates the configured folder itself, which may not be mounted."""
     if "files" not in request:
-        raise Retry(_CODE, "no folder is configured for files: set files at the top of the "
-                    "configuration of stepd 1.4 or later")
+        raise Retry(_CODE, "no folder is configured for files: set files at the top of stepd's "
+                    "configuration")
     if request.get("files_user", os.geteuid()) != os.geteuid():
         raise Retry(_CODE, "the worker does not run as stepd's user, so stepd could not delete its "
                     f"files: name its group for the tenant {request['tenant']} in files_groups, in "

@@ -5,21 +5,20 @@ from typing import Any
 
 from . import errors
 from ._flow_errors import WorkflowBug
-from ._steps_registry import Registry
 from ._transport import encode
 
 _DAEMON_LIMITS = {"args_bytes_max": 1 << 20, "output_bytes_max": 1 << 20}
 
 
 class Limits:
-    """The limits hold if the worker states `defaults`, or if the test has stated any."""
+    """These are the daemon's default limits, unless the test has stated others."""
 
-    def __init__(self, stated: Mapping[str, int] | None, worker: Registry) -> None:
+    def __init__(self, stated: Mapping[str, int] | None) -> None:
         for name, value in (stated or {}).items():
             if name not in _DAEMON_LIMITS or not isinstance(value, int) or value < 1:
                 raise ValueError(f"limits has {name}={value!r}: give a positive number of bytes "
                                  f"for {' or '.join(_DAEMON_LIMITS)}")
-        self._stated, self._worker = dict(stated or {}), worker
+        self._limits = _DAEMON_LIMITS | dict(stated or {})
 
     def check_arguments(self, args: Any, owner: str) -> None:
         if excess := self._excess(args, "args_bytes_max"):
@@ -37,8 +36,8 @@ class Limits:
                 raise errors.Refused(f"the arguments of {name} have {excess}", "too_large")
 
     def _excess(self, value: Any, setting: str) -> str | None:
-        limit = self._stated.get(setting, _DAEMON_LIMITS[setting])
-        if not (self._stated or self._worker._defaults_of) or (size := len(encode(value))) <= limit:
+        limit = self._limits[setting]
+        if (size := len(encode(value))) <= limit:
             return None
         return (f"{size} bytes, but stepd's {setting} is {limit}: put large data into job.files "
                 "and pass its path, or raise the setting in [limits] and in the kit's limits")

@@ -4,6 +4,7 @@ import argparse
 import json
 import sys
 from collections.abc import Iterator, Mapping
+from itertools import chain
 from typing import Any
 
 from . import errors
@@ -62,12 +63,7 @@ def _pending_problems(client: Client, steps: Mapping[str, Step[Any, Any]],
     body = {"steps": {name: step._describe(for_worker=True) for name, step in steps.items()},
             "removed": sorted(replaced - steps.keys())}
     while True:
-        try:
-            page = client.request("POST", "/v1/step-types:check", body)
-        except errors.NotFound:
-            print("not checked: pending steps and schedules, because stepd is older than 1.3",
-                  file=sys.stderr)
-            return
+        page = client.request("POST", "/v1/step-types:check", body)
         yield from page["problems"]
         if page["next"] is None:
             return
@@ -105,7 +101,8 @@ def _replaced_types(client: Client, own: set[str]) -> set[str]:
 
 
 def _running_steps(client: Client, step_type: str) -> Iterator[tuple[str, str]]:
-    for summary in client.search(state=_RUNNING, step=step_type):
+    for summary in chain.from_iterable(client.search(state=_RUNNING, step=step_type, body=is_body)
+                                       for is_body in (False, True)):
         job = _found(client, f"/v1/jobs/{summary['id']}")
         for step in job["steps"] if job and job["pin"] != "exact" else ():
             is_under_way = step["phase"] == "execute" and step["state"] in _UNDER_WAY

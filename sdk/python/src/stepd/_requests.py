@@ -99,7 +99,6 @@ class Requests(JobSearch[Summaries], Generic[Answer, Summaries]):
         require_known_defaults(defaults)
         self._transport = transport_for(server, tenant=tenant, token=token, token_file=token_file,
                                         ca_file=ca_file, timeout=timeout)
-        self._transport.defaults = defaults
 
     @abstractmethod
     def _call(self, method: str, path: str, body: Any, key: str | None) -> Answer: ...
@@ -110,7 +109,7 @@ class Requests(JobSearch[Summaries], Generic[Answer, Summaries]):
     def _search(self, filters: Json) -> Summaries:
         tags = [f"{tag}={value}" for tag, value in (filters.pop("tags") or {}).items()]
         filters |= {"tag": tags, "retrying": True if filters["retrying"] else None, "limit": 200}
-        if self._transport.defaults and not filters["body"]:
+        if not filters["body"]:
             filters |= {"body": False, "successful_undo": bool(filters["successful_undo"])}
         return self._pages({name: _query_value(value) for name, value in _present(filters).items()})
 
@@ -151,7 +150,7 @@ class Requests(JobSearch[Summaries], Generic[Answer, Summaries]):
         `overlap`.
         """
         if isinstance(job, Mapping):
-            job = as_sent(job, self._transport.defaults, has_start_time=True)
+            job = as_sent(job, has_start_time=True)
         document = _present({"kind": "schedule", "name": name, "job": job, "zone": zone, **fields,
                              "every" if isinstance(when, timedelta) else "cron": when})
         return self._call("POST", "/v1/definitions:apply", {"documents": [document]}, name)

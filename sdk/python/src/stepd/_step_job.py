@@ -57,20 +57,14 @@ def default_fields(job: Mapping[str, Any]) -> set[str]:
             if job.get(name) == value}
 
 
-def as_sent(job: Mapping[str, Any], defaults: str | None = None, *,
-            has_start_time: bool = False) -> Json:
-    """Removes the settings that None overrides, and a default delay beside a start time.
-
-    The job gets the client's `defaults` unless it has its own.
-    """
+def as_sent(job: Mapping[str, Any], *, has_start_time: bool = False) -> Json:
+    """Removes the settings that None overrides, and a default delay beside a start time."""
     if not isinstance(job, Mapping):
         raise errors.Refused(f"a job is a dict, not a {type(job).__name__}", "not_a_job")
     sent = {name: value for name, value in job.items()
             if value is not None or name not in _NEVER_NULL}
     if (has_start_time or "run_at" in sent) and "delay" in default_fields(sent):
         del sent["delay"]
-    if defaults:
-        sent.setdefault("defaults", defaults)
     return sent
 
 

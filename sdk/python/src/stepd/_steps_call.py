@@ -198,7 +198,7 @@ class Call:
     outermost_job: str = ""
     #: The labels of the worker that runs the call, sorted.
     labels: Sequence[str] = ()
-    #: In a worker: stepd will not retry a failure of this call. It needs stepd 1.3.
+    #: In a worker: stepd will not retry a failure of this call.
     last_attempt: bool = False
     #: Like `outermost_job`, but the same through all resumes.
     first_job: str = ""
@@ -217,7 +217,7 @@ class Call:
 
     @property
     def files(self) -> Path:
-        """The job's folder `job.files`, which is created if it is missing. It needs stepd 1.4.
+        """The job's folder `job.files`, which is created if it is missing.
 
         Raises Retry if no folder is configured, or if this worker cannot use it.
         """
@@ -236,7 +236,7 @@ class Call:
         """Sends a text or another JSON value to those who follow the submitted job.
 
         It never blocks or raises: a chunk that is not JSON of at most 64 KiB becomes a gap. In a
-        step server, or with stepd 1.2, this does nothing.
+        step server, this does nothing.
         """
         self._channel.stream(chunk)
 

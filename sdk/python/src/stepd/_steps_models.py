@@ -57,7 +57,7 @@ def may_order_sets(kind: Any) -> bool:
 def model_schema(kind: Any, schema_of: Callable[[Any], dict[str, Any]]) -> dict[str, Any]:
     """The types of the fields. The model checks its constraints when it is loaded.
 
-    Pydantic's own schemas have keywords that stepd 1.2 refuses, and those of version 1 omit null.
+    Pydantic's own schemas differ between its versions, and those of version 1 omit null.
     """
     is_new = hasattr(kind, "model_validate")
     fields = fields_of(kind)

@@ -390,8 +390,6 @@ class Registry:
         self._steps: dict[str, Step[Any, Any]] = {}
         self._hooks = Hooks()
         self._hooks_of: dict[str, Hooks] = {}
-        #: What the workers of these step types state as `defaults`.
-        self._defaults_of: dict[str, str] = {}
 
     def step(self, step_type: str, *, title: str | None = None, timeout: float | None = None,
              retry: Mapping[str, float] | None = None, not_repeatable: bool = False,
@@ -476,7 +474,6 @@ class Registry:
 
     def include(self, other: "Registry") -> None:
         """Adds the steps that a `Steps` or `Worker` has now. Its hooks run inside this one's."""
-        self._defaults_of |= other._defaults_of
         for step_type, step in other._steps.items():
             self._add(step_type, step, Hooks(self._hooks, other._hooks_of[step_type]))
 

@@ -151,7 +151,7 @@ class TaskKit:
     def _run(self, task: Step[Any, Any], args: Json, given: Json) -> Any:
         if task._type not in self._worker._steps:
             raise ValueError(f"the kit's worker has no step {task._type}: include its steps")
-        simulation = self.workflows._simulation(task)
+        simulation = self.workflows._simulation()
         caller, key = simulation.caller, simulation.caller.key_prefix
         try:
             if isinstance(task, Workflow):

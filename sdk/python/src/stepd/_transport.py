@@ -218,7 +218,6 @@ class Caller(Protocol):
     """What a transaction needs of a transport."""
 
     timeout: float
-    defaults: str | None
 
     def call(self, method: str, path: str, body: Any = None, *, key: str | None = None,
              timeout: float | None = None, hold: float = 0) -> Json: ...
@@ -232,7 +231,6 @@ class Transport:
         self.timeout = timeout
         self.socket_path = server.removeprefix("unix:") if re.match("/|unix:.", server) else None
         self.headers: dict[str, str] = {}
-        self.defaults: str | None = None  # The client states this for its jobs.
         self.token_file: CredentialFile[str] | None = None
         self._tls: CredentialFile[ssl.SSLContext] | ssl.SSLContext | None = None
         self.prefix = ""

@@ -19,17 +19,16 @@ class ValueWait:
     def for_value(cls, job_id: str, name: str, wait: Duration | None) -> Self:
         late = errors.WaitTimeout(f"job {job_id} has not set {name!r} in time (see: stepctl job "
                                   f"why {job_id})", "wait_timeout", job=job_id)
-        return cls("value", f"{job_path(job_id)}/value?name={quote(name, safe='')}", wait, late)
+        return cls(f"{job_path(job_id)}/value?name={quote(name, safe='')}", wait, late)
 
     @classmethod
     def for_reply(cls, id: str, wait: Duration | None) -> Self:
         late = errors.WaitTimeout(f"the event {id} has had no reply in time (see: stepctl message "
                                   f"show {id})", "wait_timeout")
-        return cls("reply", f"/v1/messages/{quote(id, safe='')}/reply", wait, late)
+        return cls(f"/v1/messages/{quote(id, safe='')}/reply", wait, late)
 
-    def __init__(self, method: str, path: str, wait: Duration | None,
-                 late: errors.WaitTimeout) -> None:
-        self._method, self.path, self._late = method, path, late
+    def __init__(self, path: str, wait: Duration | None, late: errors.WaitTimeout) -> None:
+        self.path, self._late = path, late
         try:
             self._seconds = seconds_of(wait or 0)
         except ValueError as error:
@@ -44,10 +43,6 @@ class ValueWait:
 
     def pause_after(self, error: errors.NotFound) -> float:
         """Returns the seconds until the next request, or raises the final error."""
-        if error.code not in ("", "value_not_set", "no_such_value", "no_such_job",
-                              "no_such_message"):
-            raise errors.Error(f"client.{self._method} needs a newer stepd ({error}): upgrade "
-                               "stepd", error.code, status=error.status) from None
         if error.code != "value_not_set" or self._seconds <= 0:
             raise error
         if time.monotonic() >= self._deadline:

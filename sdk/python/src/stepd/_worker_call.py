@@ -245,8 +245,6 @@ class WorkerCall(Channel):
     def save(self, checkpoint: Any, jobs: Mapping[str, Any]) -> Future[None]:
         if not jobs:
             return self._ask(b'"checkpoint":' + self._encode_checkpoint(checkpoint))
-        if "save_jobs" not in self._link.features:
-            raise ValueError("call.save with jobs needs stepd 1.3: upgrade it")
         field = b'"jobs":' + encode(jobs, "the jobs of call.save", _SAVED_JOBS_BYTES_MAX)
         field += b',"checkpoint":' + self._encode_checkpoint(checkpoint)
         with self._link.lock:
@@ -345,7 +343,7 @@ class WorkerCall(Channel):
         replay = None
         try:
             if "workflow" not in self.request:
-                raise _Unavailable("stepd did not call it as a workflow function: upgrade stepd")
+                raise _Unavailable("stepd did not call it as a workflow function")
             turn = self.request["workflow"]
             if not (replay := self._functions.take(self.request)):
                 try:
@@ -506,8 +504,6 @@ class WorkerCall(Channel):
             if self._messages:
                 fields += b',"messages":[%b]' % b",".join(self._messages)
             if self._jobs:
-                if not link.jobs_max:
-                    raise ValueError("call.submit needs stepd 1.2: upgrade it, and retry the step")
                 fields += b',"jobs":[%b]' % b",".join(self._jobs)
             if len(fields) > bytes_max:
                 raise ValueError(f"the step's output, jobs and messages exceed {bytes_max} bytes")

@@ -46,7 +46,7 @@ def add_arguments(parser: argparse.ArgumentParser, *, needs_target: bool = True)
         group.add_argument(flag, dest=attribute, type=kind, metavar=placeholder, help=text,
                            action="append" if attribute == "labels" else "store")
     group.add_argument("--isolate-context", action="store_true",
-                       help="begin each call without the context variables of the import")
+                       help="isolate the calls even if the Worker has isolate_context=False")
 
 
 def run(options: Mapping[str, Any], *, has_application: bool = False,

@@ -94,8 +94,7 @@ class EmbeddedConnection(Connection):
 
     def _check_calls(self) -> None:
         self._report_capacity()
-        stuck = [call for call in self.executor.stopped_before(now() - self._stop_limit)
-                 if self._exits or not self._session_of(call).has_call_leases]
+        stuck = self.executor.stopped_before(now() - self._stop_limit) if self._exits else []
         if stuck and not self._failure:
             self.fail(errors.Error(f"a call of {stuck[0]} has ignored its stop for "
                                    f"{self._stop_limit:g} s", "stop_ignored"), self._grace)

@@ -110,8 +110,6 @@ class HostConnection:
                 call, "a call outlived its lease after its session had ended"
                 if call.number in session.disowned else
                 f"the lease ended after {silence:.0f} s without an answer from stepd")
-        if now() >= session.kill_time() and not session.has_call_leases:
-            self.end_session()
 
     def end_session(self) -> None:
         self._set_connected(False)
@@ -199,13 +197,9 @@ class HostConnection:
             if kind == "error":
                 return self._take_error(message)
             if kind == "welcome":
-                if self._worker.hello.get("labels") and not message.get("labels"):
+                if "1.5" not in (message.get("features") or ()):
                     return self._take_error({"code": "bad_hello", "message": (
-                        "it does not confirm the worker's labels: upgrade it to stepd 1.2")})
-                if "defaults" not in (message.get("features") or ()) and any(
-                        "defaults" in step for step in self._worker.hello["steps"].values()):
-                    return self._take_error({"code": "bad_hello", "message": (
-                        "it does not know the worker's defaults: upgrade it to stepd 1.4")})
+                        "the Python package needs stepd 1.5: upgrade stepd first")})
                 self._take_welcome(message)
             elif not (session := self.session) or not self.is_connected:
                 continue
@@ -247,24 +241,13 @@ class HostConnection:
         hello, link, server = self._worker.hello, self._worker.link, self._worker.settings.server
         if self.session and not welcome.get("resumed") and welcome.get("adopted") is None:
             return self.end_session()
-        if not self.session and not welcome.get("call_leases"):
-            # A stepd before 1.3 ignores `last_call` here, and numbers the calls from 1.
-            if self._worker.kept_calls():
-                self._report(f"stepd at {server} is too old to work beside a draining session")
-                return self._say_bye()
-            self.last_call = 0
         _log.info("%s to stepd at %s as %s, with %d slots for %s",
                   "reconnected" if self.session else "connected", server, hello["name"],
                   hello["slots"], ", ".join(hello["steps"]))
         for warning in welcome.get("warnings") or ():
             _log.warning("%s", warning)
-        link.features = welcome.get("features") or []  # This host may be older than the last.
-        for name, step in hello["steps"].items() if "definitions" not in link.features else ():
-            for kind in sorted(step.keys() & {"queue", "limit"}):
-                _log.warning("the %s of %s is not in force, because stepd at %s is older than 1.3: "
-                             "upgrade it, or use stepctl apply", kind, name, server)
         for limit in LIMITS:
-            setattr(link, limit, welcome.get(limit) or getattr(link, limit))
+            setattr(link, limit, welcome[limit])
         if not (session := self.session) or not welcome.get("resumed"):
             session = self._begin_session(welcome)
         session.sent = 0
@@ -275,8 +258,7 @@ class HostConnection:
 
     def _begin_session(self, welcome: Json) -> Session:
         worker = self._worker
-        new = Session(welcome["session"], welcome["lease_ms"] / 1000,
-                      bool(welcome.get("call_leases")))
+        new = Session(welcome["session"], welcome["lease_ms"] / 1000)
         if elsewhere := set(welcome.get("elsewhere") or ()):
             worker.return_unbegun()
         with worker.link.lock:
@@ -286,8 +268,7 @@ class HostConnection:
                               [call for call in self._calls() if call.number not in elsewhere])
                 if elsewhere:
                     self._split_off(old, elsewhere)
-        # A stepd before 1.3 ignores `draining` in `hello`.
-        if worker.is_leaving() or self.is_draining and not new.has_call_leases:
+        if worker.is_leaving():
             new.unacknowledged.insert(0, DRAIN)
         self.session = new
         if not self.is_draining:
@@ -341,4 +322,4 @@ class HostConnection:
         return self.is_draining or self._worker.is_leaving()
 
     def _may_be_replaced(self, session: Session) -> bool:
-        return session.has_call_leases and not session.is_over and not self._is_last_session()
+        return not session.is_over and not self._is_last_session()

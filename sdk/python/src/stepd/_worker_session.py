@@ -30,8 +30,6 @@ class OpenCall(Protocol):
 class Session:
     id: str
     lease: float
-    #: stepd then decides when the session is over, and acknowledges only recorded results.
-    has_call_leases: bool
     #: When the last answered ping or hello was sent.
     renewed: float = 0
     received: int = 0

@@ -28,7 +28,6 @@ class _BridgedTransport:
         self._transport = transport
         self._may_skip = may_skip
         self.timeout = transport.settings.timeout
-        self.defaults = transport.settings.defaults
 
     def call(self, method: str, path: str, body: Any = None, *, key: str | None = None,
              timeout: float | None = None, hold: float = 0) -> Json:
@@ -102,7 +101,7 @@ class AsyncClient(Requests[Coroutine[Any, Any, Json], AsyncIterator[Json]]):
 
     async def run(self, job: Mapping[str, Any], *, timeout: float | None = None) -> Job:
         began = time.monotonic()
-        body = with_key(job, self._transport.defaults)
+        body = with_key(job)
         hold = hold_of_run(body, timeout)
         found = Job(await self._streams.call("POST", f"/v1/jobs?wait={duration(hold)}",
                                              encode_job(body), key=body["key"], hold=hold))
@@ -114,7 +113,7 @@ class AsyncClient(Requests[Coroutine[Any, Any, Json], AsyncIterator[Json]]):
                    warnings=found["warnings"])
 
     async def submit(self, job: Mapping[str, Any]) -> Submitted:
-        body = with_key(job, self._transport.defaults)
+        body = with_key(job)
         answer = await self._streams.call("POST", "/v1/jobs", encode_job(body), key=body["key"])
         return Submitted(answer["id"], body["key"], answer["existing"], answer["warnings"])
 

@@ -7,7 +7,6 @@ from typing import Any, Literal, Self, TypeVar, overload
 
 from . import _batch, _watch, errors
 from ._flow_arguments import Duration
-from ._requests import HOLD_SECONDS as HOLD_SECONDS  # noqa: F401  It was released in this module.
 from ._requests import Requests, hold_of_run, schedule_path, search_path, warn_of_rerun
 from ._start import keyed_job_of, typed_start
 from ._step_job import encode_job
@@ -30,8 +29,8 @@ class Client(Requests[Json, Iterator[Json]]):
 
     A job is a dict in stepd's job format, or {"workflow": NAME, "args": {...}}.
 
-    With `defaults="1.4"`, its jobs state these defaults, a generated key expires with its job, and
-    `search` leaves out bodies and successful undos unless you ask for them. That needs stepd 1.4.
+    `search` leaves out bodies and successful undos unless you ask for them. The option `defaults`
+    has no effect.
 
     The operator's actions, from `cancel` to `undo`, take `reason`, `actor` and `request_id`. An
     action takes effect once for each `request_id`, which is random by default.
@@ -54,7 +53,7 @@ class Client(Requests[Json, Iterator[Json]]):
         unknown type waits too, which is logged as a warning.
         """
         began = time.monotonic()
-        body = with_key(job, self._transport.defaults)
+        body = with_key(job)
         hold = hold_of_run(body, timeout)
         found = Job(self._transport.call("POST", f"/v1/jobs?wait={duration(hold)}",
                                          encode_job(body), key=body["key"], hold=hold))
@@ -67,7 +66,7 @@ class Client(Requests[Json, Iterator[Json]]):
 
     def submit(self, job: Mapping[str, Any]) -> Submitted:
         """Returns once the job is on disk. A job without a key gets a random one."""
-        body = with_key(job, self._transport.defaults)
+        body = with_key(job)
         answer = self._transport.call("POST", "/v1/jobs", encode_job(body), key=body["key"])
         return Submitted(answer["id"], body["key"], answer["existing"], answer["warnings"])
 
@@ -140,7 +139,7 @@ class Client(Requests[Json, Iterator[Json]]):
         """Yields each journal row once and in order, progress, values, and last the settled job.
 
         With `chunks` it also yields what the job's calls stream, and `after` may be the `cursor`
-        of an earlier update. That needs stepd 1.3.
+        of an earlier update.
         """
         return _watch.watch(self._transport, job_id, _watch.start_of(after, chunks), timeout)
 

@@ -84,7 +84,7 @@ class Daemon:
         copy = Worker(self.server, concurrency=worker.concurrency, name=worker.name,
                       build=worker.build, grace=0, stop_limit=worker.stop_limit, exits=False,
                       workflow_cache=worker.workflow_cache, labels=worker.labels,
-                      isolate_context=bool(worker._defaults) and worker.isolate_context)
+                      isolate_context=worker.isolate_context)
         copy.include(worker)
         cleanup.enter_context(copy).wait_connected(_START_SECONDS_MAX)
         self._wait_until_ready(set(worker._steps))

@@ -27,17 +27,17 @@ PREPARED_SECONDS_MAX = 24 * 3600
 _DUPLICATE_KEY_CODES = ("23505", "1062", "1555", "2067")  # PostgreSQL, MySQL and two of SQLite
 
 
-def with_key(job: Mapping[str, Any], defaults: str | None = None) -> dict[str, Any]:
+def with_key(job: Mapping[str, Any]) -> dict[str, Any]:
     """The job with a key, so that a repeated request makes no second job.
 
-    Under `defaults`, a generated key has a mark that lets stepd forget it together with the job.
+    A generated key has a mark that lets stepd forget it together with the job.
     """
-    sent = as_sent(job, defaults)
+    sent = as_sent(job)
     if sent.get("key") is not None:
         return sent
     if "idempotency" in sent:
         raise errors.Refused("a job with idempotency needs a key of your own", "key_needed")
-    return sent | {"key": ("auto~" if defaults else "") + new_id().hex}
+    return sent | {"key": "auto~" + new_id().hex}
 
 
 def warn_of_unknown_types(answer: Mapping[str, Any]) -> None:
@@ -94,7 +94,7 @@ class PreparedJob:
     """
 
     def __init__(self, transport: Caller, database: str, job: Mapping[str, Any]) -> None:
-        body = with_key(job, transport.defaults)
+        body = with_key(job)
         body["transaction"] = {**body.get("transaction", {}), "database": database}
         # A job left by an earlier run may be discarded while stepd answers, which frees its key.
         for _ in range(ATTEMPTS_MAX):
@@ -108,8 +108,6 @@ class PreparedJob:
         self._transport = transport
         self._database = database
         self._execute_key = answer.get("execute_key", "")
-        # An older daemon tells no limit, and takes a submit at its word.
-        self._daemon_checks = "json_depth_max" in answer
         self._depth_max = min(DEPTH_MAX, answer.get("json_depth_max", 100) - 1)
         self._written = False
         self._output: bytes | None = None
@@ -200,17 +198,16 @@ class PreparedJob:
         if self.committed or not self._written:
             return self.committed
         # The daemon reads the output from the row, which knows of savepoints that were rolled back.
-        is_checked = self._daemon_checks and not verified
-        fields = b',"output":' + self._output if self._output and not is_checked else b""
-        if self._daemon_checks and verified:
-            fields += b',"verified":true'
+        fields = b""
+        if verified:
+            fields = b',"verified":true' + (b',"output":' + self._output if self._output else b"")
         try:
             answer = self._transport.call("POST", job_path(self.id) + ":submit",
                                           b'{"confirm":%b%b}' % (encode(confirm), fields),
                                           key=self.id, timeout=min(self._transport.timeout, 5))
         except errors.Error:
             return False
-        self.committed = not is_checked or "accepted" in answer
+        self.committed = verified or "accepted" in answer
         return True
 
 
@@ -307,7 +304,7 @@ def transact(transport: Caller, connection: Any, name: str, job: Mapping[str, An
             raise errors.DatabaseFailed(
                 "the connection is already in a transaction: commit or roll back first, or use "
                 "prepare(), write_row() and submit()", "transaction_open")
-    job = with_key(job, transport.defaults)
+    job = with_key(job)
     attempts_left = ATTEMPTS_MAX
     while not (start := _prepare(transport, name, job)).committed:
         attempts_left -= 1

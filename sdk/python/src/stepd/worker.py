@@ -1,6 +1,6 @@
 """Runs functions as steps of stepd, in a process that connects to it.
 
-    worker = stepd.Worker(defaults="1.4")
+    worker = stepd.Worker()
 
     @worker.step("shop.total")
     def total(prices: list[int]) -> int:
@@ -80,17 +80,17 @@ class Worker(Registry):
     goes on beside such a call, whose job asks for attention. The command `python -m stepd worker`
     runs the steps in child processes, and replaces only the child.
 
-    With `defaults="1.4"`, a saga step is retried for about an hour instead of 15 s,
-    `isolate_context` is on, and the test kits apply stepd's size limits. That needs stepd 1.4.
-
     `timeout` and the fields of `retry` are defaults for its steps; see `step`.
 
     It keeps up to `workflow_cache` blocked workflow functions in memory, and replays the others.
 
     With `forward_logging`, what a step writes to Python's `logging` also goes to its job's log.
 
-    Calls inherit the context variables of the import, and so share the objects in them. With
-    `isolate_context`, each call begins without any.
+    Each call begins without context variables, apart from copies of `decimal`'s context and
+    Sentry's scopes. With `isolate_context=False`, calls inherit all those of the import, and so
+    share the objects in them.
+
+    The option `defaults` has no effect.
     """
 
     _serves_workflows = True
@@ -105,7 +105,6 @@ class Worker(Registry):
                  defaults: Defaults | None = None) -> None:
         super().__init__()
         require_known_defaults(defaults)
-        self._defaults = defaults
         require_retry_fields("Worker", retry)
         self._timeout, self._retry = timeout, dict(retry or {})
         self._lifespans: list[Lifespan] = []
@@ -115,7 +114,7 @@ class Worker(Registry):
         self.name, self.build, self.labels = name, build, labels
         self.grace, self.stop_limit, self.exits = grace, stop_limit, exits
         self.workflow_cache = workflow_cache
-        self.isolate_context = bool(defaults) if isolate_context is None else isolate_context
+        self.isolate_context = isolate_context is None or isolate_context
         self._forwards_logging = forward_logging
         self._connection: _Running | None = None
         self._check_options()
@@ -228,8 +227,6 @@ class Worker(Registry):
         if (self._retry or self._timeout is not None) and not step._description.get("workflow"):
             step = step._with_defaults(self._timeout, self._retry)
         super()._add(step_type, step, hooks)
-        if self._defaults:
-            self._defaults_of[step_type] = self._defaults
 
     def _check_options(self) -> None:
         if not isinstance(self.concurrency, int) or not 1 <= self.concurrency <= _SLOTS_MAX:
@@ -250,8 +247,6 @@ class Worker(Registry):
                                  "import their modules before it starts", "no_step_types")
         steps = {name: self._steps[name]._describe(for_worker=True) for name in sorted(self._steps)}
         for name, description in steps.items():
-            if name in self._defaults_of:
-                description["defaults"] = self._defaults_of[name]
             encode(description, f"the description of {name}")
         has_turns = any(description.get("workflow") for description in steps.values())
         return {"type": "hello", "protocol": 1, "slots": self.concurrency, "steps": steps,

@@ -24,8 +24,8 @@ def ending_of(process: StepProcess) -> str:
     return f"was killed by {_signal_name(-process.status)}{hint}"
 
 
-def results_of(process: StepProcess, has_supervision: bool) -> dict[int, Json | None]:
-    """The fields for each call that had begun; None where stepd 1.0 has no outcome for it."""
+def results_of(process: StepProcess) -> dict[int, Json]:
+    """The fields for each call that had begun."""
     assert process.status is not None, "the process has ended"
     if not (calls := process.begun_calls()):
         return {}
@@ -37,14 +37,8 @@ def results_of(process: StepProcess, has_supervision: bool) -> dict[int, Json | 
         facts["exit_status"] = process.status
     elif not process.kill_cause:
         facts["signal"] = _signal_name(-process.status)
-    results: dict[int, Json | None] = {}
-    for call in calls:
-        outcome = _outcome(process, call, is_alone=len(calls) == 1)
-        if not has_supervision:
-            outcome = "cancelled" if call.stop_reason else "interrupted"
-        is_known = has_supervision or process.kill_cause
-        results[call.number] = {"outcome": outcome} | facts if is_known else None
-    return results
+    return {call.number: {"outcome": _outcome(process, call, is_alone=len(calls) == 1)} | facts
+            for call in calls}
 
 
 def excused(result: bytes) -> bytes:

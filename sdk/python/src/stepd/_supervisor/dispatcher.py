@@ -38,8 +38,6 @@ class Dispatcher:
         self._reported_capacity = self._full_capacity
         self.processes: list[StepProcess] = []
         self.is_draining = False
-        #: Whether stepd knows more than version 1.0.
-        self.has_supervision = False
         #: No further process can start, so isolated calls must take turns with the others.
         self.lacks_spares = False
         #: The calls of draining sessions have these slots, which the current one cannot offer.
@@ -134,20 +132,17 @@ class Dispatcher:
         if process.is_retired and not process.calls:
             process.dismiss()
 
-    def remove(self, process: StepProcess) -> bool:
-        """Ends the calls of a process that is gone. Returns whether each has got a result."""
+    def remove(self, process: StepProcess) -> None:
+        """Ends the calls of a process that is gone."""
         self.processes.remove(process)
-        results = blame.results_of(process, self.has_supervision)
+        results = blame.results_of(process)
         for call in list(process.calls.values()):
             if call.number not in results:
                 self._answer(call, NOT_STARTED)
             elif call.held_result:
                 self._answer(call, call.held_result)
-            elif fields := results[call.number]:
-                self._answer(call, encode(fields, "the result")[1:-1])
             else:
-                self._end(call, None)
-        return all(results.values())
+                self._answer(call, encode(results[call.number], "the result")[1:-1])
 
     def check(self) -> None:
         """Does what depends on time. Call it several times a second."""
@@ -175,8 +170,7 @@ class Dispatcher:
         """Those that take ordinary calls now."""
         return self._split()[0]
 
-    def begin_session(self, has_supervision: bool) -> None:
-        self.has_supervision = has_supervision
+    def begin_session(self) -> None:
         self._reported_capacity = self._full_capacity
 
     def _start_stop_limit(self, call: RelayedCall) -> None:
@@ -239,8 +233,6 @@ class Dispatcher:
 
     def _report_capacity(self) -> None:
         """Replacements do not raise the concurrency, but a call that ignores its stop is extra."""
-        if not self.has_supervision:
-            return
         shared = self.shared_processes()
         capacity = self._full_capacity
         if len(shared) < self._options.processes or self._stopped:
@@ -271,7 +263,7 @@ class Dispatcher:
                 self._excuse(call)
 
     def _excuse(self, call: RelayedCall) -> None:
-        call.is_hindered = self.has_supervision and call.stop_reason in ("timed_out", "silent")
+        call.is_hindered = call.stop_reason in ("timed_out", "silent")
 
     def _enforce_limits(self) -> None:
         stubborn = self._stubborn_calls()
@@ -308,13 +300,12 @@ class Dispatcher:
     def _answer(self, call: RelayedCall, fields: bytes) -> None:
         self._end(call, b'%b,"call":%d,%b}' % (RESULT, call.number, fields))
 
-    def _end(self, call: RelayedCall, result: bytes | None) -> None:
+    def _end(self, call: RelayedCall, result: bytes) -> None:
         del self._calls[call.number]
         if process := call.process:
             del process.calls[call.number]
             process.slots_taken -= call.has_slot
         if self._stopped:
             self._stopped.discard(call)
-        if result:
-            self._link.lines.append(result)
-            self._link.ended.append((call.number, call.request.get("ticket"), now() - call.arrived))
+        self._link.lines.append(result)
+        self._link.ended.append((call.number, call.request.get("ticket"), now() - call.arrived))

@@ -124,6 +124,3 @@ class Scoreboard:
     def may_have_begun(self, call: int) -> bool:
         """Calls share cells, so only the answer False is certain."""
         return self._cells[call % _CELLS] >= call
-
-    def clear_marks(self) -> None:
-        self._memory[:8 * _CELLS] = bytes(8 * _CELLS)

@@ -190,8 +190,8 @@ class Pool:
         if self._is_leaving and process.kill_cause and calls:
             self._has_failed = True
         if connection:
-            results = results_of(process, connection.dispatcher.has_supervision).values()
-            self._suspects += sum(each["outcome"] == "suspect" for each in results if each)
+            results = results_of(process).values()
+            self._suspects += sum(each["outcome"] == "suspect" for each in results)
             connection.remove(process)
         if self._is_on_probation(process):
             return self._note_failed_start(f"it {ending_of(process)}")

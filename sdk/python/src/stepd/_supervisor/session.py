@@ -61,11 +61,8 @@ class SupervisedConnection(Connection):
         self._dispatch()
 
     def remove(self, process: StepProcess) -> None:
-        is_reported = self.dispatcher.remove(process)
+        self.dispatcher.remove(process)
         self._dispatch()
-        if not is_reported:
-            # stepd 1.0 records the calls as lost when the lease has run out.
-            self.hosts[-1].end_session()
 
     def deadline_of(self, process: StepProcess) -> float:
         """When the watcher kills it: after the supervisor should have, and before stepd goes on."""
@@ -84,10 +81,7 @@ class SupervisedConnection(Connection):
     def begin_session(self, welcome: Json) -> None:
         super().begin_session(welcome)
         self.dispatcher.kept_slots = self._slots_taken_by(self.kept_calls())
-        self.dispatcher.begin_session(bool(welcome.get("supervision")))
-        if not self.hosts[-1].last_call:  # The calls are numbered from 1 again.
-            for process in self.dispatcher.processes:
-                process.scoreboard.clear_marks()
+        self.dispatcher.begin_session()
 
     def lease_renewed(self) -> None:
         self._announce()
