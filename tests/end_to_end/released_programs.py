@@ -10,7 +10,9 @@ from case import OUT_OF_TIME, SKIPPED, Daemon, Skip, require, require_in_time
 from released_flows import TREE, unpack_sources
 
 COMMIT = "f56e7377"  # This is release 1.4.0.
-BUILD = TREE / "build/previous-release"  # tests/released/build_previous fills this folder.
+CHECKOUT = TREE / "build/previous-release"  # tests/released/build_previous fills this folder.
+BUILD = CHECKOUT / "build/quickstart"
+STAMP = CHECKOUT / f"built-{COMMIT}"
 RECIPE_PLUGINS = {"sign-up": "sign_up", "order-fulfilment recipe .* YAML": "fulfil",
                   "model-pipeline": "reviews"}
 RECIPES_IN_CI = "order-fulfilment recipe .* YAML|trip-booking"
@@ -64,4 +66,5 @@ class ReleasedTests:
             subprocess.run([*compiler, "-std=c++20", "-fPIC", "-fvisibility=hidden",
                             "-Isdk/include", "-c", file, "-o", name], cwd=self._tree, check=True)
         subprocess.run(["g++", "-shared", "-Wl,--version-script=sdk/cmake/plugin.map", *objects,
-                        "-o", self._build / f"tests/manual/{plugin}.so"], cwd=self._tree, check=True)
+                        "-o", self._build / f"tests/manual/{plugin}.so"],
+                       cwd=self._tree, check=True)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The Python, Node and Go packages keep the public names and the valid calls of the last release."""
+"""The Python, Node and Go packages keep the last release's public names and valid calls."""
 
 import os
 import shutil
