@@ -14,7 +14,5 @@
 // missing, unknown or mistyped argument waits for a worker that can read it. A number inside an
 // interface arrives as a [encoding/json.Number], which keeps 64 bits.
 //
-// The package needs stepd 1.4, and always states the defaults of that release.
+// The package needs stepd 1.5.
 package stepd
-
-const defaultsOfRelease = "1.4"

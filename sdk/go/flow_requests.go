@@ -188,6 +188,7 @@ func (f *Flow) setArguments(request *operationRequest, step JobStep) any {
 func (r *operationRequest) subject() string { return "step " + r.Step + " workflow " + r.Workflow }
 
 // digested removes the settings of a submitted job, which a deploy may change in its declaration.
+// The jobs that release 1.4.0 has recorded also have "defaults", which their digests do not cover.
 func (r *operationRequest) digested(tree any) any {
 	if job, isObject := tree.(map[string]any); isObject && r.Step == submitType {
 		for _, name := range []string{"queue", "priority", "runs_on", "tags", "expected_errors", "delay",

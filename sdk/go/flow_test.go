@@ -129,6 +129,18 @@ func TestAReplayBetweenPortionsSendsTheNextOne(t *testing.T) {
 	}
 }
 
+func TestASubmitKeepsTheDigestThatRelease140Recorded(t *testing.T) {
+	flow := flowFor("key", func(flow *Flow) error {
+		_, err := flow.Submit(flowTestStep.Job(map[string]any{"order": 7}))
+		return err
+	})
+	defer flow.run.coroutine.unwind()
+
+	if digest := takeTurn(t, flow, turn{}).answer.Start[0].Digest; digest != "579de24831154832" {
+		t.Fatalf("running functions would park, because the digest is %s", digest)
+	}
+}
+
 func TestTheOutermostErrorDecidesHowAFunctionEnds(t *testing.T) {
 	failed := &StepFailedError{Code: "declined"}
 	for want, err := range map[string]error{

@@ -143,7 +143,7 @@ func (j Job) fields() map[string]any {
 	return stated(j.More, map[string]any{"name": j.Name, "key": j.Key, "steps": steps,
 		"workflow": j.Workflow, "args": j.Args, "queue": j.Queue, "priority": j.Priority,
 		"runs_on": j.RunsOn, "delay": max(j.Delay, 0), "run_at": j.RunAt, "deadline": j.Deadline,
-		"tags": j.Tags, "expected_errors": j.ExpectedErrors, "defaults": defaultsOfRelease})
+		"tags": j.Tags, "expected_errors": j.ExpectedErrors})
 }
 
 // isTyped reports whether the compiler has checked all arguments. stepd then accepts the job even

@@ -1,7 +1,6 @@
 package stepd
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -60,7 +59,7 @@ func (c *Client) Prepare(ctx context.Context, database string, job Job) (*Prepar
 		}
 		if answer.State != "discarded" || attempt == prepareAttempts {
 			return &Prepared{ID: answer.ID, Committed: answer.State != "prepared" && answer.State != "discarded",
-				client: c, database: database, key: answer.ExecuteKey, depthMax: cmp.Or(answer.DepthMax, 100) - 1}, nil
+				client: c, database: database, key: answer.ExecuteKey, depthMax: answer.DepthMax - 1}, nil
 		}
 	}
 }

@@ -66,7 +66,7 @@ func (d declaration) job() Job { return Job{Name: d.name}.With(d.settings...) }
 func (d declaration) describe(options []StepOption) description {
 	args := *d.args
 	args.Types = []string{"object"}
-	described := description{"args_schema": args, "output_schema": d.output, "defaults": defaultsOfRelease}
+	described := description{"args_schema": args, "output_schema": d.output}
 	if queue := d.job().ownQueue; queue != nil {
 		described["queue"] = queue
 	}

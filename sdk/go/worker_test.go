@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coder/websocket"
 	"stepd.invalid/stepd"
 	"stepd.invalid/stepd/api"
 	"stepd.invalid/stepd/stepdtest"
@@ -173,7 +174,7 @@ func TestSettingsReachTheDaemon(t *testing.T) {
 	r.shows("/v1/limits/test.set", "5/s")
 	r.shows("/v1/queues/test.set", "args.id")
 	job := r.settled(r.start(step.Job(Order{ID: math.MaxInt64}, stepd.WithRunAt(time.Now()))), "succeeded")
-	r.require(job.Queue == "test.set" && job.Priority == 5 && job.Defaults == "1.4" &&
+	r.require(job.Queue == "test.set" && job.Priority == 5 &&
 		string(job.Output) == `{"number":"R-9223372036854775807"}`, job)
 
 	r.require(r.Client.Schedule(t.Context(), stepd.Schedule{Name: "nightly", Cron: "0 3 * * *", Job: step.Job(Order{})}) == nil)
@@ -344,6 +345,32 @@ func TestARollingRestartRepeatsNoCall(t *testing.T) {
 		r.settled(answer.ID, "succeeded")
 	}
 	r.require(len(calls) == 0, "calls were repeated", len(calls))
+}
+
+func TestAWorkerRefusesADaemonThatDoesNotAnnounceItsRelease(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		socket, err := websocket.Accept(w, request, nil)
+		if err != nil {
+			return
+		}
+		defer socket.CloseNow()
+		socket.Read(t.Context())
+		socket.Write(t.Context(), websocket.MessageText, []byte(`{"type":"welcome","session":"s",`+
+			`"lease_ms":20000,"features":["definitions","save_jobs","defaults","memos","settings"]}`))
+		socket.Read(t.Context())
+	}))
+	defer server.Close()
+	worker := stepd.NewWorker(stepd.WorkerConfig{Endpoint: stepd.Endpoint{Server: server.URL},
+		Logger: slog.New(slog.DiscardHandler)})
+	Charge.Handle(worker, func(context.Context, Order) (Receipt, error) { return Receipt{}, nil })
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+
+	text := fmt.Sprint(worker.Run(ctx))
+
+	if !strings.Contains(text, "bad_hello") || !strings.Contains(text, "needs stepd 1.5") {
+		t.Fatal(text)
+	}
 }
 
 func TestAContextThatEndsAfterASubmitLeavesTheKey(t *testing.T) {

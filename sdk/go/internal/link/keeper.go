@@ -183,8 +183,8 @@ func (k *keeper) admit(s *session, request Request) {
 
 func (k *keeper) welcomed(m *message) {
 	l, earlier := k.link, k.session
-	if !slices.Contains(m.Features, "defaults") {
-		k.refused("bad_hello", "it is too old for the Go package: upgrade it to stepd 1.4")
+	if !slices.Contains(m.Features, "1.5") {
+		k.refused("bad_hello", "the Go package needs stepd 1.5: upgrade the daemon")
 		return
 	}
 	l.config.Logger.Info("stepd: connected", "server", l.config.Server, "worker", l.config.Name,
