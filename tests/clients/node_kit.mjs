@@ -286,13 +286,13 @@ const tests = {
     const text = "x".repeat(900_000);
     const wide = (flow) => Promise.all(Array.from({ length: 12 }, () => flow.run(echo, { text })));
     const [cached, fresh] = [1, 2].map(() => new Execution(wide, {}, {}));
-    const { start } = await isolated(cached.take({ features: ["more"], operations: 0 }, {}));
-    assert.deepEqual([start.length, cached.takeFields()], [9, ',"more":true']);
+    const { start } = await isolated(cached.take({ operations: 0 }, {}));
+    assert.deepEqual([start.length, cached.takeFields()], [9, ',"unread":[],"more":true']);
     for (const execution of [cached, fresh]) {
-      const rest = await isolated(execution.take({ features: ["more"], operations: 9, more: true,
+      const rest = await isolated(execution.take({ operations: 9, more: true,
         history: { operations: start, results: [] } }, {}));
       assert.deepEqual([rest.start.map(({ number }) => number), execution.takeFields()],
-        [[9, 10, 11], ""]);
+        [[9, 10, 11], ',"unread":[]']);
     }
   },
 
@@ -339,7 +339,7 @@ const tests = {
     const { history } = await run(version(true));
     const deferredBy = async (body) => {
       const execution = new Execution(body, {}, {});
-      await isolated(execution.take({ ...history.workflow, features: ["defer"] }, {}));
+      await isolated(execution.take(history.workflow, {}));
       const answer = JSON.parse(`{${execution.attachments.take().slice(1)}}`);
       return [answer.defer.map(({ args }) => args.what), answer.deferred_before];
     };
@@ -445,9 +445,9 @@ const tests = {
     const { workflow: turn } = (await run(body)).history;
     const execution = new Execution(body, {}, {});
 
-    await isolated(execution.take({ ...turn, features: ["reply"] }, {}));
+    await isolated(execution.take(turn, {}));
 
-    assert.equal(execution.takeFields(), ',"replies":{"new":2}');
+    assert.equal(execution.takeFields(), ',"replies":{"new":2},"unread":[]');
   },
 
   async "a failure keeps what is committed, and its error replies"() {
@@ -494,15 +494,6 @@ const tests = {
       [(flow) => flow.reply("a", "x".repeat(1 << 20)), /limit is 1048576/],
       [(flow) => Array.from({ length: 1001 }, (_, id) => flow.reply(`${id}`, 1)), /1000 replies/]]) {
       await assert.rejects(run(body), { name: "WorkflowBug", message });
-    }
-  },
-
-  async "an addition is a bug on a daemon that lacks it"() {
-    for (const body of [(flow) => flow.set("a", 1), (flow) => flow.defer(echo),
-      (flow) => flow.reply("a", 1),
-      (flow) => flow.submit(order.job()), (flow) => flow.run(echo, {}, { within: 1 })]) {
-      const turn = new Execution(body, {}, {}).take({ operations: 0 }, {});
-      await assert.rejects(isolated(turn), { name: "WorkflowBug", message: /upgrade stepd/ });
     }
   },
 

@@ -79,7 +79,7 @@ async function checkClient() {
   assert.equal((await client.wait(jobs[0], wait)).output[0], GUARDED);
   const [shape, output] = (await client.wait(jobs[1], wait)).output;
   assert.deepEqual([shape, shapeOf(output)], [EXACT, PLAIN]);
-  // Version 1.0 sends these jobs.
+  // A job that is written by hand has the same content.
   for (const [id, key, args] of [["send", "a", new Cart()],
     ["inner", "submitted", { cart: new Cart() }]]) {
     const step = `shop.${id}`;

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import http from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
+import { WebSocketServer } from "ws";
 import { Steps } from "../../sdk/node/lib/steps.js";
 import { startDaemon } from "../../sdk/node/lib/testing.js";
 import { Cancelled, Worker } from "../../sdk/node/lib/worker.js";
@@ -116,3 +117,13 @@ try {
 }
 await worker.start({ server }).stop();
 await assert.rejects(worker.connected(), { code: "stopped" });
+
+// This server announces what stepd 1.4.0 does.
+const older = new WebSocketServer({ host: "127.0.0.1", port: 0 }).on("connection", (socket) =>
+  socket.once("message", () => socket.send(JSON.stringify({ type: "welcome", session: "s",
+    lease_ms: 20_000, supervision: true, call_leases: true,
+    features: ["definitions", "save_jobs", "defaults", "memos", "settings"] }))));
+await once(older, "listening");
+await assert.rejects(worker.start({ server: `tcp:127.0.0.1:${older.address().port}` }).connected(),
+  { code: "bad_hello", message: /needs stepd 1\.5/ });
+older.close();

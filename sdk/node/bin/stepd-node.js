@@ -141,7 +141,7 @@ async function load(file, name) {
 }
 
 /**
- * An application that cannot work in a child process runs in this one, as it did in version 1.0.
+ * An application that cannot work in a child process runs in this one.
  * @param {Flags} flags
  */
 async function canSupervise(flags) {

@@ -17,16 +17,13 @@ const handles = require("./workflow/handles.js");
 const JOBS_MAX = 1000;
 const BYTES_MAX = 512 * 1024; // By default, nginx refuses a request of more than 1 MiB.
 
-/**
- * @param {Transport} transport
- * @param {Jobs} jobs
- */
-async function* portionsOf(transport, jobs) {
+/** @param {Jobs} jobs */
+async function* portionsOf(jobs) {
   /** @type {Portion} */
   const portion = [];
   let size = 0;
   for await (const given of jobs) {
-    const job = withKey(given, transport);
+    const job = withKey(given);
     const line = encode(job);
     const bytes = Buffer.byteLength(line);
     if (portion.length === JOBS_MAX || (size > 0 && size + bytes > BYTES_MAX)) {
@@ -93,7 +90,7 @@ async function submitMany(transport, jobs) {
   /** @type {(Submitted | StepdError)[]} */
   const results = [];
   try {
-    for await (const portion of portionsOf(transport, jobs)) {
+    for await (const portion of portionsOf(jobs)) {
       await submitPortion(transport, portion, results);
     }
     for (const result of results) if (result instanceof StepdError) throw result;

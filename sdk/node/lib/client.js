@@ -4,7 +4,7 @@
 const { submitMany } = require("./batch.js");
 const { NotFound, Refused } = require("./errors.js");
 const { newId } = require("./ids.js");
-const { checkOptions, knownDefaults } = require("./options.js");
+const { checkDefaults, checkOptions } = require("./options.js");
 const { prepare, transact, warnOfUnknownTypes, withKey } = require("./transactions.js");
 const { Transport, jobPath } = require("./transport.js");
 const { jobOf, replyTo, valueOf, wait, watch } = require("./watch.js");
@@ -33,8 +33,8 @@ class Client {
     const given = typeof options === "string" ? { server: options } : options;
     checkOptions("Client", given,
       ["server", "tenant", "token", "tokenFile", "caFile", "timeout", "defaults"]);
+    checkDefaults(given.defaults);
     this.#transport = new Transport(given);
-    this.#transport.defaults = knownDefaults(given.defaults);
   }
 
   close() {
@@ -44,7 +44,7 @@ class Client {
   /** @type {Declared["run"]} */
   async run(job, { timeout = Infinity } = {}) {
     const deadline = performance.now() + timeout;
-    const body = withKey(job, this.#transport);
+    const body = withKey(job);
     // Repeating an interrupted wait could start another rerun.
     const hold = body.on_settled === "rerun_unsuccessful"
       ? 0 : Math.round(Math.min(Math.max(timeout, 0), HOLD_MILLISECONDS));
@@ -58,7 +58,7 @@ class Client {
 
   /** @type {Declared["submit"]} */
   async submit(job) {
-    const body = withKey(job, this.#transport);
+    const body = withKey(job);
     const { key } = body;
     const options = { key, isChecked: isChecked(body) };
     return { ...await this.#transport.call("POST", "/v1/jobs", body, options), key };
@@ -85,8 +85,6 @@ class Client {
     if (job?.delay && originOf(job)?.settings.delay === job.delay) {
       job = { ...job, delay: undefined };
     }
-    const { defaults } = this.#transport;
-    if (defaults) job = { ...job, defaults: job?.defaults ?? defaults };
     const documents = [{ ...options, kind: "schedule", name, ...timing, job }];
     return this.#transport.call("POST", "/v1/definitions:apply", { documents }, { key: name });
   }
@@ -130,14 +128,13 @@ class Client {
     }
     const start = after || (chunks ? "0.0" : "0");
     for await (const update of watch(this.#transport, id, start, timeout)) {
-      // Released programs expect only three kinds of update.
       if (values || update.kind !== "values") yield update;
     }
   }
 
   /** @type {Declared["search"]} */
   async* search({ tags = {}, ...filter } = {}) {
-    if (this.#transport.defaults && !filter.body) {
+    if (!filter.body) {
       filter.body = false;
       filter.successfulUndo ??= false;
     }

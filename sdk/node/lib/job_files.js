@@ -15,7 +15,7 @@ const CODE = "no_files_folder";
 function createJobFolder({ tenant, files, files_user: user }) {
   if (!files) {
     throw new Retry(CODE, "no folder is configured for files: set files at the top of the "
-      + "configuration of stepd 1.4 or later");
+      + "configuration of stepd");
   }
   if (user !== undefined && user !== process.geteuid?.()) {
     throw new Retry(CODE, "the worker does not run as stepd's user, so stepd could not delete its "

@@ -25,15 +25,10 @@ function warnOfStrayOptions(type, options) {
     + `as in { execute, ${names} }`, { type: "StepdWarning", code: "stray_options" });
 }
 
-/**
- * Returns the option `defaults`, which names the release that a program was written for.
- * @param {unknown} defaults
- * @returns {"1.4" | undefined}
- */
-function knownDefaults(defaults) {
-  if (defaults === "1.4" || defaults == null) return defaults ?? undefined;
-  throw new TypeError(
-    `defaults is ${JSON.stringify(defaults)}, which this package does not know: use "1.4"`);
+/** @param {unknown} defaults The option is accepted, and has no effect. */
+function checkDefaults(defaults) {
+  if (defaults === "1.4" || defaults == null) return;
+  throw new TypeError(`defaults is ${JSON.stringify(defaults)}, but has no effect: remove it`);
 }
 
-module.exports = { checkOptions, knownDefaults, warnOfStrayOptions };
+module.exports = { checkOptions, checkDefaults, warnOfStrayOptions };

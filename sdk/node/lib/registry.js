@@ -12,7 +12,7 @@ const { JOB_SETTINGS, Step } = require("./workflow/handles.js");
 /** @typedef {(flow: any, args: any) => unknown} WorkflowFunction */
 /**
  * @typedef {{ step: StepDefinition & { workflow?: WorkflowFunction }, hooks: Hook[],
- *   hasHandle?: boolean, defaults?: string }} Entry
+ *   hasHandle?: boolean }} Entry
  */
 
 const STEP_TYPE = /^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$/;
@@ -120,12 +120,6 @@ class Registry {
   #steps = new Map();
   /** @type {Hook[]} */
   #hooks = [];
-  #defaults;
-
-  /** @param {string} [defaults] What a worker states for its steps. */
-  constructor(defaults) {
-    this.#defaults = defaults;
-  }
 
   /**
    * @param {string} stepType
@@ -230,8 +224,7 @@ class Registry {
    */
   static entry(registry, type) {
     const found = registry.#steps.get(type);
-    return found && { ...found, hooks: [...registry.#hooks, ...found.hooks],
-      defaults: found.defaults ?? registry.#defaults };
+    return found && { ...found, hooks: [...registry.#hooks, ...found.hooks] };
   }
 
   /**

@@ -38,19 +38,16 @@ function isObject(value) {
 }
 
 /**
- * The job with a key, so that a repeated request makes no second job, and with the client's
- * `defaults`. Under those, a generated key has a mark that lets stepd forget it with the job.
+ * Returns the job with a key, so that a repeated request makes no second job. A generated key has
+ * a mark that lets stepd forget it with the job.
  * @param {JobToSubmit} job
- * @param {Transport} transport
  */
-function withKey(job, { defaults }) {
+function withKey(job) {
   if (!isObject(job)) throw new errors.Refused("a job must be an object", "not_a_job");
   if (job.idempotency !== undefined && (job.key ?? null) === null) {
     throw new errors.Refused("a job with idempotency needs a key of your own", "key_needed");
   }
-  if (!defaults) return { ...job, key: job.key ?? newId() };
-  return { ...job, key: job.key ?? `auto~${newId().replaceAll("-", "")}`,
-    defaults: job.defaults ?? defaults };
+  return { ...job, key: job.key ?? `auto~${newId().replaceAll("-", "")}` };
 }
 
 /**
@@ -120,7 +117,6 @@ class PreparedJob {
   #name;
   #key;
   #depthMax;
-  #daemonChecks;
   #written = false;
   /** The output of this run's pending row. A concurrent run with the same key has another. */
   #token = JSON.stringify(randomUUID());
@@ -131,7 +127,7 @@ class PreparedJob {
    * @param {Transport} transport
    * @param {string} name
    * @param {{id: string, state: string | null, execute_key: string,
-   *   json_depth_max?: number}} answer
+   *   json_depth_max: number}} answer
    */
   constructor(transport, name, answer) {
     this.id = answer.id;
@@ -139,9 +135,7 @@ class PreparedJob {
     this.#transport = transport;
     this.#name = name;
     this.#key = answer.execute_key;
-    // An older daemon tells no limit, and takes a submit at its word.
-    this.#daemonChecks = answer.json_depth_max !== undefined;
-    this.#depthMax = Math.min(DEPTH_MAX, (answer.json_depth_max ?? 100) - 1);
+    this.#depthMax = Math.min(DEPTH_MAX, answer.json_depth_max - 1);
   }
 
   /**
@@ -160,8 +154,8 @@ class PreparedJob {
     return this.#write(connection, (database) => this.update(database, output));
   }
 
-  submit({ confirm = true } = {}) {
-    return this.report(confirm, false);
+  submit() {
+    return this.report(true, false);
   }
 
   /**
@@ -171,17 +165,16 @@ class PreparedJob {
   async report(confirm, verified) {
     if (!this.#written || this.committed) return this.committed;
     // The daemon reads the output from the row, which knows of savepoints that were rolled back.
-    const isChecked = this.#daemonChecks && !verified;
     const body = {
       confirm,
-      output: isChecked || this.#output === null ? undefined : parse(this.#output),
-      verified: (this.#daemonChecks && verified) || undefined,
+      output: verified && this.#output !== null ? parse(this.#output) : undefined,
+      verified: verified || undefined,
     };
     const answer = await this.#transport
       .call("POST", `${jobPath(this.id)}:submit`, body,
         { key: this.id, timeout: Math.min(this.#transport.timeout, 5000) })
       .catch(() => null);
-    if (answer) this.committed = !isChecked || answer.accepted === true;
+    if (answer) this.committed = verified || answer.accepted === true;
     return answer !== null;
   }
 
@@ -270,7 +263,7 @@ function noRow() {
  * @param {JobToSubmit} job
  */
 async function prepare(transport, name, job) {
-  const body = { ...withKey(job, transport), transaction: { ...job.transaction, database: name } };
+  const body = { ...withKey(job), transaction: { ...job.transaction, database: name } };
   await requestedChecks.get(transport);
   // A job left by an earlier run may be discarded while stepd answers, which frees its key.
   for (let attempt = 1; ; attempt++) {
@@ -312,7 +305,7 @@ class Transaction {
    */
   async run(job, callback) {
     if (!this.#loan.isPooled) await this.#loan.take();
-    const start = await this.#begin(withKey(job, this.#transport));
+    const start = await this.#begin(withKey(job));
     if (start.committed) return { job: start.id, repeated: true, confirmed: true };
     const { connection, provesCommit } = this.#database;
     const lost = await this.#rollingBack(start, async () => {

@@ -243,8 +243,6 @@ class Backoff {
 class Transport {
   /** @type {StandIn | undefined} */
   static standIn;
-  /** @type {"1.4" | undefined} The client states this for its jobs. */
-  defaults;
   #address;
   #agent;
   #endpoint;

@@ -132,7 +132,7 @@ async function wait(transport, id, timeout) {
 function valueOf(transport, { id, name }, timeout) {
   const path = `${jobPath(id)}/value?name=${encodeURIComponent(name)}`;
   const late = `job ${id} has not set "${name}" in time (see: stepctl job why ${id})`;
-  return awaited(transport, { method: "value", path, late, job: id }, timeout);
+  return awaited(transport, { path, late, job: id }, timeout);
 }
 
 /**
@@ -142,15 +142,15 @@ function valueOf(transport, { id, name }, timeout) {
 function replyTo(transport, id, timeout) {
   const path = `/v1/messages/${encodeURIComponent(id)}/reply`;
   const late = `the event ${id} has had no reply in time (see: stepctl message show ${id})`;
-  return awaited(transport, { method: "reply", path, late }, timeout);
+  return awaited(transport, { path, late }, timeout);
 }
 
 /**
  * @param {Transport} transport
- * @param {{ method: string, path: string, late: string, job?: string }} request
+ * @param {{ path: string, late: string, job?: string }} request
  * @param {number} timeout
  */
-async function awaited(transport, { method, path, late, job }, timeout) {
+async function awaited(transport, { path, late, job }, timeout) {
   for (const deadline = performance.now() + timeout; ; await sleep(VALUE_PAUSE)) {
     const hold = Math.ceil(Math.min(Math.max(deadline - performance.now(), 0), VALUE_HOLD_MAX));
     try {
@@ -158,12 +158,7 @@ async function awaited(transport, { method, path, late, job }, timeout) {
       const options = { hold, retryPath: path };
       return (await transport.call("GET", path + query, undefined, options)).value;
     } catch (error) {
-      if (!(error instanceof NotFound) || !error.code) throw error;
-      if (/^no_such_(job|value|message)$/.test(error.code)) throw error;
-      if (error.code !== "value_not_set") {
-        throw new NotFound(`client.${method} needs a newer stepd: ${error.message}`, error.code,
-          error);
-      }
+      if (!(error instanceof NotFound) || error.code !== "value_not_set") throw error;
       if (timeout === 0) throw error;
       if (performance.now() < deadline) continue;
       throw new WaitTimeout(late, "wait_timeout", { job });

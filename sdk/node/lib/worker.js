@@ -6,11 +6,11 @@ const os = require("node:os");
 const { isGeneratorFunction } = require("node:util/types");
 const { currentCall } = require("./current_call.js");
 const { StepdError } = require("./errors.js");
-const { checkOptions, knownDefaults, warnOfStrayOptions } = require("./options.js");
+const { checkDefaults, checkOptions, warnOfStrayOptions } = require("./options.js");
 const {
   Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled,
 } = require("./outcomes.js");
-const { RETRY_SETTINGS, Registry, definitionsOf, withDefaults } = require("./registry.js");
+const { RETRY_SETTINGS, Registry, withDefaults } = require("./registry.js");
 const { convertedSchemas } = require("./standard_schema.js");
 const { encode, endpointOf } = require("./transport.js");
 const { AFTER_CALLS, CHANNEL, openThread } = require("./worker/channel.js");
@@ -81,8 +81,6 @@ function settingsOf(options, entries, pid) {
     hello: { name, build, labels, slots: concurrency, stop_limit_ms: stopLimitMs,
       turn_slots: entries.some(([, { step }]) => step.workflow) ? concurrency : 0 },
     steps: encode(descriptionsOf(entries)),
-    definers: entries.filter(([, { step }]) => definitionsOf(step)).map(([type]) => type),
-    statesDefaults: entries.some(([, { defaults }]) => defaults),
     graceMs,
     delaysHandlers,
     exits,
@@ -123,8 +121,9 @@ class Worker extends Registry {
 
   /** @param {WorkerOptions & StepDefaults} [options] */
   constructor(options = {}) {
-    super(knownDefaults(options?.defaults));
+    super();
     this.#options = checked(options, [...OPTIONS, "timeoutMs", "retry", "defaults"]);
+    checkDefaults(options.defaults);
     checkOptions("the retry policy of Worker", options.retry, RETRY_SETTINGS);
   }
 

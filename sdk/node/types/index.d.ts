@@ -28,10 +28,7 @@ export interface ClientOptions {
   caFile?: string;
   /** How long a request is repeated, with the same key, while stepd is down. Default: 30,000. */
   timeout?: number;
-  /**
-   * With "1.4", its jobs state these defaults, a generated key expires with its job, and `search`
-   * leaves out bodies and successful undos unless you ask for them. That needs stepd 1.4.
-   */
+  /** It has no effect. */
   defaults?: "1.4";
 }
 
@@ -149,7 +146,7 @@ export class Client {
    */
   value<Value = unknown>(id: string, name: string, options?: { wait?: number }):
     Promise<Received<Value>>;
-  /** Also yields what the job's calls stream. It needs stepd 1.3. */
+  /** Also yields what the job's calls stream. */
   follow(id: string, options: WaitOptions & { chunks: true; after?: string; values?: boolean }):
     AsyncGenerator<StreamUpdate, void>;
   /** Also yields the function's values: first all, and then those that change. */
@@ -157,7 +154,10 @@ export class Client {
     AsyncGenerator<Update | ValuesUpdate, void>;
   /** Yields each journal row once and in order, progress notes, and last the settled job. */
   follow(id: string, options?: WaitOptions): AsyncGenerator<Update, void>;
-  /** Yields the matching jobs, newest first. Pages are fetched as needed. */
+  /**
+   * Yields the matching jobs, newest first. Pages are fetched as needed. It leaves out bodies and
+   * successful undos, which `body: true` and `successfulUndo: true` list.
+   */
   search(filter?: JobFilter): AsyncGenerator<ListedJob, void>;
 
   /** Sends an event to the step that waits for `key`, now or later; with `job`, only to that. */

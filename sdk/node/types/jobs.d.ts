@@ -88,7 +88,7 @@ export interface JobToSubmit {
   priority?: number;
   /** A failure with one of these codes asks for no attention, if it has left nothing behind. */
   expected_errors?: readonly string[];
-  /** Under "1.4", a saga step is retried for about an hour instead of 15 s. */
+  /** It has no effect. */
   defaults?: "1.4";
   /** Only workers with this label run the calls. Null stands for any worker. */
   runs_on?: string | Computed | null;

@@ -63,7 +63,7 @@ export interface ActiveCall<Output = unknown> extends Call<Output> {
   readonly outermostJob: string;
   /** Like `outermostJob`, but the same through all resumes of that job. */
   readonly firstJob: string;
-  /** A failure of this call will not be retried. It is always false with stepd 1.2. */
+  /** A failure of this call will not be retried. */
   readonly lastAttempt: boolean;
   /** The labels of the worker that runs the call, sorted. */
   readonly labels: readonly string[];
@@ -83,7 +83,7 @@ export interface ActiveCall<Output = unknown> extends Call<Output> {
   readonly signal: Signal;
   /**
    * The absolute path of the job's folder `job.files`, which is created if it is missing. Throws
-   * `Retry` if no folder is configured, or if this worker cannot use it. Needs a worker and stepd 1.4.
+   * `Retry` if no folder is configured, or if this worker cannot use it. Needs a worker.
    */
   readonly files: string;
   /** Writes to stepd's log, with the job and step. A step server writes to the console. */

@@ -35,7 +35,7 @@ export interface Daemon {
  */
 export function startDaemon(options?: DaemonOptions): Promise<Daemon>;
 
-/** If the worker states `defaults`, the kits refuse values beyond these. Both default to 1 MiB. */
+/** The kits refuse values beyond these. Both default to 1 MiB. */
 export interface KitLimits {
   args_bytes_max?: number;
   output_bytes_max?: number;

@@ -52,10 +52,7 @@ export interface WorkerOptions extends Omit<ClientOptions, "tenant" | "timeout">
 
 /** A step's own settings go first. A step with `heartbeatMs` gets no default timeout. */
 export type StepDefaults = Pick<StepDefinition<unknown, unknown>, "timeoutMs" | "retry"> & {
-  /**
-   * With "1.4", a saga step is retried for about an hour instead of 15 s, and the test kits apply
-   * stepd's size limits. That needs stepd 1.4.
-   */
+  /** It has no effect. */
   defaults?: "1.4";
 };
 

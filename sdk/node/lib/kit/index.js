@@ -35,7 +35,7 @@ function entryOf(workflow) {
  */
 async function simulate(workflow, given, setup) {
   const { entry, run } = entryOf(workflow);
-  const world = new World(setup, entry.defaults);
+  const world = new World(setup);
   const [type, startedAt] = [workflow.stepType, world.time];
   world.learn(workflow);
   /** @type {Pick<Report, "succeeded" | "stopped" | "output" | "error"> | undefined} */

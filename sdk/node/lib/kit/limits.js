@@ -8,20 +8,16 @@ const { WorkflowBug } = require("../workflow/errors.js");
 
 const DAEMON_LIMITS = { args_bytes_max: 1 << 20, output_bytes_max: 1 << 20 };
 
-/** The limits hold under `defaults`, or if the test has stated any. */
 class Limits {
   #bytes;
 
-  /**
-   * @param {import("../../types/testing.js").KitLimits | undefined} stated
-   * @param {unknown} defaults
-   */
-  constructor(stated, defaults) {
+  /** @param {import("../../types/testing.js").KitLimits | undefined} stated */
+  constructor(stated) {
     checkOptions("limits", stated, Object.keys(DAEMON_LIMITS));
     for (const [name, value] of Object.entries(stated ?? {})) {
       if (!(value >= 1)) throw new TypeError(`limits.${name} must be a positive number of bytes`);
     }
-    this.#bytes = stated || defaults ? { ...DAEMON_LIMITS, ...stated } : undefined;
+    this.#bytes = { ...DAEMON_LIMITS, ...stated };
   }
 
   /** @type {(args: unknown, owner: string) => void} */
@@ -47,7 +43,6 @@ class Limits {
 
   /** @type {(value: unknown, setting: keyof typeof DAEMON_LIMITS) => string | undefined} */
   #excess(value, setting) {
-    if (!this.#bytes) return undefined;
     const [size, limit] = [Buffer.byteLength(encode(value ?? null)), this.#bytes[setting]];
     if (size <= limit) return undefined;
     return `${size} bytes, but stepd's ${setting} is ${limit}: put large data into job.files and `

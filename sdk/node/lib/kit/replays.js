@@ -34,8 +34,6 @@ const SKEWS = [{ shiftMs: SHIFT_MS, randomFrom: 0 },
   { shiftMs: -SHIFT_MS, randomFrom: 1 - RANDOM_WIDTH }];
 // Later numbers are not skewed, so that a loop which draws until it finds a new one ends.
 const SKEWED_DRAWS = 1000;
-const FEATURES = ["set", "unset", "submit", "defer", "within", "arguments", "runs_on", "reply",
-  "commit", "events", "send"];
 const SILENT = { log: { debug() {}, info() {}, warn() {}, error() {} } };
 
 /** @param {() => number} value Node.js 18 refuses an assignment to `performance.now`. */
@@ -91,7 +89,7 @@ function executionOf(run, exported, more) {
   const { step_type: stepType, job, outermost_job: outermostJob = job, tenant } = exported;
   const { first_job: firstJob = outermostJob, idempotency_key: idempotencyKey } = exported;
   return new Execution(run, exactCopyOf(exported.args),
-    { stepType, job, outermostJob, firstJob, tenant, idempotencyKey, ...more });
+    { stepType, job, outermostJob, firstJob, tenant, idempotencyKey, startsAll: true, ...more });
 }
 
 /**
@@ -103,7 +101,7 @@ function executionOf(run, exported, more) {
  * @returns {Promise<End>}
  */
 function takeTurn(execution, turn, call, skew) {
-  const copy = { ...exactCopyOf(turn), features: FEATURES };
+  const copy = exactCopyOf(turn);
   return isolated(function* () {
     const restore = skew && applySkew(skew);
     try {

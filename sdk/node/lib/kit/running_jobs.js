@@ -24,13 +24,15 @@ const find = (client, path, expected = NotFound) => client.request("GET", path).
  * @param {string} type
  */
 async function* runningSteps(client, type) {
-  const jobs = client.search(
-    { state: ["queued", "running", "waiting", "paused", "parked"], step: type });
-  for await (const { id } of jobs) {
-    const job = await find(client, `/v1/jobs/${id}`);
-    for (const step of job && job.pin !== "exact" ? job.steps : []) {
-      const isUnderWay = step.phase === "execute" && UNDER_WAY.includes(step.state);
-      if (step.type === type && isUnderWay) yield [id, step.id];
+  for (const body of [false, true]) {
+    const jobs = client.search(
+      { state: ["queued", "running", "waiting", "paused", "parked"], step: type, body });
+    for await (const { id } of jobs) {
+      const job = await find(client, `/v1/jobs/${id}`);
+      for (const step of job && job.pin !== "exact" ? job.steps : []) {
+        const isUnderWay = step.phase === "execute" && UNDER_WAY.includes(step.state);
+        if (step.type === type && isUnderWay) yield [id, step.id];
+      }
     }
   }
 }
@@ -92,12 +94,7 @@ async function checkPending(client, worker, replaced, reported) {
   let found = 0;
   for (let after; after !== null;) {
     /** @type {any} */
-    const page = await client.request("POST", "/v1/step-types:check", { steps, removed, after })
-      .catch((error) => (error instanceof NotFound ? undefined : Promise.reject(error)));
-    if (!page) {
-      console.error("not checked: pending steps and schedules, because stepd is older than 1.3");
-      return 0;
-    }
+    const page = await client.request("POST", "/v1/step-types:check", { steps, removed, after });
     for (const { job, schedule, step_type: type, message } of page.problems) {
       if (reported.has(job)) continue;
       found += 1;

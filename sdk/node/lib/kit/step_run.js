@@ -10,6 +10,7 @@ const { copyOf, exactCopyOf } = require("./replays.js");
 
 /** @typedef {import("./world.js").Ending} Ending */
 
+const SAGA_ATTEMPTS = 20;
 const INITIAL_MS = 1000;
 const BACKOFF_MS_MAX = 300_000;
 const CALLS_MAX = 1000;
@@ -60,9 +61,8 @@ class StepRun {
       tenant: world.tenant, job: world.job, step: name, attempt: 1, execute_key: key,
       idempotency_key: phase ? `${key}/${phase}` : key, ...request };
     const [given, declared] = phase ? [] : [body.retry, entry.step.retry];
-    const sagaAttempts = world.defaults ?? entry.defaults ? 20 : 5;
     const attempts = declared?.attemptsMax
-      ?? (entry.step.compensate || body.compensate ? sagaAttempts : Infinity);
+      ?? (entry.step.compensate || body.compensate ? SAGA_ATTEMPTS : Infinity);
     this.#policy = {
       attempts: Number(given?.attempts_max ?? (isCleanup ? Infinity : attempts)) || Infinity,
       initialMs: millisecondsOf(given?.initial ?? declared?.initialMs ?? INITIAL_MS),

@@ -21,6 +21,7 @@ const { World } = require("./world.js");
 /** @typedef {import("../../types/testing.js").CallFields} CallFields */
 
 const RUNS_MAX = 100_000;
+const JSON_DEPTH_MAX = 100;
 
 /** @type {(job: any) => Enqueued} */
 function enqueuedOf(job) {
@@ -121,7 +122,7 @@ class TaskKit {
       throw run.error;
     }
     const world = new World({ ...this.#options, stubs: new Map(), delays: new Map(), events: [],
-      files: () => this.files }, entry.defaults);
+      files: () => this.files });
     world.checkpoints = this.checkpoints;
     const request = { ...fields,
       last_attempt: lastAttempt ?? (fields.attempt ?? 1) === entry.step.retry?.attemptsMax };
@@ -141,8 +142,7 @@ class TaskKit {
 
   /** @type {(job: any, id?: string) => object} */
   #enqueue(job, id = randomUUID()) {
-    const hasDefaults = Registry.entries(this.#worker).some(([, { defaults }]) => defaults);
-    new Limits(this.#options.limits, hasDefaults).checkJob(job);
+    new Limits(this.#options.limits).checkJob(job);
     const earlier = this.#keys.get(job.key);
     /** @param {object} each */
     const content = (each) => canonical("job", { ...each, defaults: null, idempotency: null });
@@ -187,7 +187,7 @@ class TaskKit {
     const job = this.#prepared.get(id);
     if (job && verb === "submit") this.#enqueue(job, id);
     const isCommitted = [...this.#keys.values()].some((each) => each.id === id);
-    return job && { state: isCommitted ? "queued" : "discarded" };
+    return job && { state: isCommitted ? "queued" : "discarded", accepted: isCommitted };
   }
 
   /** @param {any} job */
@@ -195,7 +195,7 @@ class TaskKit {
     if (!job.transaction || this.#keys.has(job.key)) return this.#enqueue(job);
     const id = newId(); // The client reads the time from the id.
     this.#prepared.set(id, job);
-    return { id, state: "prepared", execute_key: id };
+    return { id, state: "prepared", execute_key: id, json_depth_max: JSON_DEPTH_MAX };
   }
 }
 

@@ -64,14 +64,10 @@ class World {
   /** @type {Listener[]} */
   #listeners = [];
 
-  /**
-   * @param {Setup} setup
-   * @param {string} [defaults] The function or task under test states this for its operations too.
-   */
-  constructor(setup, defaults) {
+  /** @param {Setup} setup */
+  constructor(setup) {
     this.setup = setup;
-    this.defaults = defaults;
-    this.limits = new Limits(setup.limits, defaults);
+    this.limits = new Limits(setup.limits);
     this.tenant = setup.tenant ?? "default";
     this.time = setup.now?.getTime() ?? Date.now();
     this.#events = setup.events.map(({ key, data, afterMs, id = randomUUID() }) => (
@@ -134,7 +130,7 @@ class World {
     const compensate = real?.step.compensate || real?.step.workflow ? () => {} : undefined;
     const { retry, readOnly } = real?.step ?? {};
     const step = { compensate, retry, readOnly, ...stub };
-    return { step, hooks: [], hasHandle: real?.hasHandle, defaults: real?.defaults };
+    return { step, hooks: [], hasHandle: real?.hasHandle };
   }
 
   /**

@@ -34,21 +34,17 @@ function outcomeOf(call, { killed, feeder }, exit) {
 }
 
 /**
- * Returns undefined if this stepd can learn of the death only through the end of the lease.
  * @param {OpenCall} call
  * @param {StepProcess} child
  * @param {Exit} exit
  */
 function resultOfDeath(call, child, exit) {
   if (call.failure) return call.failure.result;
-  const found = outcomeOf(call, child, exit);
-  // stepd 1.0 would park a step for the newer outcomes.
-  const outcome = call.session.hasSupervision ? found
-    : child.killed && (child.killed.stuck.includes(call) ? "cancelled" : "interrupted");
+  const outcome = outcomeOf(call, child, exit);
   const cause = child.killed
     ? { message: `the step process was killed because ${child.killed.because}` }
     : { message: `the step process ${exit.text}`, signal: exit.signal, exit_status: exit.status };
-  return outcome && JSON.stringify({ type: "result", call: call.number, outcome, ...cause,
+  return JSON.stringify({ type: "result", call: call.number, outcome, ...cause,
     stderr: child.stderr.text() || undefined });
 }
 

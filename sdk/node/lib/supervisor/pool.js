@@ -99,8 +99,8 @@ class Pool {
       session.end(call, resultOfDeath(call, child, exit));
     }
     this.link.advanceSoon();
-    return [...child.feeder.calls.values()].filter((call) =>
-      call.session.hasSupervision && outcomeOf(call, child, exit) === "suspect").length;
+    return [...child.feeder.calls.values()]
+      .filter((call) => outcomeOf(call, child, exit) === "suspect").length;
   }
 
   /**
@@ -273,7 +273,7 @@ class Pool {
     const stopped = [...calls.values()].filter((call) => call.stoppedAt < Infinity);
     for (const call of stopped) {
       const hasTimedOut = call.stopReason === "timed_out" || call.stopReason === "silent";
-      call.isSuspect ||= hasTimedOut && isBlocked && calls.size > 1 && call.session.hasSupervision;
+      call.isSuspect ||= hasTimedOut && isBlocked && calls.size > 1;
       if (time - call.stoppedAt < STOP_IGNORED_MS + (call.excusedMs ?? 0)) continue;
       child.retire(`a call of ${call.stepType} (job ${call.job}) has not stopped`);
     }

@@ -10,7 +10,7 @@ const { killDescendants } = require("./groups.js");
  * The command passes its own `OpenChannel` to `Worker.run` under this key. The worker may come from
  * another copy of the package, so the number changes whenever the runner's messages do.
  */
-const CHANNEL = Symbol.for("stepd.channel.1");
+const CHANNEL = Symbol.for("stepd.channel.2");
 /** Under this key, it passes a function that `Worker.run` awaits once the lifespans have ended. */
 const AFTER_CALLS = Symbol.for("stepd.afterCalls");
 

@@ -6,12 +6,11 @@ const { digestOf } = require("../workflow/operations.js");
 
 /** @param {[string, import("../registry.js").Entry][]} entries */
 function descriptionsOf(entries) {
-  return Object.fromEntries(entries.map(([type, { step, defaults }]) => [type, {
+  return Object.fromEntries(entries.map(([type, { step }]) => [type, {
     ...described(step),
     ...definitionsOf(step),
     heartbeat_ms: step.heartbeatMs,
     outage_ms: step.outageMs,
-    defaults,
     ...step.workflow && { workflow: true, source: digestOf(step.execute.toString()) },
   }]));
 }

@@ -15,8 +15,6 @@ const { SuspensionDetector } = require("./suspension.js");
  *   turn_slots: number, stop_limit_ms: number, isolated_slots?: number,
  *   keeps_stuck_calls?: boolean }} hello
  * @property {string} steps The description, as JSON.
- * @property {string[]} [definers] These step types define a limit or a queue.
- * @property {boolean} [statesDefaults]
  * @property {number} graceMs
  * @property {boolean} delaysHandlers
  * @property {boolean} exits
@@ -24,10 +22,7 @@ const { SuspensionDetector } = require("./suspension.js");
  * @property {string} wsPath
  */
 /** @typedef {{ code: string, message: string }} Failure */
-/**
- * @typedef {{ frame: number, output: number, checkpoint: number, jobs: number,
- *   savesJobs: boolean }} Limits
- */
+/** @typedef {{ frame: number, output: number, checkpoint: number }} Limits */
 /** @typedef {import("./session.js").OpenCall} OpenCall */
 /** @typedef {Record<import("./session.js").Kind, number>} Slots */
 /**

@@ -93,7 +93,7 @@ function nextOf({ free, waiting, ahead }) {
 }
 
 class Runner {
-  limits = { frame: Infinity, output: Infinity, checkpoint: Infinity, jobs: 0, savesJobs: false };
+  limits = { frame: Infinity, output: Infinity, checkpoint: Infinity };
   #entries;
   #programs;
   #turns;

@@ -169,9 +169,6 @@ class RunningCall {
 
   /** @type {(checkpoint: unknown, jobs: object) => Promise<string>} */
   #saveJobs(checkpoint, jobs) {
-    if (!this.#runner.limits.savesJobs) {
-      throw new Error("call.save with jobs needs stepd 1.3: upgrade it, and retry the step");
-    }
     if (this.#isSavingJobs) throw new TypeError("an earlier call.save has jobs: await it first");
     const text = limited("the list of jobs", encode(jobs), JOBS_BYTES_MAX);
     const answer = this.#ask(this.#keep(checkpoint), text);
@@ -285,9 +282,6 @@ class RunningCall {
     const output = answer.output === undefined ? "null"
       : limited("the output", encode(answer.output), this.#runner.limits.output);
     const messages = this.#messages ? `,"messages":[${this.#messages.join(",")}]` : "";
-    if (this.#jobs && !this.#runner.limits.jobs) {
-      throw new Error("call.submit needs stepd 1.2: upgrade it, and retry the step");
-    }
     const jobs = this.#jobs ? `,"jobs":[${this.#jobs.join(",")}]` : "";
     return `"outcome":"succeeded","output":${output}${messages}${jobs}${turn}`;
   }

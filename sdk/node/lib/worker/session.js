@@ -67,8 +67,6 @@ class Session {
   received = 0;
   /** When the last answered ping or `hello` was sent. */
   leaseStart = 0;
-  /** A call has ended without a result, so `bye` would wrongly promise that it never began. */
-  mustLapse = false;
   /** @type {Map<number, OpenCall>} */
   calls = new Map();
   /** @type {Set<OpenCall>} These of `calls` belong to an earlier session. */
@@ -87,18 +85,13 @@ class Session {
   #executor;
 
   /**
-   * @param {{ session: string, lease_ms: number, supervision?: boolean, call_leases?: boolean }}
-   *   welcome
+   * @param {{ session: string, lease_ms: number }} welcome
    * @param {number} lastCall The highest call number so far.
    * @param {import("./link.js").Executor} executor
    */
   constructor(welcome, lastCall, executor) {
     this.id = welcome.session;
     this.leaseMs = welcome.lease_ms;
-    /** Whether stepd knows about capacity, step processes and adoption, which 1.0 does not. */
-    this.hasSupervision = welcome.supervision === true;
-    /** Whether stepd decides when the session is over, and lets it go on beside a stuck call. */
-    this.hasCallLeases = welcome.call_leases === true;
     this.lastCall = lastCall;
     this.#executor = executor;
   }
@@ -116,13 +109,10 @@ class Session {
     return this.calls.size > 0 || this.owesResults;
   }
 
-  /**
-   * When a call must be gone. Without a call, this is when one without a lease of its own must be.
-   * @param {OpenCall} [call]
-   */
+  /** @param {OpenCall} call Returns when it must be gone. */
   killAt(call) {
-    return Math.min(call?.disownedUntil ?? Infinity,
-      this.leaseStart + Math.max(call?.leaseMs ?? 0, this.leaseMs) - this.leaseMs / 4);
+    return Math.min(call.disownedUntil,
+      this.leaseStart + Math.max(call.leaseMs, this.leaseMs) - this.leaseMs / 4);
   }
 
   /** @param {string} line */
@@ -248,9 +238,8 @@ class Session {
    * @param {any} request
    * @param {string} line
    * @param {number} time
-   * @param {boolean} isTaken The executor has another call with this number.
    */
-  admit(request, line, time, isTaken) {
+  admit(request, line, time) {
     /** @type {OpenCall} */
     const call = {
       number: request.call, session: this, cell: 0, ticket: 0,
@@ -263,7 +252,7 @@ class Session {
     };
     this.lastCall = Math.max(this.lastCall, call.number);
     this.calls.set(call.number, call);
-    if (this.state === "open" && !isTaken) this.#executor.admit(call, line);
+    if (this.state === "open") this.#executor.admit(call, line);
     else this.end(call, notStarted(call.number));
   }
 
@@ -275,14 +264,13 @@ class Session {
 
   /**
    * @param {OpenCall} call
-   * @param {string | undefined} result Without one, stepd records the call as lost after the lease.
+   * @param {string} result
    */
   end(call, result) {
     this.#writeHeldLog(call);
     if (call.heldChunk) this.#writeAbout(call, call.heldChunk);
     this.calls.delete(call.number);
     if (call.disownedUntil < Infinity) return void this.disowned.delete(call);
-    if (result === undefined) return void (this.mustLapse = true);
     this.write(result);
     this.#lastResult = this.written;
     if (call.hostTicket) this.#ended.push({ written: this.written, claim: claimOf(call) });

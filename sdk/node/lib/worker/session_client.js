@@ -144,22 +144,12 @@ class SessionClient {
       this.#renew(session, connection.confirmedAt);
     } else {
       session.received += 1;
-      if (message.type === "call") session.admit(message, line, time, this.#isTaken(message.call));
+      if (message.type === "call") session.admit(message, line, time);
       else if (message.type === "stop") session.stop(message.call, message.reason);
       else if (message.type === "answer") session.answer(message, line);
       else if (message.type === "forget") this.#executor.forget(message.key);
-      else if (message.type === "drain" && session.hasCallLeases) this.retire();
-      else if (message.type === "drain") session.drain();
+      else if (message.type === "drain") this.retire();
     }
-  }
-
-  /**
-   * A stepd without call leases ignores `last_call` in a first `hello`, so it may use the number of
-   * a call in a retired session.
-   * @param {number} call
-   */
-  #isTaken(call) {
-    return !this.session?.hasCallLeases && this.#link.sessionOf(call) !== undefined;
   }
 
   /**
@@ -167,23 +157,16 @@ class SessionClient {
    * @param {any} welcome
    */
   #welcomed(connection, welcome) {
+    if (!welcome.features?.includes("1.5")) {
+      return this.#refused({ code: "bad_hello",
+        message: "the Node.js package needs stepd 1.5: upgrade the daemon" });
+    }
     const earlier = this.session;
     if (earlier && !welcome.resumed && !welcome.adopted) return this.abandonSession();
-    const { endpoint, hello, definers = [] } = this.#settings;
-    if (hello.labels.length > 0 && !welcome.labels?.length) {
-      return this.#refused({ code: "bad_hello",
-        message: "it does not confirm the worker's labels: upgrade it to stepd 1.2" });
-    }
-    if (this.#settings.statesDefaults && !welcome.features?.includes("defaults")) {
-      return this.#refused({ code: "bad_hello",
-        message: "it does not know the worker's defaults: upgrade it to stepd 1.4" });
-    }
+    const { endpoint, hello } = this.#settings;
     log(`connected to stepd at ${endpoint.server} as ${hello.name}`
       + (welcome.resumed ? ", and resumed the session" : ""));
     for (const warning of welcome.warnings ?? []) log(warning);
-    if (definers.length > 0 && !welcome.resumed && !welcome.features?.includes("definitions")) {
-      log(`the limits and queues of ${definers.join(", ")} are not in force: upgrade to stepd 1.3`);
-    }
     connection.state = "welcomed";
     const session = earlier && welcome.resumed ? earlier : this.#beginSession(welcome);
     session.resumeAt(welcome.received ?? 0);
@@ -192,16 +175,10 @@ class SessionClient {
     this.#retryMs = RETRY_MS_MIN;
     this.#lastProblem = "";
     this.#farewellAfter = -1;
-    // A stepd without call leases ignores `draining` in `hello`.
-    if (this.#link.isLeaving || (this.isRetired && !session.hasCallLeases)) session.leave();
+    if (this.#link.isLeaving) session.leave();
     if (this.isRetired) return session.drain();
-    this.#executor.welcomed({
-      frame: welcome.frame_bytes_max ?? Number.MAX_SAFE_INTEGER,
-      output: welcome.output_bytes_max ?? Number.MAX_SAFE_INTEGER,
-      checkpoint: welcome.checkpoint_bytes_max ?? Number.MAX_SAFE_INTEGER,
-      jobs: welcome.jobs_max ?? 0,
-      savesJobs: welcome.features?.includes("save_jobs") ?? false,
-    });
+    this.#executor.welcomed({ frame: welcome.frame_bytes_max, output: welcome.output_bytes_max,
+      checkpoint: welcome.checkpoint_bytes_max });
   }
 
   /** @param {any} welcome */
@@ -230,7 +207,7 @@ class SessionClient {
       this.#disconnect(message);
     } else if (code === "unknown_session" && session?.hasWork) {
       this.#disconnect(message);
-      if (session.hasCallLeases && now() - session.leaseStart >= session.leaseMs) this.retire();
+      if (now() - session.leaseStart >= session.leaseMs) this.retire();
     } else if (code === "unknown_session" || code === "session_ended") {
       log(`the session is over: ${message}`);
       this.abandonSession();
@@ -280,10 +257,8 @@ class SessionClient {
     if (this.#connection && time - this.#connection.confirmedAt >= this.#leaseMs / 4) {
       this.#disconnect("it does not answer");
     }
-    const session = this.session;
-    session?.tick(time);
-    if (session?.mustLapse && session.state === "open") session.leave();
-    if (time >= this.#link.graceEnd || session?.mustLapse) session?.interrupt();
+    this.session?.tick(time);
+    if (time >= this.#link.graceEnd) this.session?.interrupt();
   }
 
   /** @param {number} time */
@@ -299,10 +274,6 @@ class SessionClient {
       ? `not answered for ${Math.round(time - leaseStart)} ms` : "ended a call's session"}`;
     for (const call of this.#settings.exits ? session.calls.values() : []) {
       if (time >= session.killAt(call)) this.#executor.leaseEnded(call, message);
-    }
-    if (time >= session.killAt() && session.state !== "over" && !session.hasCallLeases) {
-      log(message);
-      this.abandonSession();
     }
   }
 
@@ -329,7 +300,7 @@ class SessionClient {
       if (isDue || connection.traffic >= TRAFFIC_PER_PING) connection.ping(session.received);
     };
     pingIfDue();
-    if (session.hasSupervision && session.state === "open") this.#announceCapacity(session);
+    if (session.state === "open") this.#announceCapacity(session);
     for (let frame; (frame = session.nextFrame()); pingIfDue()) connection.send(frame);
     if (session.state !== "draining" || session.calls.size > 0) return;
     if (this.#farewellAfter !== session.written) {
@@ -337,8 +308,7 @@ class SessionClient {
       connection.ping(session.received);
     } else if (!session.owesResults) {
       this.session = undefined;
-      if (session.mustLapse) this.#disconnect();
-      else connection.sayBye();
+      connection.sayBye();
     }
   }
 

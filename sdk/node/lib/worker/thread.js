@@ -104,14 +104,10 @@ class MainThread {
   tick(time) {
     const [link, feeder] = [this.#link, this.#feeder];
     feeder.tick(time);
-    // stepd 1.0 would only send the calls again, so there they wait for the event loop.
-    for (const call of feeder.isBlocked ? feeder.calls.values() : []) {
-      if (call.session.hasSupervision) this.withdraw(call);
-    }
+    for (const call of feeder.isBlocked ? feeder.calls.values() : []) this.withdraw(call);
     const limit = this.#settings.hello.stop_limit_ms;
     const stuck = this.#running().filter((call) => time - call.stoppedAt >= limit);
-    const goesOn = !this.#settings.exits && !link.isLeaving
-      && stuck.every(({ session }) => session.hasCallLeases);
+    const goesOn = !this.#settings.exits && !link.isLeaving;
     if (stuck.length === 0 || goesOn) return;
     if (!link.failure) {
       link.report({ code: "stop_ignored", message: `a call of ${stuck[0].stepType} has ignored `

@@ -36,6 +36,7 @@ const { Waits } = require("./waits.js");
  * @property {(operation: Operation) => object | undefined} [schemaOf]
  * @property {any} [argsSchema] That of the function itself.
  * @property {boolean} [isTyped] Another function has run this one by its handle.
+ * @property {boolean} [startsAll] An answer keeps no operation back, which suits the test kit.
  */
 /**
  * @typedef {object} Result
@@ -58,7 +59,6 @@ const { Waits } = require("./waits.js");
  * @property {string} [cache]
  * @property {Result[]} results
  * @property {History} [history]
- * @property {string[]} [features]
  * @property {string} [instance]
  * @property {boolean} [should_continue]
  * @property {boolean} [more] The last answer has kept operations back.
@@ -97,8 +97,7 @@ class Execution {
   /** @type {Set<unknown> | undefined} The errors and event keys that have been logged. */
   #reported;
   #memo;
-  /** @type {Pick<Turn, "features" | "more" | "memo" | "origins" | "instance"
-   *   | "should_continue">} */
+  /** @type {Pick<Turn, "more" | "memo" | "origins" | "instance" | "should_continue">} */
   #turn = {};
   /** @type {(() => unknown) | undefined} It is gone once the function has been called. */
   #main;
@@ -145,8 +144,8 @@ class Execution {
    */
   * take(turn, call) {
     if (this.#bug) throw this.#bug;
-    const { features, more, memo, origins, instance, should_continue } = turn;
-    this.#turn = { features, more, memo, origins, instance, should_continue };
+    const { more, memo, origins, instance, should_continue } = turn;
+    this.#turn = { more, memo, origins, instance, should_continue };
     this.#call = call;
     this.#rejections.beginTurn();
     try {
@@ -197,7 +196,7 @@ class Execution {
     }
     if (this.#turn.origins) fields += ',"origins":true';
     const [unread, read] = [this.waits.unread(), this.waits.readLosers];
-    if (this.hasFeature("unread")) fields += `,"unread":[${unread}]`;
+    fields += `,"unread":[${unread}]`;
     if (read.length > 0) fields += `,"read":[${read.splice(0)}]`;
     if (this.#end) return "continues" in this.#end ? `${fields},"continue":true` : fields;
     if (this.#toStart.length > 0) fields += ',"more":true';
@@ -253,11 +252,6 @@ class Execution {
     if (this.#end) return;
     this.commit();
     this.#end = { output: args, continues: true };
-  }
-
-  /** @param {string} feature */
-  hasFeature(feature) {
-    return this.#turn.features?.includes(feature) ?? false;
   }
 
   /**
@@ -387,7 +381,7 @@ class Execution {
   /** @param {Turn} turn */
   * #compare(turn) {
     this.#rejections.endTurn();
-    if (this.hasFeature("arguments")) yield "compare";
+    yield "compare";
     this.#rejections.beginTurn();
     this.changes?.compare(turn.arguments ?? []);
   }
@@ -477,7 +471,7 @@ class Execution {
   /** @returns {Blocked} */
   #nextPortion() {
     let count = this.#toStart.length;
-    if (count > 1 && this.hasFeature("more")) {
+    if (count > 1 && !this.identity.startsAll) {
       let bytes = 0;
       const beyond = this.#toStart.findIndex(({ text }) =>
         (bytes += Buffer.byteLength(text)) > PORTION_BYTES);

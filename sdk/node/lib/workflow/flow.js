@@ -173,7 +173,6 @@ class Flow {
    */
   send(workflow, instance, key, data, options = {}) {
     return this.#start("send", SEND, (target) => {
-      this.#require("send");
       requireOptions(options, ["id", "messageId"]);
       const args = { function: typeOf(workflow), instance: requireText("the instance", instance),
         key: requireText("the key", key), data, id: options.messageId };
@@ -197,7 +196,6 @@ class Flow {
   /** @type {(job: any, options?: any) => Promise<string>} */
   submit(job, options = {}) {
     return this.#start("submit", SUBMIT, (target) => {
-      this.#require("submit");
       requireOptions(options, ["id"]);
       if (!job?.steps && !job?.workflow) {
         throw new TypeError("this is not a job: pass a function's job(args), or an object with "
@@ -211,35 +209,27 @@ class Flow {
   set(name, value) {
     if (!this.#execution.admits("set")) return;
     const label = typeof name === "string" ? `flow.set("${name.slice(0, 200)}")` : "flow.set";
-    this.#checked(`${label}: `, () => {
-      this.#require("set");
-      this.#execution.attachments.set(name, value);
-    });
+    this.#checked(`${label}: `, () => this.#execution.attachments.set(name, value));
   }
 
   /** @param {unknown} name */
   unset(name) {
     if (!this.#execution.admits("unset")) return;
-    this.#checked("flow.unset: ", () => {
-      this.#require("unset");
-      this.#execution.attachments.unset(requireText("the name", name));
-    });
+    this.#checked("flow.unset: ",
+      () => this.#execution.attachments.unset(requireText("the name", name)));
   }
 
   /** @type {(event: any, value: unknown) => void} */
   reply(event, value) {
     if (!this.#execution.admits("reply") || this.#execution.isReplaying) return;
-    this.#checked("flow.reply: ", () => {
-      this.#require("reply");
-      this.#execution.attachments.reply(event?.id ?? event, value);
-    });
+    this.#checked("flow.reply: ",
+      () => this.#execution.attachments.reply(event?.id ?? event, value));
   }
 
   /** @type {(event: any, error: any) => void} */
   replyError(event, error) {
     if (!this.#execution.admits("replyError") || this.#execution.isReplaying) return;
     this.#checked("flow.replyError: ", () => {
-      this.#require("commit");
       const code = requireText("the error's code", error?.code);
       this.#execution.attachments.reply(event?.id ?? event,
         { code, message: String(error.message || code) }, "error");
@@ -247,13 +237,10 @@ class Flow {
   }
 
   commit() {
-    if (!this.#execution.admits("commit")) return;
-    this.#checked("flow.commit: ", () => this.#require("commit"));
-    this.#execution.commit();
+    if (this.#execution.admits("commit")) this.#execution.commit();
   }
 
   get shouldContinue() {
-    this.#checked("flow.shouldContinue: ", () => this.#require("commit"));
     return this.#execution.shouldContinue;
   }
 
@@ -261,7 +248,6 @@ class Flow {
   continueAsNew(args = {}) {
     if (this.#execution.admits("continueAsNew")) {
       this.#checked("flow.continueAsNew: ", () => {
-        this.#require("commit");
         const { stepType, argsSchema } = this.#execution.identity;
         const sent = this.#execution.toSend("arguments", stepType, args, () => formFor(argsSchema));
         this.#execution.continueAsNew(parse(`{${argumentFields(sent, {})}}`).args);
@@ -295,9 +281,7 @@ class Flow {
     if (!this.#execution.admits("defer")) return;
     const type = this.#checked("flow.defer: ", () => typeOf(target));
     this.#checked(`flow.defer (${type}): `, () => {
-      this.#require("defer");
       requireOptions(options, ["id", ...CALL_OPTIONS]);
-      if (options.runsOn) this.#require("runs_on");
       /** @type {Request} */
       const request = { kind: "step", target, args, options };
       const name = (this.#deferredNames ??= new Names()).next(type, options.id);
@@ -362,7 +346,6 @@ class Flow {
 
   /** @type {(keys: unknown[], options: any) => Request} */
   #multiWait(keys, { limit, linger, timeout, id }) {
-    this.#require("events");
     if (keys.length === 0 || keys.length > KEYS_MAX) {
       throw new TypeError(`it has ${keys.length} keys: pass 1 to ${KEYS_MAX}`);
     }
@@ -394,8 +377,6 @@ class Flow {
       const type = typeOf(target);
       label += ` (${type})`;
       const request = describe(target);
-      if (request.options.within !== undefined) this.#require("within");
-      if (request.options.runsOn ?? request.options.compensate?.runsOn) this.#require("runs_on");
       const name = this.#names.next(type, request.options.id);
       label = `the operation ${name}`;
       const operation = new Operation(name, request, this.#prepare, convert);
@@ -421,13 +402,6 @@ class Flow {
       return entry ? formFor(entry.step.argsSchema) : "numbers";
     });
   };
-
-  /** @param {string} feature */
-  #require(feature) {
-    if (this.#execution.hasFeature(feature)) return;
-    throw new Error(`${feature} needs a newer stepd than the one that runs this job; `
-      + "upgrade stepd");
-  }
 
   /**
    * Turns the exception for bad input into a bug, which the function cannot catch.

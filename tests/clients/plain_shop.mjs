@@ -1,12 +1,11 @@
-// A worker with the `defaults` in $DEFAULTS. With `check`, it checks the client and the kits.
+// A worker that states no attempts or limits. With `check`, it checks the client and the kits.
 import assert from "node:assert/strict";
 import { Client } from "stepd";
 import { TaskKit, WorkflowKit } from "stepd/testing";
 import { Retry, Worker } from "stepd/worker";
 
-const defaults = process.env.DEFAULTS || undefined;
 const MIB = 1 << 20;
-export const worker = new Worker({ defaults });
+export const worker = new Worker();
 
 const pay = worker.define("shop.pay", {
   execute(_, call) {
@@ -28,23 +27,25 @@ const grow = worker.workflow("shop.grow", async (flow, { sent = 0, times = 0, re
 
 async function checkKits() {
   const kit = new WorkflowKit(worker);
-  const isRefused = (running, pattern) => (defaults ? assert.rejects(running, pattern) : running);
-  assert.match((await kit.run(order)).error.message, defaults ? /attempt 20/ : /attempt 5/);
+  assert.match((await kit.run(order)).error.message, /attempt 20/);
   for (const [sizes, setting] of [[{ sent: MIB }, "args_bytes_max"],
     [{ sent: 1, times: MIB }, "output_bytes_max"], [{ returned: MIB }, "output_bytes_max"]]) {
-    await isRefused(kit.run(grow, sizes), new RegExp(`${setting}.*job.files`));
+    await assert.rejects(kit.run(grow, sizes), new RegExp(`${setting}.*job.files`));
     const roomy = new WorkflowKit(worker, { limits: { [setting]: 2 * MIB } });
     assert.ok((await roomy.run(grow, sizes)).succeeded);
   }
   const [tasks, large] = [new TaskKit(worker), { text: "x".repeat(MIB), times: 0 }];
-  await isRefused(tasks.run(repeat, large), /args_bytes_max/);
-  await isRefused(new Client().start(repeat, large), /args_bytes_max/);
+  await assert.rejects(tasks.run(repeat, large), /args_bytes_max/);
+  await assert.rejects(new Client().start(repeat, large), /args_bytes_max/);
   tasks.close();
-  for (const Kind of [Worker, Client]) assert.throws(() => new Kind({ defaults: 1.4 }), /use "1.4"/);
+  for (const Kind of [Worker, Client]) {
+    assert.ok(new Kind({ defaults: "1.4" }));
+    for (const defaults of [1.4, "1.5"]) assert.throws(() => new Kind({ defaults }), /remove it/);
+  }
 }
 
 async function checkClient() {
-  const client = new Client({ defaults });
+  const client = new Client();
   const job = await client.run(grow.job({}));
   await client.wait((await client.undo(job.id)).job);
   async function names(filter) {
@@ -54,11 +55,11 @@ async function checkClient() {
     }
     return found;
   }
-  assert.equal((await names({})).join() === "shop.grow", Boolean(defaults));
+  assert.deepEqual(await names({}), ["shop.grow"]);
   assert.notDeepEqual(await names({ body: true }), []);
   assert.notDeepEqual(await names({ successfulUndo: true }), []);
   const [many] = await client.submitMany([grow.job({})]);
-  assert.equal(many.key.startsWith("auto~"), Boolean(defaults));
+  for (const { key } of [job, many]) assert.match(key, /^auto~[0-9a-f]{32}$/);
   await client.schedule("yearly", "0 0 1 1 *", order.job());
   client.close();
 }
