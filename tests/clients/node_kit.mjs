@@ -513,19 +513,12 @@ const tests = {
     assert.deepEqual(await Promise.all(["a", "b"].map(turnOf)), ["a", "b"]);
   },
 
-  async "options after a definition cause a warning, because they are ignored"() {
-    const warnings = [];
-    const note = ({ code, message }) => code === "stray_options" && warnings.push(message);
-    process.on("warning", note);
-    const worker = new Worker();
-    for (const kind of ["step", "define", "workflow"]) {
-      worker[kind](`shop.${kind}`, () => {}, { queue: { concurrency: 1 } });
-      worker[kind](`shop.${kind}_plain`, () => {});
-    }
-    await sleep(0);
-    process.off("warning", note);
-    assert.equal(warnings.length, 3);
-    assert.match(warnings[2], /shop\.workflow are ignored.*\{ execute, queue \}/);
+  async "an extra argument of an operation is a bug, unless the history has that operation"() {
+    const version = (...extra) => (flow) => flow.event("approve/42", "3h", ...extra);
+    const { history } = await run(version());
+    await replayOf(version({ id: "approval" }), history);
+    await assert.rejects(run(version({ id: "approval" })),
+      { name: "WorkflowBug", message: /flow.event.*got \{ id \}: move it into options/ });
   },
 
   "a call's line keeps its unsafe integers, and a long turn stays a turn for the link"() {

@@ -44,6 +44,13 @@ def _(daemon):
                PLUGINS=str(daemon.place / "plugins"), NODE_PATH=str(NODE_MODULES))
 
 
+@case("the Node package obeys each option or refuses it", ())
+def _(daemon):
+    require_node_modules()
+    run_script(daemon, "node_options.mjs", STEPD_PROGRAM=str(daemon.build / "bin/stepd"),
+               PLUGINS=str(daemon.place / "plugins"), NODE_PATH=str(NODE_MODULES))
+
+
 @case("P3: Knex and Drizzle own the transaction on PostgreSQL", ("demo", "postgres"))
 def _(daemon):
     with Postgres(daemon.build, fsync="off") as server:

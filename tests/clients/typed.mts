@@ -30,10 +30,18 @@ export const shop: worker.Worker = new worker.Worker({ concurrency: 2 }).include
     },
     compensate: (_, call) => call.output satisfies number | undefined,
   });
+export const pay: worker.Task<{ cents: number }, string> =
+  shop.define("shop.pay", ({ cents }: { cents: number }) => `${cents}`,
+    { compensate: ({ cents }, call) => [cents.toFixed(), call.output?.length] });
+shop.define("shop.tip", ({ cents }) => cents.toFixed(),
+  { argsSchema: z.object({ cents: z.number() }) }).job({ cents: 1 });
+shop.workflow("shop.buy", (flow) => flow.run(pay, { cents: 1 }), { queue: "orders" });
+// @ts-expect-error: the option is `compensate`
+shop.step("shop.send", () => {}, { undo() {} });
 // @ts-expect-error: the option is `graceMs`
 new worker.Worker({ grace: 1 });
 
-// Released programs build a `Call` from these members alone.
+// A test builds a `Call` from these members alone.
 const literal: steps.Call<number> = {
   stepType: "shop.count", tenant: "default", job: "1", step: "count", attempt: 1,
   outcomeUnknown: false, idempotencyKey: "key", executeKey: "key", timeLeftMs: 1000,

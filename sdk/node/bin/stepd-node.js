@@ -37,6 +37,7 @@ Replays the running jobs against the functions of FILE, and checks pending steps
 against its step types. Lists those that would stop.`;
 const RELOAD_GRACE_MS = 2000;
 const PROCESSES_MAX = 256;
+const REPLAY_FLAGS = ["server", "tenant", "token-file", "ca-file"];
 
 /**
  * @param {string} message
@@ -182,6 +183,8 @@ async function main() {
   const options = optionsOf(flags);
   const failed = (/** @type {Error} */ error) => fail(error.message, 1);
   if (command === "replay") {
+    const stray = Object.keys(flags).find((flag) => !REPLAY_FLAGS.includes(flag));
+    if (stray) fail(`--${stray} is only for worker; remove it`);
     const { replayRunningJobs } = require("../lib/kit/running_jobs.js");
     const { server, tenant, "token-file": tokenFile, "ca-file": caFile } = flags;
     const client = { server, tenant, tokenFile, caFile };

@@ -2,7 +2,7 @@
 // The `call` that a step's function receives. types/steps.d.ts documents it.
 
 const { setTimeout: sleep } = require("node:timers/promises");
-const { checkOptions } = require("./options.js");
+const { checkOptions, limitArguments } = require("./options.js");
 const { Cancelled, Failed } = require("./outcomes.js");
 const { originOf } = require("./workflow/handles.js");
 
@@ -129,5 +129,8 @@ class Call {
       `a step server has no call.${method}: run ${this.stepType} on a Worker`);
   }
 }
+
+limitArguments(Call, ["call.heartbeat(options)", "call.sleep(milliseconds)",
+  "call.save(checkpoint, options)", "call.publish(type, body, options)", "call.submit(job)"]);
 
 module.exports = { Call };

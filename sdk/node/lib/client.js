@@ -4,7 +4,7 @@
 const { submitMany } = require("./batch.js");
 const { NotFound, Refused } = require("./errors.js");
 const { newId } = require("./ids.js");
-const { checkDefaults, checkOptions } = require("./options.js");
+const { checkDefaults, checkOptions, limitArguments, refuseExtra } = require("./options.js");
 const { prepare, transact, warnOfUnknownTypes, withKey } = require("./transactions.js");
 const { Transport, jobPath } = require("./transport.js");
 const { jobOf, replyTo, valueOf, wait, watch } = require("./watch.js");
@@ -13,6 +13,12 @@ const { isChecked, jobToStart, originOf } = require("./workflow/handles.js");
 /** @typedef {import("../types/index.js").Client} Declared */
 
 const HOLD_MILLISECONDS = 1000; // short, because the job's warnings arrive only with the response
+const ACTION_OPTIONS = ["reason", "actor", "requestId"];
+/** @type {Record<string, string[]>} Some actions have further options. */
+const OWN_OPTIONS = { retry: ["step", "acceptArguments"], skip: ["output"], resolve: ["output"],
+  rerun: ["from", "latest", "failed", "repeatCleanups"] };
+const SCHEDULE_OPTIONS = ["zone", "description", "start", "end", "overlap", "catch_up",
+  "catch_up_window", "jitter"];
 
 /** @param {string} name */
 const snakeCase = (name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
@@ -28,8 +34,12 @@ function instancesPath(workflow) {
 class Client {
   #transport;
 
-  /** @param {string | import("../types/index.js").ClientOptions} [options] */
-  constructor(options = {}) {
+  /**
+   * @param {string | import("../types/index.js").ClientOptions} [options]
+   * @param {never[]} extra
+   */
+  constructor(options = {}, ...extra) {
+    refuseExtra("new Client(options)", extra);
     const given = typeof options === "string" ? { server: options } : options;
     checkOptions("Client", given,
       ["server", "tenant", "token", "tokenFile", "caFile", "timeout", "defaults"]);
@@ -42,7 +52,9 @@ class Client {
   }
 
   /** @type {Declared["run"]} */
-  async run(job, { timeout = Infinity } = {}) {
+  async run(job, options = {}) {
+    checkOptions("run", options, ["timeout"]);
+    const { timeout = Infinity } = options;
     const deadline = performance.now() + timeout;
     const body = withKey(job);
     // Repeating an interrupted wait could start another rerun.
@@ -80,6 +92,7 @@ class Client {
 
   /** @type {Declared["schedule"]} */
   schedule(name, when, job, options) {
+    checkOptions("schedule", options, SCHEDULE_OPTIONS);
     const timing = typeof when === "number" ? { every: `${when}ms` } : { cron: when };
     // A schedule says when its jobs start, so the task's own delay does not apply.
     if (job?.delay && originOf(job)?.settings.delay === job.delay) {
@@ -103,7 +116,9 @@ class Client {
   }
 
   /** @type {Declared["wait"]} */
-  wait(id, { timeout = Infinity } = {}) {
+  async wait(id, options = {}) {
+    checkOptions("wait", options, ["timeout"]);
+    const { timeout = Infinity } = options;
     return wait(this.#transport, id, timeout);
   }
 
@@ -111,7 +126,7 @@ class Client {
   async value(id, name, options = {}) {
     checkOptions("value", options, ["wait"]);
     const { wait: timeout = 0 } = options;
-    const isValid = typeof options === "object" && typeof timeout === "number" && timeout >= 0;
+    const isValid = typeof timeout === "number" && timeout >= 0;
     if (!isValid || typeof name !== "string") {
       throw new TypeError('write client.value(id, "name", { wait: milliseconds })');
     }
@@ -122,7 +137,9 @@ class Client {
    * @param {string} id
    * @param {{ timeout?: number, values?: boolean, chunks?: boolean, after?: string }} [options]
    */
-  async* follow(id, { timeout = Infinity, values = false, chunks = false, after } = {}) {
+  async* follow(id, options = {}) {
+    checkOptions("follow", options, ["timeout", "values", "chunks", "after"]);
+    const { timeout = Infinity, values = false, chunks = false, after } = options;
     if (after && !(chunks && after.includes("."))) {
       throw new TypeError("follow takes after only with chunks: true; pass an update's cursor");
     }
@@ -133,7 +150,12 @@ class Client {
   }
 
   /** @type {Declared["search"]} */
-  async* search({ tags = {}, ...filter } = {}) {
+  async* search(options = {}) {
+    if (typeof options !== "object") throw new TypeError("search takes an object, as in { name }");
+    // stepd refuses unknown filters, but the client sets these two parameters itself.
+    if ("limit" in options) throw new TypeError("search has no option limit: leave its loop early");
+    if ("tag" in options) throw new TypeError("search has no option tag: use tags");
+    const { tags = {}, ...filter } = options;
     if (!filter.body) {
       filter.body = false;
       filter.successfulUndo ??= false;
@@ -154,21 +176,25 @@ class Client {
   }
 
   /** @type {Declared["sendEvent"]} */
-  sendEvent(key, data, { id = newId(), ...options } = {}) {
-    return this.#transport.call("POST", "/v1/events", { id, key, data, ...options }, { key: id });
+  async sendEvent(key, data, options = {}) {
+    checkOptions("sendEvent", options, ["id", "job"]);
+    const { id = newId(), job } = options;
+    return this.#transport.call("POST", "/v1/events", { id, key, data, job }, { key: id });
   }
 
   /** @type {Declared["send"]} */
-  async send(workflow, instance, key, data, { id = newId(), ...options } = {}) {
+  async send(workflow, instance, key, data, options = {}) {
+    checkOptions("send", options, ["id"]);
+    const { id = newId() } = options;
     return this.#transport.call("POST", `${instancesPath(workflow)}:send`,
-      { id, instance, key, data, ...options }, { key: id });
+      { id, instance, key, data }, { key: id });
   }
 
   /** @type {Declared["reply"]} */
   async reply(id, options = {}) {
     checkOptions("reply", options, ["wait"]);
     const { wait: timeout = 0 } = options;
-    const isValid = typeof options === "object" && typeof timeout === "number" && timeout >= 0;
+    const isValid = typeof timeout === "number" && timeout >= 0;
     if (!isValid || typeof id !== "string") {
       throw new TypeError("write client.reply(sent.id, { wait: milliseconds })");
     }
@@ -182,8 +208,10 @@ class Client {
   }
 
   /** @type {Declared["publish"]} */
-  publish(type, body, { id = newId(), ...options } = {}) {
-    const message = { id, type, body, ...options };
+  async publish(type, body, options = {}) {
+    checkOptions("publish", options, ["id", "correlation", "to", "headers"]);
+    const { id = newId(), ...rest } = options;
+    const message = { id, type, body, ...rest };
     return this.#transport.call("POST", "/v1/messages", message, { key: id });
   }
 
@@ -284,16 +312,27 @@ class Client {
    * @param {import("../types/index.js").ActionOptions} [given]
    * @param {object} [fields]
    */
-  #act(id, verb, given = {}, fields = {}) {
-    if (given && typeof given === "string") {
-      const example = `{ ${verb === "rerun" ? "from" : "reason"}: "${given}" }`;
-      return Promise.reject(
-        new Refused(`the options of ${verb} must be an object, as in ${example}`, "wrong_type"));
-    }
+  async #act(id, verb, given = {}, fields = {}) {
+    checkOptions(verb, given, [...ACTION_OPTIONS, ...OWN_OPTIONS[verb] ?? []]);
     const { requestId = newId(), ...options } = given;
     return this.#transport.call("POST", `${jobPath(id)}:${verb}`,
       { ...options, ...fields, request_id: requestId }, { key: requestId });
   }
 }
+
+limitArguments(Client, ["client.run(job, options)", "client.submit(job)",
+  "client.start(target, args, options)", "client.submitMany(jobs)",
+  "client.schedule(name, when, job, options)", "client.unschedule(name)", "client.job(id)",
+  "client.wait(id, options)", "client.value(id, name, options)", "client.follow(id, options)",
+  "client.search(options)", "client.sendEvent(key, data, options)",
+  "client.send(workflow, instance, key, data, options)", "client.reply(id, options)",
+  "client.instance(workflow, instance)", "client.publish(type, body, options)",
+  "client.cancel(id, options)", "client.pause(id, options)", "client.resume(id, options)",
+  "client.retry(id, options)", "client.abandon(id, step, options)",
+  "client.skip(id, step, options)", "client.resolve(id, step, truth, options)",
+  "client.setPriority(id, priority, options)", "client.reschedule(id, start, options)",
+  "client.rerun(id, options)", "client.undo(id, options)", "client.delete(id)",
+  "client.transaction(connection, database, job, callback)", "client.prepare(database, job)",
+  "client.request(method, path, body)"]);
 
 module.exports = { Client };

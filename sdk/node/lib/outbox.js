@@ -1,11 +1,11 @@
 "use strict";
 // Jobs and messages that the application commits in the table stepd_outbox (rule P15).
 
-
 const { databaseOf, requireTransaction, translating } = require("./databases.js");
 const errors = require("./errors.js");
 const { newId } = require("./ids.js");
 const { parse } = require("./json.js");
+const { checkOptions, limitArguments, refuseExtra } = require("./options.js");
 const { encodeAcceptable, isObject } = require("./transactions.js");
 const { Transport } = require("./transport.js");
 const { jobToStart, originOf } = require("./workflow/handles.js");
@@ -21,10 +21,13 @@ class Outbox {
   /**
    * @param {unknown} connection
    * @param {{tenant?: string}} [options]
+   * @param {never[]} extra
    */
-  constructor(connection, { tenant } = {}) {
+  constructor(connection, options = {}, ...extra) {
+    refuseExtra("new Outbox(connection, options)", extra);
+    checkOptions("Outbox", options, ["tenant"]);
     this.#database = databaseOf(connection);
-    this.#tenant = tenant || null;
+    this.#tenant = options.tenant || null;
   }
 
   /** @param {Omit<JobToSubmit, "key" | "on_settled" | "transaction">} job */
@@ -49,7 +52,9 @@ class Outbox {
    * @param {object} [body]
    * @param {{correlation?: string}} [options]
    */
-  async publish(type, body = {}, { correlation } = {}) {
+  async publish(type, body = {}, options = {}) {
+    checkOptions("publish", options, ["correlation"]);
+    const { correlation } = options;
     if (!type) throw new errors.Refused("a message needs a type", "not_in_outbox");
     return this.#write(
       { tenant: this.#tenant, kind: "message", type, correlation: correlation || null }, body);
@@ -89,5 +94,8 @@ class Outbox {
     return id;
   }
 }
+
+limitArguments(Outbox, ["outbox.submit(job)", "outbox.start(target, args, options)",
+  "outbox.publish(type, body, options)"]);
 
 module.exports = { Outbox };

@@ -8,22 +8,33 @@ const { checkOptions } = require("./options.js");
 /** @typedef {Record<string, unknown>} Answer */
 
 const ERROR_CODE = /^[a-z][a-z0-9_]{0,63}$/;
+const OPTIONS = Symbol("options");
 
 class Outcome extends Error {
+  static [OPTIONS] = ["details", "cause"];
+
   /**
    * @param {string} code
    * @param {string} [message]
    * @param {OutcomeOptions} [options]
    */
   constructor(code, message, options = {}) {
-    super(message || code);
-    this.name = new.target.name;
+    const { name } = new.target;
+    if (typeof message === "object" && Object(message).constructor === Object && message) {
+      throw new TypeError(`the options of ${name} follow its message: write `
+        + `new ${name}(code, message, { ${Object.keys(message).join(", ")} })`);
+    }
+    checkOptions(name, options, new.target[OPTIONS]);
+    super(message || code, options);
+    this.name = name;
     this.code = code;
     this.details = options.details;
   }
 }
 
 class Retry extends Outcome {
+  static [OPTIONS] = ["afterMs", "details", "noEffect", "cause"];
+
   /**
    * @param {string} code
    * @param {string} [message]
@@ -31,7 +42,6 @@ class Retry extends Outcome {
    */
   constructor(code, message, options = {}) {
     super(code, message, options);
-    checkOptions("Retry", options, ["afterMs", "details", "noEffect"]);
     this.afterMs = options.afterMs;
     this.noEffect = options.noEffect;
   }

@@ -2,7 +2,7 @@
 // The steps and hooks of a step server or a worker.
 
 const { guardGetters, toSend } = require("./inferred.js");
-const { checkOptions, warnOfStrayOptions } = require("./options.js");
+const { checkOptions, limitArguments } = require("./options.js");
 const { convertedSchemas, parsedArguments } = require("./standard_schema.js");
 const { JOB_SETTINGS, Step } = require("./workflow/handles.js");
 
@@ -21,6 +21,7 @@ const SETTINGS = ["title", "description", "argsSchema", "outputSchema", "timeout
   "notRepeatable", "readOnly", "heartbeatMs", "outageMs"];
 // These count only as own fields, because a step's class may have a method such as `delay`.
 const OWN_SETTINGS = ["limit", ...JOB_SETTINGS];
+const STEP_FIELDS = [...FUNCTIONS, ...SETTINGS, ...OWN_SETTINGS];
 const RETRY_SETTINGS = ["attemptsMax", "initialMs", "maxMs", "multiplier", "jitter"];
 
 /** @param {StepDefinition} step */
@@ -50,6 +51,29 @@ function copyOfDefinition(definition) {
 }
 
 /**
+ * Returns one definition for a definition and the options after it, whose names the caller checks.
+ * @type {(type: string, definition: any, options: any) => any}
+ */
+function withOptions(type, definition, options) {
+  if (options === undefined || options === null || !definition) return definition;
+  if (typeof options !== "object") {
+    throw new TypeError(`the options of ${type} must be an object, as in { compensate }`);
+  }
+  /** @type {(part: any) => any} */
+  const fieldsOf = (part) => (part.constructor === Object ? part : copyOfDefinition(part));
+  const step = { ...typeof definition === "function" ? { execute: definition }
+    : fieldsOf(definition) };
+  for (const [name, value] of Object.entries(fieldsOf(options))) {
+    if (value === undefined) continue;
+    if (step[name] !== undefined) {
+      throw new TypeError(`${type} has ${name} in its definition and in its options: remove one`);
+    }
+    step[name] = value;
+  }
+  return step;
+}
+
+/**
  * Returns the definition with a worker's defaults. `Registry.step` then refuses an invalid one.
  * @param {any} definition
  * @param {import("../types/worker.js").StepDefaults} defaults
@@ -59,6 +83,7 @@ function withDefaults(definition, { timeoutMs, retry }) {
   if (!definition || (timeoutMs === undefined && !retry)) return definition;
   const step = copyOfDefinition(definition);
   if (!step.heartbeatMs) step.timeoutMs ??= timeoutMs;
+  if (typeof (step.retry ?? {}) !== "object") return step;
   step.retry = { ...step.retry };
   for (const [name, value] of Object.entries(retry ?? {})) step.retry[name] ??= value;
   return step;
@@ -124,10 +149,10 @@ class Registry {
   /**
    * @param {string} stepType
    * @param {StepDefinition | StepDefinition["execute"]} definition
-   * @param {unknown} [stray]
+   * @param {unknown} [options]
    */
-  step(stepType, definition, stray) {
-    warnOfStrayOptions(stepType, stray);
+  step(stepType, definition, options) {
+    definition = withOptions(stepType, definition, options);
     if (!STEP_TYPE.test(stepType)) {
       throw new TypeError(
         `"${stepType}" is not a step type: write lowercase words with dots, as in "shop.charge"`);
@@ -140,7 +165,7 @@ class Registry {
     for (const [name, value] of Object.entries(step)) {
       if (SETTINGS.includes(name) || OWN_SETTINGS.includes(name) || value === undefined) continue;
       if (!FUNCTIONS.includes(name)) {
-        const known = [...FUNCTIONS, ...SETTINGS, ...OWN_SETTINGS].join(", ");
+        const known = STEP_FIELDS.join(", ");
         throw new TypeError(`the step ${stepType} has the unknown field ${name}; use ${known}`);
       }
       if (typeof value !== "function") {
@@ -160,11 +185,11 @@ class Registry {
   /**
    * @param {string} stepType
    * @param {StepDefinition | StepDefinition["execute"]} definition
-   * @param {unknown} [stray]
+   * @param {unknown} [options]
    */
-  define(stepType, definition, stray) {
-    warnOfStrayOptions(stepType, stray);
-    const entry = /** @type {Entry} */ (this.step(stepType, definition).#steps.get(stepType));
+  define(stepType, definition, options) {
+    this.step(stepType, definition, options);
+    const entry = /** @type {Entry} */ (this.#steps.get(stepType));
     entry.hasHandle = true;
     return new Step(stepType, this, entry.step);
   }
@@ -237,6 +262,9 @@ class Registry {
   }
 }
 
+limitArguments(Registry, ["steps.step(type, definition, options)",
+  "worker.define(type, definition, options)", "steps.around(hook)", "steps.include(other)"]);
+
 /**
  * Returns the schema of an operation's arguments, if its handle or `find` knows the step.
  * @param {import("./workflow/operations.js").Operation} operation
@@ -258,5 +286,6 @@ function definitionsOf(step) {
 }
 
 module.exports = {
-  FUNCTIONS, RETRY_SETTINGS, Registry, definitionsOf, described, invoke, schemaOf, withDefaults,
+  FUNCTIONS, RETRY_SETTINGS, Registry, STEP_FIELDS, definitionsOf, described, invoke, schemaOf,
+  withDefaults, withOptions,
 };

@@ -9,7 +9,7 @@ const { Call } = require("./call.js");
 const { currentCall, runAsCall } = require("./current_call.js");
 const { warnProcess } = require("./inferred.js");
 const { parse, stringify } = require("./json.js");
-const { checkOptions } = require("./options.js");
+const { checkOptions, limitArguments, refuseExtra } = require("./options.js");
 const {
   Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, returned, thrown,
 } = require("./outcomes.js");
@@ -121,9 +121,13 @@ class Steps extends Registry {
   #loggedUnauthorized = false;
   #overloadedUntil = 0; // by performance.now
 
-  /** @param {{ token?: string }} [options] */
-  constructor(options = {}) {
+  /**
+   * @param {{ token?: string }} [options]
+   * @param {never[]} extra
+   */
+  constructor(options = {}, ...extra) {
     super();
+    refuseExtra("new Steps(options)", extra);
     checkOptions("Steps", options, ["token"]);
     // An unset environment variable must not turn authentication off.
     if ("token" in options && !options.token) {
@@ -259,6 +263,8 @@ class Steps extends Registry {
     return { ...answer, took_ms: Math.round(performance.now() - startedAt) };
   }
 }
+
+limitArguments(Steps, ["steps.listen(port, host)"]);
 
 module.exports = {
   Steps, Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, currentCall,

@@ -81,6 +81,7 @@ async function launch(folder, flags) {
 async function startDaemon(options = {}) {
   checkOptions("startDaemon", options, ["config", "worker", "steps", "token", "plugins"]);
   const { worker, steps, token, plugins } = options;
+  if (token && !steps) throw new TypeError("startDaemon takes a token only for steps: remove it");
   // The path of a Unix socket has at most 107 bytes, which $TMPDIR may use up.
   const folder = fs.mkdtempSync(`${fs.existsSync("/tmp") ? "/tmp" : os.tmpdir()}/stepd-test-`);
   const server = `unix:${folder}/state/stepd.sock`;

@@ -10,6 +10,7 @@ const errors = require("./errors.js");
 const { newId } = require("./ids.js");
 const { parse } = require("./json.js");
 const { Loan } = require("./loan.js");
+const { checkOptions, limitArguments } = require("./options.js");
 const { encode, jobPath, messageOf } = require("./transport.js");
 const handles = require("./workflow/handles.js");
 
@@ -178,7 +179,10 @@ class PreparedJob {
     return answer !== null;
   }
 
-  async check({ wait = 5000 } = {}) {
+  /** @param {{ wait?: number }} [options] */
+  async check(options = {}) {
+    checkOptions("check", options, ["wait"]);
+    const { wait = 5000 } = options;
     const decision = await check(this.#transport, this.id, wait);
     this.committed ||= decision === "committed";
     return decision;
@@ -251,6 +255,9 @@ class PreparedJob {
     return database.decideRow({ key: this.#key, token: this.#token, state, output: this.#output });
   }
 }
+
+limitArguments(PreparedJob, ["prepared.writeRow(connection, output)",
+  "prepared.writeOutput(connection, output)", "prepared.check(options)"]);
 
 function noRow() {
   return new errors.DatabaseFailed("the transaction does not hold the job's row: write the row "

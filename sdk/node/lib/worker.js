@@ -6,11 +6,11 @@ const os = require("node:os");
 const { isGeneratorFunction } = require("node:util/types");
 const { currentCall } = require("./current_call.js");
 const { StepdError } = require("./errors.js");
-const { checkDefaults, checkOptions, warnOfStrayOptions } = require("./options.js");
+const { checkDefaults, checkOptions, limitArguments, refuseExtra } = require("./options.js");
 const {
   Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled,
 } = require("./outcomes.js");
-const { RETRY_SETTINGS, Registry, withDefaults } = require("./registry.js");
+const { RETRY_SETTINGS, Registry, withDefaults, withOptions } = require("./registry.js");
 const { convertedSchemas } = require("./standard_schema.js");
 const { encode, endpointOf } = require("./transport.js");
 const { AFTER_CALLS, CHANNEL, openThread } = require("./worker/channel.js");
@@ -119,18 +119,22 @@ class Worker extends Registry {
   /** @type {Lifespan[]} */
   #lifespans = [];
 
-  /** @param {WorkerOptions & StepDefaults} [options] */
-  constructor(options = {}) {
+  /**
+   * @param {WorkerOptions & StepDefaults} [options]
+   * @param {never[]} extra
+   */
+  constructor(options = {}, ...extra) {
     super();
+    refuseExtra("new Worker(options)", extra);
     this.#options = checked(options, [...OPTIONS, "timeoutMs", "retry", "defaults"]);
     checkDefaults(options.defaults);
     checkOptions("the retry policy of Worker", options.retry, RETRY_SETTINGS);
   }
 
   /** @param {Parameters<Registry["step"]>} given */
-  step(...[type, definition, stray]) {
+  step(...[type, definition, options]) {
     this.#requireStopped("define its steps before it starts");
-    return super.step(type, withDefaults(definition, this.#options), stray);
+    return super.step(type, withDefaults(withOptions(type, definition, options), this.#options));
   }
 
   /** @param {Lifespan} lifespan */
@@ -154,10 +158,10 @@ class Worker extends Registry {
   /**
    * @param {string} name
    * @param {any} definition
-   * @param {unknown} [stray]
+   * @param {unknown} [options]
    */
-  workflow(name, definition, stray) {
-    warnOfStrayOptions(name, stray);
+  workflow(name, definition, options) {
+    definition = withOptions(name, definition, options);
     if (typeof definition === "object") {
       checkOptions(`the workflow function ${name}`, definition, WORKFLOW_FIELDS);
     }
@@ -248,6 +252,10 @@ class Worker extends Registry {
     if (this.#isRunning) throw new TypeError(`the worker is already running: ${remedy}`);
   }
 }
+
+limitArguments(Worker, ["worker.step(type, definition, options)",
+  "worker.workflow(name, definition, options)", "worker.lifespan(lifespan)", "worker.around(hook)",
+  "worker.include(other)", "worker.start(options)", "worker.run(options)", "worker.stop(options)"]);
 
 module.exports = {
   Worker, Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, StepFailed,

@@ -1,5 +1,6 @@
 // Times in options are milliseconds. Durations inside a job are strings such as "200ms" or "7d".
 // In JSON from stepd, an integer beyond Number.MAX_SAFE_INTEGER is a bigint; you may send bigints.
+// An unknown option, or an argument after the last parameter, is a TypeError.
 
 import type {
   ActionResult, ClientJob, EventSent, JobFilter, JobToSubmit, ListedJob, MessagePublished, Remark,

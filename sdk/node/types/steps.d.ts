@@ -181,6 +181,9 @@ export interface StepDefinition<Args, Output, Context extends Call = Call> exten
   readOnly?: boolean | Record<string, readonly string[]>;
 }
 
+/** The fields of a definition, as a third argument after the step's function. */
+export type StepOptions<Args, Output> = Omit<StepDefinition<Args, Output, ActiveCall>, "execute">;
+
 /** Runs around each call, which it starts with `next`. It cannot suppress the call's exception. */
 export type Hook = (call: ActiveCall, next: () => Promise<unknown>) => unknown;
 
@@ -203,22 +206,34 @@ declare class Registry {
     stepType: string,
     definition: StepDefinition<ParsedBy<Schema>, Output, ActiveCall> & WithSchema<Schema>,
   ): this;
+  step<Schema extends StandardSchema, Output>(
+    stepType: string,
+    execute: StepDefinition<ParsedBy<Schema>, Output, ActiveCall>["execute"],
+    options: StepOptions<ParsedBy<Schema>, Output> & WithSchema<Schema>,
+  ): this;
   /** Adds the step `stepType`, such as "shop.charge". */
   step<Args = Record<string, unknown>, Output = unknown>(
     stepType: string,
     definition: StepDefinition<Args, Output, ActiveCall>
       | StepDefinition<Args, Output, ActiveCall>["execute"],
+    options?: StepOptions<Args, Output>,
   ): this;
   /** A sender passes the schema's input, and `job` throws a TypeError if that is invalid. */
   define<Schema extends StandardSchema, Output>(
     stepType: string,
     definition: StepDefinition<ParsedBy<Schema>, Output, ActiveCall> & WithSchema<Schema>,
   ): Task<InputOf<Schema>, Output>;
+  define<Schema extends StandardSchema, Output>(
+    stepType: string,
+    execute: StepDefinition<ParsedBy<Schema>, Output, ActiveCall>["execute"],
+    options: StepOptions<ParsedBy<Schema>, Output> & WithSchema<Schema>,
+  ): Task<InputOf<Schema>, Output>;
   /** Like `step`, but returns the step with its types, for `client.start` and `flow.run`. */
   define<Args = Record<string, unknown>, Output = unknown>(
     stepType: string,
     definition: StepDefinition<Args, Output, ActiveCall>
       | StepDefinition<Args, Output, ActiveCall>["execute"],
+    options?: StepOptions<Args, Output>,
   ): Task<Args, Output>;
   /** Adds a hook. The first one is the outermost. */
   around(hook: Hook): this;
@@ -246,6 +261,8 @@ export class Steps extends Registry {
 export interface OutcomeOptions {
   /** Goes into the job's journal. */
   details?: Record<string, unknown>;
+  /** Becomes the error's `cause`, which stepd does not record. */
+  cause?: unknown;
 }
 
 /** The base of what a step throws instead of returning. */

@@ -1,7 +1,7 @@
 // For an application's tests: a private stepd, and test kits for tasks and workflow functions.
 
 import type { Client, Connection, JobToSubmit } from "./index.js";
-import type { ActiveCall, Registry, StepDefinition, Steps } from "./steps.js";
+import type { ActiveCall, Registry, StepDefinition, StepOptions, Steps } from "./steps.js";
 import type { Received } from "./values.js";
 import type { Worker } from "./worker.js";
 import type { ArgsAnd, Duration, Startable, StepHandle, Workflow } from "./workflow.js";
@@ -114,9 +114,11 @@ export class WorkflowKit {
   constructor(worker?: Registry, options?: KitOptions);
   /** The steps' `call.files` in all runs: a temporary folder that is deleted at exit. */
   readonly files: string;
-  stub<Args, Output>(step: StepHandle<Args, Output>, stub: Stub<Args, Output>): this;
+  stub<Args, Output>(step: StepHandle<Args, Output>, stub: Stub<Args, Output>,
+    options?: Pick<StepOptions<Args, Output>, "compensate">): this;
   /** `type` is a step type or the name of a workflow. */
-  stub<Args = Record<string, unknown>>(type: string, stub: Stub<Args, unknown>): this;
+  stub<Args = Record<string, unknown>>(type: string, stub: Stub<Args, unknown>,
+    options?: Pick<StepOptions<Args, unknown>, "compensate">): this;
   /** Makes a step, or one operation such as "shop.ship#2", take this long instead of no time. */
   takes(step: { stepType: string } | string, duration: Duration): this;
   /** Sends an event in each run, `after` its start. Its `id` is random by default. */

@@ -7,7 +7,8 @@ import type {
 import type { Workflow, WorkflowDefinition, WorkflowFunction } from "./workflow.js";
 
 export type {
-  ActiveCall, Call, Heartbeat, Hook, JobSettings, StandardSchema, StepDefinition, StopReason,
+  ActiveCall, Call, Heartbeat, Hook, JobSettings, StandardSchema, StepDefinition, StepOptions,
+  StopReason,
 } from "./steps.js";
 export {
   CallRefused, Cancelled, EffectUnknown, Failed, Outcome, Refused, Retry, Suspend, currentCall,
@@ -72,10 +73,16 @@ export class Worker extends Registry {
     name: string,
     definition: WorkflowDefinition<ParsedBy<Schema>, Output> & WithSchema<Schema>,
   ): Workflow<InputOf<Schema>, Output>;
+  workflow<Schema extends StandardSchema, Output>(
+    name: string,
+    execute: WorkflowFunction<ParsedBy<Schema>, Output>,
+    options: Omit<WorkflowDefinition<ParsedBy<Schema>, Output>, "execute"> & WithSchema<Schema>,
+  ): Workflow<InputOf<Schema>, Output>;
   /** Adds the workflow function `name`, such as "shop.order". */
   workflow<Args = Record<string, unknown>, Output = unknown>(
     name: string,
     definition: WorkflowFunction<Args, Output> | WorkflowDefinition<Args, Output>,
+    options?: Omit<WorkflowDefinition<Args, Output>, "execute">,
   ): Workflow<Args, Output>;
   /**
    * Works until SIGTERM or SIGINT, and then ends the process: with status 1 after a failure. A

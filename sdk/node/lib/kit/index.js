@@ -3,14 +3,15 @@
 
 const { temporaryFiles } = require("../job_files.js");
 const { parse } = require("../json.js");
-const { checkOptions } = require("../options.js");
+const { checkOptions, limitArguments, refuseExtra } = require("../options.js");
 const { toSend, warnProcess } = require("../inferred.js");
-const { Registry, schemaOf } = require("../registry.js");
+const { Registry, STEP_FIELDS, schemaOf, withOptions } = require("../registry.js");
 const { whyUnreadable } = require("../worker/arguments.js");
 const { Step } = require("../workflow/handles.js");
 const { EVENT_WAITS, SUBMIT, WAITS, eventKeys, typeOf } = require("../workflow/operations.js");
 const { millisecondsOf } = require("../workflow/values.js");
 const { FunctionRun } = require("./function_run.js");
+const { Limits } = require("./limits.js");
 const { SILENT, copyOf, exactCopyOf, executionOf, takeTurn } = require("./replays.js");
 const { World, emptyReport } = require("./world.js");
 
@@ -81,15 +82,17 @@ class WorkflowKit {
   /**
    * @param {unknown} [worker]
    * @param {import("../../types/testing.js").KitOptions} [options]
+   * @param {never[]} extra
    */
-  constructor(worker, options = {}) {
+  constructor(worker, options = {}, ...extra) {
+    refuseExtra("new WorkflowKit(worker, options)", extra);
     if (worker !== undefined && !(worker instanceof Registry)) {
       throw new TypeError("WorkflowKit takes a Worker, and then its options");
     }
     checkOptions("WorkflowKit", options, ["secrets", "now", "tenant", "instance", "limits",
       "continueAfter"]);
     this.#setup = { ...options, worker, stubs: new Map(), delays: new Map(), events: [],
-      files: temporaryFiles() };
+      files: temporaryFiles(), limits: new Limits(options.limits) };
   }
 
   get files() {
@@ -99,12 +102,16 @@ class WorkflowKit {
   /**
    * @param {unknown} step
    * @param {any} definition
+   * @param {unknown} [options]
    */
-  stub(step, definition) {
+  stub(step, definition, options) {
+    definition = withOptions(typeOf(step), definition, options);
     const stub = typeof definition === "function" ? { execute: definition } : definition;
     if (typeof stub?.execute !== "function") {
       throw new TypeError("a stub is a function, or an object with execute");
     }
+    // The instance of a class may have fields of its own, such as the calls that it has noted.
+    if (stub.constructor === Object) checkOptions(`the stub of ${typeOf(step)}`, stub, STEP_FIELDS);
     this.#setup.stubs.set(typeOf(step), stub);
     return this;
   }
@@ -182,5 +189,9 @@ class WorkflowKit {
     }
   }
 }
+
+limitArguments(WorkflowKit, ["kit.stub(step, stub, options)", "kit.takes(step, duration)",
+  "kit.event(key, data, options)", "kit.stop(options)", "kit.run(workflow, args)",
+  "kit.failEach(workflow, args)", "kit.replay(history)"]);
 
 module.exports = { WorkflowKit };

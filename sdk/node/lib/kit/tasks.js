@@ -6,7 +6,7 @@ const { databaseOf } = require("../databases.js");
 const { KeyTaken } = require("../errors.js");
 const { newId } = require("../ids.js");
 const { parse } = require("../json.js");
-const { checkOptions } = require("../options.js");
+const { checkOptions, limitArguments, refuseExtra } = require("../options.js");
 const { Registry } = require("../registry.js");
 const { JsonLines, Transport, encode } = require("../transport.js");
 const { Step, Workflow } = require("../workflow/handles.js");
@@ -41,6 +41,7 @@ class TaskKit {
   chunks = [];
   #worker;
   #options;
+  #limits;
   /** @type {Enqueued[]} */
   #jobs = [];
   /** @type {object[]} */
@@ -55,13 +56,16 @@ class TaskKit {
   /**
    * @param {unknown} worker
    * @param {import("../../types/testing.js").TaskKitOptions} [options]
+   * @param {never[]} extra
    */
-  constructor(worker, options = {}) {
+  constructor(worker, options = {}, ...extra) {
+    refuseExtra("new TaskKit(worker, options)", extra);
     if (!(worker instanceof Registry)) throw new TypeError("TaskKit takes a Worker");
     checkOptions("TaskKit", options, ["outbox", "tenant", "limits"]);
     if (Transport.standIn) throw new TypeError("another TaskKit is active: close it first");
     this.#worker = worker;
     this.#options = options;
+    this.#limits = new Limits(options.limits);
     this.workflows = new WorkflowKit(worker, { tenant: options.tenant, limits: options.limits });
     Transport.standIn = { kit: this, answer: this.#answer.bind(this),
       wroteOutbox: (id, row) => this.#outboxRows.set(id, row) };
@@ -88,6 +92,10 @@ class TaskKit {
   /** @type {(task: any, args?: object, call?: CallFields) => Promise<unknown>} */
   async run(task, args = {}, call = {}) {
     checkOptions("run", call, ["attempt", "lastAttempt", "checkpoint"]);
+    if (task instanceof Workflow && Object.keys(call).length > 0) {
+      throw new TypeError(`${task.stepType} is a workflow function, which has no call: remove `
+        + Object.keys(call).join(", "));
+    }
     const registry = this.#worker.types.includes(task?.stepType) ? this.#worker
       : Step.registryOf(task);
     if (registry) return this.#perform(registry, enqueuedOf(parse(encode(task.job(args)))), call);
@@ -122,7 +130,7 @@ class TaskKit {
       throw run.error;
     }
     const world = new World({ ...this.#options, stubs: new Map(), delays: new Map(), events: [],
-      files: () => this.files });
+      files: () => this.files, limits: this.#limits });
     world.checkpoints = this.checkpoints;
     const request = { ...fields,
       last_attempt: lastAttempt ?? (fields.attempt ?? 1) === entry.step.retry?.attemptsMax };
@@ -142,7 +150,7 @@ class TaskKit {
 
   /** @type {(job: any, id?: string) => object} */
   #enqueue(job, id = randomUUID()) {
-    new Limits(this.#options.limits).checkJob(job);
+    this.#limits.checkJob(job);
     const earlier = this.#keys.get(job.key);
     /** @param {object} each */
     const content = (each) => canonical("job", { ...each, defaults: null, idempotency: null });
@@ -198,5 +206,7 @@ class TaskKit {
     return { id, state: "prepared", execute_key: id, json_depth_max: JSON_DEPTH_MAX };
   }
 }
+
+limitArguments(TaskKit, ["kit.run(task, args, options)"]);
 
 module.exports = { TaskKit };

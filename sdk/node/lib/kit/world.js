@@ -9,11 +9,11 @@ const { whyUnreadable } = require("../worker/arguments.js");
 const { Step } = require("../workflow/handles.js");
 const { MULTI_WAIT, SEND, SUBMIT, eventKeys } = require("../workflow/operations.js");
 const { canonical, millisecondsOf, pathOf, putAt, timeText } = require("../workflow/values.js");
-const { Limits } = require("./limits.js");
 const { exactCopyOf } = require("./replays.js");
 
 /**
- * @typedef {import("../../types/testing.js").KitOptions & { worker?: Registry, injected?: string,
+ * @typedef {Omit<import("../../types/testing.js").KitOptions, "limits"> & { worker?: Registry,
+ *   injected?: string, limits: import("./limits.js").Limits,
  *   stubs: Map<string, Entry["step"]>, delays: Map<string, number>, plainNames?: string[],
  *   files: () => string,
  *   stopAfterMs?: number,
@@ -67,7 +67,7 @@ class World {
   /** @param {Setup} setup */
   constructor(setup) {
     this.setup = setup;
-    this.limits = new Limits(setup.limits);
+    this.limits = setup.limits;
     this.tenant = setup.tenant ?? "default";
     this.time = setup.now?.getTime() ?? Date.now();
     this.#events = setup.events.map(({ key, data, afterMs, id = randomUUID() }) => (

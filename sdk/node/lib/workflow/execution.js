@@ -220,6 +220,10 @@ class Execution {
     return this.#turn.instance || undefined;
   }
 
+  get isInTurn() {
+    return this.#call !== undefined;
+  }
+
   get isReplaying() {
     return this.#replay !== undefined;
   }

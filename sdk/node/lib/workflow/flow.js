@@ -5,7 +5,7 @@ const { createHash } = require("node:crypto");
 const { types } = require("node:util");
 const { formFor } = require("../inferred.js");
 const { parse } = require("../json.js");
-const { checkOptions } = require("../options.js");
+const { checkOptions, limitArguments, refuseExtra } = require("../options.js");
 const { Registry } = require("../registry.js");
 const { messageOf } = require("../transport.js");
 const { Step, origins, withoutSettings } = require("./handles.js");
@@ -21,6 +21,13 @@ const { Secret, argumentFields, durationText, timeText } = require("./values.js"
 const NAME_BYTES_MAX = 220;
 const KEYS_MAX = 100;
 const EVENTS_MAX = 1000;
+const SIGNATURES = ["flow.run(step, args, options)", "flow.workflow(workflow, args, options)",
+  "flow.sleep(duration, options)", "flow.sleepUntil(time, options)", "flow.event(key, options)",
+  "flow.events(keys, options)", "flow.send(workflow, instance, key, data, options)",
+  "flow.publish(type, body, options)", "flow.submit(job, options)", "flow.set(name, value)",
+  "flow.unset(name)", "flow.reply(event, value)", "flow.replyError(event, error)",
+  "flow.continueAsNew(args)", "flow.condition(test, timeout)", "flow.defer(step, args, options)",
+  "flow.patched(name)", "flow.secret(name)"];
 const RUN_OPTIONS = ["id", ...CALL_OPTIONS, "within", "compensate"];
 
 /**
@@ -82,6 +89,14 @@ class Flow {
   #names = new Names();
   /** @type {Names | undefined} */
   #deferredNames;
+
+  static {
+    limitArguments(Flow, SIGNATURES, /** @this {Flow} */ function (signature, extra) {
+      // A recorded call has happened, and a late one must not throw.
+      if (this.#execution.isReplaying || !this.#execution.isInTurn) return;
+      this.#checked("", () => refuseExtra(signature, extra));
+    });
+  }
 
   /** @param {import("./execution.js").Execution} execution */
   constructor(execution) {

@@ -4,6 +4,7 @@
 const { Refused } = require("../errors.js");
 const { toSend } = require("../inferred.js");
 const { isPlain, parse } = require("../json.js");
+const { checkOptions, limitArguments } = require("../options.js");
 const { validated } = require("../standard_schema.js");
 const { encode } = require("../transport.js");
 const { checkedFully } = require("../worker/arguments.js");
@@ -20,6 +21,10 @@ const { durationText } = require("./values.js");
  */
 
 const JOB_SETTINGS = ["queue", "priority", "runsOn", "tags", "expectedErrors", "delay"];
+/** These are the fields of a job other than `steps`, `workflow` and `args`. */
+const START_OPTIONS = ["name", "key", "on_settled", "idempotency", "tags", "expressions", "output",
+  "deadline", "queue", "run_at", "delay", "pin", "runs_on", "expected_errors", "priority",
+  "transaction", "finally", "defaults"];
 const NEVER_NULL = ["queue", "priority", "tags", "expected_errors", "delay"];
 /** @type {WeakMap<object, Origin>} */
 const origins = new WeakMap();
@@ -94,6 +99,7 @@ class Step {
    */
   job(args = {}, options = {}) {
     const { stepType } = this;
+    checkOptions(`a job of ${stepType}`, options, [...START_OPTIONS, "args"]);
     const id = this instanceof Workflow ? stepType.slice(stepType.lastIndexOf(".") + 1) : "task";
     const step = { id, step: stepType, args: literal(args) };
     if (!isPlain(args)) {
@@ -131,6 +137,8 @@ class Step {
   }
 }
 
+limitArguments(Step, ["step.job(args, options)"]);
+
 class Workflow extends Step {}
 
 /**
@@ -140,7 +148,10 @@ class Workflow extends Step {}
  * @returns {import("../../types/index.js").JobToSubmit}
  */
 function jobToStart(workflow, args = {}, options = {}) {
-  if (typeof workflow === "string") return { ...options, workflow, args };
+  if (typeof workflow === "string") {
+    checkOptions(`a job of ${workflow}`, options, START_OPTIONS);
+    return { ...options, workflow, args };
+  }
   if (typeof workflow?.job === "function") return workflow.job(args, options);
   throw new Refused("start takes the name of a workflow, or what worker.define() or "
     + "worker.workflow() has returned", "not_a_job");
