@@ -68,7 +68,7 @@ add_test(NAME long/install/manifests
 set_tests_properties(long/install/manifests PROPERTIES LABELS "long;release;images")
 
 # The release is built whole, with every module and helper program, but without most unit tests
-# and the daemon with planted bugs, whose link would take minutes. The simulation and the
+# and the variants of the daemon, whose links would take minutes. The simulation and the
 # benchmarks have targets of their own.
 function(stepd_add_to_release_tests folder)
   get_directory_property(targets DIRECTORY ${folder} BUILDSYSTEM_TARGETS)
@@ -78,7 +78,7 @@ function(stepd_add_to_release_tests folder)
     if(target MATCHES "^stepd-bench")
       add_dependencies(long_release_tests ${target})
     elseif(type MATCHES "EXECUTABLE|MODULE" AND NOT is_excluded
-        AND NOT target MATCHES "_tests?$|^(simulate|stepd-planted)$")
+        AND NOT target MATCHES "_tests?$|^(simulate|stepd-planted|stepd-next-schema)$")
       add_dependencies(release_tests ${target})
     endif()
   endforeach()

@@ -157,4 +157,5 @@ target_compile_definitions(stepctl_test PRIVATE STEPCTL_PATH="$<TARGET_FILE:step
 
 # What plays jobs by itself can switch bugs on.
 add_subdirectory(planted)
+add_subdirectory(next_schema)
 stepd_add_test(rehearsal MORE_THREADS LIBRARIES stepd_planted stepd_sdk)

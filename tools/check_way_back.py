@@ -79,7 +79,7 @@ def facts_of(tree: Path) -> set[str]:
     facts = {*type_facts(tree), *plugin_facts(tree)}
     statement = r"\b(archive|writer)(\.(since|flags|flags_and|optionals|version))?\([^;{]*\);"
     facts.update(f"codec {each}" for each in matches(statement, sources(tree, *CODECS)))
-    number = r"\b\w+_(version|format) = [1-9]\d*(?=;)|Migration\{\d+"
+    number = r"\b\w+_(version|format) = [1-9]\d*(?=;)|Migration\{\d+, \w+"
     facts.update(f"number {each}" for each in matches(number, [
         file for file in sources(tree, *NUMBERS) if "previous_release" not in file.path]))
     for file in sources(tree, "host/flow/**/*.cpp"):

@@ -13,7 +13,6 @@ target_sources(stepd_daemon PRIVATE
   files/file_plugins.cpp files/files_groups.cpp files/job_folders.cpp files/shared_folder.cpp
   functions/function_registry.cpp functions/hello_gate.cpp sources/source_router.cpp
   downgrade/downgrade.cpp downgrade/newer_records.cpp
-  downgrade/newer_steps.cpp downgrade/stripped_definitions.cpp
   sources/subscription_wait.cpp
   integrity/copy_check.cpp integrity/job_scan.cpp
   integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp

@@ -62,7 +62,7 @@ class SharedStoreDoctor {
     const std::string name =
         "PostgreSQL " + facts.version + " at " + postgres::describe(config_.store.url);
     const auto store = postgres::find_store(connection);
-    report_.is_readable = store && store->version == postgres::schema_version;
+    report_.is_readable = store && store->version == postgres::schema_version();
     if (store && !report_.is_readable) {
       note("postgresql", found::postgresql_older,
            {{"server", name}, {"version", std::to_string(store->version)}});

@@ -5,3 +5,5 @@ target_sources(stepd_storage_postgres PRIVATE failures/claimed_jobs.cpp failures
   failures/lock_share.cpp failures/sqlstates.cpp)
 target_sources(stepd_storage_postgres PRIVATE sharing/batch_access.cpp sharing/log_tail.cpp
   sharing/sharing_policy.cpp)
+target_sources(stepd_storage_postgres PRIVATE migrations/list.cpp)
+set_source_files_properties(migrations/list.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

@@ -50,7 +50,7 @@ FROM (SELECT )sql") + database_now +
                       " AS now) clock",
                   membership.epoch, membership.number, identity.name, identity.place,
                   identity.version, identity.configuration, identity.lease, identity.workers,
-                  schema_version, identity.listeners, membership.settings_revision);
+                  schema_version(), identity.listeners, membership.settings_revision);
   connection.send("UPDATE store SET was_joined = true, lineage = coalesce(nullif(lineage, 0), $1)",
                   name);
   membership.retention = adopt_retention(connection, membership.epoch, identity.retention);

@@ -3,7 +3,6 @@
 #include <future>
 #include <numeric>
 
-#include "storage/checksums.hpp"
 #include "storage/postgres/failures/lock_holders.hpp"
 #include "storage/postgres/membership.hpp"
 #include "storage/postgres/schema.hpp"
@@ -108,7 +107,7 @@ std::optional<std::string> running_host(Connection& connection) {
 void migrate_store(Connection& connection) {
   CommitLog(connection).write_as_nobody([&](CommitLog::Transaction& transaction) {
     const auto store = find_store(connection);
-    if (!store || store->version == schema_version) return transaction.discard();
+    if (!store || store->version == schema_version()) return transaction.discard();
     if (const auto host = running_host(connection)) {
       throw StoreError(StoreError::Kind::away,
                        "PostgreSQL at " + describe(connection.url()) +
@@ -134,7 +133,7 @@ void take_over_copy(Connection& connection, const PostgresOptions& options) {
     if (!options.keeps_tokens) revoke_stale_tokens(connection);
     transaction.raise_numbers();
     renew_mark(connection);
-    if (store->version == schema_version) note_restore(connection);
+    if (store->version == schema_version()) note_restore(connection);
     end_all_hosts(transaction);
   });
 }
@@ -156,7 +155,7 @@ bool open_store(Connection& connection, const PostgresOptions& options) {
   if (is_copy) take_over_copy(connection, options);
   // The server is silent while it builds an index of a large table.
   Connection patient({.url = connection.url(), .silence_max = std::chrono::hours(1)});
-  if (store && store->version < schema_version) {
+  if (store && store->version < schema_version()) {
     auto migration = std::async(std::launch::async, [&patient] { migrate_store(patient); });
     while (migration.wait_for(std::chrono::milliseconds(500)) != std::future_status::ready) {
       report_migration_blocker(connection);
@@ -164,7 +163,7 @@ bool open_store(Connection& connection, const PostgresOptions& options) {
     migration.get();
   }
   // An older schema cannot record the restore, and a physical backup does not look like a copy.
-  if (is_copy ? store->version < schema_version : options.is_moved) {
+  if (is_copy ? store->version < schema_version() : options.is_moved) {
     CommitLog(patient).write_as_nobody([&](CommitLog::Transaction&) { note_restore(patient); });
   }
   return is_copy;
@@ -180,25 +179,15 @@ std::int64_t require_stopped_hosts(Connection& connection) {
   return connection.query("SELECT max(number) FROM commit_log").front().get<std::int64_t>(0);
 }
 
-void end_stopped_hosts(Connection& connection, std::int64_t last_commit,
-                       const std::vector<engine::StoredDefinition>& definitions) {
+void hand_back(Connection& connection, std::int64_t last_commit, std::uint32_t version) {
   CommitLog(connection).write_as_nobody([&](CommitLog::Transaction& transaction) {
     if (require_stopped_hosts(connection) != last_commit) {
       throw StoreError(StoreError::Kind::broken,
                        "PostgreSQL at " + describe(connection.url()) +
                            ": a host has run meanwhile. Keep all hosts stopped, and try again");
     }
-    if (definitions.empty() && connection.query("SELECT 1 FROM host").empty()) {
-      return transaction.discard();
-    }
-    for (const engine::StoredDefinition& row : definitions) {
-      transaction.connection().send(
-          "UPDATE definition SET content = $1, checksum = $2 "
-          "WHERE kind = $3 AND tenant = $4 AND short(name) = short($5) AND version = $6",
-          row.content, checksum_of(row), row.key.kind, row.key.tenant, row.key.name,
-          row.key.version);
-    }
     end_all_hosts(transaction);
+    revert_schema(connection, version);
   });
 }
 

@@ -2,9 +2,7 @@
 
 #include <cstdint>
 #include <string>
-#include <vector>
 
-#include "host/model/stored_definition.hpp"
 #include "storage/postgres/commit_log.hpp"
 
 namespace stepd::storage {
@@ -31,11 +29,10 @@ bool open_store(Connection& connection, const PostgresOptions& options);
 /// Throws if a host still has its lease. Returns the number of the store's last commit.
 std::int64_t require_stopped_hosts(Connection& connection);
 
-/// Removes the killed hosts that are still on record and frees their jobs, as a migration does. It
-/// throws instead if a host has run since `require_stopped_hosts` returned `last_commit`. The same
-/// transaction stores the content of `definitions`.
-void end_stopped_hosts(Connection& connection, std::int64_t last_commit,
-                       const std::vector<engine::StoredDefinition>& definitions);
+/// Returns the store to the schema `version`. The same transaction removes the killed hosts that
+/// are still on record and frees their jobs, as a migration does. It throws instead if a host has
+/// run since `require_stopped_hosts` returned `last_commit`.
+void hand_back(Connection& connection, std::int64_t last_commit, std::uint32_t version);
 
 }  // namespace postgres
 }  // namespace stepd::storage

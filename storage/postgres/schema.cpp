@@ -1,5 +1,6 @@
 #include "storage/postgres/schema.hpp"
 
+#include <ranges>
 #include <set>
 #include <sstream>
 #include <string_view>
@@ -7,19 +8,8 @@
 
 #include "storage/postgres/access_schema.hpp"
 #include "storage/postgres/log_row.hpp"
-#include "storage/postgres/migrations/schema_10.hpp"
-#include "storage/postgres/migrations/schema_11.hpp"
-#include "storage/postgres/migrations/schema_12.hpp"
-#include "storage/postgres/migrations/schema_13.hpp"
-#include "storage/postgres/migrations/schema_3.hpp"
 #include "storage/postgres/migrations/schema_4.hpp"
-#include "storage/postgres/migrations/schema_5.hpp"
-#include "storage/postgres/migrations/schema_6.hpp"
-#include "storage/postgres/migrations/schema_7.hpp"
-#include "storage/postgres/migrations/schema_8.hpp"
-#include "storage/postgres/migrations/schema_9.hpp"
 #include "storage/postgres/schema_1.hpp"
-#include "storage/postgres/schema_2.hpp"
 #include "storage/postgres/transaction.hpp"
 
 namespace stepd::storage::postgres {
@@ -76,21 +66,9 @@ std::vector<std::string_view> schema_statements() {
 /// Returns the statements that lead from this version of the schema to the current one.
 std::vector<std::string_view> migrations_after(std::int64_t from) {
   std::vector<std::string_view> all;
-  const auto add = [&](std::int64_t version, const auto& part) {
-    if (from < version) all.insert(all.end(), std::begin(part), std::end(part));
-  };
-  add(2, schema_2);
-  add(3, schema_3);
-  add(4, schema_4);
-  add(5, schema_5);
-  add(6, schema_6);
-  add(7, schema_7);
-  add(8, schema_8);
-  add(9, schema_9);
-  add(10, schema_10);
-  add(11, schema_11);
-  add(12, schema_12);
-  add(13, schema_13);
+  for (const Migration& each : migrations()) {
+    if (each.version > from) all.insert(all.end(), each.statements.begin(), each.statements.end());
+  }
   return all;
 }
 
@@ -194,10 +172,12 @@ std::optional<StoreRow> find_store(Connection& connection) {
                          ": the table store does not have exactly one row. Restore a whole dump");
   }
   StoreRow store{.version = version.front().get<std::uint32_t>(0)};
-  if (store.version > schema_version) {
-    refuse_schema(connection, "the store has schema version " + std::to_string(store.version) +
-                                  ", from a newer stepd; this one knows version " +
-                                  std::to_string(schema_version) + ". Install the newer stepd");
+  if (store.version > schema_version()) {
+    refuse_schema(connection,
+                  "the store has schema version " + std::to_string(store.version) +
+                      ", from a newer stepd; this one knows version " +
+                      std::to_string(schema_version()) +
+                      ". Install the newer stepd, or run its `stepd --downgrade` first");
   }
   connection
       .query(std::string("SELECT mark <> ") + current_mark +
@@ -253,7 +233,15 @@ void set_replica_identities(Connection& connection, std::uint32_t version) {
 void migrate_schema(Connection& connection, std::uint32_t from) {
   set_replica_identities(connection, from);
   for (const std::string_view each : migrations_after(from)) connection.send(std::string(each));
-  connection.send("UPDATE store SET schema_version = $1", schema_version);
+  connection.send("UPDATE store SET schema_version = $1", schema_version());
+}
+
+void revert_schema(Connection& connection, std::uint32_t target) {
+  for (const Migration& each : migrations() | std::views::reverse) {
+    if (each.version <= target) break;
+    for (const char* statement : each.reverse.value()) connection.send(statement);
+  }
+  connection.send("UPDATE store SET schema_version = $1", target);
 }
 
 void write_first_log_row(Connection& connection, std::int64_t number, const Totals& totals) {

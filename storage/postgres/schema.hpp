@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -12,7 +13,18 @@
 /// The functions that return nothing only queue statements, for the caller's open transaction.
 namespace stepd::storage::postgres {
 
-inline constexpr std::uint32_t schema_version = 13;
+/// One step from the version before to `version`. Once it has landed, it never changes.
+struct Migration {
+  using Statements = std::span<const char* const>;
+  std::uint32_t version = 0;
+  Statements statements{};
+  std::optional<Statements> reverse{};  // This undoes them, for `stepd --downgrade` (D17).
+};
+
+/// Returns all migrations by version, without gaps from 2.
+[[nodiscard]] std::span<const Migration> migrations();
+
+[[nodiscard]] inline std::uint32_t schema_version() { return migrations().back().version; }
 
 /// The row of the table `store`.
 struct StoreRow {
@@ -40,6 +52,8 @@ void create_schema(Connection& connection, engine::StoreName lineage = {},
 void set_replica_identities(Connection& connection, std::uint32_t version);
 /// Brings a store of an earlier version to `schema_version`.
 void migrate_schema(Connection& connection, std::uint32_t from);
+/// Returns a store of `schema_version` to the version `target` by the reverse steps.
+void revert_schema(Connection& connection, std::uint32_t target);
 /// `number` is above 0; epochs and fencing tokens will be higher.
 void write_first_log_row(Connection& connection, std::int64_t number, const Totals& totals);
 /// Drops all that `create_schema` has made.

@@ -7,10 +7,11 @@
 /// How the file came to look as it does, step by step.
 namespace stepd::storage::sqlite {
 
-/// One step from the version before to `version`. Once released it never changes.
+/// One step from the version before to `version`. Once it has landed, it never changes.
 struct Migration {
   int version = 0;
   const char* sql = nullptr;
+  const char* reverse = nullptr;  // This undoes `sql`, for `stepd --downgrade` (D17).
 };
 
 /// All of them, by version, without gaps from 1.
@@ -25,6 +26,9 @@ void mark_as_backup(Database& database, bool is_backup);
 
 /// Brings the file to the newest version in one transaction.
 void migrate(Database& database, std::span<const Migration> known);
+
+/// Returns the file to the version `target` by the reverse steps, in one transaction.
+void revert(Database& database, std::span<const Migration> known, int target);
 
 /// Switches to a write-ahead log; throws where the file system cannot have one.
 void use_wal(Database& database);

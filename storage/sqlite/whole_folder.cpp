@@ -5,7 +5,6 @@
 #include <cerrno>
 #include <system_error>
 
-#include "storage/sqlite/definition_rows.hpp"
 #include "storage/sqlite/failure.hpp"
 #include "storage/sqlite/file_mark.hpp"
 #include "storage/sqlite/job_columns.hpp"
@@ -204,15 +203,10 @@ std::vector<std::string> examine_access_file(const fs::path& folder) {
   return damage;
 }
 
-void replace_definitions(const fs::path& folder,
-                         const std::vector<engine::StoredDefinition>& rows) {
-  if (rows.empty()) return;
+void revert_schema(const fs::path& folder, int version) {
   Database jobs(sqlite_file(folder), Database::Access::write);
-  jobs.run("PRAGMA synchronous = FULL; BEGIN IMMEDIATE");
-  sqlite::DefinitionRows definitions(jobs);
-  const std::uint64_t revision = definitions.revision() + 1;
-  for (const engine::StoredDefinition& row : rows) definitions.write(row, revision);
-  jobs.run("COMMIT");
+  jobs.run("PRAGMA synchronous = FULL");
+  sqlite::revert(jobs, sqlite::migrations(), version);
 }
 
 Examined examine_jobs(const fs::path& folder, const GoesOn& goes_on, bool is_deep) {

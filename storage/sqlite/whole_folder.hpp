@@ -8,7 +8,6 @@
 #include <string>
 #include <vector>
 
-#include "host/model/stored_definition.hpp"
 #include "host/model/time.hpp"
 #include "storage/sqlite/disk/commit_count.hpp"
 #include "storage/sqlite/disk/file_space.hpp"
@@ -50,9 +49,8 @@ struct FileFacts {
 /// Returns what is wrong with the file of the tokens and the audit log. A folder may have none.
 [[nodiscard]] std::vector<std::string> examine_access_file(const std::filesystem::path& folder);
 
-/// Replaces these rows in one transaction. The caller holds the folder's lock.
-void replace_definitions(const std::filesystem::path& folder,
-                         const std::vector<engine::StoredDefinition>& rows);
+/// Returns the jobs' file to an earlier version of the schema. The caller holds the folder's lock.
+void revert_schema(const std::filesystem::path& folder, int version);
 
 struct Examined {
   std::vector<std::string> damage{};

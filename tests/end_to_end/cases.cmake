@@ -113,9 +113,8 @@ set(quick_on_postgres
   "U3 L1: a loop wider"
   "A14: a job that is submitted again"
   "D17: every kind of record"
-  "D17: a job with a new feature"
   "D17: newer formats"
-  "D17 A15: defaults is removed"
+  "D17 N10"
   "D17: a missing or older store"
   "D18: a copy with a damaged record"
   "D18: a dump that was restored in part"
@@ -219,8 +218,9 @@ foreach(script IN LISTS scripts)
     string(MD5 hash "${name}")
     stepd_find_case(is_alone about_expiry name)
     set(labels)
-    if(script MATCHES "assertions_test\\.py$" AND NOT name MATCHES "wrong permit count")
-      set(labels dev)  # Only that build has the daemon with planted bugs.
+    if((script MATCHES "assertions_test\\.py$" AND NOT name MATCHES "wrong permit count")
+       OR name MATCHES "^D17 N10")
+      set(labels dev)  # Only that build has the variants of the daemon.
     elseif(is_alone OR NOT (hash MATCHES "${hashes_in_dev}" OR script MATCHES "${whole_in_dev}"))
       set(labels long_in_dev)
     elseif(NOT script MATCHES "process_limits|plugin_debugging")

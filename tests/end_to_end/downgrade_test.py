@@ -17,7 +17,6 @@ from case import (
     wait_for, wait_for_state,
 )
 from released_test import kept
-from transactions_test import CONFIG, MAILS, orders_of, prepare
 
 CASES.clear()  # These were the cases of the imported files.
 
@@ -27,7 +26,7 @@ SQLITE_SCHEMA, POSTGRES_SCHEMA = 26, 13
 def downgrade(daemon, *flags):
     ended = run_stepd(daemon, "--downgrade", *flags)
     require(ended.returncode == 0, ended.stdout + ended.stderr)
-    require_in("stepd 1.3 can read all", ended.stdout)
+    require_in("stepd 1.4 can read all", ended.stdout)
     return ended.stdout
 
 
@@ -72,7 +71,7 @@ def _(daemon):
         stores.edit_store(daemon, "UPDATE host SET beat_at = beat_at - 2 * lease")
 
     for _ in range(2):
-        require_in("Install and start stepd 1.3", downgrade(daemon))
+        require_in("Install and start stepd 1.4", downgrade(daemon))
 
     require_released_schema(daemon)
     if stores.on_postgres():
@@ -81,113 +80,68 @@ def _(daemon):
     every_record.finish(daemon, jobs)
 
 
-@case("D17: a job with a new feature is named and nothing changes until it is gone",
-      ("demo", "sqlite"), CONFIG)
+@contextlib.contextmanager
+def as_next_release(daemon):
+    """Within this block, the daemon's program has three more migrations (see tests/next_schema)."""
+    today = daemon.command
+    daemon.command = [daemon.build / "bin/stepd-next-schema", *today[1:]]
+    yield
+    daemon.command = today
+
+
+def schema_version(daemon):
+    if stores.on_postgres():
+        return int(stores.postgres_server().sql("SELECT schema_version FROM store"))
+    with contextlib.closing(sqlite3.connect(daemon.state / "stepd.db")) as database:
+        return database.execute("PRAGMA user_version").fetchone()[0]
+
+
+@case("D17 N10: a newer schema is refused until its own release reverts it", **every_record.WITH)
 def _(daemon):
-    daemon.start()
-    plain = prepare(daemon, MAILS | {"key": "cart-2"})["id"]
-    newer = prepare(daemon, MAILS | {"idempotency": "key"})["id"]
-    daemon.stop()
-    before = stores.dump(daemon)
+    released = POSTGRES_SCHEMA if stores.on_postgres() else SQLITE_SCHEMA
+    with as_next_release(daemon):
+        jobs = every_record.fill(daemon)
+        daemon.stop()
+    newer = schema_version(daemon)
 
-    for flags in ((), ("--dry-run",)):
-        said = refusal(daemon, *flags)
-        require_in([newer, '"mails"', '"idempotency": "key" with a transaction', "1 unsettled",
-                    "was not changed", "stepctl job delete"], said)
-        require(plain not in said, said)
+    for flags in ((), ("--downgrade",)):
+        ended = run_stepd(daemon, *flags)
+        require(ended.returncode == 1, f"it ended with {ended.returncode}: {ended.stdout}")
+        require_in([f"schema version {newer}", "its `stepd --downgrade`"], ended.stderr)
 
-    require(stores.dump(daemon) == before, "a refused downgrade has changed the store")
-    daemon.start()
-    orders_of(daemon)
-    daemon.stepctl("job", "check", newer, "--wait", "20s")
-    wait_for_state(daemon, newer, "discarded")
-    require_in([newer, "0 unsettled, 1 settled"], refusal(daemon, "--dry-run"))
-    daemon.stepctl("job", "delete", newer)
-    daemon.stop()
-    downgrade(daemon)
+    with as_next_release(daemon):
+        require_in(f"will go back from version {newer} to {released}",
+                   downgrade(daemon, "--dry-run"))
+        require(schema_version(daemon) == newer, "the dry run has changed the schema")
+        require_in(f"has gone back from version {newer} to {released}", downgrade(daemon))
+        again = run_stepd(daemon, "--downgrade")
+        require(again.returncode == 0 and "which is that of stepd 1.4" in again.stdout, again)
 
-
-@case("D17: an outage is named in a body and in a workflow", ("demo",))
-def _(daemon):
-    daemon.start()
-    steps = [{"id": "all", "steps": [{"id": "it", "step": "demo.noop", "outage": "10s"}]}]
-    every_record.apply(daemon, {"kind": "workflow", "name": "export", "steps": steps})
-    job = submit(daemon, {"steps": steps})
-    wait_for_state(daemon, job, "succeeded")
-    daemon.stop()
-
-    said = refusal(daemon)
-
-    require_in([job, 'workflow export', '"outage" beside a step'], said)
-    require("format 22" not in said, said)
-
-
-@case("D17: a publish with bytes or with a number as its key is named", ("kafka",))
-def _(daemon):
-    daemon.start()
-    for name, args in {"bytes": {"body_encoding": "base64"}, "number": {"key": 7},
-                       "usual": {"key": "7"}}.items():
-        every_record.apply(daemon, {"kind": "workflow", "name": name, "steps": [
-            step("it", "kafka.publish", {"broker": "b", "topic": "t", "body": "", **args})]})
-    daemon.stop()
-
-    said = refusal(daemon)
-
-    require_in(["workflow bytes@1", '"body_encoding"', "workflow number@1", "Kafka's key"], said)
-    require("usual" not in said, said)
-
-
-@case("D17: steps that read files are named in jobs and bodies and workflows", ("sqlite",))
-def _(daemon):
-    daemon.start()
-    load = {"database": "shop", "statements": [{"table": "t", "file": "a.csv"}]}
-    export = {"database": "shop", "sql": "SELECT 1", "file": "a.csv"}
-    for name, one in {"reads": step("it", "file_rows.read", {"file": "a.csv"}),
-                      "marks": step("it", "sqlite.query", export | {"byte_order_mark": True}),
-                      "exports": step("it", "sqlite.query", export)}.items():
-        every_record.apply(daemon, {"kind": "workflow", "name": name,
-                                    "steps": [{"id": "all", "steps": [one]}]})
-    job = submit(daemon, ("sqlite.sql", load))
-    daemon.stop()
-
-    said = refusal(daemon)
-
-    require_in([job, '"file" in an SQL statement', "workflow reads@1", "the step file_rows.read",
-                "workflow marks@1", '"byte_order_mark"'], said)
-    require("exports" not in said, said)
-
-
-@case("D17 A15: defaults is removed from definitions and its programs are named", ("demo", "wait"))
-def _(daemon):
-    shutil.copy(daemon.build / "tests/readme_trip.so", daemon.place / "plugins")
-    daemon.start()
-    pay = step("pay", "demo.flaky", {"failures": 7}, compensate={"step": "demo.noop"},
-               retry={"initial": "1ms"})
-    job = {"name": "order", "defaults": "1.4",
-           "steps": [step("go", "wait.event", {"key": "go"}), pay]}
-    every_record.apply(daemon, job | {"kind": "workflow"},
-                       {"kind": "schedule", "name": "yearly", "cron": "0 0 1 1 *", "job": job},
-                       {"kind": "subscription", "name": "heard", "type": "shop.paid", "job": job})
-    waiting = submit(daemon, {"workflow": "order"})
-    wait_for_state(daemon, waiting, "waiting")
-    daemon.stop()
-    before = stores.dump(daemon)
-    named = ["workflow order@1", "schedule yearly", "subscription heard", "has submitted jobs",
-             "cannot load the plugin trip 1.0.0, because it states plugin.defaults. Replace"]
-
-    require_in([*named, "will be removed"], downgrade(daemon, "--dry-run"))
-    require(stores.dump(daemon) == before, "the dry run has changed the store")
-    require_in([*named, "was removed"], downgrade(daemon))
-
-    require("was removed" not in downgrade(daemon), "a definition still states defaults")
     require_released_schema(daemon)
     daemon.start()
-    daemon.stepctl("event", "send", "go")
-    wait_for_state(daemon, waiting, "succeeded")
-    for command in (("job", "submit", "--workflow", "order"), ("schedule", "run", "yearly")):
-        later = daemon.stepctl("-q", *command).stdout.strip()
-        daemon.stepctl("event", "send", "go")
-        wait_for_state(daemon, later, "compensated")
+    every_record.finish(daemon, jobs)
+
+
+@case("D17 N10: a reverse step that fails leaves the store as it was")
+def _(daemon):
+    with as_next_release(daemon):
+        daemon.start()
+        job = submit(daemon, ("demo.noop",), "--wait").split()[0]
+        daemon.stop()
+        newer = schema_version(daemon)
+        # The first reverse step drops the column, and the second misses its index.
+        stores.edit_store(daemon, "INSERT INTO later VALUES (1, 'kept'); DROP INDEX later_id")
+
+        require_in("later_id", refusal(daemon))
+
+        require(schema_version(daemon) == newer, "the version has changed")
+        require(stores.count_in_store(daemon, "later WHERE note = 'kept'") == 1, "the row is gone")
+        daemon.start()
+        wait_for_state(daemon, job, "succeeded")
+        daemon.stop()
+        stores.edit_store(daemon, f"PRAGMA user_version = {newer - 1}",
+                          f"UPDATE store SET schema_version = {newer - 1}")
+        require_in(["which no release has", "start this stepd once"], refusal(daemon))
 
 
 @case("D17: newer formats are found in journals and checkpoints and subscriptions",
@@ -210,9 +164,14 @@ def _(daemon):
         r"UPDATE step_blob SET bytes = '\x7e', checksum = NULL;"
         r"UPDATE journal SET bytes = '\x7d' WHERE number = 1 AND job IN"
         r" (SELECT id FROM job WHERE word = 7); UPDATE subscription SET workflow = '\x7c'")
+    before = stores.dump(daemon)
 
-    require_in([loop, "checkpoint format 126", settled, "journal format 125",
-                "subscription heard of tenant default: definition format 124"], refusal(daemon))
+    for flags in ((), ("--dry-run",)):
+        require_in([loop, "checkpoint format 126 (1 unsettled", settled, "journal format 125",
+                    "subscription heard of tenant default: definition format 124",
+                    "was not changed", "stepctl job delete"], refusal(daemon, *flags))
+
+    require(stores.dump(daemon) == before, "a refused downgrade has changed the store")
 
 
 @case("D17: a missing or older store is refused and not migrated")
@@ -223,7 +182,7 @@ def _(daemon):
     stores.edit_store(daemon, *stores.UNDO_LAST_MIGRATION)
     before = stores.dump(daemon)
 
-    require_in(["already older than stepd 1.3", "start the stepd that"], refusal(daemon))
+    require_in(["already older than stepd 1.4", "start the stepd that"], refusal(daemon))
 
     require(stores.dump(daemon) == before, "the older store has changed")
     require(run_stepd(daemon, "--dry-run").returncode == 2, "--dry-run is accepted alone")

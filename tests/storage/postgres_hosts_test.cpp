@@ -158,7 +158,7 @@ TEST_CASE("N7: hosts see each other and get each message once", "[postgres]") {
                          .started_at = line.started_at,
                          .beat_at = line.beat_at,
                          .beat = 1,
-                         .schema_known = postgres::schema_version,
+                         .schema_known = postgres::schema_version(),
                          .draining = true,
                          .settings_revision = 5,
                          .catalogue_revision = 1,

@@ -211,6 +211,7 @@ TEST_CASE("a newer schema is refused with both versions and the remedy", "[stora
   CHECK(says(message, "schema version 977"));
   CHECK(says(message, "up to " + std::to_string(newest)));
   CHECK(says(message, "start the newer stepd"));
+  CHECK(says(message, "stepd --downgrade"));
   Database database{sqlite_file(folder.path()), Database::Access::read};
   CHECK(database.number("PRAGMA user_version") == 977);
 }

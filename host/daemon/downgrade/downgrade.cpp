@@ -12,6 +12,7 @@
 #include "storage/postgres/opening.hpp"
 #include "storage/postgres/postgres_reader.hpp"
 #include "storage/postgres/schema.hpp"
+#include "storage/sqlite/schema.hpp"
 #include "storage/sqlite/sqlite_reader.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 #include "storage/sqlite/whole_folder.hpp"
@@ -23,12 +24,29 @@ namespace previous = engine::previous_release;
 
 std::string previous_stepd() { return "stepd " + std::string(previous::name); }
 
-/// The store has the previous release's schema as long as no migration has been added since.
-void require_previous_schema(const std::string& place, std::int64_t found, std::int64_t wanted) {
-  if (found == wanted) return;
-  throw std::runtime_error(place + " has schema version " + std::to_string(found) +
-                           ", so it is already older than " + previous_stepd() +
-                           " and needs no downgrade: start the stepd that has written it");
+/// The versions of the schema that a store has, that this stepd writes, and that it goes back to.
+struct Schemas {
+  std::int64_t found = 0;
+  std::int64_t newest = 0;
+  std::int64_t previous = 0;
+};
+
+/// Only a store with the newest schema can be read. Returns false if the store has gone back
+/// already or was never upgraded, and throws if it has any other schema.
+bool has_newest_schema(const std::string& place, const Schemas& schemas) {
+  if (schemas.found == schemas.newest) return true;
+  const std::string fact = place + " has schema version " + std::to_string(schemas.found);
+  if (schemas.found < schemas.previous) {
+    throw std::runtime_error(fact + ", so it is already older than " + previous_stepd() +
+                             " and needs no downgrade: start the stepd that has written it");
+  }
+  if (schemas.found > schemas.previous) {
+    throw std::runtime_error(fact +
+                             ", which no release has: start this stepd once, so that it "
+                             "migrates the store, and try again");
+  }
+  std::cout << fact << ", which is that of " << previous_stepd() << ".\n";
+  return false;
 }
 
 void print_jobs(const JobGroup& group, const GroupedJobs& jobs) {
@@ -65,51 +83,59 @@ void print_definition(const engine::DefinitionKey& key, std::string_view fact) {
                            " lacks, and was not changed. " + remedy + " Then try again");
 }
 
-/// Throws unless the previous release can read all records, once they are stripped of `defaults`.
-NewerRecords require_old_records(storage::Reader& reader, const Config& config) {
-  NewerRecords found = [&] {
+/// Throws unless the previous release can read all records.
+void require_old_records(storage::Reader&& reader, const Config& config) {
+  const NewerRecords found = [&] {
     ProgressBar progress(counted_jobs(reader));
     return find_newer_records(reader, config.limits, [&progress] { progress.advance(); });
   }();
   if (!found.empty()) refuse_newer(found);
-  return found;
+  std::cout << previous_stepd() << " can read all definitions and jobs (" << found.jobs_read
+            << ").\n";
 }
 
-NewerRecords downgrade_sqlite(const Config& config, bool is_dry_run) {
+void print_reverted(const Schemas& schemas, bool is_dry_run) {
+  if (schemas.found == schemas.previous) return;
+  std::cout << "The schema " << (is_dry_run ? "will go" : "has gone") << " back from version "
+            << schemas.found << " to " << schemas.previous << ".\n";
+}
+
+void downgrade_sqlite(const Config& config, bool is_dry_run) {
   const std::filesystem::path& folder = config.state_dir;
   require_store_present(config);
   require_jobs(folder);
   std::optional<storage::sqlite::FolderLock> lock;
   if (!is_dry_run) lock.emplace(folder);
-  require_previous_schema(storage::sqlite_file(folder).string(),
-                          storage::file_facts(folder).schema_version, previous::sqlite_schema);
-  NewerRecords found = [&] {
-    storage::SqliteReader reader(folder, 1);
-    return require_old_records(reader, config);
-  }();
-  if (!is_dry_run) storage::replace_definitions(folder, found.stripped);
-  return found;
+  const Schemas schemas{.found = storage::file_facts(folder).schema_version,
+                        .newest = storage::sqlite::migrations().back().version,
+                        .previous = previous::sqlite_schema};
+  if (!has_newest_schema(storage::sqlite_file(folder).string(), schemas)) return;
+  require_old_records(storage::SqliteReader(folder, 1), config);
+  if (!is_dry_run) storage::revert_schema(folder, previous::sqlite_schema);
+  print_reverted(schemas, is_dry_run);
 }
 
-NewerRecords downgrade_postgres(const Config& config, bool is_dry_run) {
+void downgrade_postgres(const Config& config, bool is_dry_run) {
   namespace postgres = storage::postgres;
   const std::string place = "PostgreSQL at " + postgres::describe(config.store.url);
   postgres::require_usable(config.store.url);
   require_store_present(config);
-  postgres::Connection connection({.url = config.store.url});
+  // The server is silent while a reverse step works on a large table.
+  postgres::Connection connection({.url = config.store.url, .silence_max = std::chrono::hours(1)});
   const auto store = postgres::find_store(connection);
   if (!store) throw std::runtime_error(place + " holds no store; name another (--store)");
-  require_previous_schema(place, store->version, previous::postgres_schema);
+  const Schemas schemas{.found = store->version,
+                        .newest = postgres::schema_version(),
+                        .previous = previous::postgres_schema};
+  if (!has_newest_schema(place, schemas)) return;
   const std::int64_t last_commit = is_dry_run ? 0 : postgres::require_stopped_hosts(connection);
-  storage::PostgresReader reader(config.store.url);
-  NewerRecords found = require_old_records(reader, config);
-  if (!is_dry_run) postgres::end_stopped_hosts(connection, last_commit, found.stripped);
-  return found;
+  require_old_records(storage::PostgresReader(config.store.url), config);
+  if (!is_dry_run) postgres::hand_back(connection, last_commit, previous::postgres_schema);
+  print_reverted(schemas, is_dry_run);
 }
 
 /// Returns why the previous release cannot load the build, or an empty text.
 std::string fault_of_build(const plugin::ModuleRecord& build) {
-  if (build.states_defaults) return "it states plugin.defaults";
   const auto verdict = plugin::judge(build.file, plugin::bytes_in(build.module.file).value_or(""));
   const auto* note = std::get_if<plugin::PluginNote>(&verdict);
   if (note == nullptr || note->abi_minor_needed <= previous::abi_minor) return {};
@@ -132,37 +158,21 @@ void print_newer_plugins(const std::filesystem::path& state_dir) {
   }
 }
 
-/// The store has no record of the workers, so they cannot be named.
-void print_uses_of_defaults(const NewerRecords& found, bool is_dry_run) {
-  std::cout << previous_stepd()
-            << " refuses workers, clients and files that state defaults: remove it from them. "
-               "Accepted jobs keep their attempts.\n";
-  for (const std::string& submitter : found.submitters_with_defaults) {
-    std::cout << "  " << submitter << " has submitted jobs with defaults\n";
-  }
-  for (const engine::StoredDefinition& row : found.stripped) {
-    print_definition(row.key, is_dry_run ? "defaults will be removed from the stored copy"
-                                         : "defaults was removed from the stored copy");
-  }
-}
-
 }  // namespace
 
 void downgrade(const Config& config, bool is_dry_run) {
-  const NewerRecords found = config.store.url.empty() ? downgrade_sqlite(config, is_dry_run)
-                                                      : downgrade_postgres(config, is_dry_run);
-  std::cout << previous_stepd() << " can read all definitions and jobs (" << found.jobs_read
-            << ").\n";
-  std::cout << "It refuses new jobs that state idempotency or outage, and its stepctl has no "
-               "backup --every.\n";
-  std::cout << "It returns a function's stored error reply as a reply without a value.\n";
-  print_uses_of_defaults(found, is_dry_run);
+  if (config.store.url.empty()) {
+    downgrade_sqlite(config, is_dry_run);
+  } else {
+    downgrade_postgres(config, is_dry_run);
+  }
   print_newer_plugins(config.state_dir);
   if (is_dry_run) {
     std::cout << "Nothing was changed. To go back, stop all hosts and run stepd --downgrade.\n";
   } else {
-    std::cout << "Install and start " << previous_stepd()
-              << " now. If this stepd runs again before that, repeat --downgrade.\n";
+    std::cout
+        << "Install and start " << previous_stepd()
+        << " and its packages now. If this stepd runs again before that, repeat --downgrade.\n";
   }
 }
 

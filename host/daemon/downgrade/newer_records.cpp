@@ -3,14 +3,9 @@
 #include <optional>
 #include <utility>
 
-#include "host/daemon/downgrade/newer_steps.hpp"
-#include "host/daemon/downgrade/stripped_definitions.hpp"
 #include "host/daemon/integrity/job_scan.hpp"
-#include "host/flow/checkpoint.hpp"
-#include "host/flow/functions/committed_results.hpp"
 #include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
-#include "host/model/function_instance.hpp"
 #include "host/model/previous_release.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/rules/step_bodies.hpp"
@@ -21,8 +16,6 @@ namespace stepd::daemon {
 namespace {
 
 namespace previous = engine::previous_release;
-
-constexpr std::string_view commit_feature = "flow.commit or continue_as_new";
 
 /// Returns a text such as "journal format 21", or an empty one if the format is old enough. A
 /// record begins with the number of its format.
@@ -40,18 +33,7 @@ std::optional<engine::JobDefinition> definition_if_readable(std::string_view enc
 
 /// These functions return what the previous release cannot read, or an empty text.
 std::string newer_in_definition(std::string_view encoded) {
-  std::string format = newer_format(encoded, "definition", previous::definition_format);
-  const auto job = definition_if_readable(encoded);
-  std::string_view feature = job && !format.empty() ? previous::newer_feature(*job) : "";
-  if (job && feature.empty()) feature = newer_bundled_step(*job);
-  if (job && feature.empty() && engine::is_continuation(*job)) feature = commit_feature;
-  return feature.empty() ? format : std::string(feature);
-}
-
-bool has_committed(storage::Reader& reader, storage::StepOfJob step) try {
-  return flow::committed_results(reader, step).count != 0;
-} catch (const engine::UnreadableRecord&) {
-  return false;  // The checkpoint's format is too new for this release as well.
+  return newer_format(encoded, "definition", previous::definition_format);
 }
 
 /// Only the checkpoints of steps with bodies are stepd's own. The others belong to plugins.
@@ -63,41 +45,18 @@ std::string newer_in_checkpoints(storage::Reader& reader, const engine::JobState
       if (blob.damaged || blob.kind != engine::StepBlob::Kind::checkpoint) continue;
       if (!executes_bodies && blob.phase != engine::Phase::compensate) continue;
       std::string found = newer_format(blob.bytes, "checkpoint", previous::checkpoint_format);
-      if (found.empty()) continue;
-      return has_committed(reader, {job.id, step}) ? std::string(commit_feature) : found;
+      if (!found.empty()) return found;
     }
   }
   return {};
 }
 
-/// The previous release would park such a function. With 1,000 open operations, more may be queued.
-std::string long_function_in(storage::Reader& reader, const engine::JobState& job) {
-  constexpr std::size_t operations_max = 1000;
-  for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
-    if (!engine::is_function(job, step) || !job.progress.active.contains(step)) continue;
-    const auto saved = flow::stored_checkpoint(reader, {job.id, step}, engine::Phase::execute);
-    if (!saved || saved->saved_by != 0) continue;
-    if (saved->index > operations_max || saved->open.size() >= operations_max) {
-      return "a running C++ function of more than 1000 operations";
-    }
-  }
-  return {};
-}
-
-std::string newer_in_job(storage::Reader& reader, const engine::LoadedJob& job,
-                         std::set<std::string>& submitters_with_defaults) try {
+std::string newer_in_job(storage::Reader& reader, const engine::LoadedJob& job) try {
   std::string found = newer_in_definition(job.definition);
   for (const engine::StoredRow& row : job.rows) {
     if (found.empty()) found = newer_format(row.entries, "journal", previous::entries_format);
   }
-  if (!found.empty()) return found;
-  const engine::JobState state = engine::fold(job);
-  const engine::JobDefinition& definition = *state.definition;
-  if (definition.defaults != engine::Defaults::unstated && !definition.submitter.empty()) {
-    submitters_with_defaults.insert(definition.submitter);
-  }
-  found = newer_in_checkpoints(reader, state);
-  return found.empty() ? long_function_in(reader, state) : found;
+  return found.empty() ? newer_in_checkpoints(reader, engine::fold(job)) : found;
 } catch (const engine::UnreadableRecord&) {
   return {};  // The formats are old, so the job is damaged.
 }
@@ -144,7 +103,7 @@ engine::LoadedJob outermost_job(storage::Reader& reader, engine::LoadedJob job) 
 
 void note_if_newer(storage::Reader& reader, engine::JobId id, NewerRecords& found) {
   auto loaded = reader.find(id);
-  std::string feature = loaded ? newer_in_job(reader, *loaded, found.submitters_with_defaults) : "";
+  std::string feature = loaded ? newer_in_job(reader, *loaded) : "";
   if (!loaded || feature.empty()) return;
   const engine::LoadedJob job = outermost_job(reader, *std::move(loaded));
   GroupedJobs& group = found.jobs[{std::move(feature), job.tenant, job.name}];
@@ -155,8 +114,7 @@ void note_if_newer(storage::Reader& reader, engine::JobId id, NewerRecords& foun
 
 NewerRecords find_newer_records(storage::Reader& reader, const engine::Limits& limits,
                                 const std::function<void()>& after_job) {
-  NewerRecords found{.definitions = newer_definitions(reader, limits),
-                     .stripped = stripped_definitions(reader)};
+  NewerRecords found{.definitions = newer_definitions(reader, limits)};
   found.jobs_read = read_each_job(reader, [&](engine::JobId id) {
     note_if_newer(reader, id, found);
     after_job();

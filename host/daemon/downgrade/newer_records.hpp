@@ -36,9 +36,6 @@ struct NewerRecords {
   std::size_t jobs_read = 0;
   std::map<JobGroup, GroupedJobs> jobs{};
   std::vector<NewerDefinition> definitions{};
-  // These do not bar the way, but show where programs state `defaults`.
-  std::set<std::string> submitters_with_defaults{};
-  std::vector<engine::StoredDefinition> stripped{};  // See `stripped_definitions`.
 
   [[nodiscard]] bool empty() const { return jobs.empty() && definitions.empty(); }
 };

@@ -111,7 +111,7 @@ void check_restored_database(const std::string& url, bool accepts_damage) {
   const std::string place = "the store in PostgreSQL at " + postgres::describe(url);
   postgres::Connection connection({.url = url});
   const auto store = postgres::find_store(connection);
-  if (!store || store->version != postgres::schema_version) return;
+  if (!store || store->version != postgres::schema_version()) return;
   // pg_restore creates the indexes last, and reads without them would take very long.
   CopyDamage indexes;
   for (const std::string& name : postgres::missing_indexes(connection)) {
