@@ -142,7 +142,7 @@ TEST_CASE("top says what is wrong with its flags") {
   CHECK(stepctl("", {"top", "--sort", "size"}).code == 2);
 }
 
-TEST_CASE("top of an older daemon is refused and not drawn") {
+TEST_CASE("top draws nothing if the daemon refuses its request") {
   const CannedDaemon daemon([](const CannedRequest&) { return problem(404, "there is nothing"); });
 
   const ChildEnd end = stepctl(daemon.address(), {"top", "--once"});

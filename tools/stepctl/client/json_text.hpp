@@ -9,8 +9,7 @@
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
 
-/// Reading the daemon's JSON and writing JSON for people. A daemon may be newer or older than this
-/// program: whatever a document lacks reads as empty.
+/// Reading the daemon's JSON and writing JSON for people. Whatever a document lacks reads as empty.
 namespace stepd::stepctl {
 
 namespace json = boost::json;

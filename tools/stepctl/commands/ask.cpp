@@ -169,8 +169,7 @@ void count_failures_once(Asked& asked) {
 Answer answer_to(const Session& session, const Asked& asked) {
   const std::string& id = asked.operation->id;
   if (id == "show_value" || id == "show_reply") return await_value(session.client, asked);
-  return id == "list_failures" ? send_with_extra(session, asked, "by_class")
-                               : send(session.client, asked);
+  return send(session.client, asked);
 }
 
 }  // namespace
@@ -180,9 +179,11 @@ ExitCode run(const Session& session, const Ask& command) {
   Asked asked = command.asked;
   read_files(session, asked);
   sign(asked);
-  if (asked.operation->id == "list_failures") count_failures_once(asked);
-  const bool hides_bodies =
-      counts_jobs(asked) && !command.with_bodies && leave_out_bodies(session, asked);
+  if (asked.operation->id == "list_failures") {
+    count_failures_once(asked);
+    if (!session.json) asked.set("by_class", "true");
+  }
+  const bool hides_bodies = counts_jobs(asked) && !command.with_bodies && leave_out_bodies(asked);
   const Answer answer = answer_to(session, asked);
   const std::optional<json::object> document = parse_object(answer.body);
   if (!answer.is_good() && asked.operation->id == "backfill_schedule") {

@@ -43,15 +43,14 @@ Answer read_with_functions(const Client& client, std::string target) {
 Answer read_tree(const Session& session, const json::object& job,
                  const std::vector<std::string>& from) {
   std::string target = "/v1/jobs/" + encoded(text_at(job, "id")) + "/tree";
-  constexpr std::size_t operations_for_person = 100;
+  constexpr std::size_t operations_shown = 100;
   char separator = '?';
   if (std::ranges::any_of(list_at(job, "steps"), [](const json::value& step) {
         return step.is_object() && is_function(step.get_object());
       })) {
     target.append(1, std::exchange(separator, '&'))
         .append("limit=")
-        .append(std::to_string(session.is_read_by_person() ? operations_for_person
-                                                           : watched_iterations));
+        .append(std::to_string(operations_shown));
   }
   for (const std::string& path : from) {
     target.append(1, std::exchange(separator, '&')).append("from=").append(encoded(path));

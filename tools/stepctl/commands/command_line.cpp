@@ -29,7 +29,7 @@ CLI::App* command(CLI::App* parent, const std::string& name, const std::string& 
 
 void add_with_bodies(CLI::App* app, bool& with_bodies) {
   app->add_flag("--with-bodies", with_bodies,
-                "At a terminal: include operations and other bodies, as in a pipe");
+                "Include the operations of functions and other bodies");
 }
 
 /// The parser and where it puts what it reads. It stays where it is made: the parser points into

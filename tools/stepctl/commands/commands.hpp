@@ -14,10 +14,6 @@ struct Session {
   Output& output;
   bool json = false;
 
-  /// Only then may a view differ from what released programs read.
-  [[nodiscard]] bool is_read_by_person() const {
-    return output.out().terminal && !json && !output.quiet();
-  }
   /// A suggested command such as "job show ID", with this session's --tenant.
   [[nodiscard]] std::string command(const std::string& words) const {
     return "stepctl " + (client.tenant().empty() ? "" : "--tenant " + client.tenant() + " ") +

@@ -30,14 +30,6 @@ std::string next_of(const json::object& job, std::optional<Instant> now) {
   return due && (!now || *due > *now) ? relative_text(*due, now) : "";
 }
 
-/// "STEP: CODE: MESSAGE"; empty if the job has no error.
-std::string error_text_of(const json::object& job) {
-  if (object_at(job, "error").empty()) return {};
-  const std::string step = text_at(object_at(job, "error"), "step");
-  const std::string error = error_text(job);
-  return step.empty() || error.empty() ? step + error : step + ": " + error;
-}
-
 /// The state of the rerun that replaces the job; empty if there is none.
 std::string rerun_of(const json::object& job) {
   const json::object& rerun = object_at(job, "rerun");
@@ -49,41 +41,6 @@ Cell state_cell(const json::object& job) {
   const std::string state = text_at(job, "state");
   return true_at(job, "attention") ? Cell{state + " !", Tone::bad}
                                    : Cell{state, tone_of_state(state)};
-}
-
-void print_table(const Session& session, const json::array& jobs, std::optional<Instant> now,
-                 bool with_tenants) {
-  const bool ranked = std::ranges::any_of(jobs, [](const json::value& job) {
-    return job.is_object() && number_at(job.get_object(), "priority") != 0;
-  });
-  const bool has_errors = std::ranges::any_of(jobs, [](const json::value& job) {
-    return job.is_object() && !error_text_of(job.get_object()).empty();
-  });
-  const bool has_reruns = std::ranges::any_of(jobs, [](const json::value& job) {
-    return job.is_object() && !rerun_of(job.get_object()).empty();
-  });
-  std::vector<std::string> headings{"ID",        "STATE", "NAME", "KEY",
-                                    "SUBMITTED", "TOOK",  "DUE",  "WAITS FOR"};
-  if (has_errors) headings.emplace_back("ERROR");
-  if (has_reruns) headings.insert(headings.begin() + 4, "RERUN");
-  if (ranked) headings.insert(headings.begin() + 2, "PRIORITY");
-  if (with_tenants) headings.insert(headings.begin() + 1, "TENANT");
-  Table table(headings);
-  for (const json::value& entry : jobs) {
-    if (!entry.is_object()) continue;
-    const json::object& job = entry.get_object();
-    std::vector<Cell> cells{
-        {text_at(job, "id")},          state_cell(job),
-        {text_at(job, "name")},        {text_at(job, "key")},
-        {age_of(job, now), Tone::dim}, {took_of(job)},
-        {next_of(job, now)},           {cut(text_at(job, "waits_for"), reason_shown_max, true)}};
-    if (has_errors) cells.push_back({cut(error_text_of(job), reason_shown_max, true)});
-    if (has_reruns) cells.insert(cells.begin() + 4, Cell{rerun_of(job)});
-    if (ranked) cells.insert(cells.begin() + 2, {std::to_string(number_at(job, "priority"))});
-    if (with_tenants) cells.insert(cells.begin() + 1, {text_at(job, "tenant")});
-    table.add(std::move(cells));
-  }
-  session.output.print(table.text(session.output.out()));
 }
 
 std::string name_with_instance(const json::object& job) {
@@ -100,9 +57,9 @@ std::string error_or_wait(const json::object& job, std::optional<Instant> now) {
          (next.empty() ? "" : " (due " + next + ")");
 }
 
-/// The table for a terminal has the arguments, and only the columns that some job fills.
-void print_summaries(const Session& session, const json::array& jobs, std::optional<Instant> now,
-                     bool with_tenants) {
+/// The table has only the columns that some job fills.
+void print_table(const Session& session, const json::array& jobs, std::optional<Instant> now,
+                 bool with_tenants) {
   constexpr std::size_t summary_shown_max = 48;
   std::vector<std::string> headings{"ID",        "TENANT",    "STATE",        "PRIORITY",
                                     "NAME",      "ARGUMENTS", "KEY",          "RERUN",
@@ -168,8 +125,7 @@ void print(const Session& session, const ListJobs& command, const Pages& pages) 
     }
     return;
   }
-  const auto print_jobs = session.is_read_by_person() ? print_summaries : print_table;
-  print_jobs(session, pages.jobs, pages.at, !command.asked.text("all_tenants").empty());
+  print_table(session, pages.jobs, pages.at, !command.asked.text("all_tenants").empty());
   if (!pages.next.empty()) {
     session.output.note("there are more: --all, --limit N, or --before " + pages.next + "\n");
   }
@@ -179,7 +135,8 @@ void print(const Session& session, const ListJobs& command, const Pages& pages) 
 
 ExitCode run(const Session& session, const ListJobs& command) {
   Asked asked = command.asked;
-  const bool hides_bodies = !command.with_bodies && leave_out_bodies(session, asked);
+  const bool hides_bodies = !command.with_bodies && leave_out_bodies(asked);
+  if (!session.json && !session.output.quiet()) asked.set("with_summary", "true");
   Pages pages;
   pages.next = asked.text("before");
   const std::string wanted = asked.text("limit");
@@ -188,7 +145,7 @@ ExitCode run(const Session& session, const ListJobs& command) {
     const std::uint64_t limit = command.all ? page_jobs_max : std::min(left, page_jobs_max);
     asked.set("limit", std::to_string(limit));
     if (!pages.next.empty()) asked.set("before", pages.next);
-    const Answer answer = send_with_extra(session, asked, "with_summary");
+    const Answer answer = send(session.client, asked);
     std::optional<json::object> page = parse_object(answer.body);
     if (!answer.is_good() || !page) return refuse(session, answer);
     const json::array& jobs = list_at(*page, "jobs");

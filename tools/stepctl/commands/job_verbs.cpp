@@ -205,7 +205,7 @@ ExitCode act_on_many(const Session& session, const ActOnJob& command) {
     session.output.note("no such jobs\n");
     return ExitCode::done;
   }
-  if (session.is_read_by_person()) note_causes(session, *counted_jobs);
+  if (!session.json) note_causes(session, *counted_jobs);
   if (command.verb() == "rerun" && !command.resumes() && !session.json)
     session.output.note(std::string("a rerun repeats effects; ") + resume_advice);
   if (matched > 0 && !is_confirmed(session, command, matched)) return ExitCode::refused;

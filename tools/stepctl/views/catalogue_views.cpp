@@ -212,7 +212,6 @@ ExitCode view_step_type(const Session& session, const Answered& answered) {
   add_line(table, "outage", text_at(type, "outage"));
   add_line(table, "undo time-out", text_at(type, "compensate_timeout"));
   add_line(table, "request time-out", text_at(type, "request_timeout"));
-  add_line(table, "defaults", text_at(type, "defaults"));
   add_line(table, "retry", policy_text(type, "retry"));
   add_line(table, "undo retry", policy_text(type, "compensate_retry"));
   if (true_at(type, "probe")) add_line(table, "probe", "yes: it can tell if it took effect");

@@ -22,13 +22,12 @@ bool undoes_a_job(const json::object& job) {
   return text_at(object_at(job, "origin"), "kind") == "undo";
 }
 
-std::string step_path_in(const json::object& body, std::size_t place,
-                         TreeReader reader = TreeReader::program) {
+std::string step_path_in(const json::object& body, std::size_t place) {
   const json::array& paths = list_at(body, "step_paths");
   const bool has_path = place < paths.size() && paths[place].is_string();
   const std::string path = has_path ? std::string(paths[place].get_string()) : std::string();
   std::string name = text_at(body, body.contains("racer") ? "racer" : "operation");
-  if (reader == TreeReader::person && body.contains("label")) {
+  if (body.contains("label")) {
     const std::string summary = summary_text(body);
     name = text_at(body, "label") + (summary.empty() ? "" : " " + summary);
   }
@@ -54,7 +53,7 @@ bool rolls_back(const json::object& row) {
 
 class TreeLister {
  public:
-  TreeLister(const json::object& tree, TreeReader reader) : reader_(reader) {
+  explicit TreeLister(const json::object& tree) {
     for (const json::object* step : objects_at(tree, "steps")) {
       entries_[{text_at(*step, "job"), text_at(*step, "step")}] = step;
     }
@@ -78,7 +77,7 @@ class TreeLister {
     for (const json::object* body : objects_at(*line.loop, "bodies")) {
       add_remark(line, next, number_at(*body, "iteration"));
       next = number_at(*body, "iteration") + 1;
-      if (reader_ == TreeReader::person && true_at(*body, "lost")) continue;
+      if (true_at(*body, "lost")) continue;
       add_body(*body, line.depth + 1, role_of(*body) + result_of(*body, *line.loop));
     }
     add_remark(line, next, number_at(object_at(*line.loop, "iterations"), "started"));
@@ -89,10 +88,8 @@ class TreeLister {
     const json::object& undo = object_at(object_at(body, "undo"), "job");
     std::size_t place = 0;
     for (const json::object* step : objects_at(undo.empty() ? job : undo, "steps")) {
-      add_step(text_at(job, "id"), {.path = step_path_in(body, place++, reader_),
-                                    .depth = depth,
-                                    .step = step,
-                                    .role = role});
+      add_step(text_at(job, "id"),
+               {.path = step_path_in(body, place++), .depth = depth, .step = step, .role = role});
     }
   }
 
@@ -105,7 +102,6 @@ class TreeLister {
                                   end <= number_at(*loop.loop, "kept_below")});
   }
 
-  TreeReader reader_;
   std::map<std::pair<std::string, std::string>, const json::object*> entries_;
   std::vector<TreeLine> lines_;
 };
@@ -128,9 +124,8 @@ std::vector<std::string> cut_functions(const json::object& tree) {
   return paths;
 }
 
-std::vector<TreeLine> tree_lines(const json::object& job, const json::object& tree,
-                                 TreeReader reader) {
-  return TreeLister(tree, reader).list(job);
+std::vector<TreeLine> tree_lines(const json::object& job, const json::object& tree) {
+  return TreeLister(tree).list(job);
 }
 
 std::int64_t count_lost_waits(const json::object& tree) {

@@ -28,12 +28,9 @@ struct TreeLine {
   std::int64_t hidden = 0;             // of a remark: the iterations from `path` on
   bool are_kept = false;               // A rerun has kept them, so they have no bodies in this job.
 };
-/// A person gets the labels of operations, and no waits that have lost a race (R16).
-enum class TreeReader : std::uint8_t { program, person };
 
-/// Each step is followed by the steps of its bodies.
-[[nodiscard]] std::vector<TreeLine> tree_lines(const json::object& job, const json::object& tree,
-                                               TreeReader reader = TreeReader::program);
+/// Each step is followed by the steps of its bodies, without the waits that have lost a race (R16).
+[[nodiscard]] std::vector<TreeLine> tree_lines(const json::object& job, const json::object& tree);
 
 /// Returns how many waits in the tree have lost a race.
 [[nodiscard]] std::int64_t count_lost_waits(const json::object& tree);

@@ -92,7 +92,7 @@ void add_kin(const Session& session, Table& table, const json::object& job) {
   const json::array& steps = list_at(job, "steps");
   const bool are_operations =
       steps.size() == 1 && steps[0].is_object() && is_function(steps[0].get_object());
-  if (children.empty() || (are_operations && session.is_read_by_person())) return;
+  if (children.empty() || are_operations) return;
   const std::int64_t unsuccessful = number_at(children, "unsuccessful");
   add_line(table, "children",
            text_at(children, "started") + ", " + text_at(children, "settled") + " settled" +
@@ -151,7 +151,6 @@ void print_head(const Session& session, const json::object& job, std::optional<I
   add_line(table, "origin", origin_text(job));
   add_kin(session, table, job);
   if (text_at(job, "pin") != "compatible") add_line(table, "pin", text_at(job, "pin"));
-  add_line(table, "defaults", text_at(job, "defaults"));
   if (number_at(job, "priority") != 0) add_line(table, "priority", text_at(job, "priority"));
   add_line(table, "submitted", moment(job, "created_at", now));
   add_admission(table, job, now);
@@ -220,8 +219,7 @@ std::vector<Cell> step_cells(const TreeLine& line, const json::object& step,
 void print_steps(const Session& session, const json::object& job, const json::object& tree,
                  std::optional<Instant> now) {
   Table table({"STEP", "TYPE", "STATE", "EFFECT", "ATTEMPTS", "ERROR OR OUTPUT"});
-  const TreeReader reader = session.is_read_by_person() ? TreeReader::person : TreeReader::program;
-  for (const TreeLine& line : tree_lines(job, tree, reader)) {
+  for (const TreeLine& line : tree_lines(job, tree)) {
     if (line.step != nullptr) {
       table.add(step_cells(line, *line.step, now));
       continue;
@@ -235,7 +233,7 @@ void print_steps(const Session& session, const json::object& job, const json::ob
          {line.are_kept ? "see the origin" : "--from " + in_shell_quotes(line.path), Tone::dim}});
   }
   session.output.print("\n" + table.text(session.output.out()));
-  if (const std::int64_t lost = count_lost_waits(tree); lost > 0 && reader == TreeReader::person) {
+  if (const std::int64_t lost = count_lost_waits(tree); lost > 0) {
     session.output.note("not shown: " + counted(lost, "wait") + " that lost a race (see: " +
                         session.command("job children " + text_at(job, "id")) + ")\n");
   }
@@ -480,7 +478,7 @@ ExitCode run(const Session& session, const ShowJob& command) {
     session.output.print(text_at(*job, "state") + "\n");
     return ExitCode::done;
   }
-  json::object tree;  // It stays empty with an older daemon.
+  json::object tree;
   if (has_bodies(*job) || !command.from.empty()) {
     const Answer bodies = read_tree(session, *job, command.from);
     if (!bodies.is_good() && !command.from.empty()) return refuse(session, bodies);

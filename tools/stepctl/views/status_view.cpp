@@ -30,15 +30,12 @@ std::int64_t sum_of_counts(const json::object& counts) {
   return sum;
 }
 
-/// The status counts bodies as jobs, so for a person the submitted jobs are counted apart (B3).
+/// The status counts bodies as jobs, so the submitted jobs are counted apart (B3).
 std::string job_lines(const Session& session, const json::object& status) {
   const Screen& screen = session.output.out();
   const json::object& all = object_at(status, "jobs");
-  const auto count =
-      session.is_read_by_person()
-          ? parse_object(
-                session.client.get("/v1/jobs:count?all_tenants=true&body=false&quick=true").body)
-          : std::nullopt;
+  const auto count = parse_object(
+      session.client.get("/v1/jobs:count?all_tenants=true&body=false&quick=true").body);
   if (!count || !count->contains("states") || number_at(*count, "total") >= sum_of_counts(all))
     return line("jobs", jobs_text(all, screen), screen);
   const bool is_complete = true_at(*count, "complete");
@@ -79,22 +76,7 @@ std::string show_command(std::string_view kind, const json::object& definition) 
   return command.append(kind).append(" show ").append(text_at(definition, "name"));
 }
 
-std::string webhook_lines(const json::object& status, const Screen& screen) {
-  std::string text;
-  for (const json::value& entry : list_at(status, "refusing_webhooks")) {
-    if (!entry.is_object()) continue;
-    const json::object& webhook = entry.get_object();
-    const std::string fact = text_at(webhook, "name") +
-                             " refused its last delivery: " + text_at(webhook, "refusing") + " (" +
-                             show_command("webhook", webhook) + ")";
-    text += line("webhook", paint(printable(fact), Tone::bad, screen), screen);
-  }
-  return text;
-}
-
-/// An older daemon lists only its refusing webhooks.
 std::string problem_lines(const json::object& status, const Screen& screen) {
-  if (!status.contains("problems")) return webhook_lines(status, screen);
   std::string text;
   for (const json::value& entry : list_at(status, "problems")) {
     if (!entry.is_object()) continue;

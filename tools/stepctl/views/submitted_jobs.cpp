@@ -2,13 +2,14 @@
 
 namespace stepd::stepctl {
 
-bool leave_out_bodies(const Session& session, Asked& asked) {
-  if (!session.is_read_by_person() || !asked.text("body").empty()) return false;
+bool leave_out_bodies(Asked& asked) {
+  if (!asked.text("body").empty()) return false;
   asked.set("body", "false");
   return true;
 }
 
 void note_hidden_bodies(const Session& session, const Asked& asked) {
+  if (session.json || session.output.quiet()) return;
   Asked bodies(operations::operation("list_jobs"));
   bodies.given = asked.given;
   bodies.set("body", "true");
@@ -19,14 +20,6 @@ void note_hidden_bodies(const Session& session, const Asked& asked) {
   if (!page || list_at(*page, "jobs").empty()) return;
   session.output.note(
       "operations and other bodies of jobs are left out; to see them, add --with-bodies\n");
-}
-
-Answer send_with_extra(const Session& session, const Asked& asked, const std::string& parameter) {
-  if (!session.is_read_by_person()) return send(session.client, asked);
-  Asked extended = asked;
-  extended.set(parameter, "true");
-  const Answer answer = send(session.client, extended);
-  return answer.status == 400 ? send(session.client, asked) : answer;
 }
 
 std::string summary_text(const json::object& holder) {

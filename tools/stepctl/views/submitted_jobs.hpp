@@ -5,19 +5,15 @@
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 
-/// At a terminal, a job is what was submitted, and it is described in the user's terms (B3).
+/// A job is what was submitted, and it is described in the user's terms (B3).
 namespace stepd::stepctl {
 
-/// Leaves the bodies out of a list or a figure that a person reads. Returns whether it has done so.
-bool leave_out_bodies(const Session& session, Asked& asked);
+/// Leaves the bodies out of a list or a figure, unless it asks about them. Returns whether it has
+/// done so.
+bool leave_out_bodies(Asked& asked);
 
 /// Says on stderr how to see the bodies, if some recent ones match the filter of `asked`.
 void note_hidden_bodies(const Session& session, const Asked& asked);
-
-/// Sends the request, for a person with this parameter set to true. An older daemon refuses the
-/// parameter, and is asked again without it.
-[[nodiscard]] Answer send_with_extra(const Session& session, const Asked& asked,
-                                     const std::string& parameter);
 
 /// Returns the `summary` of a job or an operation, as in "order=A-17 cents=4900".
 [[nodiscard]] std::string summary_text(const json::object& holder);

@@ -312,9 +312,6 @@ void Timeline::operator_acted(Row& row, const json::object& entry) {
                    fact.empty() ? "no longer flagged" : "flagged for attention: " + fact,
                    Tone::warn);
   }
-  if (text_at(entry, "verb") == "abandon_too_late") {
-    return row.say(text_at(entry, "step"), text_at(entry, "reason"), Tone::warn);
-  }
   if (text_at(entry, "verb") == "quarantine") {
     return row.say("", "stepd quarantined the job: " + text_at(entry, "reason"), Tone::bad);
   }
