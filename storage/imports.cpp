@@ -10,17 +10,26 @@
 namespace stepd::storage {
 namespace {
 
-/// An exported body has the values that it shares with its siblings in its own definition (B5).
-bool has_definition(const LoadedJob& kept, const std::string& exported) {
-  if (kept.definition == exported) return true;
-  if (kept.shared_values.empty() || engine::is_damaged(kept.shared_values.view()) ||
-      engine::is_damaged(kept.definition)) {
-    return false;
-  }
+bool has_same_entries(const engine::StoredRow& kept, const engine::StoredRow& exported) {
+  return kept.number == exported.number && kept.at == exported.at &&
+         engine::decode_entries(kept.entries) == engine::decode_entries(exported.entries);
+}
+
+/// An export may have written a record again, in a later format. An exported body also has the
+/// values that it shares with its siblings in its own definition (B5).
+bool is_same_job(const LoadedJob& kept, const engine::ImportedJob& exported) try {
+  if (kept.tenant != exported.tenant) return false;
+  if (kept.definition == exported.definition && kept.rows == exported.rows) return true;
+  if (engine::is_damaged(kept.shared_values.view())) return false;
   engine::JobDefinition whole = engine::decode_definition(kept.definition);
-  engine::add_outer_values(whole, kept.shared_values.view());
-  whole.shares_values = false;
-  return engine::encode(whole) == exported;
+  if (!kept.shared_values.empty()) {
+    engine::add_outer_values(whole, kept.shared_values.view());
+    whole.shares_values = false;
+  }
+  return whole == engine::decode_definition(exported.definition) &&
+         std::ranges::equal(kept.rows, exported.rows, has_same_entries);
+} catch (const engine::UnreadableRecord&) {
+  return false;
 }
 
 }  // namespace
@@ -48,9 +57,7 @@ EventResult Exchange::record(const engine::JobImport& asked) {
 Imported Exchange::store(const engine::ImportedJob& job, TimePoint now) {
   require_storable(job);
   if (const auto kept = rows_.load(job.id)) {
-    const bool is_same = kept->tenant == job.tenant && kept->rows == job.rows &&
-                         has_definition(*kept, job.definition);
-    return is_same ? Imported::repeated : Imported::id_taken;
+    return is_same_job(*kept, job) ? Imported::repeated : Imported::id_taken;
   }
   if (rows_.is_busy(job.id)) return Imported::id_busy;
   const auto is_foreign = [&](JobId other) {

@@ -18,7 +18,7 @@ struct KeyHolder {
   std::optional<TimePoint> settled_at;
 };
 
-/// A client that states `defaults` marks the keys that it generates, which expire sooner (A15).
+/// A client marks the keys that it generates, which expire sooner (A15).
 [[nodiscard]] inline bool is_generated_key(std::string_view key) {
   constexpr std::string_view mark = "auto~";
   constexpr std::size_t digits = 32;

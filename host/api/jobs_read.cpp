@@ -1,5 +1,4 @@
 #include "host/api/explain/blocking_child.hpp"
-#include "host/api/explain/early_rollback.hpp"
 #include "host/api/hosts/host_reasons.hpp"
 #include "host/api/job_page.hpp"
 #include "host/api/labels/argument_summary.hpp"
@@ -290,7 +289,6 @@ Answer show_why(const Scope& scope, Request& request) {
     reasons = of_hosts.added_to(std::move(reasons));
   }
   if (scope.host.is_draining()) add_only_host_draining(reasons, job);
-  if (auto early = early_rollback_of(scope, loaded, job)) reasons.push_back(*std::move(early));
   write_reasons(json, "reasons", reasons);
   if (is_resumable(scope, loaded, job)) {
     json.member("resumable", true);

@@ -41,10 +41,6 @@ std::string reason_of(const JobState& job) {
   return {};
 }
 
-void write_defaults(JsonWriter& json, engine::Defaults defaults) {
-  if (defaults != engine::Defaults::unstated) json.member("defaults", engine::name_of(defaults));
-}
-
 std::optional<engine::TimePoint> due_of(const StepState& step) {
   if (const auto* retrying = std::get_if<engine::Retrying>(&step.condition)) {
     return retrying->due.at;
@@ -407,7 +403,6 @@ std::string job_json(const JobState& job, engine::JobWord state, const JobKin& k
   json.member("past_pivot", job.ending ? job.ending->past_pivot : job.past_pivot);
   json.member("priority", job.priority);
   json.member("pin", engine::name_of(definition.pin));
-  write_defaults(json, definition.defaults);
   write_workflow(json, definition.workflow);
   write_admission(json, job);
   if (definition.first_id != engine::JobId{}) {
@@ -496,7 +491,6 @@ void write_step_type(JsonWriter& json, const engine::StepType& type, Detail deta
   json.member_or_null("title", type.title);
   json.member("plugin", type.plugin);
   if (type.is_function) json.member("workflow_function", true);
-  write_defaults(json, type.defaults);
   if (type.elsewhere) json.member("elsewhere", true);
   if (type.is_of_workers()) json.member("workers", type.pool == engine::PoolState::serving);
   if (detail == Detail::whole) {

@@ -90,9 +90,7 @@ class EntryText {
   void operator()(const engine::Resumed&) { type("resumed"); }
 
   void operator()(const engine::OperatorActed& entry) {
-    const auto notice = engine::notice_in(entry);
-    // Release 1.1 has published a late abandon as a verb.
-    if (notice && notice->code != engine::NoticeCode::abandon_too_late) {
+    if (const auto notice = engine::notice_in(entry)) {
       type("notice");
       step(notice->step);
       json_.member("code", entry.verb);
@@ -103,7 +101,7 @@ class EntryText {
     json_.member("verb", entry.verb);
     json_.member("request_id", entry.request_id);
     json_.member_or_null("actor", entry.actor);
-    json_.member_or_null("reason", notice ? engine::message_of(*notice) : entry.reason);
+    json_.member_or_null("reason", entry.reason);
     if (entry.step) {
       step(*entry.step);
     } else {

@@ -36,12 +36,6 @@ bool is_lacking(stepd_context* context, const char* feature) {
   return true;
 }
 
-bool lacks_memos(stepd_context* context) {
-  const Visit visit(context);
-  return visit.call() != nullptr && visit.call()->request.lacks_memos &&
-         is_lacking(context, "memos with a stepd before release 1.4");
-}
-
 /// The worker protocol carries a checkpoint as a JSON value.
 bool cannot_carry(stepd_context* context, stepd_str checkpoint) {
   const Visit visit(context);
@@ -138,13 +132,11 @@ stepd_status checkpoint_save(stepd_context* context, stepd_str bytes) {
 
 stepd_status memo_load(stepd_context* context, std::int32_t phase, stepd_str key,
                        stepd_str* bytes) {
-  if (lacks_memos(context)) return STEPD_UNAVAILABLE;
   return in_call(context,
                  [=](CallContext& call) { return call.records.load_memo(phase, key, bytes); });
 }
 
 stepd_status memo_save(stepd_context* context, stepd_str key, stepd_str bytes) {
-  if (lacks_memos(context)) return STEPD_UNAVAILABLE;
   return in_step_call(context,
                       [=](CallContext& call) { return call.records.save_memo(key, bytes); });
 }

@@ -43,8 +43,7 @@ std::filesystem::path job_folder_of(const std::filesystem::path& root,
 JobFolder create_job_folder(const std::filesystem::path& folder) {
   if (folder.empty()) {
     return {.trouble =
-                "no folder is configured for files: set files at the top of the configuration of "
-                "stepd 1.4 or later"};
+                "no folder is configured for files: set files at the top of stepd's configuration"};
   }
   const std::filesystem::path jobs = folder.parent_path();
   for (const std::filesystem::path& each : {jobs.parent_path(), jobs, folder}) {

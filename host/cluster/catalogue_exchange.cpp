@@ -9,7 +9,7 @@
 namespace stepd::cluster {
 namespace {
 
-/// Skips the catalogue's format and builds. An older stepd announces nothing behind them.
+/// Skips the catalogue's format and builds.
 std::string workers_behind_catalogue(std::string_view bytes) try {
   std::uint64_t format = 0;
   std::vector<std::string> builds;

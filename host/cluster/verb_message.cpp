@@ -22,20 +22,11 @@ const engine::PreparedRerun* prepared_for(const engine::VerbRequested& asked) {
   return all && all->contains(asked.job) ? &all->at(asked.job) : nullptr;
 }
 
-/// A host of release 1.1 reads only version 1, and one of 1.2 also version 2.
-std::uint64_t lowest_version_for(const VerbMessage& message) {
-  if (std::holds_alternative<engine::JobsWanted>(message)) return 3;
-  if (std::holds_alternative<HostReport>(message)) return 3;
-  const auto* forwarded = std::get_if<ForwardedVerbs>(&message);
-  return forwarded != nullptr && std::ranges::any_of(forwarded->verbs, prepared_for) ? 2 : 1;
-}
-
 template <class Archive, class Asked>
 void plain_fields(Archive& archive, Asked& asked) {
   auto& verb = asked.verb;
   archive(asked.job, asked.tenant, verb.kind, verb.step, verb.reason, verb.request_id, verb.actor,
           verb.output);
-  // Release 1.1 reads the mode as a truth, which a retry ignores.
   if (verb.kind == engine::Verb::Kind::retry) {
     archive(verb.retry_mode);
   } else {
@@ -55,8 +46,8 @@ void write_item(Writer& writer, const engine::VerbRequested& asked) {
   writer(asked.verb.replacement ? engine::encode(*asked.verb.replacement) : std::string());
   const engine::PreparedRerun* prepared = prepared_for(asked);
   const bool resumes = prepared != nullptr && prepared->resumed;
-  writer.since(2, prepared != nullptr && prepared->keeps_keys,
-               resumes ? engine::encode_origin(*prepared->resumed) : std::string());
+  writer(prepared != nullptr && prepared->keeps_keys,
+         resumes ? engine::encode_origin(*prepared->resumed) : std::string());
 }
 
 engine::VerbRequested read_verb(Reader& reader) {
@@ -133,7 +124,7 @@ std::vector<Item> read_items(Reader& reader, Item (*read_item)(Reader&)) {
 
 std::string encode_message(const VerbMessage& message) {
   Writer writer;
-  writer.version(lowest_version_for(message));
+  writer.version(message_version);
   const auto* wanted = std::get_if<engine::JobsWanted>(&message);
   const auto* report = std::get_if<HostReport>(&message);
   writer.flags(std::holds_alternative<ForwardedVerbs>(message), wanted != nullptr,

@@ -5,8 +5,6 @@ stepd_add_room(stepd_contained
 file(GLOB grouped_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*/*.cpp)
 list(FILTER grouped_sources EXCLUDE REGEX "/throw_hook\\.cpp$")
 target_sources(stepd_contained PRIVATE ${grouped_sources})
-# It takes in the frozen header within a namespace: nobody else may have included the other one.
-set_source_files_properties(trial/oldest_table.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 # What plugins run in lies where a program lies that nobody starts by hand, installed or not.
 set(program_folder ${CMAKE_INSTALL_LIBEXECDIR}/stepd)

@@ -75,7 +75,7 @@ void read_retry(TomlReader& at, engine::RetryPolicy& policy) {
 void read_saga_retry(TomlReader& at, engine::PolicyDefaults& policies) {
   if (const auto count = at.number("attempts_max", {1, 1'000'000})) {
     policies.saga.attempts_max = static_cast<std::uint32_t>(*count);
-    policies.has_stated_saga_attempts = true;
+    policies.delivery_attempts_max = policies.saga.attempts_max;
   }
   read_backoff(at, policies.saga);
 }
@@ -259,14 +259,16 @@ void complete(LoadedConfig& loaded, const Surroundings& at) {
   check_secrets(loaded);
 }
 
-/// The text may be used as a configuration, so it must not state what depends on `defaults` (A15).
+/// The text may be used as a configuration, where a stated number also holds for deliveries (A15).
 std::string retry_table(std::string_view name, const engine::RetryPolicy& policy,
-                        bool states_attempts = true) {
+                        std::optional<std::uint32_t> of_delivery = {}) {
   const auto attempts =
       policy.attempts_max == 0 ? in_quotes("unlimited") : std::to_string(policy.attempts_max);
   std::string text = "\n[retry." + std::string(name) + "]\n";
-  text += states_attempts ? "attempts_max = " + attempts + "\n"
-                          : "# attempts_max = " + attempts + ", or 20 under defaults \"1.4\"\n";
+  text += !of_delivery || of_delivery == policy.attempts_max
+              ? "attempts_max = " + attempts + "\n"
+              : "# attempts_max = " + attempts + ", and " + std::to_string(*of_delivery) +
+                    " for a delivery of a message\n";
   text += "initial = " + in_quotes(http::to_text(policy.initial)) + "\n";
   text += "max = " + in_quotes(http::to_text(policy.max)) + "\n";
   text += "multiplier = " + decimal(policy.multiplier) + "\n";
@@ -441,7 +443,7 @@ std::string to_toml(const Config& config) {
   text += process_tables(config);
   for (const auto& [type, budget] : config.budgets) text += budget_table(type, budget);
   text += retry_table("plain", config.retry.plain);
-  text += retry_table("saga", config.retry.saga, config.retry.has_stated_saga_attempts);
+  text += retry_table("saga", config.retry.saga, config.retry.delivery_attempts_max);
   text += retry_table("compensate", config.retry.compensate);
   text += door_tables(config);
   text += egress_tables(config);

@@ -86,7 +86,7 @@ WorkerReports::News WorkerReports::read(std::string_view report) {
     reader(id, call.worker, call.since, call.until);
     calls.emplace(id, std::move(call));
   }
-  if (reader.has_more()) reader(news.restarts);
+  reader(news.restarts);
   const std::scoped_lock lock(mutex_);
   share_names(calls);
   others_[{static_cast<std::int64_t>(sender)}] = std::move(calls);

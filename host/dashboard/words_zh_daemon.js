@@ -48,8 +48,6 @@ export default {
   "why.running": "第 {call} 次调用正在进行（{phase}）。",
   "why.stopping": "已要求第 {call} 次调用停止，但它尚未返回；返回之前不会继续。",
   "why.retrying": "第 {attempt} 次尝试失败（{error}），到时再试。",
-  "why.few_attempts": "某个 saga 步骤只尝试了五次，因为其程序和任务都没有声明 defaults。" +
-    "声明 defaults \"1.4\" 后，saga 步骤会重试约一小时。",
   "why.parked": "已搁置：{cause}。需要运维人员决定如何继续。",
   "why.paused": "任务已暂停，恢复后继续。",
   "why.waiting_for_host": "等待装有步骤类型 {type} 所需构建的宿主。",

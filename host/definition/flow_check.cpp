@@ -190,7 +190,6 @@ class FlowCheck {
     JobDefinition job = *body.job;
     job.tenant = context_.job.tenant;
     job.pin = context_.job.pin;
-    job.defaults = std::max(job.defaults, context_.job.defaults);
     if (is_inline) job.expressions = context_.job.expressions;
     // A pivot in doubt is probed or parked where its call runs (C4).
     if (body.form == Body::Form::step) {

@@ -104,7 +104,7 @@ bool JobReader::take_of_job(std::string_view name, const Sent& sent) {
   } else if (name == "expected_errors") {
     job.expected_errors = error_codes(sent);
   } else if (name == "defaults") {
-    job.defaults = defaults(sent);
+    defaults(sent);
   } else if (name == "transaction") {
     job.transaction = transaction(sent);
   } else if (name == "tags") {
@@ -369,16 +369,10 @@ Pin JobReader::pin(const Sent& sent) {
   return pin.value_or(Pin::compatible);
 }
 
-Defaults JobReader::defaults(const Sent& sent) {
-  const bool is_text = sent.kind() == Kind::string;
-  const auto defaults = is_text ? parse_defaults(text::unquoted(sent.text)) : std::nullopt;
-  if (defaults) return *defaults;
-  refuse(sent.place, is_text ? "not_allowed" : "wrong_type",
-         is_text
-             ? "names defaults that this stepd does not know; use " + std::string(known_defaults)
-             : "must be a string, in YAML too: write " + std::string(known_defaults) +
-                   " with its quotes");
-  return Defaults::unstated;
+/// The field is accepted with the one value that it has had, and has no effect (A15).
+void JobReader::defaults(const Sent& sent) {
+  if (sent.kind() == Kind::string && text::stands_for(sent.text, "1.4")) return;
+  refuse(sent.place, "not_allowed", R"(has no effect, and takes only the string "1.4"; remove it)");
 }
 
 void JobReader::queue(const Sent& sent) {

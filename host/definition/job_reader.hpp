@@ -91,7 +91,7 @@ class JobReader : FieldReader {
   void check_idempotency(const Sent& job);
   std::int32_t priority(const Sent& sent);
   Pin pin(const Sent& sent);
-  Defaults defaults(const Sent& sent);
+  void defaults(const Sent& sent);
   text::JsonText runs_on(const Sent& sent);  // It is defined in runs_on.cpp.
   void run_at(const Sent& sent);
   void delay(const Sent& sent);

@@ -8,13 +8,8 @@
 
 namespace stepd::engine {
 
-bool is_subject_to_defaults(const StepType& type, const StepDefinition& step) {
+bool outlasts_outages(const StepType& type, const StepDefinition& step) {
   return (type.kind == StepKind::saga || step.compensation) && type.hears.empty();
-}
-
-bool outlasts_outages(const StepType& type, const StepDefinition& step, const JobDefinition& job) {
-  return std::max(type.defaults, job.defaults) >= Defaults::release_1_4 &&
-         is_subject_to_defaults(type, step);
 }
 
 StepTypeSnapshot snapshot_of(const StepType& type, const StepDefinition& step,
@@ -22,9 +17,8 @@ StepTypeSnapshot snapshot_of(const StepType& type, const StepDefinition& step,
   // Of both the attempts have an end: then the way back begins, or the letter is dead.
   const bool is_saga = type.kind == StepKind::saga || type.message_saga || step.compensation;
   RetryPolicy of_host = is_saga ? defaults.saga : defaults.plain;
-  if (outlasts_outages(type, step, job) && !defaults.has_stated_saga_attempts) {
-    constexpr std::uint32_t attempts_for_an_hour = 20;
-    of_host.attempts_max = attempts_for_an_hour;
+  if (is_saga && !outlasts_outages(type, step)) {
+    of_host.attempts_max = defaults.delivery_attempts_max;
   }
   StepTypeSnapshot snapshot{
       .version = type.version,

@@ -6,13 +6,9 @@
 
 namespace stepd::engine {
 
-/// Says whether a step of this type is a saga step to which `defaults` can apply (A15). Message
-/// sagas and consumers keep their policies.
-[[nodiscard]] bool is_subject_to_defaults(const StepType& type, const StepDefinition& step);
-
-/// Says whether the step is such a one, and its type or its job states `defaults`.
-[[nodiscard]] bool outlasts_outages(const StepType& type, const StepDefinition& step,
-                                    const JobDefinition& job);
+/// Says whether the step is a saga step with the long retry of A15. Message sagas and consumers
+/// are not.
+[[nodiscard]] bool outlasts_outages(const StepType& type, const StepDefinition& step);
 
 /// What a job keeps of a step's type.
 [[nodiscard]] StepTypeSnapshot snapshot_of(const StepType& type, const StepDefinition& step,

@@ -159,7 +159,6 @@ void JobReader::run_by_name(const Sent& job) {
   if (!own.deadline) own.deadline = workflow->deadline;
   if (!job.member("priority")) own.priority = workflow->priority;
   if (!job.member("pin")) own.pin = workflow->pin;
-  own.defaults = std::max(own.defaults, workflow->defaults);
   if (own.runs_on.empty()) own.runs_on = workflow->runs_on;
   if (!job.member("expected_errors")) own.expected_errors = std::move(workflow->expected_errors);
   if (workflow->admission && !job.member("queue")) {

@@ -38,17 +38,10 @@ std::string encoded_checkpoint(const Checkpoint& checkpoint) {
   engine::codec::Writer writer;
   const auto& [index, offset, seen, open, json, left_below, saved_by, shares_values, first_call,
                flags, memo, held, committed] = checkpoint;
-  std::uint64_t version = shares_values ? 2 : 1;
-  if (first_call) version = 3;
-  if (flags != 0 || !memo.empty() || !held.empty()) version = 4;
-  if (!committed.empty()) version = 5;
-  writer.version(version);
+  writer.version(format_version);
   writer(index, offset, seen, json, left_below, saved_by, open.size());
   for (const auto& [iteration, place] : open) writer(iteration, place);
-  writer.since(2, shares_values);
-  writer.since(3, first_call);
-  writer.since(4, flags, memo, held);
-  writer.since(5, committed);
+  writer(shares_values, first_call, flags, memo, held, committed);
   return writer.take();
 }
 

@@ -97,7 +97,6 @@ struct CallRequest {
   Duration lease_extension{};    // The host's own request may outlast its lease by so long (N4).
   JobId first_job{};             // See `first_id`.
   bool is_last_attempt = false;  // Only a worker is told this.
-  bool lacks_memos = false;      // `stepd worker` has the call from a daemon before release 1.4.
   // Only `stepd worker` sets this JSON list of its labels. Such a call has no store (U14).
   text::JsonText worker_labels{};
   Rare<BarredWorkers> barred{};

@@ -11,7 +11,6 @@
 #include <vector>
 
 #include "host/model/database.hpp"
-#include "host/model/defaults.hpp"
 #include "host/model/id.hpp"
 #include "host/model/message.hpp"
 #include "host/model/rare.hpp"
@@ -118,7 +117,6 @@ struct StepType {
   std::optional<Connector> connector{};  // Other hosts are not told of this.
   Rare<Declarations> declared{};
   Duration outage{};  // A call outlasts at most so long an outage (N4, U15). Zero: none is stated.
-  Defaults defaults = Defaults::unstated;
 
   [[nodiscard]] bool is_of_workers() const { return pool != PoolState::none; }
   /// Returns the build that `pin: exact` records.

@@ -29,8 +29,8 @@
 ///   }
 namespace stepd::engine::codec {
 
-/// The newest versions, and the highest ones read. What an older version can hold is written in it,
-/// so that an older stepd still reads it.
+/// These formats are written, and all up to them are read. A later one is written only for a
+/// record that needs it, so that the previous release reads the others (D17).
 inline constexpr std::uint64_t entries_version = 20;
 inline constexpr std::uint64_t definition_version = 22;
 
@@ -212,7 +212,6 @@ class Reader {
   std::uint64_t version(std::uint64_t newest);  // the first thing to read
   void end();                                   // the last
   [[noreturn]] void refuse(std::string_view why) const;
-  [[nodiscard]] bool has_more() const { return left() != 0; }
 
  private:
   void take(std::string& text) { text.assign(slice()); }

@@ -11,6 +11,9 @@ namespace {
 
 constexpr std::uint64_t catalogue_format = 1;
 
+/// A host of 1.4.0 gives a type's saga steps 20 attempts only if this field says so.
+constexpr std::string_view defaults_slot = "1.4";
+
 /// The schemas and subscriptions of a build as they are encoded.
 struct EncodedParts {
   text::JsonText args_schema{};
@@ -32,7 +35,7 @@ void build_fields(A& archive, typename A::template Field<StepType> type,
   auto& [name, version, accepts_from, kind, offers_probe, not_repeatable, retry, compensate_retry,
          timeout, heartbeat, compensate_timeout, args_schema, output_schema, title, description,
          plugin, module, message_saga, hears, elsewhere, read_only, pool, workers, is_function,
-         connector, declared, outage, defaults] = type;
+         connector, declared, outage] = type;
   archive(name, version, accepts_from, kind, retry, compensate_retry, timeout, heartbeat);
   archive(compensate_timeout, title, description, plugin, module);
   archive.flags(offers_probe, not_repeatable, message_saga);
@@ -53,7 +56,7 @@ std::string encode_build(const StepType& type, bool is_loaded, bool withdrawn) {
   writer.flags(type.is_of_workers(), type.pool == PoolState::serving, type.is_function);
   writer(type.workers.labels, type.workers.unlabelled);
   writer(type.workers.members, type.outage);
-  writer(std::string(name_of(type.defaults)));
+  writer(defaults_slot);
   writer(type.declared ? type.declared->settings : text::JsonText{});
   return writer.take();
 }
@@ -77,14 +80,11 @@ void decode_build(std::string_view bytes, Catalogue& catalogue) {
   bool is_of_workers = false;
   bool is_serving = false;
   reader.flags(is_of_workers, is_serving, build.type.is_function);
-  if (reader.has_more()) reader(build.type.workers.labels, build.type.workers.unlabelled);
-  if (reader.has_more()) reader(build.type.workers.members);
-  if (reader.has_more()) reader(build.type.outage);
-  std::string defaults;
-  if (reader.has_more()) reader(defaults);
-  build.type.defaults = parse_defaults(defaults).value_or(Defaults::unstated);
+  reader(build.type.workers.labels, build.type.workers.unlabelled);
+  reader(build.type.workers.members, build.type.outage);
+  std::string ignored_defaults;
   text::JsonText settings;
-  if (reader.has_more()) reader(settings);
+  reader(ignored_defaults, settings);
   if (!settings.empty()) build.type.declared.ensure().settings = std::move(settings);
   if (is_of_workers) build.type.pool = is_serving ? PoolState::serving : PoolState::vacant;
   build.type.args_schema = checked_schema(reader, std::move(parts.args_schema));

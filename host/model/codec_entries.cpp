@@ -1,5 +1,3 @@
-#include <algorithm>
-
 #include "host/model/codec.hpp"
 #include "host/model/codec_bytes.hpp"
 #include "host/model/codec_fields.hpp"
@@ -243,102 +241,9 @@ void fields(A& archive, typename A::template Field<AvoidanceEnded> entry) {
   archive(step);
 }
 
-namespace {
-
-bool is_of_letters(const Entry& entry) {
-  return std::holds_alternative<LetterTaken>(entry) ||
-         std::holds_alternative<LetterDropped>(entry) || std::holds_alternative<TimeoutsSet>(entry);
-}
-
-bool is_of_transaction(const Entry& entry) {
-  const auto* turned = std::get_if<TurnedBack>(&entry);
-  if (turned) return turned->cause.kind == Cause::Kind::transaction;
-  const auto* moved = std::get_if<StepMoved>(&entry);
-  const auto* stopping = moved ? std::get_if<Stopping>(&moved->to) : nullptr;
-  return stopping && stopping->cause == StopCause::submitted;
-}
-
-bool needs_version_7(const Entry& entry) {
-  if (const auto* taken = std::get_if<LetterTaken>(&entry)) {
-    return taken->letter.keyed_by_id || taken->letter.replayed || !taken->letter.headers.empty();
-  }
-  if (const auto* set = std::get_if<TimeoutsSet>(&entry)) {
-    return std::ranges::any_of(set->timeouts, [](const auto& one) { return !one.cause.empty(); });
-  }
-  const auto* moved = std::get_if<StepMoved>(&entry);
-  const auto* parked = moved ? std::get_if<Parked>(&moved->to) : nullptr;
-  return parked && parked->reason >= ParkReason::chain_limit;
-}
-
-bool is_of_request(const Entry& entry) {
-  if (const auto* started = std::get_if<CallStarted>(&entry)) {
-    return started->request_timeout != Duration{};
-  }
-  const auto* moved = std::get_if<StepMoved>(&entry);
-  if (moved == nullptr) return false;
-  const auto* stopping = std::get_if<Stopping>(&moved->to);
-  return moved->unanswered || (stopping != nullptr && stopping->is_withheld);
-}
-
-bool is_of_worker(const Entry& entry) {
-  if (const auto* started = std::get_if<CallStarted>(&entry))
-    return started->worker != WorkerCall{};
-  const auto* ended = std::get_if<CallEnded>(&entry);
-  return ended != nullptr && ended->is_suspect;
-}
-
-bool needs_version_16(const Entry& entry) {
-  if (const auto* taken = std::get_if<LetterTaken>(&entry)) return taken->letter.generation != 0;
-  const auto* settled = std::get_if<ChildrenSettled>(&entry);
-  return settled != nullptr && settled->requests_until;
-}
-
-bool is_of_deferral(const Entry& entry) {
-  if (const auto* spawned = std::get_if<ChildrenSpawned>(&entry)) return spawned->next_number != 0;
-  return std::holds_alternative<StepDeferred>(entry) ||
-         std::holds_alternative<DeferredStarted>(entry);
-}
-
-bool is_of_fleet(const Entry& entry) {
-  if (const auto* ended = std::get_if<CallEnded>(&entry)) return !ended->worker.empty();
-  if (const auto* label = std::get_if<LabelResolved>(&entry)) return label->turn != 0;
-  return std::holds_alternative<AvoidanceEnded>(entry);
-}
-
-/// The oldest version that can hold it.
-std::uint64_t version_of(const Entry& entry) {
-  if (is_of_fleet(entry)) return 20;
-  if (const auto* call = std::get_if<CallStarted>(&entry); call && call->raised) return 19;
-  if (std::holds_alternative<LabelResolved>(entry)) return 18;
-  if (is_of_deferral(entry)) return 17;
-  if (is_of_worker(entry)) return 16;
-  if (needs_version_16(entry)) return 16;
-  if (is_of_request(entry)) return 15;
-  const auto* completed = std::get_if<SnapshotCompleted>(&entry);
-  // Snapshots are in definitions too, so rows skip the versions 11 and 12 that only those have.
-  if (completed && completed->snapshot.is_function) return 13;
-  if (std::holds_alternative<Rescheduled>(entry)) return 13;
-  if (completed && completed->snapshot.read_only) return 10;
-  if (std::holds_alternative<Admitted>(entry)) return 9;
-  if (std::holds_alternative<ConditionEvaluated>(entry)) return 8;
-  if (needs_version_7(entry)) return 7;
-  if (is_of_transaction(entry)) return 6;
-  if (is_of_letters(entry)) return 5;
-  const auto* moved = std::get_if<StepMoved>(&entry);
-  if (moved && moved->lost_in_row != 0) return 4;
-  const auto* acted = std::get_if<OperatorActed>(&entry);
-  if (acted && !acted->content.bytes.empty()) return 2;
-  const auto* ended = std::get_if<CallEnded>(&entry);
-  return ended && ended->used != Usage{} ? 3 : 1;
-}
-
-}  // namespace
-
 std::string encode(std::span<const Entry> entries) {
   codec::Writer writer;
-  std::uint64_t version = 1;
-  for (const Entry& entry : entries) version = std::max(version, version_of(entry));
-  writer.version(version);
+  writer.version(codec::entries_version);
   writer.unsigned_number(entries.size());
   for (const Entry& entry : entries) writer(entry);
   return writer.take();

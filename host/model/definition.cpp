@@ -26,14 +26,6 @@ bool uses_control_flow(const JobDefinition& definition) {
          });
 }
 
-bool states_outage(const JobDefinition& definition) {
-  return std::ranges::any_of(definition.steps, [](const StepDefinition& step) {
-    const auto in_body = [](const JobDefinition* body) { return states_outage(*body); };
-    return step.outage ||
-           ((step.flow || step.compensation) && std::ranges::any_of(body_jobs(step), in_body));
-  });
-}
-
 std::optional<StepIndex> find_step(const JobDefinition& definition, std::string_view id) {
   for (StepIndex index = 0; index < definition.steps.size(); ++index) {
     if (definition.steps[index].id == id) return index;

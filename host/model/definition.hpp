@@ -184,7 +184,6 @@ struct JobDefinition {
   // the outermost job is the first itself.
   JobId first_id{};
   std::vector<std::string> expected_errors{};  // These first causes ask for no attention (P16).
-  Defaults defaults = Defaults::unstated;      // A body has at least those of the job around it.
   friend bool operator==(const JobDefinition&, const JobDefinition&) = default;
 };
 
@@ -201,10 +200,11 @@ struct Limits {
 /// What the host adds where neither job nor step type says anything (A4).
 struct PolicyDefaults {
   RetryPolicy plain{};
-  RetryPolicy saga{.attempts_max = 5};
+  RetryPolicy saga{.attempts_max = 20};  // These attempts last about an hour (A15).
   RetryPolicy compensate{};
-  // The operator has stated `saga.attempts_max`, so it also holds under `defaults` (A15).
-  bool has_stated_saga_attempts = false;
+  // A message saga or a consumer has `saga` with this number, because a dead letter can be
+  // replayed.
+  std::uint32_t delivery_attempts_max = 5;
 };
 
 /// The step that stands for the application's transaction; absent: it belongs to none.
@@ -215,9 +215,6 @@ struct PolicyDefaults {
 
 /// The job has expressions, a condition or a step with control flow.
 [[nodiscard]] bool uses_control_flow(const JobDefinition& definition);
-
-/// A step of the job, or of one of its bodies, has the field `outage`.
-[[nodiscard]] bool states_outage(const JobDefinition& definition);
 
 [[nodiscard]] std::optional<StepIndex> find_step(const JobDefinition& definition,
                                                  std::string_view id);

@@ -48,8 +48,7 @@ std::optional<ModuleRecord> parsed(const ModuleFolder& folder, const std::filesy
                       .taken_back = text_at(object, "taken_back"),
                       .step_types = texts_at(object, "step_types"),
                       .succeeded = texts_at(object, "succeeded"),
-                      .on_trial = texts_at(object, "on_trial"),
-                      .states_defaults = object.contains("states_defaults")};
+                      .on_trial = texts_at(object, "on_trial")};
   if (!object.at("replaced_at").is_null()) {
     const engine::Duration since(object.at("replaced_at").to_number<std::int64_t>());
     record.replaced_at = engine::TimePoint(since);
@@ -78,7 +77,6 @@ void write_record(const ModuleRecord& record) {
                       {"on_trial", json::value_from(record.on_trial)}};
   if (record.replaced_at) object["replaced_at"] = record.replaced_at->time_since_epoch().count();
   if (record.trial_since) object["trial_since"] = record.trial_since->time_since_epoch().count();
-  if (record.states_defaults) object["states_defaults"] = true;
   json::array libraries;
   for (const LibraryLine& library : record.module.libraries) {
     libraries.push_back(json::object{{"file", library.file}, {"sha256", library.sha256}});

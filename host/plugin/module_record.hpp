@@ -23,7 +23,6 @@ struct ModuleRecord {
   std::vector<std::string> succeeded{};            // of these: their last executing call ended well
   std::vector<std::string> on_trial{};             // of these: see StepConduct
   std::optional<engine::TimePoint> trial_since{};  // stepd 1.0 did not record it.
-  bool states_defaults = false;  // Its file does not show that, and a downgrade has to know.
 
   /// New jobs went to it when the process that has written this ended.
   [[nodiscard]] bool took_jobs() const { return !replaced_at && taken_back.empty(); }

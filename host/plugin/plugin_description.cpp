@@ -280,14 +280,6 @@ std::optional<engine::Connector> connector_of(const stepd_step& step, const std:
       .has_barrier = (step.request_flags & STEPD_REQUESTS_BARRIER) != 0};
 }
 
-engine::Defaults defaults_of(const stepd_step& step, const std::string& name) {
-  if (!STEPD_HAS(&step, defaults) || step.defaults.len == 0) return engine::Defaults::unstated;
-  const std::string stated = text_of(step.defaults, name + "'s defaults", name_bytes_max);
-  if (const auto defaults = engine::parse_defaults(stated)) return *defaults;
-  throw Unfit(name + " states the defaults " + in_quotes(stated) +
-              ", which this stepd does not know: use " + std::string(engine::known_defaults));
-}
-
 void take_settings(const stepd_step& step, const std::string& name, engine::StepType& type) try {
   if (!STEPD_HAS(&step, settings_json) || step.settings_json.len == 0) return;
   boost::system::error_code error;
@@ -332,7 +324,6 @@ StepModule step_of(const stepd_step* step, std::size_t index) {
   type.read_only = read_only_of(*step, name);
   type.connector = connector_of(*step, name);
   if (STEPD_HAS(step, outage_ms)) type.outage = span_of(step->outage_ms, name + "'s outage_ms");
-  type.defaults = defaults_of(*step, name);
   take_settings(*step, name, type);
   take_messages(*step, name, module);
   type.is_function = STEPD_HAS(step, is_workflow) && step->is_workflow != 0;

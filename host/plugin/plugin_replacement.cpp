@@ -102,7 +102,6 @@ void PluginRegistry::record(const Build& build, std::optional<engine::TimePoint>
   record.trial_since = trial_since(*build);
   for (const StepModule& step : build->steps) {
     if (step.conduct->succeeded_last()) record.succeeded.push_back(step.type.name);
-    if (step.type.defaults != engine::Defaults::unstated) record.states_defaults = true;
     if (step.conduct->is_on_trial(settings_->now())) record.on_trial.push_back(step.type.name);
   }
   write_record(record);

@@ -45,7 +45,6 @@ boost::json::object describe(const engine::StepType& type) {
                              {"compensate_retry", describe(type.compensate_retry)},
                              {"timeout_ms", whole_ms(type.timeout)},
                              {"compensate_timeout_ms", whole_ms(type.compensate_timeout)}};
-  if (type.defaults != engine::Defaults::unstated) fields["defaults"] = name_of(type.defaults);
   if (type.declared) fields["settings"] = text::value_of(type.declared->settings.view());
   if (type.heartbeat.count() != 0) fields["heartbeat_ms"] = whole_ms(type.heartbeat);
   if (type.outage.count() != 0) fields["outage_ms"] = whole_ms(type.outage);

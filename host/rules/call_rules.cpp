@@ -435,7 +435,7 @@ class CallEnd {
   [[nodiscard]] bool is_in_long_retry() const {
     const StepDefinition& step = job_.definition->steps[index_];
     const StepType* type = rules_.catalogue.find(step.type);
-    return type != nullptr && outlasts_outages(*type, step, *job_.definition);
+    return type != nullptr && outlasts_outages(*type, step);
   }
 
   /// Whatever attempts it has left.

@@ -212,7 +212,6 @@ class Deriving {
     job.output = latest.output;
     job.secrets = latest.secrets;
     job.expressions = latest.expressions;
-    job.defaults = latest.defaults;
     if (job.admission) job.admission->queue.clear();
     if (latest.admission) job.admission.ensure().queue = latest.admission->queue;
     if (latest.deadline) job.deadline = latest.deadline;

@@ -136,7 +136,6 @@ class LiveHost::Answers final {
     text::JsonText data;
     if (call_.is_function) {
       parsed.definition.pin = call_.flow_job->pin;
-      parsed.definition.defaults = std::max(parsed.definition.defaults, stated_defaults(*types));
       if (parsed.definition.workflow) data = std::exchange(parsed.definition.args, {});
       if (data.view().size() > rules.limits.args_bytes_max) {
         return "/args: has more than " + std::to_string(rules.limits.args_bytes_max) +
@@ -206,13 +205,6 @@ class LiveHost::Answers final {
   [[nodiscard]] engine::Sender sender() const {
     return engine::starts_outbox_jobs(call_.type) ? engine::Sender::knows_code
                                                   : engine::Sender::any;
-  }
-
-  /// Returns what the calling function or its job states, which holds for its operations (A15).
-  [[nodiscard]] engine::Defaults stated_defaults(const engine::Catalogue& types) const {
-    const engine::Defaults of_job = call_.flow_job->defaults;
-    const engine::StepType* function = types.find(call_.type);
-    return function != nullptr ? std::max(function->defaults, of_job) : of_job;
   }
 
   /// The stored row of a function has the newest schema, which may not fit a caller of an earlier

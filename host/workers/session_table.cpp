@@ -256,7 +256,7 @@ std::string SessionTable::welcome(const Session& session, bool is_resumed) const
       .json("warnings", is_resumed ? "[]" : json_list(session.hello.warnings))
       .json("labels", json_list(session.hello.labels))
       .flag("supervision", true)
-      .json("features", R"(["definitions","save_jobs","defaults","memos","settings"])")
+      .json("features", R"(["definitions","save_jobs","defaults","memos","settings","1.5"])")
       .flag("call_leases", session.hello.has_call_leases)
       .json("adopted", is_resumed ? std::string_view() : session.adopted)
       .json("elsewhere", is_resumed ? std::string_view() : session.elsewhere)

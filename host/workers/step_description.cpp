@@ -84,12 +84,6 @@ class DescribedFields {
     }
     return std::round(number * 1000) / 1000;
   }
-  [[nodiscard]] engine::Defaults defaults() const {
-    if (find("defaults") == nullptr) return engine::Defaults::unstated;
-    const auto stated = engine::parse_defaults(string("defaults"));
-    if (stated) return *stated;
-    reject("defaults", "known to this stepd: use " + std::string(engine::known_defaults));
-  }
   /// A boolean, or one argument with its values: {"method": ["GET"]}.
   [[nodiscard]] std::optional<engine::ReadOnly> read_only(std::string_view name) const {
     const auto* value = find(name);
@@ -141,7 +135,6 @@ void add_worker_fields(engine::StepType& type, const DescribedFields& fields) {
   type.version = static_cast<std::uint32_t>(fields.integer("version", 1, version_max).value_or(1));
   type.accepts_from = static_cast<std::uint32_t>(
       fields.integer("accepts_from", 1, type.version).value_or(type.version));
-  type.defaults = fields.defaults();
   type.compensate_timeout =
       fields.duration("compensate_timeout_ms", 0).value_or(type.compensate_timeout);
   if (const auto outage = fields.duration("outage_ms", 0))

@@ -61,9 +61,9 @@ std::vector<WorkerLine> decode_lines(std::string_view bytes) try {
   for (const std::string& each : records) {
     engine::codec::Reader record("worker", each);
     line_fields(record, lines.emplace_back());
-    if (record.has_more()) record(lines.back().labels);
-    if (record.has_more()) fleet_fields(record, lines.back());
-    if (record.has_more()) record(lines.back().started_at);
+    record(lines.back().labels);
+    fleet_fields(record, lines.back());
+    record(lines.back().started_at);
   }
   return lines;
 } catch (const engine::UnreadableRecord&) {

@@ -22,7 +22,7 @@ struct RewoundRange {
 /// Returns "stepd", or "stepd rewind ID FROM UNTIL" unless the range is empty.
 [[nodiscard]] std::string offset_metadata(const RewoundRange& range);
 
-/// Returns nothing if another program, or stepd 1.3, has committed the offset.
+/// Returns nothing if another program has committed the offset.
 [[nodiscard]] std::optional<RewoundRange> rewound_range_in(std::string_view metadata);
 
 }  // namespace brokers

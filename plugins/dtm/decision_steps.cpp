@@ -60,8 +60,8 @@ struct Taken {
 [[nodiscard]] Taken with_events(Taken taken, stepd::Context& context, const std::string& key) {
   for (std::uint32_t index = 0;; ++index, ++taken.waits) {
     stepd_str text{};
-    const stepd_status status = stepd::detail::ask(context.abi(), &stepd_host_calls::wait_result,
-                                                   stepd::borrowed(key), index, &text);
+    const stepd_status status =
+        context.abi().host->wait_result(&context.abi(), stepd::borrowed(key), index, &text);
     if (status == STEPD_TIMED_OUT) continue;
     if (!stepd::detail::granted(status, "how a wait ended")) return taken;
     Word word = word_in(stepd::text_of(text));
@@ -76,9 +76,9 @@ struct Taken {
 /// A negative timeout is none.
 [[noreturn]] void await_event(stepd::Context& context, const std::string& key,
                               milliseconds timeout) {
-  stepd::detail::granted(stepd::detail::ask(context.abi(), &stepd_host_calls::suspend_for_event,
-                                            stepd::borrowed(key), std::int64_t{timeout.count()}),
-                         "a wait for an event");
+  stepd::detail::granted(
+      context.abi().host->suspend_for_event(&context.abi(), stepd::borrowed(key), timeout.count()),
+      "a wait for an event");
   throw stepd::detail::Suspended{};
 }
 

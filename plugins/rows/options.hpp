@@ -36,8 +36,8 @@ BOOST_DESCRIBE_STRUCT(CsvOptions, (),
                       (delimiter, quote, trim, skip_lines, header, ragged, nulls, types,
                        decimal_mark))
 
-/// The arguments that say how to read a file. None has a declared default, because stepd stores
-/// defaults in the job, and the SQL steps of 1.3 would refuse them after a downgrade.
+/// The arguments that say how to read a file. None has a declared default, because stepd would
+/// store it in the job.
 struct Options : CsvOptions {
   std::optional<Format> format{};
   std::optional<std::string> encoding{};

@@ -178,8 +178,7 @@ TEST_CASE("a message saga and a consumer run in a process of their own") {
       {STEPD_TODAYS_PLUGIN, "today"},
       {STEPD_TODAYS_PLUGIN_IN_C, "today_c"},
 #ifdef __x86_64__
-      {STEPD_FROZEN_PLUGINS "/1.1/clang.so", "v1_1.clang"},
-      {STEPD_FROZEN_PLUGINS "/1.1/plain_c.so", "v1_1.plain_c"},
+      {STEPD_FROZEN_PLUGINS "/1.1/gcc_shared.so", "v1_1.gcc_shared"},
 #endif
   };
   const auto& [file, id] = GENERATE_REF(from_range(plugins));

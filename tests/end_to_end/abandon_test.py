@@ -42,7 +42,7 @@ def _(daemon):
     wait_for_state(daemon, call["job"], "succeeded")
     require_in("the abandon came too late", daemon.stepctl("job", "logs", call["job"]).stdout)
     journal = daemon.journal(call["job"])
-    require(any(entry.get("verb") == "abandon_too_late" for entry in journal), journal)
+    require(any(entry.get("code") == "abandon_too_late" for entry in journal), journal)
     timeline = daemon.stepctl("job", "show", call["job"], "--journal").stdout
     require(re.search(r" it +the abandon came too late: the call has", timeline), timeline)
 

@@ -81,7 +81,7 @@ def _(daemon):
 @case("find_package accepts the SDK for every earlier version and for no later one", ())
 def _(daemon):
     run("dpkg-deb", "--extract", sdk_package(daemon), daemon.place / "root")
-    requests = {"": 1, "0.1": 1, "0.1.0": 1, "0.1.0 EXACT": 1, "0.1...<0.2": 1, "0.1...<2": 1,
+    requests = {"": 1, "0.1": 1, "0.1.0": 1, "0.1...<0.2": 1, "0.1...<2": 1,
                 "1.0": 1, NUMBER: int(NUMBER == VERSION), "99": 0}
     (daemon.place / "CMakeLists.txt").write_text("".join([
         "cmake_minimum_required(VERSION 3.25)\nproject(user NONE)\n",

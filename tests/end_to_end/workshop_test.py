@@ -204,7 +204,7 @@ def _(daemon):
 
 MODULES = "tests/workshop/modules"
 CONDUCT = ["valid", "wrong", "empty", "huge", "non_utf8", "cancel", "heartbeat", "eight_at_once",
-           "crash", "compensate_twice", "compensate_without_execute", "oldest_host", "schemas"]
+           "crash", "compensate_twice", "compensate_without_execute", "schemas"]
 
 
 def validated(daemon, file, *flags):
@@ -250,22 +250,10 @@ def _(daemon):
         require(code == 0, f"{file}: {failures(found)}")
 
 
-@case("what is built today needs no more of its host than the oldest has", plugins=())
+@case("a plugin that uses the whole ABI passes every check", plugins=())
 def _(daemon):
     code, found = validated(daemon, "tests/abi/today.so")
     require(code == 0, failures(found))
-    for step in ("keep", "try_again", "wait", "linger"):
-        require(found[f"today.{step}/oldest_host"]["verdict"] == "passed", found)
-
-
-@case("what publishes or hears messages is expected to need a newer host", plugins=())
-def _(daemon):
-    for plugin, step in (("orders", "orders.order"), ("orders", "orders.packer")):
-        check = f"{step}/oldest_host"
-        code, found = validated(daemon, f"plugins/{plugin}.so", "--reproduce", check)
-        require(code == 0 and found[check]["verdict"] == "passed", found)
-        require_in(["calls host functions that came after ABI 1.0", "host_too_old"],
-                   found[check]["says"])
 
 
 @case("a step that ends its process fails the checks that call it and no others", plugins=())

@@ -381,8 +381,10 @@ TEST_CASE("a server hears that the step is to stop") {
 
 TEST_CASE("a message that is too large for the server is not retried") {
   const Shop shop;
+  CallStep step{shop};
+  step.rehearsal->surroundings.args_bytes_max = 8U << 20U;
 
-  const auto ending = CallStep{shop}.order(std::string(5'000'000, 'x'));
+  const auto ending = step.order(std::string(5'000'000, 'x'));
 
   CHECK(ending.outcome == Outcome::failed);
   CHECK(ending.code == "grpc_resource_exhausted");

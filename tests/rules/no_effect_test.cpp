@@ -154,15 +154,3 @@ TEST_CASE("B7 A9: a probe's retry without effect says nothing about the step", "
 
   CHECK(course.step("a") == "retrying (probe), possible, 1");
 }
-
-TEST_CASE("B7: only records with a read-only snapshot are of format 10", "[engine]") {
-  const StepSketch sketch = reading(plain("a"), {"method", {"GET"}});
-  const auto job = job_of({sketch});
-  const Entries entries{SnapshotCompleted{0, snapshot_of_sketch(sketch)}};
-
-  CHECK(encode(*job_of({plain("a")})).front() == 1);
-  CHECK(encode(*job).front() == 10);
-  CHECK(decode_definition(encode(*job)) == *job);
-  CHECK(encode(entries).front() == 10);
-  CHECK(decode_entries(encode(entries)) == entries);
-}

@@ -50,7 +50,7 @@ std::string rewind_step_type(const Scope& scope, const std::string& tenant,
   if (scope.host.catalogue()->find(type) != nullptr) return type;
   refuse(409, "not_possible",
          "no loaded plugin offers the step " + type +
-             ": only Kafka sources can be rewound, with the plugin kafka of stepd 1.4 or later");
+             ": only Kafka sources can be rewound, with the plugin kafka");
 }
 
 std::int64_t rewind_target_unix_ms(const std::string& to, engine::TimePoint now) {

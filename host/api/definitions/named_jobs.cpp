@@ -118,7 +118,6 @@ engine::Verb with_latest_workflow(const Scope& scope, const engine::LoadedJob& j
   if (!parsed.problems.empty()) throw Refusal(job_refused(std::move(parsed.problems)));
   parsed.definition.tenant = old.tenant;
   parsed.definition.pin = old.pin;
-  parsed.definition.defaults = std::max(parsed.definition.defaults, old.defaults);
   engine::Validated latest = engine::validate(std::move(parsed.definition), *scope.host.catalogue(),
                                               settings.defaults, settings.limits);
   engine::QueueLookup queues = runtime::stored_queues(scope.host.reader(), old.tenant);

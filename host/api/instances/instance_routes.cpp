@@ -60,7 +60,7 @@ text::JsonText reply_to(storage::Reader& reader, const ReplyWait& wait) {
   return reply ? reply->body : text::JsonText();
 }
 
-/// An error reply is a refusal, so that clients of earlier releases raise it too.
+/// An error reply is a refusal, which the clients raise.
 Reply answer_with(const text::JsonText& reply) {
   const std::string_view error = text::child(reply.view(), "error");
   if (error.empty()) return Reply{.body = reply.text()};

@@ -2,23 +2,17 @@
 
 #include <signal.h>
 #include <stepd/plugin.h>
-#include <sys/mman.h>
 #include <unistd.h>
 
 #include <atomic>
 #include <boost/json.hpp>
 #include <boost/pfr/core.hpp>
-#include <cerrno>
 #include <cstddef>
-#include <cstring>
-#include <new>
-#include <system_error>
 #include <type_traits>
 #include <utility>
 
 #include "host/call/call_context.hpp"
 #include "host/contained/trial/key_watch.hpp"
-#include "host/contained/trial/oldest_table.hpp"
 
 namespace stepd::contained {
 
@@ -26,24 +20,23 @@ namespace json = boost::json;
 
 namespace {
 
-/// Lies right in front of a table, which is how a host function finds it.
+/// A plan begins with its table, which is how a host function finds it.
 struct Plan {
+  stepd_host_calls table{};
   std::atomic<std::uint32_t> called{0};
   std::uint32_t crash_at = 0;  // 0: nowhere
   bool crash_after = false;
   std::atomic<const KeyWatch*> watch{nullptr};  // of the call under way, where calls are counted
-  std::atomic<bool> needs_newer{false};         // see Count
 };
 
 constexpr std::string_view count_message = "stepd --workshop: host functions called";
 constexpr std::string_view count_field = "called";
 constexpr std::string_view key_field = "asked_for_key";
-constexpr std::string_view newer_field = "needs_newer";
 
 /// That of a call whose host functions are the tricky ones.
 Plan& plan_of(const stepd_context& context) {
-  auto* table = reinterpret_cast<std::byte*>(const_cast<stepd_host_calls*>(context.host));
-  return *std::launder(reinterpret_cast<Plan*>(table - sizeof(Plan)));
+  static_assert(std::is_standard_layout_v<Plan>);
+  return *reinterpret_cast<Plan*>(const_cast<stepd_host_calls*>(context.host));
 }
 
 [[noreturn]] void die() {
@@ -68,22 +61,12 @@ class Visit final {
   const std::uint32_t at_;
 };
 
-/// The function with this place among the table's fields is one that the oldest host lacks.
-template <std::size_t at>
-bool is_newer() {
-  const stepd_host_calls& table = plugin::host_calls();
-  const auto* const field = reinterpret_cast<const std::byte*>(&boost::pfr::get<at>(table));
-  const auto offset = field - reinterpret_cast<const std::byte*>(&table);
-  return static_cast<std::size_t>(offset) >= oldest_table_bytes();
-}
-
 template <std::size_t at, class Function>
 struct Around;
 template <std::size_t at, class Answer, class... Arguments>
 struct Around<at, Answer (*)(stepd_context*, Arguments...)> {
   static Answer call(stepd_context* context, Arguments... arguments) {
     const Visit visit(*context);
-    if (is_newer<at>()) plan_of(*context).needs_newer = true;
     return boost::pfr::get<at>(plugin::host_calls())(context, arguments...);
   }
 };
@@ -110,26 +93,14 @@ stepd_host_calls counting_table() {
   return table;
 }
 
-/// Two pages' worth, of which the second cannot be read; the table ends where the first does.
+/// The table lasts as long as the process.
 const stepd_host_calls& laid_out(const HostTricks& tricks) {
-  stepd_host_calls table = counting_table();
-  const std::size_t bytes = tricks.oldest_table ? oldest_table_bytes() : sizeof table;
-  table.struct_size = static_cast<std::uint32_t>(bytes);
-  if (tricks.oldest_table) table.abi_minor = 0;
-  const auto page = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
-  void* const begin =
-      ::mmap(nullptr, 2 * page, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-  if (begin == MAP_FAILED || ::mprotect(static_cast<std::byte*>(begin) + page, page, PROT_NONE)) {
-    throw std::system_error(errno, std::generic_category(), "cannot lay out a table");
-  }
-  std::byte* const place = static_cast<std::byte*>(begin) + page - bytes;
-  auto* const plan = new (place - sizeof(Plan)) Plan;
+  auto* const plan = new Plan{.table = counting_table()};
   if (tricks.crash) {
     plan->crash_at = tricks.crash->at;
     plan->crash_after = tricks.crash->after;
   }
-  std::memcpy(place, &table, bytes);
-  return *std::launder(reinterpret_cast<stepd_host_calls*>(place));
+  return plan->table;
 }
 
 /// What `self` of a step points at while tricks are played.
@@ -141,9 +112,8 @@ struct Tricked {
 
 void tell_count(stepd_context* context, const KeyWatch& watch) {
   const Plan& plan = plan_of(*context);
-  const std::string fields = json::serialize(json::object{{count_field, plan.called.load()},
-                                                          {key_field, watch.has_been_read()},
-                                                          {newer_field, plan.needs_newer.load()}});
+  const std::string fields = json::serialize(
+      json::object{{count_field, plan.called.load()}, {key_field, watch.has_been_read()}});
   plugin::host_calls().log(context, STEPD_LOG_DEBUG, {count_message.data(), count_message.size()},
                            {fields.data(), fields.size()});
 }
@@ -170,9 +140,7 @@ void replace(plugin::StepModule& step) {
 }  // namespace
 
 std::string to_text(const HostTricks& tricks) {
-  json::object text{{"oldest_table", tricks.oldest_table},
-                    {"traced", tricks.may_be_traced},
-                    {"counts", tricks.counts}};
+  json::object text{{"traced", tricks.may_be_traced}, {"counts", tricks.counts}};
   if (tricks.crash) {
     text["crash_at"] = tricks.crash->at;
     text["after"] = tricks.crash->after;
@@ -182,8 +150,7 @@ std::string to_text(const HostTricks& tricks) {
 
 HostTricks tricks_of(std::string_view text) {
   const json::object read = json::parse(text).as_object();
-  HostTricks tricks{.oldest_table = read.at("oldest_table").as_bool(),
-                    .may_be_traced = read.at("traced").as_bool(),
+  HostTricks tricks{.may_be_traced = read.at("traced").as_bool(),
                     .counts = read.at("counts").as_bool()};
   if (read.contains("crash_at")) {
     tricks.crash = {.at = read.at("crash_at").to_number<std::uint32_t>(),
@@ -196,12 +163,11 @@ std::optional<Count> told_count(std::string_view message, std::string_view field
   if (message != count_message) return std::nullopt;
   const json::value fields = json::parse(fields_json);
   return Count{.called = fields.at(count_field).to_number<std::uint32_t>(),
-               .asked_for_key = fields.at(key_field).as_bool(),
-               .needs_newer = fields.at(newer_field).as_bool()};
+               .asked_for_key = fields.at(key_field).as_bool()};
 }
 
 void play(const HostTricks& tricks, std::vector<plugin::StepModule>& steps) {
-  if (!tricks.crash && !tricks.oldest_table && !tricks.counts) return;
+  if (!tricks.crash && !tricks.counts) return;
   const stepd_host_calls& table = laid_out(tricks);
   for (plugin::StepModule& step : steps) {
     step.self = new Tricked{table, step, tricks.counts};

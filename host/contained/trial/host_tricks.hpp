@@ -19,9 +19,6 @@ struct HostTricks {
     bool after = false;
   };
   std::optional<Crash> crash{};
-  // The table ends where minor version 0 of the ABI ends, as that of the oldest host, and behind it
-  // lies memory that nobody may read.
-  bool oldest_table = false;
   bool may_be_traced = false;  // by any process of its user: a debugger is to come
   bool counts = false;         // each call ends with a line of log for `told_count`; one at a time
 };
@@ -30,7 +27,6 @@ struct HostTricks {
 struct Count {
   std::uint32_t called = 0;    // host functions in this process so far
   bool asked_for_key = false;  // the step has read its idempotency key, or handed it on
-  bool needs_newer = false;    // it has called one that the oldest host does not have
 };
 /// Nothing: the line is the step's own.
 [[nodiscard]] std::optional<Count> told_count(std::string_view message,

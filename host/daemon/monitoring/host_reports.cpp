@@ -72,14 +72,13 @@ void HostReports::receive(std::string_view report) {
     const std::scoped_lock lock(mutex_);
     if (http::LastPost& known = received_[path]; known.at < post.at) known = post;
   }
-  if (!reader.has_more()) return;
   for (reader(count); count != 0; --count) {
     engine::JobId job;
     reader(job);
     at_.streams.stored(job);
   }
   std::string of_workers;
-  if (reader.has_more()) reader(of_workers);
+  reader(of_workers);
   if (of_workers.empty()) return;
   for (const auto& plugin : at_.workers.take_in_report(of_workers))
     at_.plugins.restart_soon(plugin);

@@ -138,7 +138,6 @@ std::map<std::string, json::object, std::less<>> plugin_tables(const Config& con
     broker["name"] = each.name;
     broker["url"] = each.url;  // Several addresses stay lines of one text.
     broker["receive"] = json::value_from(each.receive);  // The host applies the routes.
-    // A plugin of 1.3 refuses this key, and so is only given it if it would misread the source.
     if (json::object options = options_for_plugin(each); !options.empty()) {
       broker["options"] = std::move(options);
     }

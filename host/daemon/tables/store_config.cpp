@@ -202,7 +202,6 @@ std::string shared_settings_hash(const Config& config) {
   Config shared;
   shared.limits = config.limits;
   shared.retry = config.retry;
-  shared.retry.has_stated_saga_attempts = true;  // The hash then equals that of release 1.3.
   shared.worker_lease = config.worker_lease;
   shared.audit = config.audit;
   for (const DatabaseConfig& each : config.databases) {
@@ -227,7 +226,6 @@ std::string shared_settings_hash(const Config& config) {
   for (const auto& [name, table] : config.connections) {
     shared.connections[name]["tenants"] = table.at("tenants");
   }
-  shared.spare_slots = 0;  // The text stays that of release 1.3.
   return access::hash_of(to_toml(shared));
 }
 

@@ -4,8 +4,7 @@
 
 namespace stepd::flow {
 
-/// Every turn lists these additions to the protocol of stepd 1.0. An older daemon would ignore what
-/// it does not know in an answer, so an SDK uses an addition only if its turn names it.
+/// Every turn lists these names, because the SDKs of 1.4.0 use only the features that it names.
 inline constexpr std::string_view turn_features =
     R"(["set","submit","within","more","arguments","defer","unread","unset","runs_on","reply",)"
     R"("commit","events","send"])";

@@ -21,9 +21,6 @@ namespace {
 using engine::Outcome;
 using engine::OutcomeKind;
 
-/// The C++ SDK up to release 1.3 suspends at each further operation, and does not count them (H5).
-constexpr std::uint32_t uncounted_operations_max = 1000;
-
 /// Returns the outcome of a turn that `work` cannot complete.
 template <class Work>
 std::optional<Outcome> failure_of(const Work& work) try {
@@ -205,12 +202,10 @@ void FunctionTurn::judge_losers(std::span<const std::uint32_t> operations, Winne
 
 Outcome FunctionTurn::go_on() {
   const std::vector<std::string_view>& operations = answer_.start;
-  const bool is_old_plugin = !call_.request.on_worker && answer_.operations == 0;
-  const std::uint32_t limit = is_old_plugin ? uncounted_operations_max : operations_max;
-  if (state_.operations + operations.size() > limit || answer_.operations > limit) {
-    refuse_as_too_long("the function would have more than " + std::to_string(limit) +
-                       " operations" +
-                       (is_old_plugin ? " (10000 if its plugin is built with SDK 1.4)" : ""));
+  if (state_.operations + operations.size() > operations_max ||
+      answer_.operations > operations_max) {
+    refuse_as_too_long("the function would have more than " + std::to_string(operations_max) +
+                       " operations");
   }
   if (state_.has_more && operations.empty()) {
     refuse_as_bug("the answer announces more operations, but starts none");
@@ -247,7 +242,7 @@ Outcome FunctionTurn::go_on() {
   }
   if (answer_.patches) state_.patches = *std::move(answer_.patches);
   state_.cache = std::move(answer_.cache);
-  note_near_limit(limit);
+  note_near_limit();
   return suspend();
 }
 
@@ -282,9 +277,6 @@ Outcome FunctionTurn::fail(Outcome answer) {
   answer.turn = {};
   answer.checkpoint.reset();
   answer.messages.clear();
-  if (recorded_.kept != nullptr && engine::is_workflow_changed(answer.kind, answer.error)) {
-    answer.error.message += ". If the SDK is of release 1.0, upgrade it and retry this rerun";
-  }
   if (!operation) return answer;
   const auto child = call_.reader.child(
       call_.parent(), {.step = call_.request.step_index, .key = std::to_string(*operation)});

@@ -73,7 +73,7 @@ class FunctionTurn {
   [[nodiscard]] text::JsonText output_of(const engine::Outcome& answer) const;
 
   // These are defined in turn_notices.cpp.
-  void note_near_limit(std::uint32_t operations_limit);
+  void note_near_limit();
   void note_ignored_options(const engine::JobDefinition& body, std::string_view operation,
                             std::string_view prefix = {});
   /// The answer discards these operations.

@@ -41,12 +41,12 @@ std::optional<storage::EventLine> unused_event(const FlowCall& call, const engin
 
 }  // namespace
 
-void FunctionTurn::note_near_limit(std::uint32_t operations_limit) {
+void FunctionTurn::note_near_limit() {
   const auto is_near = [](std::uint64_t used, std::uint64_t limit) {
     return 5 * used >= 4 * limit;
   };
-  if (is_near(state_.operations, operations_limit)) {
-    call_.notice(engine::NoticeCode::near_limit, std::to_string(operations_limit) + " operations");
+  if (is_near(state_.operations, operations_max)) {
+    call_.notice(engine::NoticeCode::near_limit, std::to_string(operations_max) + " operations");
   } else if (is_near(state_.results_bytes, results_bytes_max)) {
     call_.notice(engine::NoticeCode::near_limit, "16 MiB of results");
   }

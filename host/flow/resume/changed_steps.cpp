@@ -34,7 +34,6 @@ void strip_to_work(StepDefinition& step, const engine::Catalogue& catalogue) {
   change_body_jobs(step, [&catalogue](JobDefinition& body) {
     if (body.workflow) body.workflow->version = 0;
     body.has_stable_keys = false;
-    body.defaults = engine::Defaults::unstated;
     for (StepDefinition& inner : body.steps) strip_to_work(inner, catalogue);
   });
 }

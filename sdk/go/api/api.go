@@ -174,9 +174,6 @@ type Job struct {
 	Priority  int64 `json:"priority"`
 	// Which build of a plugin its steps run on when plugins are replaced.
 	Pin string `json:"pin"`
-	// Only if the job states it, or a job around this body does: the release whose defaults it was
-	// written for.
-	Defaults string `json:"defaults,omitzero"`
 	// After a resume or a rerun from a step, and in some undos: the first job of that series.
 	FirstID string `json:"first_id,omitzero"`
 	// The job it was made from.
@@ -566,14 +563,13 @@ type WhyReason struct {
 	Step string `json:"step"`
 	// Such as `retrying`, `waiting_for_event` or `parked`. A settled job has `settled`, and also
 	// `failed_after_commit` if its application's transaction was committed and the job did not
-	// succeed. `few_attempts` says that a step has caused the rollback after five attempts,
-	// because nobody stated `defaults`. `hidden_effect` names an operation that has lost to a
-	// timer and may have left an effect. `condition_false` names a step that was skipped or took
-	// an `else`. `waiting_for_answer`, `request_in_doubt` and `compensated_in_doubt` concern a
-	// request that an undo must not overtake. Each notice is a reason with its own code.
-	// `delayed`, `waiting_for_schedule`, `waiting_for_queue` and `waiting_for_limit` name what
-	// keeps a job or a call from starting. `holder_silent`, `waiting_for_host` and
-	// `all_hosts_draining` occur on a shared store.
+	// succeed. `hidden_effect` names an operation that has lost to a timer and may have left an
+	// effect. `condition_false` names a step that was skipped or took an `else`.
+	// `waiting_for_answer`, `request_in_doubt` and `compensated_in_doubt` concern a request that
+	// an undo must not overtake. Each notice is a reason with its own code. `delayed`,
+	// `waiting_for_schedule`, `waiting_for_queue` and `waiting_for_limit` name what keeps a job or
+	// a call from starting. `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on
+	// a shared store.
 	Code    string `json:"code"`
 	Message string `json:"message"`
 	// Only if the reason is about a job inside the step's bodies: that job.

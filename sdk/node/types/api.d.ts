@@ -741,11 +741,6 @@ export type Job = {
   priority: PriorityNumber;
   /** Which build of a plugin its steps run on when plugins are replaced. */
   pin: "compatible" | "exact" | "latest";
-  /**
-   * Only if the job states it, or a job around this body does: the release whose defaults it was
-   * written for.
-   */
-  defaults?: string;
   /** After a resume or a rerun from a step, and in some undos: the first job of that series. */
   first_id?: JobId;
   /** The job it was made from. */
@@ -1983,8 +1978,6 @@ export type StepType = {
    * do.
    */
   read_only?: boolean | Record<string, unknown>;
-  /** Only if its program states it: the release whose defaults it was written for. */
-  defaults?: string;
   message_saga?: boolean;
 };
 
@@ -2000,8 +1993,6 @@ export type StepTypes = {
     workers?: boolean;
     /** Only for a workflow function. */
     workflow_function?: boolean;
-    /** Only if its program states it. */
-    defaults?: string;
     plugin: string;
   }>;
 };
@@ -2141,11 +2132,6 @@ export type Submitted = {
   priority?: PriorityNumber;
   /** Which build of a plugin its steps run on when plugins are replaced. */
   pin?: "compatible" | "exact" | "latest";
-  /**
-   * Only if the job states it, or a job around this body does: the release whose defaults it was
-   * written for.
-   */
-  defaults?: string;
   /** After a resume or a rerun from a step, and in some undos: the first job of that series. */
   first_id?: JobId;
   /** The job it was made from. */
@@ -2471,9 +2457,8 @@ export type WhyReason = {
   /**
    * Such as `retrying`, `waiting_for_event` or `parked`. A settled job has `settled`, and also
    * `failed_after_commit` if its application's transaction was committed and the job did not
-   * succeed. `few_attempts` says that a step has caused the rollback after five attempts, because
-   * nobody stated `defaults`. `hidden_effect` names an operation that has lost to a timer and may
-   * have left an effect. `condition_false` names a step that was skipped or took an `else`.
+   * succeed. `hidden_effect` names an operation that has lost to a timer and may have left an
+   * effect. `condition_false` names a step that was skipped or took an `else`.
    * `waiting_for_answer`, `request_in_doubt` and `compensated_in_doubt` concern a request that an
    * undo must not overtake. Each notice is a reason with its own code. `delayed`,
    * `waiting_for_schedule`, `waiting_for_queue` and `waiting_for_limit` name what keeps a job or a

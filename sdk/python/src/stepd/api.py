@@ -354,9 +354,6 @@ class Submitted(TypedDict):
     priority: NotRequired[PriorityNumber]
     # Which build of a plugin its steps run on when plugins are replaced.
     pin: NotRequired[Literal["compatible", "exact", "latest"]]
-    # Only if the job states it, or a job around this body does: the release whose defaults it was
-    # written for.
-    defaults: NotRequired[str]
     # After a resume or a rerun from a step, and in some undos: the first job of that series.
     first_id: NotRequired[JobId]
     # The job it was made from.
@@ -792,9 +789,6 @@ class Job(TypedDict):
     priority: PriorityNumber
     # Which build of a plugin its steps run on when plugins are replaced.
     pin: Literal["compatible", "exact", "latest"]
-    # Only if the job states it, or a job around this body does: the release whose defaults it was
-    # written for.
-    defaults: NotRequired[str]
     # After a resume or a rerun from a step, and in some undos: the first job of that series.
     first_id: NotRequired[JobId]
     # The job it was made from.
@@ -992,9 +986,8 @@ class WhyReason(TypedDict):
     step: str | None
     # Such as `retrying`, `waiting_for_event` or `parked`. A settled job has `settled`, and also
     # `failed_after_commit` if its application's transaction was committed and the job did not
-    # succeed. `few_attempts` says that a step has caused the rollback after five attempts, because
-    # nobody stated `defaults`. `hidden_effect` names an operation that has lost to a timer and may
-    # have left an effect. `condition_false` names a step that was skipped or took an `else`.
+    # succeed. `hidden_effect` names an operation that has lost to a timer and may have left an
+    # effect. `condition_false` names a step that was skipped or took an `else`.
     # `waiting_for_answer`, `request_in_doubt` and `compensated_in_doubt` concern a request that an
     # undo must not overtake. Each notice is a reason with its own code. `delayed`,
     # `waiting_for_schedule`, `waiting_for_queue` and `waiting_for_limit` name what keeps a job or a
@@ -2043,8 +2036,6 @@ class StepTypes_step_types(TypedDict):
     workers: NotRequired[bool]
     # Only for a workflow function.
     workflow_function: NotRequired[bool]
-    # Only if its program states it.
-    defaults: NotRequired[str]
     plugin: str
 
 
@@ -2082,8 +2073,6 @@ class StepType(TypedDict):
     # Whether its calls only read. An object names one argument and lists the values for which they
     # do.
     read_only: NotRequired[bool | dict[str, Any]]
-    # Only if its program states it: the release whose defaults it was written for.
-    defaults: NotRequired[str]
     message_saga: NotRequired[bool]
 
 
