@@ -44,7 +44,7 @@ def _(daemon):
                PLUGINS=str(daemon.place / "plugins"), NODE_PATH=str(NODE_MODULES))
 
 
-@case("the Node package obeys each option or refuses it", ())
+@case("the Node package obeys each option or refuses it", ("remote",))
 def _(daemon):
     require_node_modules()
     run_script(daemon, "node_options.mjs", STEPD_PROGRAM=str(daemon.build / "bin/stepd"),
