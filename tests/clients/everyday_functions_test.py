@@ -123,7 +123,8 @@ def _(daemon):
         for language in COMMANDS:
             listed = would_park(daemon, language, "2")
             require_in("lacks the function", listed[job])
-            require(len(listed) == 2, f"{language} omits the function in a loop's body: {listed}")
+            require(sum("lacks the function" in line for line in listed.values()) == 2,
+                    f"{language} omits the function in a loop's body: {listed}")
         join(daemon, {"app.retired": {"workflow": True}, "app.say": {}})
         for language in COMMANDS:
             require(not would_park(daemon, language, "2"), "a served function is listed")

@@ -181,7 +181,7 @@ def _(daemon: Daemon) -> None:
 
 
 @case("A15: a bundled saga step has 20 attempts in a job of an outbox or a function or a call",
-      ("demo",), SHORT_WAITS + OUTBOX)
+      ("demo", "sqlite"), SHORT_WAITS + OUTBOX)
 def _(daemon: Daemon) -> None:
     shutil.copy(HERE / "plain_shop.py", daemon.place)
     sqlite3.connect(daemon.place / "shop.db").close()
