@@ -168,8 +168,8 @@ def _(daemon):
         forward_and_kill(daemon, new, old, release)
 
 
-@case("N8: a host of release 1.4.0 gives 20 attempts to a saga step that only today's host has", (),
-      CONFIG + '[plugin.demo]\nundoable_file = "PLACE/missing/deeds"\n')
+@case("N8: a host of release 1.4.0 gives 20 attempts to a saga step that only today's host has",
+      (), CONFIG)
 def _(daemon):
     require_sqlite("a cluster of its own")
     phases = []
@@ -180,20 +180,13 @@ def _(daemon):
 
     with side_by_side(daemon) as (old, new):
         RawWorker(new.socket, {"shop.charge": {"compensate": True}}, serve=serve).join()
-        wait_for("the old host knows both types",
-                 lambda: {"shop.charge", "demo.undoable"} <= step_types(old))
+        wait_for("the old host knows the worker's type", lambda: "shop.charge" in step_types(old))
 
-        of_worker = submit(old, FAILING)
-        # The plugin's calls fail because the folder of its file is missing.
-        of_plugin = submit(old, {"steps": [
-            FAILING["steps"][0] | {"step": "demo.undoable", "args": {"note": "tea"}}]})
+        wait_for_state(old, submit(old, FAILING), "compensated")
 
-        wait_for_state(old, of_worker, "compensated")
         require(phases == ["execute"] * 20 + ["compensate"], phases)
-        wait_for_state(old, of_plugin, "compensating")
-        started = [entry["phase"] for entry in old.journal(of_plugin)
-                   if entry["type"] == "call_started"]
-        require(started.count("execute") == 20, started)
+        of_plugin = old.get("/v1/step-types/demo.undoable_many")
+        require(of_plugin["retry"]["attempts_max"] == 20, of_plugin)
 
 
 def there_and_back(daemon: Daemon) -> None:

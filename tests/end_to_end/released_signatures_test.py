@@ -15,6 +15,19 @@ sys.path.insert(0, str(TREE / "tests/clients"))
 from applications import NODE_MODULES, require_node_modules  # noqa: E402
 from go_programs import go_environment  # noqa: E402
 
+# These reports are expected, and each is named by its first word. The daemon no longer returns
+# `defaults`, and the release's manual does not show `with_key`, which has lost that parameter.
+REMOVED = {
+    "python_signatures.py": {
+        *(f"stepd.api.{name}.defaults"
+          for name in ("Job", "StepType", "StepTypes_step_types", "Submitted")),
+        "stepd.transactions.with_key"},
+    "node_names.mjs": set(),
+    "node_types.mjs": {
+        f"{client}.{answer}.defaults"
+        for client in ("stepd.Client()", "stepd/testing.startDaemon().client")
+        for answer in ("run()", "job()", "wait()", "follow().data")},
+}
 # Each break is a released file, a text in it, its replacement, and what the check must report.
 PYTHON_BREAKS = (
     ("__init__.py", "import from_json", "import from_json as to_json", "stepd.from_json is gone"),
@@ -63,7 +76,9 @@ def breaks_of(check, released, today):
 
 def require_no_break(daemon, check):
     breaks = breaks_of(check, unpack_release(daemon), TREE)
-    require(not breaks, f"these changes break programs of the last release:\n{breaks}")
+    names = {line.split()[0] for line in breaks.splitlines()}
+    require(names == REMOVED[check], f"only {sorted(REMOVED[check])} may differ from the last "
+                                     f"release, but the changes are:\n{breaks}")
 
 
 def require_reported(daemon, check, folder, planted):
