@@ -149,7 +149,8 @@ inline constexpr FindingText slots_held{
     "calls ({calls}) without a sign of life for {duration} hold every slot of this host, and other "
     "work waits; most are of {type}",
     "if they hang, cancel their jobs and give the step a timeout; if they work, let them send "
-    "heartbeats, or raise call_slots; see: stepctl job list --state running --step {type}"};
+    "heartbeats, or raise call_slots; see: stepctl job list --with-bodies --state running --step "
+    "{type}"};
 inline constexpr FindingText worker_resting{
     "worker_resting", warning, "worker {worker} keeps failing {type}, and gets only trial calls",
     "repair or drain it; its next success ends this; its failed jobs are in: stepctl worker list"};

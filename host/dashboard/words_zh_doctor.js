@@ -78,7 +78,7 @@ export default {
   "remedy.worker_resting": "请修复或排空它；下一次调用成功后此提示消失；失败的任务见：stepctl worker list",
   "finding.slots_held": "有 {calls} 个调用已 {duration} 没有任何响应，占满了本宿主的所有槽位，其他工作在等待；其中多数属于 {type}",
   "remedy.slots_held": "若它们已挂起，请取消其任务并为该步骤设置超时；若它们仍在工作，请让其发送心跳，或调高 call_slots；" +
-    "参见：stepctl job list --state running --step {type}",
+    "参见：stepctl job list --with-bodies --state running --step {type}",
   "finding.worker_awaited": "Worker {worker} 已失联，其 {calls} 个调用最迟在 {until} 重新执行",
   "remedy.worker_awaited": "若它已终止，可结束等待：stepctl worker bury {worker}",
   "finding.unknown_workers_awaited": "有 Worker 在其宿主结束后未返回，其 {calls} 个调用最迟在 {until} 重新执行",

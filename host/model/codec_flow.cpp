@@ -15,8 +15,7 @@ void fields(codec::Writer& writer, const Body& body) {
   const auto& [form, job, args, fail, output, reads, timeout, runs_on] = body;
   writer(static_cast<std::uint8_t>(form), job ? encode(*job) : std::string(), args, fail, output,
          reads);
-  writer.since(14, timeout);
-  writer.since(18, runs_on);
+  writer(timeout, runs_on);
 }
 
 void fields(codec::Reader& reader, Body& body) {
@@ -67,7 +66,7 @@ void fields(codec::Writer& writer, const Branch& branch) {
   }
   writer(condition, body);
   writer.optionals(for_each, until, first);
-  writer.since(14, others, lists_handlers, numbers, racers, only_if_done);
+  writer(others, lists_handlers, numbers, racers, only_if_done);
 }
 
 void fields(codec::Reader& reader, Branch& branch) {

@@ -417,7 +417,7 @@ class CallEnd {
 
   /// The step keeps failing and is retried without end, although its job cannot be cancelled (C4)
   /// or keeps other jobs from starting (K8), or reads a broker or an outbox (O5). Or it is a saga
-  /// step that is halfway through a long retry (A15).
+  /// step that is halfway through a long retry, outside a DTM transaction (A15).
   [[nodiscard]] bool is_stuck(const StepMoved& entry) const {
     if (!std::holds_alternative<Retrying>(entry.to) || cleans_up(*job_.definition)) return false;
     const RetryPolicy& policy = policy_of(type_, step_.phase);
@@ -435,7 +435,8 @@ class CallEnd {
   [[nodiscard]] bool is_in_long_retry() const {
     const StepDefinition& step = job_.definition->steps[index_];
     const StepType* type = rules_.catalogue.find(step.type);
-    return type != nullptr && outlasts_outages(*type, step);
+    return type != nullptr && outlasts_outages(*type, step) &&
+           job_.definition->dtm == DtmType::none;
   }
 
   /// Whatever attempts it has left.

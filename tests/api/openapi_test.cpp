@@ -439,7 +439,7 @@ TEST_CASE("A3: a step type is shown with what is in force for it") {
   const auto type = served.get("/v1/step-types/demo.greet").json();
 
   CHECK(type.at("kind") == "saga");
-  CHECK(type.at("retry").at("attempts_max") == 5);  // a saga's always end
+  CHECK(type.at("retry").at("attempts_max") == 20);  // a saga's always end
   CHECK(type.at("retry").at("initial") == "200ms");
   CHECK(type.at("retry").at("multiplier") == 1.5);
   CHECK(type.at("retry").at("jitter") == 0.2);

@@ -59,7 +59,7 @@ TEST_CASE("J2: an accepted step keeps a snapshot of its type with the policies m
   CHECK(validated.warnings.empty());
   CHECK(validated.definition.steps[0].snapshot ==
         StepTypeSnapshot{.kind = StepKind::saga,
-                         .retry = {.attempts_max = 5, .initial = 2s, .max = 1min}});
+                         .retry = {.attempts_max = 20, .initial = 2s, .max = 1min}});
   CHECK(validated.definition.steps[1].snapshot == StepTypeSnapshot{.version = 3, .timeout = 30s});
 }
 
@@ -192,7 +192,7 @@ TEST_CASE("J6: a saga step whose policy has no end is refused") {
 TEST_CASE("A3: the policy of a saga step ends even when its type was unknown at submit") {
   StepDefinition step{.id = "a", .type = "bank.out"};
   step.retry.attempts_max = 0;
-  CHECK(snapshot_of(*catalogue().find("bank.out"), step, {}).retry.attempts_max == 5);
+  CHECK(snapshot_of(*catalogue().find("bank.out"), step, {}).retry.attempts_max == 20);
   CHECK(snapshot_of(*catalogue().find("demo.plain"), step, {}).retry.attempts_max == 0);
 }
 

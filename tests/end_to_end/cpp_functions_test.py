@@ -7,7 +7,7 @@ import sys
 import uuid
 
 from case import (
-    case, main, require, require_in, run_stepd, shown, step, submit, wait_for, wait_for_state,
+    case, main, require, require_in, shown, step, submit, wait_for, wait_for_state,
 )
 
 CONFIG = 'secret.card = {file = "PLACE/card", steps = ["checkout.charge"]}'
@@ -81,14 +81,13 @@ def _(daemon):
     require(daemon.log.read_text(encoding="utf-8").count("order taken") == 3, "a replay has logged")
 
 
-@case("H5 D17: a C++ function exceeds 1,000 operations and cancels some", ("wait",))
+@case("H5: a C++ function exceeds 1,000 operations and cancels some", ("wait",))
 def _(daemon):
     install(daemon, 1)
     daemon.start()
     job = start(daemon, "batch", "batch")
     wait_until_event_is_awaited(daemon, job, "batch")
     daemon.stop()
-    require_in("more than 1000 operations", run_stepd(daemon, "--downgrade", "--dry-run").stdout)
 
     daemon.start()
     approve(daemon, job, "batch")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What stepctl shows to a person at a terminal, and what it keeps for pipes."""
+"""What stepctl shows to a person at a terminal, and to a script in a pipe."""
 
 import json
 import sys
@@ -14,7 +14,7 @@ def require_absent(parts: list[str], text: str) -> None:
     require(not any(part in text for part in parts), f"one of {parts} is in: {text}")
 
 
-@case("B3 R13 R16: at a terminal a job is what was submitted and reads as it was written", PLUGINS)
+@case("B3 R13 R16: a job is what was submitted and reads as written also in a pipe", PLUGINS)
 def _(daemon: Daemon) -> None:
     daemon.start()
     with open_shop(daemon):
@@ -31,11 +31,21 @@ def _(daemon: Daemon) -> None:
         require_in("total      13\n", at_terminal(daemon, "job", "count", "--with-bodies"))
         require_in("order (body)", at_terminal(daemon, "job", "list", "--with-bodies"))
 
-        piped = daemon.stepctl("job", "list").stdout
-        require(len(piped.splitlines()) == 14 and "auto~" in piped and "A-1" not in piped, piped)
-        require(len(at_terminal(daemon, "-q", "job", "list").splitlines()) == 13, "--quiet differs")
-        require_in("4 cancelled", daemon.stepctl("status").stdout)
-        require_in("wait.event#1 (cart[0])", daemon.stepctl("job", "show", cart).stdout)
+        for flags, count in (((), 2), (("--with-bodies",), 13)):
+            def piped(*words: str) -> str:
+                return daemon.stepctl(*words, *flags).stdout
+
+            counts = [len(piped("job", "list").splitlines()) - 1,
+                      len(piped("-q", "job", "list").splitlines()),
+                      len(json.loads(piped("--output", "json", "job", "list"))["jobs"]),
+                      int(piped("job", "count").split("total")[1].split()[0]),
+                      json.loads(piped("--output", "json", "job", "count"))["total"],
+                      len(at_terminal(daemon, "-q", "job", "list", *flags).splitlines())]
+            require(set(counts) == {count}, f"with {flags}, the counts are {counts}")
+        require_in("order=A-1 cents=13", daemon.stepctl("job", "list").stdout)
+        require_in("jobs        1 active  1 failed\n", daemon.stepctl("status").stdout)
+        require_in(["event add sku=S-1 (cart[3])"], daemon.stepctl("job", "show", cart).stdout)
+        require_absent(["cart[1]"], daemon.stepctl("job", "show", cart).stdout)
 
         steps = at_terminal(daemon, "job", "show", cart)
         require_in(["event add sku=S-1 (cart[3])", "sleep 7d (cart[8])", "4 waits that lost a race",
@@ -71,7 +81,7 @@ def _(daemon: Daemon) -> None:
                    at_terminal(daemon, "job", "failures", "--retrying"))
         require_in(["2     shop.mail    exception:ValueError", "exception:LookupError"],
                    at_terminal(daemon, "job", "failures"))
-        require_in("3     shop.mail    exception\n", daemon.stepctl("job", "failures").stdout)
+        require_in("2     shop.mail    exception:ValueError", daemon.stepctl("job", "failures").stdout)
         for count, flags in ((2, ["--error", "exception:ValueError"]),
                              (0, ["--error", "ValueError"]),
                              (1, ["--retrying", "--error", "exception:KeyError"]),

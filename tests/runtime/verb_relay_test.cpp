@@ -87,12 +87,13 @@ TEST_CASE_METHOD(TwoRelays, "U17: a request for jobs reaches the other host") {
   CHECK((wanted_of.copy().at(2) == jobs));
 }
 
-TEST_CASE("N10 U17: only a request for jobs needs version 3 of the messages") {
+TEST_CASE("N10 U17: the messages of a host of 1.4.0 are read and a cut one is refused") {
+  using namespace std::string_view_literals;
   const std::string wanted = encode_message(engine::JobsWanted{{{5}, {6}}});
 
+  // That release sends verdicts in version 1: no flags, the ticket 9, and no verdict.
+  CHECK(std::get<ReturnedVerdicts>(decode_message("\x01\x00\x09\x00"sv)).ticket == 9);
   CHECK(wanted.front() == 3);
-  CHECK(encode_message(ForwardedVerbs{9, {}, {{.job = {5}}}}).front() == 1);
-  CHECK(encode_message(ReturnedVerdicts{9, {}}).front() == 1);
   CHECK_THROWS_AS(decode_message(wanted.substr(0, wanted.size() - 1)), engine::UnreadableRecord);
 }
 

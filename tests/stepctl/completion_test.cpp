@@ -135,7 +135,7 @@ TEST_CASE("bash asks the daemon named on the line for ids") {
   CHECK(offered(server + " subscription add a.b --step de") == "demo.greet\n");
   CHECK(offered(server + " subscription add ") == "\n");  // a type of messages
   CHECK(offered(server + " message show ") == "\n");
-  CHECK(daemon.requests().at(0).target == "/v1/jobs?limit=50");
+  CHECK(daemon.requests().at(0).target == "/v1/jobs?limit=50&body=false");
 }
 
 TEST_CASE("a daemon that is away leaves nothing to offer and no noise") {

@@ -185,11 +185,13 @@ TEST_CASE("list asks for what was wished and shows a table") {
   CHECK(end.code == 0);
   CHECK(daemon.requests().at(0).target ==
         "/v1/jobs?limit=2&state=parked&state=succeeded&name=a%20b&key=k&attention=true&child=false"
-        "&before=J-9");
+        "&body=false&with_summary=true&before=J-9");
   CHECK(end.out.find("ID   STATE      NAME      KEY  SUBMITTED") == 0);
   CHECK(end.out.find("\nJ-2  parked !   b         k") != end.out.npos);
   CHECK(end.out.find("\nJ-1  succeeded  transfer") != end.out.npos);
-  CHECK(end.err == "there are more: --all, --limit N, or --before J-1\n");
+  CHECK(end.err ==
+        "there are more: --all, --limit N, or --before J-1\n"
+        "operations and other bodies of jobs are left out; to see them, add --with-bodies\n");
 }
 
 TEST_CASE("list tells when a job that waits goes on and nothing of one that does not wait") {
@@ -205,7 +207,7 @@ TEST_CASE("list tells when a job that waits goes on and nothing of one that does
 
   const auto second = table.find("J-1");
   REQUIRE(second != table.npos);
-  CHECK(table.substr(0, second).find("  in ") != table.npos);
+  CHECK(table.substr(0, second).find("(due in ") != table.npos);
   const std::string works = table.substr(second);
   CHECK(works.find("ago") != works.npos);
   CHECK(works.find("ago") == works.rfind("ago"));

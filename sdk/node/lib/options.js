@@ -65,7 +65,8 @@ function limitArguments({ prototype }, signatures, refuse = refuseExtra) {
 /** @param {unknown} defaults The option is accepted, and has no effect. */
 function checkDefaults(defaults) {
   if (defaults === "1.4" || defaults == null) return;
-  throw new TypeError(`defaults is ${JSON.stringify(defaults)}, but has no effect: remove it`);
+  throw new TypeError(
+    `defaults is ${JSON.stringify(defaults)}, but stepd has one behaviour: remove it`);
 }
 
 module.exports = { checkDefaults, checkOptions, limitArguments, refuseExtra };

@@ -28,7 +28,7 @@ PROTOCOLS = {f"__{name}__" for name in (
     "init call enter exit aenter aexit await iter next aiter anext getitem len contains").split()}
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 # Their default is None, which means the released value unless a program states `defaults`.
-# tests/clients/defaults_test.py checks that.
+# tests/clients/one_behaviour_test.py checks that.
 DECIDED_BY_DEFAULTS = {"isolate_context"}
 
 
