@@ -239,7 +239,7 @@ def _(daemon):
             job = start(again=True)
             wait_for("the second wait warns", lambda job=job: "holds one that is unread" in
                      daemon.stepctl("job", "logs", job).stdout)
-            wait_for("it is recorded", lambda job=job: "event verdict (it[1])" in
+            wait_for("it is recorded", lambda job=job: "event verdict (it[3])" in
                      daemon.stepctl("job", "show", job).stdout)
         daemon.kill()
         daemon.start()

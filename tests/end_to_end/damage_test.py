@@ -65,7 +65,8 @@ def refusal(daemon, *command, given=None):
 
 def wait_until_parked(daemon, job):
     wait_for(f"job {job} is parked", lambda: job in daemon.stepctl(
-        "-q", "job", "list", "--state", "parked", "--attention").stdout, interval=0.3)
+        "-q", "job", "list", "--with-bodies", "--state", "parked", "--attention").stdout,
+        interval=0.3)
 
 
 def waiting_body(daemon, job):

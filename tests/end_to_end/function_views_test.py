@@ -45,9 +45,9 @@ def _(daemon):
 
     require_lines(printed("job", "show", shop.job, "--journal"),
                   r"^order +shop.order +parked +possible +workflow_changed",
-                  r"^  charge \(order\[0\].mail\) +shop.mail +succeeded",
-                  r"^  sleep#1 \(order\[1\]\) +wait.sleep +cancelled",
-                  r"^  shop.hold#1 \(order\[2\]\) +shop.hold +compensated",
+                  r"^  charge name=charge \(order\[0\].mail\) +shop.mail +succeeded",
+                  r"^not shown: 1 wait that lost a race",
+                  r"^  shop.hold name=shop.hold#1 \(order\[2\]\) +shop.hold +compensated",
                   r"^    box#4 \(order\[3\].order\[3\]\) +demo.noop +succeeded",
                   rf"^  mail#{MAILS} \(order\[14\]\)",
                   r"must decide: the function's code no longer fits its history")

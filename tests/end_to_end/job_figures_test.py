@@ -18,7 +18,8 @@ def _(daemon):
     place_orders(daemon)
     both = ("--no-bodies", "--no-successful-undos")
 
-    for flags, total in (((), 14), (both[:1], 5), (both[1:], 11), (both, 4)):
+    for flags, total in (((), 5), (("--with-bodies",), 14), (both[:1], 5), (both[1:], 4),
+                         (("--with-bodies", both[1]), 11), (both, 4)):
         figures = [len(answer_of(daemon, "list", *flags)["jobs"]),
                    answer_of(daemon, "count", *flags)["total"],
                    answer_of(daemon, "history", *flags)["totals"]["submitted"]]
@@ -34,7 +35,7 @@ def _(daemon):
     require(json.loads(exported)["end"]["jobs"] == 0, exported)
     require(daemon.ask("GET", "/v1/jobs:count?body=maybe")[0] == 400, "a bad value is taken")
 
-    parked, flagged = answer_of(daemon, "list", "--attention")["jobs"]
+    parked, flagged = answer_of(daemon, "list", "--attention", "--with-bodies")["jobs"]
     require(parked["body"] and flagged["name"] == "invoices", (parked, flagged))
     require_in([f'stepd_jobs_without_bodies{{state="{state}"}} {jobs}\n' for state, jobs in (
         ("succeeded", 2), ("failed", 1), ("compensated", 0), ("active", 1), ("parked", 0))] +

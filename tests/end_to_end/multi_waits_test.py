@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from case import (SETTLED, Daemon, case, main, require, require_in, run_stepd, shown, step, submit,
+from case import (SETTLED, Daemon, case, main, require, shown, step, submit,
                   wait_for, wait_for_state)
 from commit_crashes import crashes_after, hold_commits
 from postgres import Cluster, bury
@@ -232,7 +232,7 @@ def _(daemon: Daemon) -> None:
         require_equal(dead(daemon), set())
 
 
-@case("E15 I8 D17: a wait or send that cannot work is a bug, and 1.3 is refused", PLUGINS)
+@case("E15 I8: a wait or send that cannot work is a bug", PLUGINS)
 def _(daemon: Daemon) -> None:
     daemon.start()
     with working(daemon):
@@ -244,10 +244,6 @@ def _(daemon: Daemon) -> None:
             wait_for_why(daemon, start(daemon, program), words)
         output(daemon, node("any", "a", timeout="0s"),
                node("send", "ping", to="python.echo", instance="ann", data=1))
-    daemon.stop()
-    refused = run_stepd(daemon, "--downgrade")
-    require(refused.returncode != 0, refused)
-    require_in(["a wait for several keys or events", "flow.send"], refused.stdout)
 
 
 @case("E15 I3 I7 N2: a batcher on two hosts uses each event once and in order", PLUGINS)

@@ -22,15 +22,20 @@ bool undoes_a_job(const json::object& job) {
   return text_at(object_at(job, "origin"), "kind") == "undo";
 }
 
-std::string step_path_in(const json::object& body, std::size_t place) {
+std::string operation_name(const json::object& body) {
+  return text_at(body, body.contains("racer") ? "racer" : "operation");
+}
+
+std::string label_of(const json::object& body) {
+  if (!body.contains("label")) return operation_name(body);
+  const std::string summary = summary_text(body);
+  return text_at(body, "label") + (summary.empty() ? "" : " " + summary);
+}
+
+std::string step_path_in(const json::object& body, std::size_t place, const std::string& name) {
   const json::array& paths = list_at(body, "step_paths");
   const bool has_path = place < paths.size() && paths[place].is_string();
   const std::string path = has_path ? std::string(paths[place].get_string()) : std::string();
-  std::string name = text_at(body, body.contains("racer") ? "racer" : "operation");
-  if (body.contains("label")) {
-    const std::string summary = summary_text(body);
-    name = text_at(body, "label") + (summary.empty() ? "" : " " + summary);
-  }
   return name.empty() ? path : name + " (" + path + ")";
 }
 
@@ -88,8 +93,10 @@ class TreeLister {
     const json::object& undo = object_at(object_at(body, "undo"), "job");
     std::size_t place = 0;
     for (const json::object* step : objects_at(undo.empty() ? job : undo, "steps")) {
-      add_step(text_at(job, "id"),
-               {.path = step_path_in(body, place++), .depth = depth, .step = step, .role = role});
+      add_step(text_at(job, "id"), {.path = step_path_in(body, place++, label_of(body)),
+                                    .depth = depth,
+                                    .step = step,
+                                    .role = role});
     }
   }
 
@@ -194,7 +201,7 @@ void TreeTimeline::add_run(const json::object& tree, const json::object& body,
   const json::object& job = object_at(run, "job");
   Paths paths;
   for (const json::object* step : objects_at(job, "steps")) {
-    std::string path = step_path_in(body, paths.size());
+    std::string path = step_path_in(body, paths.size(), operation_name(body));
     paths[text_at(*step, "id")] = std::move(path);
   }
   const char* cause = body.contains("operation") ? "the operation is undone" : "";
