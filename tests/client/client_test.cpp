@@ -106,7 +106,7 @@ TEST_CASE("a job without a key is sent again under the random one that it got") 
   const stepd::client::Submitted submitted = client.submit(greeting());
 
   CHECK(submitted.existing);
-  CHECK(submitted.key.size() == 32);
+  CHECK_THAT(submitted.key, Catch::Matches("auto~[0-9a-f]{32}"));
   REQUIRE(stepd.heard().size() >= 3);
   for (const Heard& heard : stepd.heard()) CHECK(heard.json().at("key") == submitted.key.c_str());
   CHECK(client.submit(greeting()).key != submitted.key);
@@ -151,7 +151,7 @@ TEST_CASE("a client tells whether what got no answer may have been recorded") {
   CHECK(ending.code() == "ending");
   const auto unsure = thrown_for<stepd::client::Unsure>({.hangs_up = true});
   CHECK(unsure.code() == "unsure");
-  CHECK(unsure.key().size() == 32);
+  CHECK_THAT(unsure.key(), Catch::Matches("auto~[0-9a-f]{32}"));
 
   Client nobody("unix:/nowhere/stepd.sock", within(50ms));
   CHECK_THROWS_AS(nobody.submit(greeting()), stepd::client::Unreachable);
@@ -326,7 +326,6 @@ TEST_CASE("a client waits for a function's value and reads a job's error") {
       return Said{200, R"({"values":{"a":1},"error":{"code":"no","details":{"left":0}}})"};
     }
     if (heard.path.find("name=gone") != std::string::npos) return problem(404, "no_such_value");
-    if (heard.path.find("name=old") != std::string::npos) return problem(404, "no_such_route");
     if (heard.path.find("name=cut&wait") != std::string::npos) return Said{504, "<html>"};
     return ++asked < 3 ? problem(404, "value_not_set") : Said{200, R"({"value":7})"};
   });
@@ -337,7 +336,6 @@ TEST_CASE("a client waits for a function's value and reads a job's error") {
   CHECK(stepd.heard().back().path == "/v1/jobs/J-1/value?name=a%2Fb&wait=30000ms");
   CHECK(client.value("J-1", "cut", 1h).value_or(nullptr) == 7);
   CHECK_THROWS_AS(client.value("J-1", "gone"), stepd::client::NotFound);
-  CHECK_THROWS_WITH(client.value("J-1", "old"), Catch::Contains("needs a newer stepd"));
   CHECK(client.job("J-1").values().at("a") == 1);
   CHECK(client.job("J-1").error().value_or(stepd::client::JobError{}).details.at("left") == 0);
 }

@@ -81,6 +81,8 @@ Said shown(const Shop::Prepared& job, bool existing) {
                                  {"existing", existing},
                                  {"warnings", boost::json::array()},
                                  {"state", job.state},
+                                 {"accepted", job.state == "queued"},
+                                 {"json_depth_max", 64},
                                  {"execute_key", job.id + "/transaction/1"}};
   return {existing ? 200 : 201, boost::json::serialize(body)};
 }
@@ -126,13 +128,14 @@ Said Shop::answer(const Heard& heard) {
   const std::string verb = heard.path.substr(45);
   for (Job& job : jobs_) {
     if (job.shown.id != id) continue;
-    if (verb == ":check") check(job.shown);
+    // stepd reads the row of a submit that the client has not verified.
+    const bool is_verified = verb == ":submit" && heard.json().contains("verified");
+    if (verb == ":check" || (verb == ":submit" && !is_verified)) check(job.shown);
     if (verb == ":submit" && job.shown.state == "discarded")
       return {409, R"({"code":"discarded"})"};
-    if (verb == ":submit") {
+    if (is_verified) {
       job.shown.state = "queued";
       const boost::json::object body = heard.json();
-      demand(!body.contains("verified"), "a daemon that tells no json_depth_max refuses this");
       if (const auto* output = body.if_contains("output")) job.shown.output = *output;
     }
     return shown(job.shown, true);

@@ -316,7 +316,7 @@ TEST_CASE("an application's own transaction takes the row by its raw handle") {
   CHECK(start.submit());
 
   CHECK(client.prepare("orders", mails()).committed());
-  CHECK(shop.jobs().back().output == boost::json::value{{"order", 7}});
+  CHECK(database.run(R"(SELECT * FROM stepd_once WHERE output = '{"order":7}')") == 1);
   CHECK(shop.orders() == 1);
 }
 
@@ -381,7 +381,7 @@ TEST_CASE("any other library runs the row's text by a function") {
   shop.check_all();  // the application dies here, say
   CHECK(shop.jobs().front().state == "queued");
   CHECK(start.submit());
-  CHECK(shop.jobs().front().output == boost::json::value{{"order", 8}});
+  CHECK(run(R"(SELECT * FROM stepd_once WHERE output = '{"order":8}')") == 1);
 }
 
 TEST_CASE("no row goes into a database of another name") {
@@ -454,7 +454,7 @@ TEST_CASE("an order stands though stepd has gone") {
 TEST_CASE("no row is written for a job that was prepared more than a day ago") {
   PlayedStepd stepd([](const Heard&) {
     return Said{200, R"({"id":"0193a5f0-0000-7000-8000-000000000000","existing":true,
-                         "state":"prepared","execute_key":"K"})"};
+                         "state":"prepared","execute_key":"K","json_depth_max":64})"};
   });
   Client client(stepd.address());
   PreparedJob start = client.prepare("orders", mails());

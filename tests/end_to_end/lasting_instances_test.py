@@ -206,9 +206,7 @@ def live_with_wallet(daemon, language, **variables):
 def _(daemon):
     live_with_wallet(daemon, "python")
     daemon.stop()
-    refused = run_stepd(daemon, "--downgrade")
-    require(refused.returncode != 0, refused)
-    require_in("flow.commit or continue_as_new", refused.stdout)
+    require_in("can read all definitions and jobs", run_stepd(daemon, "--downgrade").stdout)
 
 
 @case("H15 I5 I7: a Node.js wallet does so too, without its cache", PLUGINS)

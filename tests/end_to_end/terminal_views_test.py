@@ -81,7 +81,8 @@ def _(daemon: Daemon) -> None:
                    at_terminal(daemon, "job", "failures", "--retrying"))
         require_in(["2     shop.mail    exception:ValueError", "exception:LookupError"],
                    at_terminal(daemon, "job", "failures"))
-        require_in("2     shop.mail    exception:ValueError", daemon.stepctl("job", "failures").stdout)
+        require_in("2     shop.mail    exception:ValueError",
+                   daemon.stepctl("job", "failures").stdout)
         for count, flags in ((2, ["--error", "exception:ValueError"]),
                              (0, ["--error", "ValueError"]),
                              (1, ["--retrying", "--error", "exception:KeyError"]),

@@ -39,7 +39,12 @@ class Kannel {
     wait_for(network_port_);
     network_ = program({"/usr/lib/kannel/test/fakesmsc", "-H", "127.0.0.1", "-r",
                         std::to_string(network_port_), "-m", "0", "1 2 text none"});
+    // smsbox opens its port before it has a link to bearerbox, and cannot serve a request until
+    // then.
+    const int links = links_logged();
     box_ = program({"/usr/sbin/smsbox", "-v", "1", (folder_ / "conf").string()});
+    stepd::support::detail::wait_for_server(folder_ / "log",
+                                            [&] { return links_logged() > links; });
     wait_for(port_);
   }
   /// At once, as after a crash.
@@ -81,6 +86,15 @@ class Kannel {
       messages.push_back(line.substr(begin + 3, line.rfind('>') - begin - 3));
     }
     return messages;
+  }
+
+  [[nodiscard]] int links_logged() const {
+    int links = 0;
+    std::ifstream log{folder_ / "log"};
+    for (std::string line; std::getline(log, line);) {
+      if (line.find("Connected to bearerbox") != std::string::npos) ++links;
+    }
+    return links;
   }
 
   using Program = std::unique_ptr<stepd::support::BackgroundProgram>;

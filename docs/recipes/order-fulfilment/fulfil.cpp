@@ -74,6 +74,4 @@ Fulfilled fulfil(stepd::Flow& flow, const Order& order) {
 
 }  // namespace
 
-STEPD_PLUGIN("fulfil", "1.0.0", plugin) {
-  plugin.workflow<fulfil>("shop.fulfil");
-}
+STEPD_PLUGIN("fulfil", "1.0.0", plugin) { plugin.workflow<fulfil>("shop.fulfil"); }
