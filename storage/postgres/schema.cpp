@@ -239,7 +239,7 @@ void migrate_schema(Connection& connection, std::uint32_t from) {
 void revert_schema(Connection& connection, std::uint32_t target) {
   for (const Migration& each : migrations() | std::views::reverse) {
     if (each.version <= target) break;
-    for (const char* statement : each.reverse.value()) connection.send(statement);
+    for (const char* statement : each.reverse) connection.send(statement);
   }
   connection.send("UPDATE store SET schema_version = $1", target);
 }

@@ -18,7 +18,7 @@ struct Migration {
   using Statements = std::span<const char* const>;
   std::uint32_t version = 0;
   Statements statements{};
-  std::optional<Statements> reverse{};  // This undoes them, for `stepd --downgrade` (D17).
+  Statements reverse{};  // These undo them, for `stepd --downgrade` (D17).
 };
 
 /// Returns all migrations by version, without gaps from 2.

@@ -382,7 +382,7 @@ TEST_CASE("a server hears that the step is to stop") {
 TEST_CASE("a message that is too large for the server is not retried") {
   const Shop shop;
   CallStep step{shop};
-  step.rehearsal->surroundings.args_bytes_max = 8U << 20U;
+  if (step.rehearsal) step.rehearsal->surroundings.args_bytes_max = 8U << 20U;
 
   const auto ending = step.order(std::string(5'000'000, 'x'));
 

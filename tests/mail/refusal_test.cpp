@@ -19,7 +19,7 @@ using stepd::testing::Outcome;
 TEST_CASE("what the server refuses for good is refused in its words and nobody gets the mail") {
   mail_server().forget_mails();
   MailStep step{mail_server().settings()};
-  step.rehearsal->surroundings.args_bytes_max = 8U << 20U;
+  if (step.rehearsal) step.rehearsal->surroundings.args_bytes_max = 8U << 20U;
 
   const auto unknown =
       step.execute(letter_with({{"to", {"ada@example.org", "nobody@example.org"}}}));

@@ -23,10 +23,11 @@ namespace {
 /// A plan begins with its table, which is how a host function finds it.
 struct Plan {
   stepd_host_calls table{};
-  std::atomic<std::uint32_t> called{0};
+  mutable std::atomic<std::uint32_t> called{0};
   std::uint32_t crash_at = 0;  // 0: nowhere
   bool crash_after = false;
-  std::atomic<const KeyWatch*> watch{nullptr};  // of the call under way, where calls are counted
+  // This watches the call under way, where calls are counted.
+  mutable std::atomic<const KeyWatch*> watch{nullptr};
 };
 
 constexpr std::string_view count_message = "stepd --workshop: host functions called";
@@ -34,9 +35,9 @@ constexpr std::string_view count_field = "called";
 constexpr std::string_view key_field = "asked_for_key";
 
 /// That of a call whose host functions are the tricky ones.
-Plan& plan_of(const stepd_context& context) {
+const Plan& plan_of(const stepd_context& context) {
   static_assert(std::is_standard_layout_v<Plan>);
-  return *reinterpret_cast<Plan*>(const_cast<stepd_host_calls*>(context.host));
+  return *reinterpret_cast<const Plan*>(context.host);
 }
 
 [[noreturn]] void die() {
@@ -57,7 +58,7 @@ class Visit final {
   Visit& operator=(const Visit&) = delete;
 
  private:
-  Plan& plan_;
+  const Plan& plan_;
   const std::uint32_t at_;
 };
 

@@ -30,7 +30,7 @@ static_assert(std::ranges::all_of(all_migrations,
                                   [](const Migration& each) {
                                     return (each.version >
                                             engine::previous_release::postgres_schema) ==
-                                           each.reverse.has_value();
+                                           !each.reverse.empty();
                                   }),
               "exactly the migrations since the previous release have a reverse step (D17)");
 
