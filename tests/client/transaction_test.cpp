@@ -79,6 +79,10 @@ Ending losing_the_answer(const Database& database) {
           }};
 }
 
+std::string rows_with_output(std::string_view json) {
+  return "SELECT * FROM stepd_once WHERE output = '" + stepd::detail::base64_of(json) + "'";
+}
+
 }  // namespace
 
 TEST_CASE("an order and its job are made together") {
@@ -316,7 +320,7 @@ TEST_CASE("an application's own transaction takes the row by its raw handle") {
   CHECK(start.submit());
 
   CHECK(client.prepare("orders", mails()).committed());
-  CHECK(database.run(R"(SELECT * FROM stepd_once WHERE output = '{"order":7}')") == 1);
+  CHECK(database.run(rows_with_output(R"({"order":7})")) == 1);
   CHECK(shop.orders() == 1);
 }
 
@@ -381,7 +385,7 @@ TEST_CASE("any other library runs the row's text by a function") {
   shop.check_all();  // the application dies here, say
   CHECK(shop.jobs().front().state == "queued");
   CHECK(start.submit());
-  CHECK(run(R"(SELECT * FROM stepd_once WHERE output = '{"order":8}')") == 1);
+  CHECK(run(rows_with_output(R"({"order":8})")) == 1);
 }
 
 TEST_CASE("no row goes into a database of another name") {
