@@ -57,8 +57,9 @@ include(CPack)
 # What Debian wants to find of every package.
 include(GNUInstallDirs)
 set(changes ${CMAKE_CURRENT_BINARY_DIR}/changelog.gz)
-file(ARCHIVE_CREATE OUTPUT ${changes} PATHS ${PROJECT_SOURCE_DIR}/CHANGELOG.md
-  FORMAT raw COMPRESSION GZip COMPRESSION_LEVEL 9)
+# file(ARCHIVE_CREATE) of CMake 4.4 fails for the format `raw`.
+execute_process(COMMAND gzip -9 --no-name INPUT_FILE ${PROJECT_SOURCE_DIR}/CHANGELOG.md
+  OUTPUT_FILE ${changes} COMMAND_ERROR_IS_FATAL ANY)
 foreach(component IN LISTS CPACK_COMPONENTS_ALL)
   string(TOUPPER ${component} upper)
   set(folder ${CMAKE_INSTALL_DATADIR}/doc/${CPACK_DEBIAN_${upper}_PACKAGE_NAME})
