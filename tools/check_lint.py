@@ -15,6 +15,7 @@ import tempfile
 from pathlib import Path
 
 from new_code import BASE, SKIPPED, NewCode
+from python_environment import use_environment
 
 TOOLS = Path(__file__).resolve().parent
 NODE_TOOLS = TOOLS / "lint"
@@ -71,8 +72,8 @@ def check_node(tree: Path, files: list[str]) -> str:
     found = findings(tree, [str(programs / "eslint"), "--max-warnings=0",
                             f"--config={NODE_TOOLS / 'eslint.config.mjs'}"], files)
     tsc = [str(programs / "tsc"), "--noEmit", "--strict", "--allowJs", "--checkJs",
-           "--skipLibCheck", "--target", "es2022", "--module", "preserve", "--pretty", "false",
-           "--typeRoots", str(NODE_MODULES / "@types")]
+           "--skipLibCheck", "--target", "esnext", "--module", "preserve", "--pretty", "false",
+           "--typeRoots", str(NODE_MODULES / "@types"), "--types", "node"]
     # A recipe or a template imports the installed package, so its own test compiles or runs it.
     errors = findings(tree, tsc, [name for name in files if not is_test(name)
                                   and not name.startswith(("docs/recipes/", "sdk/template/"))])
@@ -88,6 +89,7 @@ def main(tree: Path, base: str) -> int:
     if not (tree / ".git").exists():
         print("lint: this tree has no history that tells what is new")
         return SKIPPED
+    use_environment()
     files: dict[str | None, list[str]] = {"python": [], "node": [], "shell": []}
     for name in NewCode(tree, base).files():
         files.setdefault(language_of(tree / name), []).append(name)

@@ -16,11 +16,9 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 TREE = HERE.parents[1]
 sys.path.insert(0, str(TREE / "tests/end_to_end"))
-from case import require, require_in  # noqa: E402
+from case import PYTHON, require, require_in  # noqa: E402
 from go_programs import RACE_OPTIONS, program  # noqa: E402
 
-#: The default has Debian's packages.
-PYTHON = os.environ.get("STEPD_TEST_PYTHON", "/usr/bin/python3")
 NODE_MODULES = HERE / "node_modules"
 # A double cannot hold these integers.
 EXACT = {"max": 2**63 - 1, "min": -2**63, "odd": 2**53 + 1, "safe": 2**53 - 1, "price": 12.5,

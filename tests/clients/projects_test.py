@@ -11,6 +11,7 @@ import re
 import shutil
 import subprocess
 import sys
+import sysconfig
 
 sys.dont_write_bytecode = True
 from applications import (  # noqa: E402
@@ -113,10 +114,13 @@ def _(daemon):
             "python3 -c 'import stepd.steps; print(stepd.__file__)'"))
 
     with Postgres(daemon.build, fsync="off") as server:
-        # Debian's pip, setuptools and build, without a registry. For pip, "0" turns isolation off.
+        # For pip, "0" turns isolation off.
         project = Project(daemon, DATABASE_URL=server.new_database("shop"),
                           PIP_NO_INDEX="1", PIP_NO_BUILD_ISOLATION="0")
-        project.shell(f"{PYTHON} -m venv --without-pip --system-site-packages venv")
+        project.shell(f"{PYTHON} -m venv --without-pip venv")
+        # The project borrows pip, setuptools and build from the tests, and needs no registry.
+        packages, = project.folder.glob("venv/lib/*/site-packages")
+        (packages / "borrowed.pth").write_text(sysconfig.get_path("purelib"), "utf-8")
         project.follow(["operating/installing.md#Only the Python package", "guides/steps.md",
                         "guides/transactions.md"], installed=from_git,
                        skipped={"cpp", "js", "node", "node_modules/.bin/stepd-node"})

@@ -13,7 +13,6 @@ from python_projects import Project  # noqa: E402
 def _(daemon):
     daemon.start()
     with Project(daemon) as project:
-        project.use_libraries("agents")
         project.shell(f"python3 {HERE}/python_library_checks.py")
 
 
@@ -21,7 +20,6 @@ def _(daemon):
 def _(daemon):
     daemon.start()
     with Project(daemon, PYTHONUNBUFFERED="1") as project:
-        project.use_libraries("agents")
         project.follow("pydantic-ai.md", {})
         require(project.served().count("cancelled the hotel") == 1, project.served())
         project.shell(f"python3 {HERE}/python_agent_trip.py")
@@ -31,7 +29,6 @@ def _(daemon):
 def _(daemon):
     daemon.start()
     with Project(daemon) as project:
-        project.use_libraries("agents")
         project.write("trip.py", (HERE / "python_agent_trip.py").read_text("utf-8"))
         project.write("effects", "")
 
@@ -74,7 +71,6 @@ def _(daemon):
 def _(daemon):
     daemon.start()
     with Project(daemon) as project:
-        project.use_libraries("agents")
         print(project.shell("python3 -m pytest -q -rs --tb=short -p no:cacheprovider --rootdir . "
                             f"{HERE}/python_agent_conformance.py"))
 

@@ -38,7 +38,6 @@ def database_setting(daemon):
 
 
 def new_project(project):
-    project.use_libraries("wagtail")
     project.shell("python3 -m django startproject mysite .; python3 manage.py startapp shop")
     settings = 'SECRET_KEY = "test"\nINSTALLED_APPS = ["shop", "stepd"]\n'
     settings += database_setting(project.daemon)
@@ -57,7 +56,6 @@ def _(daemon):
         project.follow("django-tasks.md", {BACKEND: settings + BACKEND})
     with Project(daemon, folder="edges") as project:
         project.write("shop/jobs.py", (HERE / "python_django_task_checks.py").read_text("utf-8"))
-        project.use_libraries("wagtail")
         project.environment["PYTHONPATH"] += f":{TREE}/tests/end_to_end"
         project.write("manage.py", (daemon.place / "shop/manage.py").read_text("utf-8"))
         project.write("mysite/settings.py", settings + """
@@ -77,7 +75,6 @@ TASKS = {alias: {"BACKEND": "stepd.django_tasks.StepdBackend", "QUEUES": ["defau
 @case("P15: an unchanged Wagtail indexes its pages through stepd", ("sqlite",), CONFIG)
 def _(daemon):
     with Project(daemon) as project:
-        project.use_libraries("wagtail")
         project.shell("python3 -m wagtail.bin.wagtail start mysite .")
         project.write("mysite/settings/local.py", 'from .base import INSTALLED_APPS\n'
                       'INSTALLED_APPS += ["stepd"]\n' + database_setting(daemon) + BACKEND

@@ -9,10 +9,9 @@ import os
 import re
 import subprocess
 import textwrap
-from pathlib import Path
 
-from applications import PYTHON, TREE, environment_of
-from case import Skip, require, wait_for
+from applications import TREE, environment_of
+from case import require, wait_for
 from step_server_support import listens, reserved_port
 
 SERVERS = ("python3 manage.py stepd_worker", "python3 -m uvicorn", "python3 -m stepd worker")
@@ -28,25 +27,11 @@ class Project(contextlib.ExitStack):
         super().__init__()
         self.daemon = daemon
         self.folder = daemon.place / folder
-        (self.folder / "bin").mkdir(parents=True)
-        (self.folder / "bin/python3").symlink_to(PYTHON)
+        self.folder.mkdir(parents=True)
         self.port = self.enter_context(reserved_port())
-        self.environment = environment_of(daemon) | variables | {
+        self.environment = environment_of(daemon) | NO_TELEMETRY | variables | {
             "PYTHONPATH": str(TREE / "sdk/python/src"), "PYTHONDONTWRITEBYTECODE": "1",
-            "PATH": f"{self.folder}/bin:{daemon.build}/bin:{os.environ['PATH']}"}
-
-    def use_libraries(self, name):
-        """Adds the packages of libraries/NAME.txt, unless the test was given its own Python."""
-        self.environment |= NO_TELEMETRY
-        if "STEPD_TEST_PYTHON" in os.environ:
-            return
-        folder = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "stepd", name)
-        if not (folder / "installed.txt").exists():
-            raise Skip(f"libraries/{name}.txt is not installed; tools/setup tests installs it")
-        self.environment["PYTHONPATH"] += f":{folder}"
-        # Without bytecode, each process would compile these packages for several seconds.
-        self.environment["PYTHONPYCACHEPREFIX"] = str(self.daemon.build / "tests/bytecode")
-        del self.environment["PYTHONDONTWRITEBYTECODE"]
+            "PATH": f"{daemon.build}/bin:{os.environ['PATH']}"}
 
     def write(self, name, text):
         (self.folder / name).parent.mkdir(parents=True, exist_ok=True)

@@ -8,7 +8,6 @@ import datetime as dt
 import enum
 import os
 import random
-import sys
 import typing
 import unittest
 import uuid
@@ -73,9 +72,8 @@ TABLE = [*KEYS, (tuple[Decimal, Decimal], (Decimal(100), Decimal(19))), (tuple[(
          (collections.OrderedDict[str, Decimal], collections.OrderedDict(b=ONE, a=ONE)),
          (collections.defaultdict[int, Decimal], collections.defaultdict(None, {1: ONE})),
          (dt.date | dt.datetime, DAY), (Approved | Price | None, Price(ONE))]
-if sys.version_info >= (3, 12):
-    exec("type Chain[Item] = tuple[Item, Chain[Item] | None]\n"
-         "TABLE.append((Chain[Decimal], (ONE, (ONE, None))))")
+type Chain[Item] = tuple[Item, Chain[Item] | None]
+TABLE.append((Chain[Decimal], (ONE, (ONE, None))))
 
 
 def generated(chance, depth):

@@ -10,7 +10,7 @@ sys.dont_write_bytecode = True
 from applications import TREE  # noqa: E402
 from supervised import Supervised, in_each_language  # noqa: E402
 from case import (  # noqa: E402
-    Skip, case, main, require, require_in, submit, wait_for, wait_for_state,
+    case, main, require, require_in, submit, wait_for, wait_for_state,
 )
 from daemon import Daemon  # noqa: E402
 
@@ -240,8 +240,6 @@ def _(daemon: Daemon) -> None:
 def _(daemon: Daemon) -> None:
     hooks = (TREE / "docs/guides/workers.md").read_text("utf-8").split("```python\n")[1]
     with Supervised(daemon, "python") as test:
-        if test.shell("python3 -c 'from sentry_sdk import new_scope' || echo missing"):
-            raise Skip("it needs sentry-sdk 2, which tests/clients/newest_runtimes has")
         daemon.start()
         test.write("app.py", SENTRY + hooks.split("```")[0])
         test.command = "python3 -m stepd worker app"

@@ -5,6 +5,7 @@ A file of cases run by hand:
     python3 tests/end_to_end/stepctl_test.py BUILD          all of its cases
     python3 tests/end_to_end/stepctl_test.py BUILD NAME     the one of that name
 
+Use the python3 in ~/.cache/stepd/python/bin, which has the libraries that tools/setup installs.
 BUILD is a folder with bin/ and plugins/, as build/dev. Ends with 0 when all passed, and with 77
 when one was skipped. With STEPD_TEST_STORE=postgres, each case runs on a private PostgreSQL.
 """
@@ -24,8 +25,10 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
 from daemon import OUT_OF_TIME, Daemon, OutOfTime, Trouble, Unreachable, wait_for  # noqa: E402
+from python_environment import use_environment  # noqa: E402
 from stores import chosen_store, on_postgres  # noqa: E402
 
+PYTHON = use_environment()
 SKIPPED = 77
 SETTLED = {"succeeded", "compensated", "failed", "cancelled", "discarded"}
 CASES = {}

@@ -1,7 +1,4 @@
-"""DTM's gRPC clients and participants, on Debian's python3-grpcio and python3-protobuf.
-
-If this interpreter lacks them, importing this module restarts the program under Debian's.
-"""
+"""DTM's gRPC clients and participants."""
 
 import base64
 import contextlib
@@ -10,23 +7,15 @@ import json
 import os
 import re
 import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from case import wait_for
 from dtm_client import Answer, Call
 
-DEBIAN_PYTHON = "/usr/bin/python3"
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"  # child processes only run other programs
-try:
-    import grpc
-    from google.protobuf import descriptor_pb2, message_factory
-    message_factory.MessageFactory.GetPrototype  # later versions of protobuf lack it
-except (ImportError, AttributeError):
-    if sys.executable == DEBIAN_PYTHON:
-        raise
-    os.execv(DEBIAN_PYTHON, [DEBIAN_PYTHON, *sys.argv])
+import grpc  # noqa: E402
+from google.protobuf import descriptor_pb2, message_factory  # noqa: E402
 
 Code = grpc.StatusCode
 CODES = {"success": Code.OK, "failure": Code.ABORTED, "ongoing": Code.FAILED_PRECONDITION,

@@ -1,12 +1,13 @@
 """Runs the previous release's own tests, with its manual and packages, against today's daemon."""
 
+import os
 import re
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
-from case import OUT_OF_TIME, SKIPPED, Daemon, Skip, require, require_in_time
+from case import OUT_OF_TIME, PYTHON, SKIPPED, Daemon, Skip, require, require_in_time
 from released_flows import TREE, unpack_sources
 
 COMMIT = "f56e7377"  # This is release 1.4.0.
@@ -28,6 +29,10 @@ class ReleasedTests:
     def __init__(self, daemon: Daemon) -> None:
         self._tree = unpack_release(daemon)
         (self._tree / "tests/clients/node_modules").symlink_to(TREE / "tests/clients/node_modules")
+        # The release looks for openai in a folder of its own, and skips a recipe without it.
+        examples = self._tree / "tests/manual/examples.py"
+        examples.write_text(re.sub("stepd/openai(/openai)?", "stepd/python",
+                                   examples.read_text("utf-8")), "utf-8")
         self._build = daemon.place / "build"
         (self._build / "tests/manual").mkdir(parents=True)
         for entry in daemon.build.iterdir():
@@ -37,7 +42,8 @@ class ReleasedTests:
     def run(self, script: str, *arguments: str) -> None:
         ended = subprocess.run(
             [sys.executable, self._tree / "tests" / script, self._build, *arguments],
-            capture_output=True, text=True, check=False)
+            env=os.environ | {"STEPD_TEST_PYTHON": PYTHON}, capture_output=True, text=True,
+            check=False)
         said = ended.stdout + ended.stderr
         if ended.returncode == SKIPPED:
             raise Skip(said)

@@ -13,8 +13,6 @@ from step_server_support import (
     tables, url_of, wait_for_types, web_server,
 )
 
-DEBIAN_PYTHON = "/usr/bin/python3"  # It has uvicorn.
-
 # Each of these servers runs one call at a time, and has a wrong clock.
 PYTHON = '''
 import sys, time, wsgiref.simple_server
@@ -62,7 +60,7 @@ def _(daemon):
         urls = {}
         for file, source in programs.items():
             port = stack.enter_context(reserved_port())
-            stack.enter_context(running(daemon, file, source, port, DEBIAN_PYTHON))
+            stack.enter_context(running(daemon, file, source, port))
             urls[file[:-3]] = url_of(port)
         configure(daemon, tables(**urls))
         daemon.start()

@@ -10,7 +10,7 @@ import threading
 import wsgiref.simple_server
 from pathlib import Path
 
-from case import require, step, wait_for, wait_for_state
+from case import PYTHON, require, step, wait_for, wait_for_state
 from ports import reserved_port  # noqa: F401
 
 TREE = Path(__file__).resolve().parents[2]
@@ -40,15 +40,14 @@ def configure(daemon, text):
 
 
 @contextlib.contextmanager
-def running(daemon, name, source, port,
-            python=os.environ.get("STEPD_TEST_PYTHON", sys.executable)):
+def running(daemon, name, source, port):
     """A Python or Node.js program, as a file of an application that has the package."""
     place = daemon.place / "application"
     if not place.exists():
         (place / "node_modules").mkdir(parents=True)
         (place / "node_modules/stepd").symlink_to(TREE / "sdk/node")
     (place / name).write_text(source, "utf-8")
-    program = [python, "-B"] if name.endswith(".py") else ["node"]
+    program = [PYTHON, "-B"] if name.endswith(".py") else ["node"]
     with (place / "log").open("ab") as log, subprocess.Popen(
             [*program, name, str(port)], cwd=place, stdout=log, stderr=log,
             env=os.environ | {"PYTHONPATH": str(TREE / "sdk/python/src")}) as process:

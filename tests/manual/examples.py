@@ -13,7 +13,7 @@ from typing import NamedTuple
 TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/clients"))
 from applications import NODE_MODULES, PYTHON, environment_of, require_node_modules  # noqa: E402
-from case import Skip, require, wait_for  # noqa: E402
+from case import require, wait_for  # noqa: E402
 from go_programs import go_environment  # noqa: E402
 
 BLOCK = re.compile(r"^#+ (?P<heading>[^\n]*)"
@@ -89,13 +89,10 @@ def use_go():
 
 
 def with_openai(commands, url):
-    """Points the chat recipe's worker at this server, with the client that tools/setup installs."""
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
-    if not (cache / "stepd/openai/openai").is_dir():
-        raise Skip("openai is not installed; tools/setup tests installs it")
+    """Points the chat recipe's worker at this server."""
     exports, _, start = commands.replace("http://127.0.0.1:8099", url).rpartition("\n")
     variables = exports.splitlines()[-1].removeprefix("export ")
-    return f'env {variables} PYTHONPATH="$PYTHONPATH:{cache}/stepd/openai" {start}'
+    return f"env {variables} {start}"
 
 
 def start_shell(daemon, commands, output):

@@ -3,7 +3,7 @@
 
 usage: make_reference.py > tests/schedule/reference_firings.txt
 
-Needs Debian's systemd and python3-croniter. croniter parses each expression, and
+Needs systemd, and croniter from PyPI. croniter parses each expression, and
 `systemd-analyze calendar` computes its firings in the zone. systemd differs from K3 in two ways,
 which the file's header states. Its results are printed unchanged, and the instants that K3 adds
 stand beside them. Those come from croniter's local times and Python's zoneinfo. Any other
