@@ -54,17 +54,19 @@ def _(daemon):
       (), '[tls]\ncertificate = "shop/cert.pem"\nkey = "shop/key.pem"\n')
 def _(daemon):
     with shop(daemon) as project:
-        project.shell("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "
-                      "/CN=test -addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out cert.pem")
+        new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+        project.shell(f"{new} -subj /CN=ca -keyout ca.key -out ca.pem\n"
+                      f"{new} -subj /CN=test -addext subjectAltName=IP:127.0.0.1 -CA ca.pem "
+                      "-CAkey ca.key -keyout key.pem -out cert.pem")
         port = listen_on_port(daemon, "tls")
         project.shell("stepctl -q token add shop --role work --steps shop. >token; echo no >wrong")
         command = f"{WORKER} shop:steps --server tls:127.0.0.1:{port} --token-file"
 
         require_in(["refuses the worker", "token"],
-                   project.shell(f"{command} wrong --ca-file cert.pem 2>&1", 1))
+                   project.shell(f"{command} wrong --ca-file ca.pem 2>&1", 1))
         distrustful = project.launch(f"{command} token")
         wait_for("the certificate is refused", lambda: "verify failed" in project.served())
-        worker = project.launch(f"{command} token --ca-file cert.pem --name ann --build v7 "
+        worker = project.launch(f"{command} token --ca-file ca.pem --name ann --build v7 "
                                 "--concurrency 3")
 
         require(version(daemon) == 1, project.served())

@@ -203,6 +203,17 @@ def _(daemon):
         project.shell(f"python3 {HERE}/python_values_checks.py")
 
 
+@case("Python values also arrive in the models of pydantic.v1", ("wait",))
+def _(daemon):
+    daemon.start()
+    with Project(daemon) as project:
+        project.python(f"""
+            import runpy, sys, pydantic.v1
+            sys.modules["pydantic"] = pydantic.v1
+            runpy.run_path("{HERE}/python_values_checks.py", run_name="__main__")
+            """)
+
+
 @case("Django's lazy strings arrive as strings", ())
 def _(daemon):
     daemon.start()
@@ -255,7 +266,7 @@ def _(daemon):
         shutil.copytree(TREE / "sdk/node", project.folder / "node_modules/stepd")
         shutil.copy(HERE / "node_values.mts", project.folder)
         project.shell(
-            "node --no-opt ../node_modules/.bin/tsc --strict --skipLibCheck --target es2022 "
+            "../node_modules/.bin/tsc --strict --skipLibCheck --target es2022 "
             "--lib es2022 --module node16 --types node node_values.mts")
         project.shell("node node_values.mjs")
 

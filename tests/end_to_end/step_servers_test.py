@@ -8,6 +8,7 @@ import datetime
 import decimal
 import enum
 import http.client
+import inspect
 import json
 import os
 import re
@@ -362,7 +363,7 @@ def through_asgi(steps, question):
     async def send(message):
         sent.append(message)
 
-    require(asyncio.iscoroutinefunction(steps.asgi.__call__), "uvicorn would take it for ASGI 2")
+    require(inspect.iscoroutinefunction(steps.asgi.__call__), "uvicorn would take it for ASGI 2")
     headers = [(b"content-type", b"application/json"), (b"content-length", b"%d" % len(body))]
     asyncio.run(steps.asgi({"type": "http", "method": "POST", "headers": headers}, receive, send))
     return json.loads(sent[1]["body"])

@@ -14,7 +14,7 @@ Json = dict[str, Any]
 
 FOLDER = Path(__file__).resolve().parents[2] / "host/operations"
 TAGS_WITHOUT_TENANT = ("plugins", "access", "host")
-REFUSALS = {503: "AskAgain", 507: "NoRoom"}
+REFUSALS: dict[int | str, str] = {503: "AskAgain", 507: "NoRoom"}
 
 
 def component(kind: str, name: str) -> Json:
@@ -61,7 +61,8 @@ class Table:
         # With `wait`, the response to a submit has the fields of the job, too.
         for name, schema in self.schemas["Job"]["properties"].items():
             self.schemas["Submitted"]["properties"].setdefault(name, schema)
-        paths = self.document["paths"] = {}
+        paths: dict[str, Any] = {}
+        self.document["paths"] = paths
         for name, entry in self.entries.items():
             method, path = entry["at"].split()
             paths.setdefault(path, {})[method.lower()] = self._operation(name, entry)

@@ -33,7 +33,7 @@ def _key_of(kind: type) -> str:
     return " ".join(each.__name__ for each in kind.__mro__[:-3])
 
 
-def _subclasses(kind: type) -> Iterator[Any]:
+def _subclasses(kind: type[Exception]) -> Iterator[Any]:
     yield kind
     for each in kind.__subclasses__():
         yield from _subclasses(each)

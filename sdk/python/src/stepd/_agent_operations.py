@@ -101,7 +101,7 @@ class Backend(durable.RegisteredOperationBackend):  # type: ignore[misc]
         return call.attempt if (call := current_call()) else 1
 
     def register(self, operation: Any, *, name: str,
-                 config: Mapping[str, Any]) -> tuple[_BoundOperation, tuple[()]]:
+                 config: Mapping[str, Any]) -> tuple[Any, tuple[()]]:
         id, transport = operation.operation_id, operation.parameter_transport
         is_model = operation.config_role == "model"
         # A toolset's id is unique in its agent, so its kind need not be in the step type.

@@ -81,8 +81,9 @@ class _Transport:
             elif name == "tool":
                 fields[name] = self._load_tool(value, fields["ctx"])
             elif name == "request_context":
-                fields[name] = request = ModelRequestContext(model=None, **{
-                    field: _load(each, value[field]) for field, each in _REQUEST.items()})
+                fields[name] = request = ModelRequestContext(
+                    model=None,  # type: ignore[arg-type]
+                    **{field: _load(each, value[field]) for field, each in _REQUEST.items()})
                 request.model_id, request.streaming = value["model_id"], value["streaming"]
             else:
                 fields[name] = _load(self._types[name], value)

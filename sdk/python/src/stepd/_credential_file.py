@@ -69,8 +69,13 @@ def open_token_file(path: str | os.PathLike[str], content: bytes = b"") -> Crede
 def open_ca_file(path: str) -> CredentialFile[ssl.SSLContext]:
     def parse(content: bytes) -> ssl.SSLContext:
         if os.path.isfile(path) or not content:
-            return ssl.create_default_context(cafile=path)
-        return ssl.create_default_context(cadata=content.decode("ascii"))
+            context = ssl.create_default_context(cafile=path)
+        else:
+            context = ssl.create_default_context(cadata=content.decode("ascii"))
+        # Python would refuse a CA without a key usage, as `openssl req -x509` makes it.
+        # The chain and the host name are still verified.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        return context
 
     try:
         path = os.path.abspath(path)

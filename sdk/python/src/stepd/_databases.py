@@ -200,7 +200,7 @@ class Sqlite(Sql):
         is_exclusive = self.connection.isolation_level == "EXCLUSIVE"
         self.run("BEGIN EXCLUSIVE" if is_exclusive else "BEGIN IMMEDIATE")
 
-    # The methods commit() and rollback() do nothing with Python 3.12's autocommit=True.
+    # The methods commit() and rollback() do nothing with autocommit=True.
     def commit(self) -> None:
         self.run("COMMIT")
 

@@ -4,7 +4,7 @@ import contextlib
 import datetime
 import enum
 import os
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Iterable
 from typing import Any
 
 from ._flow_arguments import canonical, digest_of, with_secrets
@@ -61,7 +61,7 @@ def _is_default(owner: Any, field: Field, data: Any, filled: Container[Any]) -> 
         return False
 
 
-def _unordered(items: list[Any]) -> list[bytes]:
+def _unordered(items: Iterable[Any]) -> list[bytes]:
     return sorted(map(canonical, items))
 
 

@@ -195,7 +195,8 @@ class Attempts:
 
     def call(self) -> Json | int:
         """Returns the final answer, or the milliseconds until the next call."""
-        question, policy = self._question, self._policy
+        question: Json = self._question
+        policy = self._policy
         question["args"] = self._caller.arguments(self._request)
         self._calls += 1
         has_limit = isinstance(limit := policy["attempts_max"], (int, float))

@@ -134,9 +134,9 @@ class FlowLoop(_Loop):  # type: ignore[misc]
     def run(self, action: Callable[..., object], *arguments: Any) -> None:
         """Calls `action`, and then runs until all tasks are blocked. Raises the first mistake."""
         outer = asyncio._get_running_loop()
-        # From Python 3.14 on, a thread has one current task, as in an `async` test with the kit.
+        # A thread has one current task, and an `async` test with the kit already has one.
         outer_task = asyncio.current_task(outer) if outer else None
-        if outer_task:
+        if outer and outer_task:
             asyncio.tasks._leave_task(outer, outer_task)
         asyncio._set_running_loop(self)
         self._is_running = True
@@ -154,7 +154,7 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         finally:
             self._is_running = False
             asyncio._set_running_loop(outer)
-            if outer_task:
+            if outer and outer_task:
                 asyncio.tasks._enter_task(outer, outer_task)
 
     def _end_one_condition(self) -> bool:

@@ -12,6 +12,8 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 _MASK = "**********"
+#: These read a secret only to write the mask.
+_MASKING_MODULES = ("pydantic.types", "pydantic.v1.types")
 
 
 def is_model(kind: Any) -> bool:
@@ -101,7 +103,7 @@ def _parts(value: Any) -> Iterator[tuple[str, Any]]:
 def _withheld(kind: Any, place: str) -> type:
     """A subclass of the secret type `kind`, whose values can be passed on but cannot be read."""
     def read(secret: Any) -> Any:
-        if sys._getframe(1).f_globals.get("__name__") == "pydantic.types":  # It writes the mask.
+        if sys._getframe(1).f_globals.get("__name__") in _MASKING_MODULES:
             return secret._secret_value
         raise ValueError(f"{place} has no value, because Pydantic sends a secret as asterisks: "
                          "pass a secret of stepd, or give the field a serializer")

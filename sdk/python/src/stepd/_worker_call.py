@@ -127,6 +127,8 @@ class WorkerCall(Channel):
 
     def run(self, raiser: TimeoutRaiser | None = None) -> bytes:
         """Runs a plain function, and returns the fields of the result."""
+        function: Callable[[], Any]
+
         def stoppable() -> Any:
             result = raiser.run(self, function) if raiser else function()
             if result is not None and asyncio.iscoroutine(result):

@@ -20,18 +20,16 @@ def new_framing(settings: Transport) -> Any:
     try:
         client = importlib.import_module("websockets.client")
         uri = importlib.import_module("websockets.uri")
-        kind = getattr(client, "ClientProtocol", None) or client.ClientConnection  # before 11.0
-    except (ImportError, AttributeError):
-        raise errors.Error("a worker needs the package websockets, 10.4 or later: run `pip install "
-                           "websockets`, or install stepd with its extra [worker]",
-                           "no_websockets") from None
+    except ImportError:
+        raise errors.Error("a worker needs the package websockets: run `pip install websockets`, "
+                           "or install stepd with its extra [worker]", "no_websockets") from None
     host = "localhost"
     if not settings.socket_path:
         host = ("[%s]:%d" if ":" in settings.host else "%s:%d") % (settings.host, settings.port)
     url = f"{'wss' if settings.tls else 'ws'}://{host}{settings.prefix}/v1/workers:connect"
     # At the level DEBUG, the library's own logger would show the token and the calls' secrets.
-    return kind(uri.parse_uri(url), max_size=FRAME_BYTES_MAX,
-                logger=logging.Logger("websockets", logging.CRITICAL))
+    return client.ClientProtocol(uri.parse_uri(url), max_size=FRAME_BYTES_MAX,
+                                 logger=logging.Logger("websockets", logging.CRITICAL))
 
 
 class Socket(asyncio.Protocol):

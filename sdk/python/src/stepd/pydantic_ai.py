@@ -86,7 +86,8 @@ class StepdDurability(durable.BaseDurabilityCapability[Any]):  # type: ignore[mi
 
     @property
     def has_wrap_run_event_stream(self) -> bool:
-        return self._streams and self.in_durable_context and _can_stream(self.agent.model)
+        return (self._streams and self.in_durable_context and self.agent is not None
+                and _can_stream(self.agent.model))
 
     async def wrap_run_event_stream(self, ctx: Any, *, stream: Any) -> AsyncIterable[Any]:
         """The model's step has streamed the text, so no event needs an operation of its own."""
