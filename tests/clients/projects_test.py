@@ -159,13 +159,11 @@ def _(daemon):
     shutil.copy(HERE / "typed.mts", project.folder)
     shutil.copytree(TREE / "sdk/node", project.folder / "source")
     (project.folder / "fields.cts").write_text(job_fields(daemon.get("/v1/job.schema.json")))
-    # In so short a run, optimising and collecting garbage would take much of the CPU time.
-    tsc = ("node --no-opt --min-semi-space-size=64 --max-semi-space-size=64 "
-           "../node_modules/.bin/tsc --noEmit --strict --target es2022 --module node16 "
+    tsc = ("../node_modules/.bin/tsc --noEmit --strict --target es2022 --module node16 "
            "--lib es2022 --skipDefaultLibCheck")
     # The declarations alone, without @types/node. The second run skips all declarations.
-    project.shell(f"{tsc} --typeRoots none node_modules/stepd/types/* stepd-api.d.ts")
-    project.shell(f"{tsc} --allowJs --skipLibCheck typed.mts fields.cts")
+    project.shell(f"{tsc} node_modules/stepd/types/* stepd-api.d.ts")
+    project.shell(f"{tsc} --allowJs --skipLibCheck --types node typed.mts fields.cts")
 
 
 if __name__ == "__main__":

@@ -76,7 +76,7 @@ def install_node_package(place):
     for name in ("ws", "zod"):
         (modules / name).symlink_to(NODE_MODULES / name)
     (modules / ".bin").mkdir()
-    (modules / ".bin/tsc").symlink_to(NODE_MODULES / "typescript/bin/tsc")
+    (modules / ".bin/tsc").symlink_to(NODE_MODULES / ".bin/tsc")
     (modules / ".bin/stepd-node").symlink_to(modules / "stepd/bin/stepd-node.js")
 
 
