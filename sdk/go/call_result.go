@@ -98,7 +98,7 @@ type codedError interface {
 // codedResult returns the result of the outermost codedError in a chain, or nil. The message keeps
 // what the wrapping errors have added.
 func codedResult(err error) (answer *result, failedOperation *int) {
-	coded, isCoded := errorAs[codedError](err)
+	coded, isCoded := errors.AsType[codedError](err)
 	if !isCoded {
 		return nil, nil
 	}

@@ -167,7 +167,7 @@ func (c *Client) submitPortion(ctx context.Context, portion []batchJob) (failure
 		if wasAnswered {
 			err = c.batchAnswer(lines[min(at, len(lines)-1)], job.answer)
 		}
-		if own, isOwn := errorAs[*Error](err); isOwn && own.Code == "unsure" {
+		if own, isOwn := errors.AsType[*Error](err); isOwn && own.Code == "unsure" {
 			err = unsure(&Error{Message: "stepd has not confirmed the job", cause: own.cause}, job.key)
 		}
 		if job.answer.Err = err; failure != nil || !isFailure(err) {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -163,7 +164,7 @@ func (c *Client) await(ctx context.Context, path string, target any, late string
 		r.hold, r.retryPath = valueHoldMax, path[:len(path)-1]
 		r.path += "wait=" + durationText(r.hold)
 		err := c.call(ctx, r, &struct{ Value any }{target})
-		if failure, hasFailed := errorAs[*Error](err); !hasFailed || (failure.Code != "value_not_set" && ctx.Err() == nil) {
+		if failure, hasFailed := errors.AsType[*Error](err); !hasFailed || (failure.Code != "value_not_set" && ctx.Err() == nil) {
 			return err
 		}
 		if !sleep(ctx, 100*time.Millisecond) {

@@ -69,9 +69,3 @@ func newError(kind error, code, format string, args ...any) *Error {
 	err := fmt.Errorf(format, args...)
 	return &Error{Code: code, Message: err.Error(), kind: kind, cause: errors.Unwrap(err)}
 }
-
-// errorAs is errors.AsType of Go 1.26.
-func errorAs[E error](err error) (found E, isFound bool) {
-	isFound = errors.As(err, &found)
-	return found, isFound
-}

@@ -60,7 +60,7 @@ func Example() {
 	job, err = Charge.Submit(ctx, client, Order{ID: 8, Cents: 500_000})
 	check(err)
 	_, err = job.Wait(ctx)
-	if failed := (*stepd.JobError)(nil); errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*stepd.JobError](err); ok {
 		fmt.Println(failed.Code())
 	}
 	// Output:

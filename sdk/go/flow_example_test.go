@@ -50,7 +50,7 @@ func ExampleWorkflow() {
 		_, err = client.SendEvent(ctx, stepd.OutgoingEvent{Key: fmt.Sprint("approve/", id), Data: isApproved})
 		check(err)
 		receipt, err := job.Wait(ctx)
-		if failed := (*stepd.JobError)(nil); errors.As(err, &failed) {
+		if failed, ok := errors.AsType[*stepd.JobError](err); ok {
 			fmt.Println(failed.Code())
 		} else {
 			fmt.Println(receipt.Number)
@@ -70,7 +70,7 @@ func ExampleStepFailedError() {
 	Charge.Handle(w, charge)
 	pay.Handle(w, func(flow *stepd.Flow, order Order) (string, error) {
 		_, err := Charge.Run(flow, order, stepd.Within(time.Minute))
-		if failed := (*stepd.StepFailedError)(nil); errors.As(err, &failed) && failed.Code == "over_limit" {
+		if failed, ok := errors.AsType[*stepd.StepFailedError](err); ok && failed.Code == "over_limit" {
 			return "by invoice", nil
 		}
 		return "by card", err

@@ -52,7 +52,7 @@ func (e *execution) start(flow *Flow, code functionCode) {
 			}
 		}()
 		output, err := code(flow)
-		if next, continues := errorAs[*continuation](err); continues {
+		if next, continues := errors.AsType[*continuation](err); continues {
 			output, err, e.notes.answer.Continue = next.args, nil, true
 			e.notes.commit(e.results)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"io"
 	"os"
 	"strings"
@@ -67,7 +68,7 @@ func (wf Workflow[A, R]) Handle(w *Worker, function func(*Flow, A) (R, error), o
 		args, unreadable := readArgs[A](wf.step.declaration, text)
 		return func(flow *Flow) (any, error) {
 			output, err := function(flow, args)
-			if next, continues := errorAs[*continuation](err); continues {
+			if next, continues := errors.AsType[*continuation](err); continues {
 				own, fits := next.args.(A)
 				if !fits {
 					return nil, bug("flow.ContinueAsNew has got a %T; pass a %T", next.args, args)
@@ -164,7 +165,7 @@ func faultyTurn(call *Call, err error) *result {
 	if err == errNoHistory {
 		return &result{Outcome: "not_started"}
 	}
-	fault, isNamed := errorAs[*turnFault](err)
+	fault, isNamed := errors.AsType[*turnFault](err)
 	if !isNamed {
 		fault = &turnFault{code: "exception", message: err.Error() +
 			" (to fail the job, return stepd.Refuse, or wrap a step's error with %w)"}

@@ -1,5 +1,5 @@
 module stepd.invalid/stepd
 
-go 1.25.0
+go 1.27
 
-require github.com/coder/websocket v1.8.15
+require github.com/coder/websocket v1.8.17

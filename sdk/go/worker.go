@@ -219,7 +219,7 @@ func (w *Worker) Health() Health {
 	for _, stuck := range state.Stuck {
 		health.Stuck = append(health.Stuck, (*StuckError)(&stuck))
 	}
-	if refusal, isRefused := errorAs[*link.Refusal](state.Failure); isRefused {
+	if refusal, isRefused := errors.AsType[*link.Refusal](state.Failure); isRefused {
 		kind := ErrNotAllowed
 		if code := refusal.Code; code == "bad_hello" || code == "no_step_types" || code == "protocol_error" {
 			kind = ErrRefused

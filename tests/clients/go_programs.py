@@ -1,16 +1,15 @@
 #!/usr/bin/env python3
 """Finds Go, and builds the programs of tests/go into build/go, with the race detector.
 
-usage: go_programs.py [--which | --setup]
+usage: go_programs.py [--setup]
 
 tools/test runs this file once before the tests. A test builds them again if a source has changed.
---which prints the path of Go, if there is one. --setup installs staticcheck and the modules.
+--setup installs staticcheck and the modules.
 """
 
 import fcntl
 import functools
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -19,7 +18,7 @@ from pathlib import Path
 TREE = Path(__file__).resolve().parents[2]
 PROGRAMS = TREE / "build/go"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "stepd")
-STATICCHECK_VERSION = "v0.7.0"
+STATICCHECK_VERSION = "v0.8.2"
 STATICCHECK = CACHE / f"staticcheck-{STATICCHECK_VERSION}/staticcheck"
 RACE_OPTIONS = "halt_on_error=1 atexit_sleep_ms=0"
 # All commands have the same flags, so that each package is compiled once.
@@ -29,24 +28,18 @@ SKIPPED = 77
 
 @functools.cache
 def toolchain() -> Path | None:
-    """Returns the `go` on the PATH if that is new enough, or else the one from conda-forge."""
-    wanted = re.search(r"^go 1\.(\d+)", (TREE / "sdk/go/go.mod").read_text("utf-8"), re.MULTILINE)
-    assert wanted
-    for path in filter(None, (shutil.which("go"), shutil.which("go", path=CACHE / "go/bin"))):
-        version = subprocess.run([path, "version"], capture_output=True, text=True).stdout
-        if (found := re.search(r"go1\.(\d+)", version)) and int(found[1]) >= int(wanted[1]):
-            return Path(path)
-    return None
+    """Returns the `go` on the PATH. Go itself reports a version that is too old for go.mod."""
+    path = shutil.which("go")
+    return Path(path) if path else None
 
 
 def go_environment() -> dict[str, str]:
     """Skips the test if there is no Go."""
-    go = toolchain()
-    if go is None:
-        print("skipped: Go is missing or too old; run tools/setup tests")
+    if not toolchain():
+        print("skipped: Go is not on the PATH")
         sys.exit(SKIPPED)
-    return os.environ | {"PATH": f"{go.parent}:{os.environ['PATH']}", "GOFLAGS": FLAGS,
-                         "GOTOOLCHAIN": "local", "CGO_ENABLED": "1", "CC": "gcc", "GOWORK": "off"}
+    return os.environ | {"GOFLAGS": FLAGS, "GOTOOLCHAIN": "local", "CGO_ENABLED": "1", "CC": "gcc",
+                         "GOWORK": "off"}
 
 
 @functools.cache
@@ -81,9 +74,7 @@ def set_up() -> None:
 
 
 if __name__ == "__main__":
-    if sys.argv[1:] == ["--which"]:
-        print(toolchain() or "")
-    elif sys.argv[1:] == ["--setup"]:
+    if sys.argv[1:] == ["--setup"]:
         set_up()
     elif toolchain():
         build()

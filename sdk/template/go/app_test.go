@@ -30,8 +30,8 @@ func TestSoldOutItemIsRefunded(t *testing.T) {
 	}
 	_, err = job.Wait(t.Context())
 
-	var failed *stepd.JobError
-	if !errors.As(err, &failed) || failed.Code() != "sold_out" || failed.Job.State != "compensated" {
+	failed, ok := errors.AsType[*stepd.JobError](err)
+	if !ok || failed.Code() != "sold_out" || failed.Job.State != "compensated" {
 		t.Fatalf("got %v, and not a rollback", err)
 	}
 }

@@ -71,8 +71,7 @@ func awaitApproval(flow *stepd.Flow) error {
 func pay(flow *stepd.Flow, o order) (payment, error) {
 	if o.Card != "" {
 		paid, err := charge.Run(flow, payer{Card: o.Card})
-		var failed *stepd.StepFailedError
-		if !errors.As(err, &failed) || failed.Code != "declined" {
+		if failed, ok := errors.AsType[*stepd.StepFailedError](err); !ok || failed.Code != "declined" {
 			return paid, err
 		}
 	}

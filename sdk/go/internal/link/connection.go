@@ -44,7 +44,7 @@ func (k *keeper) connect() {
 	go func() {
 		err := c.serve(ctx)
 		c.whileCurrent(func() {
-			if refusal := (*Refusal)(nil); errors.As(err, &refusal) {
+			if refusal, ok := errors.AsType[*Refusal](err); ok {
 				k.refused(refusal.Code, refusal.Message)
 			} else {
 				k.disconnect(err)

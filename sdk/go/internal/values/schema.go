@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"maps"
 	"reflect"
@@ -42,7 +43,13 @@ func implements[I any](t reflect.Type) bool {
 }
 
 func isText(t reflect.Type) bool {
-	return implements[encoding.TextMarshaler](t) || implements[encoding.TextUnmarshaler](t)
+	return implements[encoding.TextMarshaler](t) || implements[encoding.TextAppender](t) ||
+		implements[encoding.TextUnmarshaler](t)
+}
+
+func hasOwnJSON(t reflect.Type) bool {
+	return implements[json.Marshaler](t) || implements[jsonv2.MarshalerTo](t) ||
+		implements[json.Unmarshaler](t) || implements[jsonv2.UnmarshalerFrom](t)
 }
 
 func isInteger(t reflect.Type) bool { return t.Kind() >= reflect.Int && t.Kind() <= reflect.Uintptr }
@@ -57,8 +64,10 @@ func (d *deriver) schema(t reflect.Type, path string) (s *Schema, err error) {
 	switch kind := t.Kind(); {
 	case t == reflect.TypeFor[time.Time]():
 		s.Types, s.Format = []string{"string"}, "date-time"
-	case kind == reflect.Interface || implements[json.Marshaler](t) || implements[json.Unmarshaler](t):
-	case t == reflect.TypeFor[json.Number]() || (!isText(t) && (kind == reflect.Float32 || kind == reflect.Float64)):
+	case t == reflect.TypeFor[json.Number]():
+		s.Types = []string{"number"}
+	case kind == reflect.Interface || hasOwnJSON(t):
+	case !isText(t) && (kind == reflect.Float32 || kind == reflect.Float64):
 		s.Types = []string{"number"}
 	case kind == reflect.String || isText(t):
 		s.Types = []string{"string"}
@@ -97,6 +106,9 @@ func (d *deriver) object(s *Schema, t reflect.Type, path string) (err error) {
 		s.Additional = false
 	}
 	fields := fieldsOf(t, field{}, nil)
+	if slices.ContainsFunc(fields, field.isFallback) {
+		s.Additional, fields = nil, slices.DeleteFunc(fields, field.isFallback)
+	}
 	for at, f := range fields {
 		// As in encoding/json, the field of the lowest rank hides the others, and a tie hides all.
 		isRival := func(o field) bool { return o.name == f.name && o.rank <= f.rank }
@@ -125,6 +137,9 @@ type field struct {
 	isOptional, isQuoted bool
 }
 
+// isFallback reports a map or raw JSON that holds all the fields that its struct does not name.
+func (f field) isFallback() bool { return f.Tag.Get("json") == ",embed" }
+
 // fieldsOf lists the fields of a struct, with those of its embedded structs.
 func fieldsOf(t reflect.Type, parent field, enclosing []reflect.Type) (fields []field) {
 	if slices.Contains(enclosing, t) {
@@ -143,7 +158,8 @@ func fieldsOf(t reflect.Type, parent field, enclosing []reflect.Type) (fields []
 		if tag[0] == "" {
 			f.rank++
 		}
-		embedsStruct := f.Anonymous && target.Kind() == reflect.Struct
+		embedsStruct := (f.Anonymous || f.IsExported() && slices.Contains(tag[1:], "embed")) &&
+			target.Kind() == reflect.Struct
 		switch {
 		case f.Tag.Get("json") == "-":
 		case embedsStruct && tag[0] == "":

@@ -2,9 +2,11 @@ package values
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"net/netip"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 )
@@ -46,6 +48,37 @@ func TestTheSchemaFitsWhatEncodingJSONWrites(t *testing.T) {
 	}
 	if want := []string{"id", "name", "at", "address", "bytes", "counts", "Raw"}; !reflect.DeepEqual(schema.Required, want) {
 		t.Errorf("it requires %v", schema.Required)
+	}
+}
+
+type streamed struct{}
+
+func (streamed) MarshalJSONTo(to *jsontext.Encoder) error { return to.WriteToken(jsontext.Int(1)) }
+
+type appended struct{}
+
+func (appended) AppendText(text []byte) ([]byte, error) { return append(text, 'a'), nil }
+
+func TestTheSchemaFitsStreamingMarshalersAndTheTagEmbed(t *testing.T) {
+	type value struct {
+		Streamed streamed
+		Appended appended
+		Number   json.Number
+		Node     node           `json:",embed"`
+		Others   map[string]int `json:",embed"`
+	}
+	schema, _ := SchemaOf(reflect.TypeFor[value](), true)
+
+	text, err := Encode(value{Others: map[string]int{"other": 1}})
+
+	if err := errors.Join(err, schema.Check(text, "args")); err != nil {
+		t.Errorf("%s: %v", text, err)
+	}
+	if !slices.Equal(schema.Required, []string{"Streamed", "Appended", "Number", "Weight"}) {
+		t.Errorf("it requires %v", schema.Required)
+	}
+	if types := schema.Properties["Number"].Types; !slices.Equal(types, []string{"number"}) {
+		t.Errorf("a json.Number has the types %v", types)
 	}
 }
 
