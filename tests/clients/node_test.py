@@ -1,10 +1,14 @@
 """What only the Node.js package has. Each case runs a script of this folder, which asserts."""
 
+import re
+import shutil
 import subprocess
 import sys
 
 sys.dont_write_bytecode = True
-from applications import HERE, NODE_MODULES, environment_of, require_node_modules  # noqa: E402
+from applications import (  # noqa: E402
+    HERE, NODE_MODULES, TREE, environment_of, require_node_modules,
+)
 from case import case, main, require  # noqa: E402
 from database_servers import Mariadb  # noqa: E402
 from postgres import Postgres  # noqa: E402
@@ -49,6 +53,22 @@ def _(daemon):
     require_node_modules()
     run_script(daemon, "node_options.mjs", STEPD_PROGRAM=str(daemon.build / "bin/stepd"),
                PLUGINS=str(daemon.place / "plugins"), NODE_PATH=str(NODE_MODULES))
+
+
+@case("the TypeScript examples that Node.js runs directly also pass tsc", ())
+def _(daemon):
+    require_node_modules()
+    shutil.copytree(TREE / "sdk/node", daemon.place / "node_modules/stepd")
+    shutil.copy(TREE / "docs/recipes/order-fulfilment/fulfil.mts", daemon.place)
+    guide = (TREE / "docs/guides/functions.md").read_text("utf-8")
+    shop, = re.findall(r"```ts\n(.*?)```", guide, re.DOTALL)
+    (daemon.place / "shop.mts").write_text(shop, "utf-8")
+
+    ran = subprocess.run([NODE_MODULES / ".bin/tsc", "--noEmit", "--strict", "--module", "nodenext",
+                          "shop.mts", "fulfil.mts"], cwd=daemon.place, capture_output=True,
+                         text=True, check=False)
+
+    require(ran.returncode == 0, ran.stdout + ran.stderr)
 
 
 @case("P3: Knex and Drizzle own the transaction on PostgreSQL", ("demo", "postgres"))

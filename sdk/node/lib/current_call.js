@@ -7,37 +7,23 @@ const { AsyncLocalStorage } = require("node:async_hooks");
 
 /**
  * The command and the application may use different copies of this package.
- * @type {{ storage: AsyncLocalStorage<Holder>, users: number }}
+ * @type {{ storage: AsyncLocalStorage<Holder> }}
  */
 const calls = (/** @type {any} */ (process)[Symbol.for("stepd.calls")]
-  ??= { storage: new AsyncLocalStorage(), users: 0 });
+  ??= { storage: new AsyncLocalStorage() });
 
 function currentCall() {
   return calls.storage.getStore()?.call;
 }
 
-/** @type {(holder: Holder, call: Holder["call"]) => void} */
-function enterCall(holder, call) {
-  holder.call = call;
-  calls.users += 1;
-}
-
-/** @param {Holder} holder A timer that outlives its call then finds none. */
-function leaveCall(holder) {
-  holder.call = undefined;
-  calls.users -= 1;
-  if (calls.users === 0) calls.storage.disable(); // It slows down every promise of the process.
-}
-
 /** @type {(call: Holder["call"], step: () => unknown) => Promise<unknown>} */
 async function runAsCall(call, step) {
-  const holder = {};
-  enterCall(holder, call);
+  const holder = { call };
   try {
     return await calls.storage.run(holder, step);
   } finally {
-    leaveCall(holder);
+    holder.call = undefined; // A timer that outlives its call then finds none.
   }
 }
 
-module.exports = { calls, currentCall, enterCall, leaveCall, runAsCall };
+module.exports = { calls, currentCall, runAsCall };

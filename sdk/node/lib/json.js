@@ -1,12 +1,9 @@
 "use strict";
-// JSON that keeps 64-bit integers exact. Node.js 18 has neither JSON.rawJSON nor access to a
-// number's source text, so large integers pass through JSON's own functions as marked strings.
+// JSON that keeps 64-bit integers exact.
 
-const { randomUUID } = require("node:crypto");
+/** @type {{ rawJSON: (text: string) => object }} TypeScript does not declare it. */
+const { rawJSON } = Object(JSON);
 
-const MARK = `bigint-${randomUUID()}:`;
-const MARKED = new RegExp(`"${MARK}(-?\\d[\\d.e+]*)"`, "g");
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const LONG_INTEGER = /^-?[1-9]\d{15,}$/;
 // V8 skips ahead for a pattern that is written out, but not for a count. Ids and keys have long
 // runs of digits too, but within strings, where the look-behind rarely fits. Most numbers of 16
@@ -39,9 +36,11 @@ function mayHaveNotes(value) {
   return notes !== undefined && !isPlain(value);
 }
 
-/** @type {(name: string, value: any) => unknown} */
-function revived(_, value) {
-  if (typeof value === "string" && value.startsWith(MARK)) return BigInt(value.slice(MARK.length));
+/** @type {(name: string, value: any, context?: any) => unknown} */
+function revived(_, value, { source }) {
+  if (typeof value === "number") {
+    return !Number.isSafeInteger(value) && LONG_INTEGER.test(source) ? BigInt(source) : value;
+  }
   const note = value?.[NOTE];
   if (typeof note?.owner === "string" && Array.isArray(note.getters)
     && note.getters.every((/** @type {unknown} */ name) => typeof name === "string")) {
@@ -61,9 +60,7 @@ function revived(_, value) {
 function parse(text, from = 0) {
   const rest = text.slice(from);
   if (!LONG_NUMBER.test(rest) && !rest.includes(NOTE)) return JSON.parse(text);
-  const marked = text.replace(STRING_OR_NUMBER, (token) =>
-    LONG_INTEGER.test(token) && !Number.isSafeInteger(Number(token)) ? `"${MARK}${token}"` : token);
-  return JSON.parse(marked, revived);
+  return JSON.parse(text, revived);
 }
 
 /**
@@ -106,8 +103,7 @@ function isPlain(value, depth = 0) {
  */
 function stringify(value) {
   if (isPlain(value)) return JSON.stringify(value) ?? "null";
-  let marked = false;
-  const text = JSON.stringify(value, /** @this {any} */ function (name, converted) {
+  return JSON.stringify(value, /** @this {any} */ function (name, converted) {
     // Some applications define BigInt.prototype.toJSON, which has run by now.
     const item = typeof this[name] === "bigint" ? this[name] : converted;
     if (typeof item === "number" && !Number.isFinite(item)) {
@@ -119,10 +115,8 @@ function stringify(value) {
     const needsExponent = item instanceof LargeNumber
       || (typeof item === "number" && (item >= 2 ** 64 || item <= -(2 ** 63)));
     if (typeof item !== "bigint" && !needsExponent) return item;
-    marked = true;
-    return MARK + (needsExponent ? item.toExponential() : item);
+    return rawJSON(needsExponent ? item.toExponential() : String(item));
   }) ?? "null";
-  return marked ? text.replace(MARKED, "$1") : text;
 }
 
 module.exports = { LargeNumber, NOTE, isPlain, mayHaveNotes, noteOf, parse, setNote, stringify };

@@ -102,7 +102,6 @@ async function serve(handler, port, host) {
       if (performance.now() >= quietAt) break;
     }
     server.close();
-    server.closeIdleConnections?.();
     await once(server, "close");
   }
 

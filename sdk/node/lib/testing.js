@@ -96,10 +96,7 @@ async function startDaemon(options = {}) {
     let config = options.config ?? "";
     if (steps) {
       const listener = http.createServer(steps.handler).listen(0, "127.0.0.1");
-      cleanups.push(() => {
-        listener.close(); // In Node.js 18, this returns nothing.
-        listener.closeAllConnections();
-      });
+      cleanups.push(() => listener.close().closeAllConnections());
       await once(listener, "listening");
       config += serverTables(listener, steps.types, token);
     }

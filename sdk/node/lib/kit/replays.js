@@ -36,11 +36,6 @@ const SKEWS = [{ shiftMs: SHIFT_MS, randomFrom: 0 },
 const SKEWED_DRAWS = 1000;
 const SILENT = { log: { debug() {}, info() {}, warn() {}, error() {} } };
 
-/** @param {() => number} value Node.js 18 refuses an assignment to `performance.now`. */
-function setSteadyClock(value) {
-  Object.defineProperty(performance, "now", { value, writable: true, configurable: true });
-}
-
 /**
  * Returns the function that restores the clocks and Math.random.
  * @param {Skew} skew
@@ -55,11 +50,10 @@ function applySkew({ shiftMs, randomFrom }) {
       Reflect.construct(RealDate, args.length > 0 ? args : [now()], target),
     get: (_, name) => (name === "now" ? now : Reflect.get(RealDate, name)),
   });
-  setSteadyClock(() => steady.call(performance) + Math.abs(shiftMs));
+  performance.now = () => steady.call(performance) + Math.abs(shiftMs);
   Math.random = () => (draws++ < SKEWED_DRAWS ? randomFrom + random() * RANDOM_WIDTH : random());
   return () => {
-    [globalThis.Date, Math.random] = [RealDate, random];
-    setSteadyClock(steady);
+    [globalThis.Date, Math.random, performance.now] = [RealDate, random, steady];
   };
 }
 

@@ -84,7 +84,8 @@ class StepRun {
       const next = this.#after(error);
       if (typeof next !== "number" || ++this.#calls < CALLS_MAX) return next;
       throw new Error(`${this.#request.step} has not ended after ${CALLS_MAX} calls `
-        + `(${error.code}), and stepd would go on: limit it with retry or within, or stub it`);
+        + `(${error.code}), and stepd would go on: limit it with retry or within, or stub it`,
+      { cause: error });
     }
   }
 

@@ -19,11 +19,11 @@ async function whyTiedToProcess() {
   // A server binds its port only after it has looked up its host name.
   let polls = 0;
   do await sleep(LOOKUP_POLL_MS);
-  while (Object(process).getActiveResourcesInfo().includes("GetAddrInfoReqWrap")
+  while (process.getActiveResourcesInfo().includes("GetAddrInfoReqWrap")
     && ++polls < LOOKUP_POLLS_MAX);
   // Only the report lists a server after `unref`, which exporters of metrics call.
   /** @type {{ type: string, localEndpoint?: any, writable?: boolean, is_active: boolean }[]} */
-  const handles = Object(process.report?.getReport()).libuv ?? [];
+  const handles = Object(process.report.getReport()).libuv ?? [];
   const address = handles.find((each) => ["tcp", "pipe"].includes(each.type) && each.is_active
     && each.localEndpoint && !each.writable)?.localEndpoint;
   return address && `a preloaded module listens on ${address.port ?? address}: import that module `

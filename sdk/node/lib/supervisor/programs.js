@@ -2,11 +2,13 @@
 // The programs that the calls of a step process have started. A call that was stopped, or has
 // failed before a compensation or cleanup, lasts until they end, because they could act after it.
 
-const { ChildProcess } = require("node:child_process");
+const { subscribe } = require("node:diagnostics_channel");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { calls } = require("../current_call.js");
 const { now } = require("../worker/cells.js");
 const { hasHadChildren, membersOf } = require("../worker/groups.js");
+
+/** @typedef {import("node:child_process").ChildProcess} ChildProcess */
 
 const POLL_MS = 100;
 
@@ -20,14 +22,10 @@ class Programs {
   /** @param {(call: number, result: string) => void} hold It gets a failure that has to wait. */
   constructor(hold) {
     this.#hold = hold;
-    calls.users += 1; // A step process only runs calls, so its storage is never disabled.
-    const [caller, children] = [calls.storage, this.#children];
-    // Node.js 18 has no diagnostics channel for children. All asynchronous starts use this method.
-    const spawn = Reflect.get(ChildProcess.prototype, "spawn");
-    Reflect.set(ChildProcess.prototype, "spawn", /** @this {ChildProcess} */ function () {
-      const [status, call] = [spawn.apply(this, arguments), caller.getStore()];
-      if (call && this.pid) children.set(this.once("exit", () => children.delete(this)), call);
-      return status;
+    subscribe("tracing:child_process.spawn:end", (message) => {
+      const { process: child } = /** @type {{ process: ChildProcess }} */ (message);
+      const call = calls.storage.getStore();
+      if (call) this.#children.set(child.once("exit", () => this.#children.delete(child)), call);
     });
   }
 

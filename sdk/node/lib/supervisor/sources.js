@@ -1,6 +1,6 @@
 "use strict";
 // `--reload`: notices when a source file changes.
-// It polls, because Node.js 18 cannot watch a tree on Linux.
+// It polls, because a network folder, or one that a container has mounted, may report no changes.
 
 const fs = require("node:fs");
 const path = require("node:path");

@@ -41,7 +41,7 @@ function openThread(settings, receive) {
     failure = message.failure && new StepdError(message.failure.message, message.failure.code);
     thread.terminate();
   });
-  thread.on("error", (error) => {
+  thread.on("error", (/** @type {Error} */ error) => {
     console.error("stepd: the worker's connection has failed:", error);
     if (settings.exits) exitWithPrograms(); // Nothing guards the lease of its calls any more.
     failure = error;

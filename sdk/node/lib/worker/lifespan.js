@@ -32,10 +32,8 @@ async function within([lifespan, ...inner], work) {
 /** @type {(lifespans: Lifespan[], launch: () => Launched) => Launched} */
 function launchWithin(lifespans, launch) {
   if (lifespans.length === 0) return launch();
-  /** @type {(launched: Launched) => void} */
-  let began = () => {};
-  /** @type {Promise<Launched>} */
-  const begun = new Promise((resolve) => (began = resolve));
+  /** @type {PromiseWithResolvers<Launched>} */
+  const { promise: begun, resolve: began } = Promise.withResolvers();
   const ended = within(lifespans, () => {
     const launched = launch();
     began(launched);

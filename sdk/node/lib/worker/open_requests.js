@@ -3,7 +3,7 @@
 // a hang-up, so a rollback that aborted one would let the compensation overtake it.
 
 const { AsyncLocalStorage } = require("node:async_hooks");
-const { channel } = require("node:diagnostics_channel");
+const { subscribe } = require("node:diagnostics_channel");
 
 const READING_METHODS = ["GET", "HEAD", "OPTIONS"];
 const BODY_MS = 1000; // The step gets this long to read a response and return.
@@ -12,9 +12,7 @@ const BODY_MS = 1000; // The step gets this long to read a response and return.
 const sender = new AsyncLocalStorage();
 /** @type {WeakMap<object, OpenRequests>} */
 const senders = new WeakMap();
-/** @type {object[] | undefined} Node.js drops a channel to which nothing refers. */
-let channels;
-let trackedCalls = 0;
+let isSubscribed = false;
 
 class OpenRequests {
   count = 0;
@@ -25,18 +23,14 @@ class OpenRequests {
 
   /** @param {() => unknown} step */
   track(step) {
-    channels ??= Object.entries({
-      "undici:request:create": OpenRequests.#begin,
-      "undici:request:headers": OpenRequests.#end,
-      "undici:request:error": OpenRequests.#end,
-      "http.client.request.start": OpenRequests.#begin,
-      "http.client.response.finish": OpenRequests.#end,
-    }).map(([name, listener]) => {
-      const named = channel(name);
-      named.subscribe(listener);
-      return named;
-    });
-    trackedCalls += 1;
+    if (!isSubscribed) {
+      isSubscribed = true;
+      subscribe("undici:request:create", OpenRequests.#begin);
+      subscribe("undici:request:headers", OpenRequests.#end);
+      subscribe("undici:request:error", OpenRequests.#end);
+      subscribe("http.client.request.start", OpenRequests.#begin);
+      subscribe("http.client.response.finish", OpenRequests.#end);
+    }
     return sender.run(this, step);
   }
 
@@ -56,8 +50,6 @@ class OpenRequests {
   close() {
     this.#onAnswered = undefined;
     this.#timers.forEach(clearTimeout);
-    trackedCalls -= 1;
-    if (trackedCalls === 0) sender.disable(); // It slows down every promise of the process.
   }
 
   /** @param {any} message */

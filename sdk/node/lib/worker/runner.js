@@ -3,7 +3,7 @@
 
 const { setImmediate: nextTurn } = require("node:timers/promises");
 const { Call } = require("../call.js");
-const { calls, enterCall, leaveCall } = require("../current_call.js");
+const { calls } = require("../current_call.js");
 const { returned } = require("../outcomes.js");
 const { FUNCTIONS, invoke } = require("../registry.js");
 const { validated } = require("../standard_schema.js");
@@ -217,7 +217,7 @@ class Runner {
     const mayBeUndone = request.phase === "execute"
       && (entry.step.compensate || request.has_compensation);
     const call = new Call(request, running);
-    if (!request.workflow) enterCall(running, call);
+    if (!request.workflow) running.call = call;
     let answer;
     try {
       const step = () => invoke(entry, request.args, call, request.typed);
@@ -227,7 +227,7 @@ class Runner {
     } catch (error) {
       answer = running.answerTo(error);
     }
-    if (!request.workflow) leaveCall(running);
+    if (!request.workflow) running.call = undefined; // A timer may outlive its call.
     const milliseconds = now() - began;
     const wasStopped = running.stopReason() !== undefined;
     const result = running.end(answer, milliseconds);

@@ -20,7 +20,7 @@ const TIMEOUTS = ["timed_out", "silent"];
  */
 function textOf(value) {
   const text = typeof value === "string" ? value : inspect(value);
-  return text.slice(0, TEXT_LENGTH_MAX).replace(/\p{Surrogate}/gu, "\uFFFD");
+  return text.slice(0, TEXT_LENGTH_MAX).toWellFormed();
 }
 
 /** @param {unknown} value */

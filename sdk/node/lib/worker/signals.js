@@ -82,7 +82,7 @@ function startHandlers(signal) {
     console.error(`stepd: a handler of ${signal} threw an exception:`, error);
   handlerResults ??= handlersOfApplication(signal).map((handler) => {
     try {
-      const result = handler.call(process, signal, constants.signals[signal]);
+      const result = Reflect.apply(handler, process, [signal, constants.signals[signal]]);
       return typeof result?.then === "function" ? Promise.resolve(result).catch(report) : undefined;
     } catch (error) {
       return Promise.resolve(report(error));

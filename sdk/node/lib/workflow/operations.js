@@ -1,7 +1,7 @@
 "use strict";
 // An operation, from the function's request to its end, and the JSON that stepd gets for it.
 
-const crypto = require("node:crypto");
+const { hash } = require("node:crypto");
 const { checkOptions } = require("../options.js");
 const { RETRY_SETTINGS } = require("../registry.js");
 const { Step } = require("./handles.js");
@@ -26,15 +26,12 @@ const EVENT_WAITS = ["wait.event", MULTI_WAIT];
 const WAITS = ["wait.sleep", "wait.until", ...EVENT_WAITS];
 /** An operation's promise has the operation under this key. */
 const OPERATION = Symbol("operation");
-/** @type {((algorithm: string, text: string) => string) | undefined} Node.js 20.12 added it. */
-const hash = Reflect.get(crypto, "hash");
 
 function ignore() {}
 
 /** @param {string} text */
 function digestOf(text) {
-  const digest = hash?.("sha256", text) ?? crypto.createHash("sha256").update(text).digest("hex");
-  return digest.slice(0, 16);
+  return hash("sha256", text).slice(0, 16);
 }
 
 /**

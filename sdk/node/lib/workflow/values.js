@@ -76,7 +76,7 @@ class Writer {
       throw this.#refusal(`is a ${typeof value}: pass only JSON data`);
     }
     // A slice of a text may have cut an emoji in half, and UTF-8 has no such character.
-    if (typeof value === "string") return stringify(value.replace(/\p{Surrogate}/gu, "\uFFFD"));
+    if (typeof value === "string") return stringify(value.toWellFormed());
     if (typeof value === "bigint" && (value < -(2n ** 63n) || value >= 2n ** 64n)) {
       throw this.#refusal("exceeds 64 bits: pass it as a string");
     }
