@@ -1,6 +1,7 @@
 """What must work in every installation of stepd, wherever its programs are."""
 
 import json
+import re
 import shlex
 import socket
 import struct
@@ -11,10 +12,13 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/end_to_end"))
-from case import Daemon, require, require_in, step, submit, wait_for_state  # noqa: E402
+from case import (  # noqa: E402
+    Daemon, children_of, require, require_in, step, submit, wait_for_state,
+)
 
-PYTHON = "/usr/bin/python3"  # It has Debian's packages.
+PYTHON = sys.executable
 EXAMPLES = {"demo", "orders"}
+RUNTIME = ("libstdc++.so.6", "libgcc_s.so.1")
 CONFIG = """
 [plugin.bank]
 folder = "ledgers"
@@ -66,6 +70,14 @@ class Installed(Daemon):
             connection.connect(str(self.socket))
             credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
         return struct.unpack("3i", credentials)[0]
+
+
+def require_own_runtime(daemon, prefix):
+    """The system may have a C++ runtime that is new enough too, so this looks at what is loaded."""
+    for process in (daemon.daemon_process(), *children_of(daemon.daemon_process())):
+        maps = Path(f"/proc/{process}/maps").read_text("utf-8")
+        loaded = set(re.findall(r"(?m) (/.*/lib(?:stdc\+\+|gcc_s)\.so.*)$", maps))
+        require(loaded == {f"{prefix}/lib/stepd/libraries/{name}" for name in RUNTIME}, loaded)
 
 
 def output_of(daemon, kind, args):

@@ -7,12 +7,14 @@ import shutil
 import sys
 from pathlib import Path
 
-from installed import PYTHON, TREE, Installed, require_offset, require_working, run
+from installed import (
+    PYTHON, RUNTIME, TREE, Installed, require_offset, require_own_runtime, require_working, run,
+)
 from case import case, children_of, main, require, require_in
 
 # libsasl2 loads whatever optional modules the machine has, and one of those needs libdb.
 OF_THE_SYSTEM = re.compile(r"/(ld-linux|gconv/|sasl2/|libdb-|libnss_"
-                           r"|lib(c|m|dl|rt|pthread|resolv|gcc_s|stdc\+\+)\.so)")
+                           r"|lib(c|m|dl|rt|pthread|resolv)\.so)")
 
 
 def files_below(folder):
@@ -21,6 +23,9 @@ def files_below(folder):
 
 def require_own_libraries(daemon, prefix):
     """This machine has all the libraries too, so look at which copies the processes have loaded."""
+    require_own_runtime(daemon, prefix)
+    require_in([f"{name} => {prefix}/bin/../lib/stepd/libraries/{name}" for name in RUNTIME],
+               run("ldd", prefix / "bin/stepctl"))
     processes = [daemon.process_id(), *children_of(daemon.process_id())]
     maps = "".join(Path(f"/proc/{process}/maps").read_text("utf-8") for process in processes)
     require_in([f"{prefix}/lib/stepd/libraries/{name}.so"
@@ -36,6 +41,9 @@ def require_licences(prefix):
     notice = (licences / "README").read_text("utf-8")
     listed = dict(re.findall(r"(?m)^([a-z]\S+) (\S+=\S+)", notice))
     require(" openssl=3." in notice and {"tzdata", "libre2-dev"} < set(listed), listed)
+    require_in([*RUNTIME, "GCC RUNTIME LIBRARY EXCEPTION"],
+               (licences / "gcc/copyright").read_text("utf-8"))
+    require_in("Version 3", (licences / "gcc/GPL-3").read_text("utf-8"))
     for package in listed:
         text = (licences / package / "copyright").read_text("utf-8", "replace")
         for name in re.findall(r"common-licenses/((?:L?GPL|Apache|MPL)-\d(?:\.\d)?)\b", text):

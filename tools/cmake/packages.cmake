@@ -12,6 +12,13 @@ set(CPACK_INSTALL_PREFIX /usr)
 set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE
   GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
 set(CPACK_STRIP_FILES ON)
+# Debian's C++ runtime is too old, so the package stepd gets that of the compiler.
+set(CPACK_PRE_BUILD_SCRIPTS ${PROJECT_BINARY_DIR}/bundle_gcc_runtime.cmake)
+file(CONFIGURE OUTPUT ${CPACK_PRE_BUILD_SCRIPTS} @ONLY CONTENT [[
+execute_process(COMMAND "@Python3_EXECUTABLE@" -B
+  "@PROJECT_SOURCE_DIR@/tools/portable/gcc_runtime.py" "${CPACK_TEMPORARY_DIRECTORY}/stepd/usr"
+  COMMAND_ERROR_IS_FATAL ANY)
+]])
 set(CPACK_PACKAGE_CONTACT "the stepd authors <stepd@localhost>")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "")  # each has its own
 
@@ -39,7 +46,7 @@ set(CPACK_DEBIAN_SDK_PACKAGE_NAME stepd-dev)
 set(CPACK_DEBIAN_SDK_PACKAGE_SECTION libdevel)
 set(CPACK_DEBIAN_SDK_PACKAGE_ARCHITECTURE all)
 set(CPACK_DEBIAN_SDK_PACKAGE_DEPENDS "libboost1.81-dev | libboost-dev (>= 1.81)")
-set(CPACK_DEBIAN_SDK_PACKAGE_RECOMMENDS "cmake (>= 3.25), g++, stepd")
+set(CPACK_DEBIAN_SDK_PACKAGE_RECOMMENDS "cmake (>= 4.4), g++ (>= 4:16), stepd")
 # For sqlite_barrier.hpp, and for the client, alone.
 set(CPACK_DEBIAN_SDK_PACKAGE_SUGGESTS "libsqlite3-dev, libcurl4-openssl-dev")
 set(CPACK_DEBIAN_SDK_DESCRIPTION "headers and CMake functions for plugins of stepd

@@ -10,17 +10,19 @@ from pathlib import Path
 LIBRARIES = "lib/stepd/libraries"
 LICENCES = "share/doc/stepd/licenses"
 ZONES = Path("/usr/share/zoneinfo")
-# Every system that fits the wheel's manylinux tag has these.
-SYSTEM_PACKAGES = {"libc6", "libgcc-s1", "libstdc++6"}
+# Every system that fits the wheel's manylinux tag has this.
+SYSTEM_PACKAGES = {"libc6"}
 # The packages of these headers are compiled into the programs, so the loader does not list them.
 COMPILED_IN = ("boost/json.hpp", "CLI/CLI.hpp", "protozero/pbf_reader.hpp", "re2/re2.h",
                "sqlite3.h")
 NOTICE = """\
 This installation of stepd contains files or compiled code of the Debian packages below. Each has
 its licence in PACKAGE/copyright. The texts that those files cite as /usr/share/common-licenses are
-in common-licenses/. The shared libraries in lib/stepd/libraries are unmodified, except that
+in common-licenses/. Their shared libraries in lib/stepd/libraries are unmodified, except that
 libexpat calls getentropy in place of arc4random_buf. You may replace them. Debian publishes their
 source code: apt-get source SOURCE=VERSION
+
+GCC's runtime has its own notice, in gcc/copyright.
 
 PACKAGE SOURCE=VERSION [other sources that it was built with]
 """
@@ -39,6 +41,14 @@ def run(*command: str | Path, environment: dict[str, str] | None = None) -> str:
     if ran.returncode != 0:
         raise PackagingError(f"{command[0]} failed:\n{ran.stdout}{ran.stderr}")
     return ran.stdout
+
+
+def programs_of(root: Path) -> list[Path]:
+    return [*root.glob("bin/*"), *root.glob("libexec/stepd/*")]
+
+
+def plugins_of(root: Path) -> list[Path]:
+    return [*root.glob("lib/stepd/*/*.so")]
 
 
 def needed_libraries(files: Iterable[Path]) -> dict[str, Path]:
@@ -96,30 +106,26 @@ def lower_glibc_of_expat(file: Path) -> None:
 
 def needed_glibc(root: Path) -> str:
     """The oldest version of glibc, such as "2.35", on which everything below `root` loads."""
-    files = [*root.glob("bin/*"), *root.glob("libexec/stepd/*"), *root.glob("lib/stepd/**/*.so*")]
+    files = [*programs_of(root), *root.glob("lib/stepd/**/*.so*")]
     needs = run("objdump", "--private-headers", *files).replace("GLIBC_ABI_DT_RELR", "GLIBC_2.36")
-    # The tag also promises a C++ runtime, and that of GCC 12 comes with glibc 2.35.
-    minor = max(35, *map(int, re.findall(r"GLIBC_2\.(\d+)", needs)))
+    minor = max(map(int, re.findall(r"GLIBC_2\.(\d+)", needs)))
     return f"2.{minor}"
 
 
 def bundle_libraries(root: Path) -> set[str]:
-    """Makes the programs below `root` use copies of their libraries. Returns those packages."""
-    programs = [*root.glob("bin/*"), *root.glob("libexec/stepd/*")]
+    """Adds Debian's libraries to those that `root` already has. Returns their packages."""
     # libmariadb loads these to log in; plugins/databases/mariadb.cpp names their folder.
     client = needed_libraries([root / "lib/stepd/plugins/mariadb.so"])["libmariadb.so.3"]
     logins = {str(file.relative_to(client.parent)): file
               for file in client.parent.glob("libmariadb3/plugin/*.so")}
-    files = logins | needed_libraries([*programs, *root.glob("lib/stepd/*/*.so"), *logins.values()])
+    files = logins | needed_libraries([*programs_of(root), *plugins_of(root), *logins.values()])
+    files = {name: file for name, file in files.items() if not (root / LIBRARIES / name).exists()}
     packages = owning_packages(set(files.values()))
     for name, file in files.items():
         if packages[file] not in SYSTEM_PACKAGES:
             copy(file, root / LIBRARIES / name)
     for expat in (root / LIBRARIES).glob("libexpat.so*"):
         lower_glibc_of_expat(expat)
-    for program in programs:
-        to_root = "../" * len(program.parent.relative_to(root).parts)
-        run("patchelf", "--force-rpath", "--set-rpath", f"$ORIGIN/{to_root}{LIBRARIES}", program)
     return {packages[file] for file in files.values()} - SYSTEM_PACKAGES
 
 

@@ -11,6 +11,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+from gcc_runtime import bundle_gcc_runtime
 from go_modules import write_go_modules
 from libraries import PackagingError, bundle, run
 from server_wheel import write_wheel
@@ -32,6 +33,7 @@ def portable_tree(build: Path, work: Path) -> Path:
     examples = install(build, "examples", work / "examples")
     (examples / "lib/stepd/plugins").rename(root / "lib/stepd/examples")
     shutil.rmtree(root / "lib/systemd")  # The unit names /usr/bin/stepd.
+    bundle_gcc_runtime(root)
     bundle(root)
     # stepd refuses plugins that others can write, so the packager's umask must not matter.
     for path in (root, *root.rglob("*")):
