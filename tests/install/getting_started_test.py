@@ -3,6 +3,7 @@
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 import urllib.request
@@ -22,8 +23,8 @@ def _(daemon):
         # The user has only the system's programs, and no variable that leads to this tree.
         return subprocess.Popen(
             ["bash", "-ec", "\n".join([activate, "cd shop", *lines])], cwd=daemon.place, text=True,
-            env={"PATH": os.defpath, "HOME": str(daemon.place), "PYTHONDONTWRITEBYTECODE": "1",
-                 "STEPD_SERVER": "unix:.stepd/stepd.sock"},
+            env={"PATH": os.pathsep.join([*toolchain, os.defpath]), "HOME": str(daemon.place),
+                 "PYTHONDONTWRITEBYTECODE": "1", "STEPD_SERVER": "unix:.stepd/stepd.sock"},
             stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)
 
     def shell(*lines, status=0):
@@ -32,6 +33,7 @@ def _(daemon):
         require(process.returncode == status, f"{lines}: {printed}")
         return printed
 
+    toolchain = [os.path.dirname(shutil.which(name)) for name in ("c++", "cmake")]
     text, folder, log = page("docs/start.md"), daemon.place / "shop", daemon.place / "dev.log"
     quickstart, activate = commands(section(text, "Install"))
     venv = re.search(r"make_venv \S+ (\S+)", page(quickstart))[1]

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Validates the Compose files and the Kubernetes manifests. Nothing here starts or asks a server.
 
 The models of Kubernetes' own Python client, which are generated from its OpenAPI schema, say which
