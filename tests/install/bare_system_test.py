@@ -10,13 +10,14 @@ import http.client
 import json
 import os
 import platform
+import shutil
 import signal
 import ssl
 import sys
 from pathlib import Path
 
 from installed import (
-    EXAMPLES, TREE, Installed, attempt, output_of, require_working, run,
+    EXAMPLES, TREE, Installed, attempt, output_of, require_own_runtime, require_working, run,
 )
 from case import Skip, case, main, require, require_in, submit, wait_for_state
 from database_servers import Mysql
@@ -48,6 +49,12 @@ class Images:
     def imported(self, archive):
         container = self.container("scratch")
         run(*self.buildah, "add", container, archive, "/")
+        return run(*self.buildah, "commit", "--quiet", "--rm", container).strip()
+
+    def with_file(self, image, file, path, *variables):
+        container = self.container(image)
+        run(*self.buildah, "copy", container, file, path)
+        run(*self.buildah, "config", *(f"--env={one}" for one in variables), container)
         return run(*self.buildah, "commit", "--quiet", "--rm", container).strip()
 
     def build(self, context, base, *options):
@@ -99,6 +106,7 @@ def try_debian_packages(images, base, packages, build):
     inside = images.inside(container, shared(place), "--user=stepd")
     with Installed(place, [*inside, "stepd"], [*inside, "stepctl"]) as daemon:
         require_working(daemon, build, EXAMPLES)
+        require_own_runtime(daemon, "/usr")
     run(*as_root, "sh", "-ec", "test -f /usr/include/stepd/plugin.hpp; "
         "apt-get purge --yes stepd stepd-dev stepd-examples; ! test -e /usr/lib/stepd")
 
@@ -185,9 +193,16 @@ def _(daemon):
 @case("the image builds from the clone and its first stage compiles a plugin", ())
 def _(daemon):
     images = Images(daemon.place)
+    if not (program := shutil.which("micromamba")):
+        raise Skip("the first stage needs micromamba")
     run("mmdebstrap", "--variant=apt", "trixie", daemon.place / "base.tar")
-    base = images.imported(daemon.place / "base.tar")
-    from_clone = (TREE, base, "--layers", "--file", TREE / "deploy/Containerfile")
+    # The build trusts the certificates of this machine's proxies.
+    trusted = "/usr/local/share/ca-certificates/outer.crt"
+    base = images.with_file(images.imported(daemon.place / "base.tar"),
+                            "/etc/ssl/certs/ca-certificates.crt", trusted, f"PIP_CERT={trusted}")
+    micromamba = images.with_file("scratch", Path(program).resolve(), "/bin/micromamba")
+    from_clone = (TREE, base, "--layers", "--file", TREE / "deploy/Containerfile",
+                  "--build-arg", f"MICROMAMBA={micromamba}")
     project = daemon.place / "shop"
     run(daemon.build / "bin/stepctl", "plugin", "new", "shop", cwd=daemon.place)
     page = (TREE / "docs/operating/containers.md").read_text("utf-8")
