@@ -72,7 +72,8 @@ Query::Query(std::string_view text, const operations::Operation& operation)
     const auto end = std::min(text.find('&'), text.size());
     const std::string_view pair = text.substr(0, end);
     text.remove_prefix(std::min(end + 1, text.size()));
-    if (pair.empty()) continue;
+    // The clients add this name, so that an older stepd refuses their requests (A15).
+    if (pair.empty() || pair == "needs_stepd_1.5") continue;
     if (given_.size() == parameters_max) bad_parameter("more than 100 parameters");
     const auto sign = std::min(pair.find('='), pair.size());
     const std::string_view value = pair.substr(std::min(sign + 1, pair.size()));

@@ -154,6 +154,10 @@ func (c *Client) open(ctx context.Context, r request) (*http.Response, *Error) {
 		return nil, newError(ErrRefused, "bad_request", "%w", err)
 	}
 	outgoing.Header = header
+	if r.method == http.MethodPost {
+		// An older stepd refuses this parameter, and so the request, before anything has happened.
+		outgoing.URL.RawQuery = strings.TrimPrefix(outgoing.URL.RawQuery+"&needs_stepd_1.5", "&")
+	}
 	response, err := c.transport.RoundTrip(outgoing)
 	switch {
 	case err != nil && connected.Load():

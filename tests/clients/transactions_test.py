@@ -19,9 +19,10 @@ from postgres import PASSWORD, Postgres  # noqa: E402
 from relay import Relay  # noqa: E402
 
 ORDERS = "CREATE TABLE orders (cart VARCHAR(80));"
+PREPARE = b"POST /v1/jobs?needs_stepd_1.5 "  # Each client checks the release in this way (A15).
 # Where the application dies: the form, a pause of its own or a trap, and whether it has committed.
 DEATHS = [
-    ("simple", (b"POST /v1/jobs ", "response"), False),  # prepared
+    ("simple", (PREPARE, "response"), False),  # prepared
     ("simple", "row", False),
     ("simple", "order", False),
     ("manual", "written", False),  # only COMMIT is missing
@@ -243,7 +244,7 @@ def early_check_back(shop, seller):
         seller.app.go_on()
         seller.app.failure("RowTaken")
     order = shop.order()
-    trap = shop.to_stepd.trap(b"POST /v1/jobs ", "response")
+    trap = shop.to_stepd.trap(PREPARE, "response")
     seller.app.send(**order)
     trap.wait()
     discarded, _ = shop.check_back(order)
@@ -275,7 +276,7 @@ def same_key_at_once(shop, first, second):
     order = shop.order()
     first.app.send(**order, pause="order")
     first.app.paused()
-    trap = shop.to_stepd.trap(b"POST /v1/jobs ", "response").release(forward=True)
+    trap = shop.to_stepd.trap(PREPARE, "response").release(forward=True)
     second.app.send(**order)
     trap.wait()
     first.app.go_on()

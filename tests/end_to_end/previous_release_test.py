@@ -229,17 +229,22 @@ def _(daemon):
         there_and_back(daemon)
 
 
-@case("U1: today's Python worker stops at release 1.4.0 and says that it needs stepd 1.5", ())
+@case("U1: today's Python package stops at release 1.4.0 and says that it needs stepd 1.5", ())
 def _(daemon):
     install(daemon, BUILD)
     daemon.start()
 
-    ended = subprocess.run(
-        [PYTHON, "-B", ARCHIVES / "wallets.py"], capture_output=True, text=True, check=False,
-        env=environment_of(daemon) | {"PYTHONPATH": str(TREE / "sdk/python/src")}, timeout=60)
+    client = "import stepd; stepd.Client().submit({'steps': [{'id': 'a', 'step': 'demo.noop'}]})"
 
-    require(ended.returncode != 0, ended.stderr)
-    require_in("needs stepd 1.5", ended.stderr)
+    for program, remedy in (([ARCHIVES / "wallets.py"], "needs stepd 1.5"),
+                            (["-c", client], "needs_stepd_1.5")):
+        ended = subprocess.run(
+            [PYTHON, "-B", *program], capture_output=True, text=True, check=False, timeout=60,
+            env=environment_of(daemon) | {"PYTHONPATH": str(TREE / "sdk/python/src")})
+        require(ended.returncode != 0, ended.stderr)
+        require_in(remedy, ended.stderr)
+
+    require(daemon.get("/v1/jobs")["jobs"] == [], "the old daemon has accepted the job")
 
 
 SIGN_UP, WITH_WORKERS = "sign-up", "model-pipeline|subscription|django|nestjs"

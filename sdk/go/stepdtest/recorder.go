@@ -88,7 +88,8 @@ func (r transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	answers := json.NewEncoder(response)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch target := request.Method + " " + request.URL.RequestURI(); {
+	uri := strings.TrimSuffix(request.URL.RequestURI(), "?needs_stepd_1.5")
+	switch target := request.Method + " " + uri; {
 	case target == "POST /v1/messages":
 		var content json.RawMessage
 		message := stepd.Message{Body: &content}

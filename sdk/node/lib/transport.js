@@ -336,8 +336,10 @@ class Transport {
       ? ["application/x-ndjson", content.text] : ["application/json", content];
     const own = currentHeaders(this.#endpoint);
     const headers = { ...own, ...more, ...text && { "Content-Type": kind, ...traceHeaders() } };
+    // An older stepd refuses this parameter, and so a POST, before anything has happened.
+    const check = method === "POST" ? `${path.includes("?") ? "&" : "?"}needs_stepd_1.5` : "";
     const request = protocolOf(secure).request({
-      ...address, method, path: prefix + path, headers, agent: this.#agent,
+      ...address, method, path: prefix + path + check, headers, agent: this.#agent,
       timeout: Math.min(Math.ceil(silenceMax), TIMER_MAX),
     });
     /** @type {import("node:http").IncomingMessage} */

@@ -27,6 +27,13 @@ struct HttpRequest {
   std::string last_event;                 // of a stream that is gone on with
 };
 
+/// An older stepd refuses this parameter, and with it the request, before anything has happened.
+[[nodiscard]] inline std::string target_of(const HttpRequest& request) {
+  if (request.method != "POST") return request.path;
+  return request.path + (request.path.find('?') == std::string::npos ? '?' : '&') +
+         "needs_stepd_1.5";
+}
+
 struct HttpAnswer {
   enum class End {
     answered,
@@ -128,7 +135,7 @@ class HttpConnection {
   }
 
   void prepare(const HttpRequest& request, std::chrono::milliseconds at_most, HttpHeaders& own) {
-    set(CURLOPT_URL, (server_.url + request.path).c_str());
+    set(CURLOPT_URL, (server_.url + target_of(request)).c_str());
     constexpr std::int64_t longest = 1'000'000'000;  // libcurl counts in an int
     set(CURLOPT_TIMEOUT_MS,
         static_cast<long>(std::clamp<std::int64_t>(at_most.count(), 1, longest)));

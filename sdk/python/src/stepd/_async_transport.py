@@ -157,8 +157,8 @@ class AsyncTransport:
             host += f":{settings.port}"
         headers = {"Host": host, "Content-Length": str(len(content or b"")), **own}
         headers |= headers_of(content)
-        lines = [f"{method} {settings.prefix}{path} HTTP/1.1", *map(": ".join, headers.items()),
-                 "", ""]
+        lines = [f"{method} {settings.target(method, path)} HTTP/1.1",
+                 *map(": ".join, headers.items()), "", ""]
         return "\r\n".join(lines).encode()
 
     async def _connection(self, timeout: float) -> _Streams:

@@ -254,6 +254,11 @@ class Transport:
     def tls(self) -> ssl.SSLContext | None:
         return self._tls.value() if isinstance(self._tls, CredentialFile) else self._tls
 
+    def target(self, method: str, path: str) -> str:
+        """An older stepd refuses the added parameter, and so a POST, before anything happens."""
+        check = ("&" if "?" in path else "?") + "needs_stepd_1.5"
+        return self.prefix + path + (check if method == "POST" else "")
+
     def current_headers(self) -> dict[str, str]:
         if not self.token_file:
             return self.headers
@@ -305,7 +310,7 @@ class Transport:
         try:
             # stepd may refuse a request, and close the connection, before it has read all of it.
             with suppress(BrokenPipeError, ConnectionAbortedError, ConnectionResetError):
-                connection.request(method, self.prefix + path, content,
+                connection.request(method, self.target(method, path), content,
                                    headers | headers_of(content))
             with connection.getresponse() as response:
                 if response.status >= 300:
