@@ -5,6 +5,7 @@ import itertools
 import signal
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 sys.dont_write_bytecode = True
 from every_worker import (KINDS, begin_each, finish, require_undisturbed,  # noqa: E402
@@ -13,7 +14,7 @@ from case import case, main, require, require_in, step, wait_for  # noqa: E402
 from harness import Scenario, listed_workers, submit  # noqa: E402
 from held_calls import reason  # noqa: E402
 from postgres import Cluster, Proxy, bury  # noqa: E402
-from released_flows import unpack_sources  # noqa: E402
+from raw_worker import RawWorker  # noqa: E402
 
 LEASE = 8
 CONFIG = f'worker_lease = "{LEASE}s"\nstop_grace = "4s"\n'
@@ -279,25 +280,32 @@ def _(daemon):
             test.next_call(call["job"], phase="compensate").end()
 
 
-@case("U7 U12: a host that stops beside another still stops the calls of a released worker", (),
-      CONFIG)
+@case("U7 U12: a host that stops beside another stops the calls of a worker without call_leases",
+      (), CONFIG)
 def _(daemon):
-    old = {"PYTHONPATH": f"{unpack_sources('26200009', daemon.place)}/sdk/python/src"}
+    def join(host):
+        return RawWorker(host.socket, {"check.plain": {}}, labels=["raw"], keeps_calls=True).join()
+
     kinds = {"python": "python"}
-    with Cluster(daemon, 2) as cluster, Scenario(cluster.start()[1]) as test:
+    with (Cluster(daemon, 2) as cluster, Scenario(cluster.start()[1]) as test,
+          ThreadPoolExecutor() as threads):
         balancer = cluster.enter(Balancer(cluster.hosts[0]))
-        workers = [*start_workers(test, kinds, slots=1, proxy=balancer),
-                   *start_workers(test, kinds, slots=1, proxy=balancer, environment=old)]
-        calls = {call.worker: call for call in begin_each(test, ["python"] * 2)}
-        of_new, of_old = (calls[worker] for worker in workers)
+        start_workers(test, kinds, slots=1, proxy=balancer)
+        worker = join(cluster.hosts[0])
+        leased, = begin_each(test, kinds)
+        job, = submit_each(test, ["raw"])
+        worker.take("call")
 
         balancer.hosts = [test.daemon]
-        of_old.send("await_stop")
-        cluster.hosts[0].stop()
+        stopped = threads.submit(cluster.hosts[0].stop)
+        worker.answer(worker.take("stop"), "cancelled")
+        stopped.result()
 
-        finish(test, [test.next_call(of_old["job"])], "cancelled")
-        require_undisturbed([of_new], 0.5)
-        finish(test, [of_new])
+        worker = join(test.daemon)
+        worker.answer(worker.take("call"))
+        test.ends(job, "succeeded", "cancelled", "succeeded")
+        require_undisturbed([leased], 0.5)
+        finish(test, [leased])
 
 
 @case("N9 U18: the host of an SQLite store drains and resumes", (), CONFIG)

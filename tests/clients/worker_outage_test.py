@@ -12,7 +12,7 @@ from case import case, main, require, require_in, shown, step, wait_for  # noqa:
 from harness import Scenario, listed_workers, submit  # noqa: E402
 from held_calls import reason  # noqa: E402
 from postgres import Cluster  # noqa: E402
-from released_flows import unpack_sources  # noqa: E402
+from raw_worker import RawWorker  # noqa: E402
 
 LEASE = 8
 CONFIG = f'worker_lease = "{LEASE}s"\nstop_grace = "4s"\n'
@@ -192,27 +192,26 @@ def _(daemon):
         wait_for("all slots are offered", lambda: capacities() == [2] * len(workers))
 
 
-@case("U6 U15: a released worker keeps its lease in a pool with a new one", (),
+@case("U6 U15: a worker without call_leases keeps its lease in a pool with one that has them", (),
       f'{CONFIG}worker_outage = "10m"\n')
 def _(daemon):
-    old = {"PYTHONPATH": f"{unpack_sources('26200009', daemon.place)}/sdk/python/src"}
-    kinds = {"python": KINDS["python-supervised"]}
     daemon.start()
     with Scenario(daemon) as test:
-        workers = [*start_workers(test, kinds, slots=1, proxy=test.proxy()),
-                   *start_workers(test, kinds, slots=1, environment=old)]
+        workers = [RawWorker(daemon.socket, {"check.plain": {}}, name=f"leases-{has_leases}",
+                             labels=["raw"], slots=1, keeps_calls=True,
+                             call_leases=has_leases).join() for has_leases in (True, False)]
         require(len(daemon.get("/v1/workers")["pools"]) == 1, "the workers are in two pools")
-        calls = {call.worker: call for call in begin_each(test, ["python"] * 2)}
-        of_new, of_old = (calls[worker]["job"] for worker in workers)
+        submit_each(test, ["raw"] * 2)
+        leased, unleased = (worker.take("call")["job"] for worker in workers)
 
-        workers[0].process.terminate()
-        test.wait_for_drain(workers[0])
+        workers[0].send("drain")
+        workers[0].sync()
         for worker in workers:
-            worker.kill()
+            worker.cut()
 
-        wait_for("the released worker's call is lost", lambda: test.outcomes(of_old) == ["lost"])
+        wait_for("the call without a lease is lost", lambda: test.outcomes(unleased) == ["lost"])
         for _ in "the session", "the journal":
-            until = wait_for("why has a time", lambda: reason(daemon, of_new, "running")["until"])
+            until = wait_for("why has a time", lambda: reason(daemon, leased, "running")["until"])
             require(datetime.fromisoformat(until).timestamp() > time.time() + 400, until)
             daemon.stop()
             daemon.start()
