@@ -17,7 +17,7 @@ VERSION = re.search(r"set\(STEPD_VERSION (\S+)\)",
                     (TREE / "sdk/cmake/version.cmake").read_text("utf-8"))[1]
 NUMBER = VERSION.removesuffix("-dev")
 # The project links host/version in the two ways that a program and a unit test do.
-PROJECT = """cmake_minimum_required(VERSION 3.25)
+PROJECT = """cmake_minimum_required(VERSION 4.4)
 include(sdk/cmake/version.cmake)
 project(sample CXX)
 add_library(stepd_build_options INTERFACE)
@@ -84,7 +84,7 @@ def _(daemon):
     requests = {"": 1, "0.1": 1, "0.1.0": 1, "0.1...<0.2": 1, "0.1...<2": 1,
                 "1.0": 1, NUMBER: int(NUMBER == VERSION), "99": 0}
     (daemon.place / "CMakeLists.txt").write_text("".join([
-        "cmake_minimum_required(VERSION 3.25)\nproject(user NONE)\n",
+        "cmake_minimum_required(VERSION 4.4)\nproject(user NONE)\n",
         *(f'find_package(stepd {request} QUIET)\nmessage(STATUS "[{request}] ${{stepd_FOUND}}")\n'
           for request in requests)]), "utf-8")
 

@@ -15,9 +15,11 @@ set(CPACK_STRIP_FILES ON)
 # Debian's C++ runtime is too old, so the package stepd gets that of the compiler.
 set(CPACK_PRE_BUILD_SCRIPTS ${PROJECT_BINARY_DIR}/bundle_gcc_runtime.cmake)
 file(CONFIGURE OUTPUT ${CPACK_PRE_BUILD_SCRIPTS} @ONLY CONTENT [[
-execute_process(COMMAND "@Python3_EXECUTABLE@" -B
-  "@PROJECT_SOURCE_DIR@/tools/portable/gcc_runtime.py" "${CPACK_TEMPORARY_DIRECTORY}/stepd/usr"
-  COMMAND_ERROR_IS_FATAL ANY)
+if(CPACK_COMPONENTS_ALL MATCHES "stepd")
+  execute_process(COMMAND "@Python3_EXECUTABLE@" -B
+    "@PROJECT_SOURCE_DIR@/tools/portable/gcc_runtime.py" "${CPACK_TEMPORARY_DIRECTORY}/stepd/usr"
+    COMMAND_ERROR_IS_FATAL ANY)
+endif()
 ]])
 set(CPACK_PACKAGE_CONTACT "the stepd authors <stepd@localhost>")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "")  # each has its own
