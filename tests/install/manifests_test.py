@@ -19,11 +19,11 @@ PLAIN_TYPES = {"str": str, "int": int, "bool": bool, "object": object}
 
 
 def validate(value, kind, place):
-    if items := re.fullmatch(r"list\[(.+)\]", kind):
+    if items := re.fullmatch(r"List\[(.+)\]", kind):
         require(isinstance(value, list), f"{place} is not a list")
         for number, item in enumerate(value):
             validate(item, items[1], f"{place}[{number}]")
-    elif members := re.fullmatch(r"dict\(str, (.+)\)", kind):
+    elif members := re.fullmatch(r"Dict\[str, (.+)\]", kind):
         for name, member in value.items():
             validate(member, members[1], f"{place}.{name}")
     elif kind in PLAIN_TYPES:
