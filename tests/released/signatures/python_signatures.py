@@ -15,6 +15,7 @@ import re
 import sys
 import types
 import typing
+from annotationlib import Format
 from asyncio import Future
 from inspect import Parameter
 from pathlib import Path
@@ -83,13 +84,18 @@ def members_of(kind):
     return {name: value for name, value in members.items() if name in PROTOCOLS or name[0] != "_"}
 
 
+def signature_of(function):
+    """The annotations stay text, because that of `Flow.uuid` in 1.4.0 cannot be evaluated."""
+    return inspect.signature(function, annotation_format=Format.STRING)
+
+
 def describe(path, value, exported):
     """Yields (path, signatures) for a value and its members. Only functions have signatures."""
     function = value.fget if isinstance(value, property) else getattr(value, "__func__", value)
     if inspect.isfunction(function):
         forms = [] if isinstance(value, property) else typing.get_overloads(function) or [function]
-        yield path, [(inspect.iscoroutinefunction(it), inspect.signature(it)) for it in forms]
-        for word in re.findall(r"\w+", str(function.__annotations__.get("return"))):
+        yield path, [(inspect.iscoroutinefunction(it), signature_of(it)) for it in forms]
+        for word in re.findall(r"\w+", str(signature_of(function).return_annotation)):
             result = function.__globals__.get(word)
             if inspect.isclass(result) and is_ours(result) and result not in exported:
                 for name, member in members_of(result).items():

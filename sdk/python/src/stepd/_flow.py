@@ -2,13 +2,13 @@
 
 import asyncio
 import inspect
-import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import (
     TYPE_CHECKING, Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar, cast, overload,
 )
+from uuid import UUID
 
 from ._flow_arguments import (
     MULTI_WAIT, SEND, SUBMIT, Duration, canonical, digest_of, duration_text, instant_text,
@@ -535,9 +535,9 @@ class Flow(Operations):
         """A placeholder for a whole value in a step's arguments, which stepd fills in."""
         return cast(str, Secret(name))
 
-    def uuid(self) -> uuid.UUID:
+    def uuid(self) -> UUID:
         """A new UUID that is the same in a replay."""
-        return uuid.UUID(bytes=self._replay.draw()[:16], version=4)
+        return UUID(bytes=self._replay.draw()[:16], version=4)
 
     async def _first_success(self, operations: tuple[Operation[Any], ...]) -> Operation[Any]:
         settled = sorted((each for each in operations if each.done()), key=lambda each: each._place)

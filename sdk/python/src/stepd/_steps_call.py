@@ -99,7 +99,7 @@ class _TestChannel(Channel):
         self._capture("files")
         return self._files.path
 
-    def _capture(self, verb: str) -> _capture.Capture:
+    def _capture(self, verb: str) -> "_capture.Capture":
         if current_call():  # A step has called another one directly, and the work would be lost.
             raise Failed("needs_worker", f"call.{verb} does nothing on a Call(): pass on the "
                          "step's own call, or use stepd.current_call()")
