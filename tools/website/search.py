@@ -1,5 +1,6 @@
 """Prepares the site's search: which pages it covers, and how much a hit on each of them counts."""
 
+import html
 import json
 import re
 from pathlib import Path
@@ -38,13 +39,22 @@ def special_weights() -> dict[str, float]:
             | {location_of(page): GENERATED_WEIGHT for page in [*generated, DOCS / CPP_PAGE]})
 
 
+def plain_text(markup: str) -> str:
+    return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", markup)).split())
+
+
 def embed_search(site: Path) -> None:
     """Writes the script that theme/main.html loads."""
     index = json.loads((site / "search/search_index.json").read_bytes())
     index["docs"] = [each for each in index["docs"] if not UNSEARCHED.match(each["location"])]
     special = special_weights()
+    pages = {each["location"]: each for each in index["docs"]}
     for each in index["docs"]:
         page = each["location"].partition("#")[0]
+        each["title"], each["text"] = plain_text(each["title"]), plain_text(each["text"])
+        # The theme gives a page only the text before its sections, but search.js ranks all of it.
+        if each is not pages[page]:
+            pages[page]["text"] += f" {each['title']} {each['text']}"
         each["weight"] = special.get(page) or next(
             weight for prefixes, weight in WEIGHTS.items() if page.startswith(prefixes))
     theme, = site.glob("assets/javascripts/workers/search.*.js")
