@@ -1,5 +1,5 @@
 # A project of its own: FetchContent with SOURCE_SUBDIR sdk needs none of the daemon's libraries.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 include(cmake/version.cmake)
 project(stepd_sdk
   VERSION ${STEPD_VERSION_NUMBER}

@@ -24,7 +24,6 @@ function(stepd_add_test_plugin name)
   set(CMAKE_INTERPROCEDURAL_OPTIMIZATION OFF)
   stepd_add_plugin(${name} ${ARGN})
   stepd_use_pch(${name} plugin)
-  stepd_optimise_lightly(${name})
 endfunction()
 
 # The speed of a helper program does not matter.

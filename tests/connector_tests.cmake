@@ -8,7 +8,7 @@ stepd_add_job_test("grpc/the example job has no path that breaks a promise" PLUG
 set_tests_properties("grpc/the example job has no path that breaks a promise"
   PROPERTIES LABELS integration)
 add_subdirectory(grpc)
-stepd_add_test(remote INTEGRATION PCH plugin LIBRARIES stepd_remote Poco::NetSSL SQLite::SQLite3)
+stepd_add_test(remote INTEGRATION PCH plugin LIBRARIES stepd_remote Poco::NetSSL SQLite3::SQLite3)
 target_sources(remote_test PRIVATE plugins/servers.cpp)
 add_subdirectory(remote)
 stepd_add_test(databases MORE_THREADS INTEGRATION TOGETHER PCH plugin LIBRARIES stepd_databases)

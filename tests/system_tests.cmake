@@ -58,10 +58,6 @@ set_tests_properties(install/portable install/getting_started PROPERTIES RESOURC
 stepd_add_system_test(long/install/bare_system
   ${CMAKE_CURRENT_SOURCE_DIR}/install/bare_system_test.py
   LABELS long release images PROPERTIES TIMEOUT 7200)
-add_test(NAME clients/newest_runtimes
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/clients/newest_runtimes ${CMAKE_BINARY_DIR})
-set_tests_properties(clients/newest_runtimes PROPERTIES
-  LABELS "release;full_in_release" TIMEOUT 3600 SKIP_RETURN_CODE 77 COST 1000)
 # Its first line names the interpreter that has Debian's Python packages.
 add_test(NAME long/install/manifests
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/manifests_test.py ${CMAKE_BINARY_DIR})

@@ -82,7 +82,7 @@ function(stepd_add_test folder)
 endfunction()
 
 stepd_add_test(sdk TOGETHER MORE_THREADS FULL PCH plugin
-  LIBRARIES stepd_sdk SQLite::SQLite3 Threads::Threads ${CMAKE_DL_LIBS})
+  LIBRARIES stepd_sdk SQLite3::SQLite3 Threads::Threads ${CMAKE_DL_LIBS})
 include(sdk/sdk_checks.cmake)
 stepd_add_test(sdk_workflow TOGETHER PCH plugin LIBRARIES stepd_sdk)
 stepd_add_test(text TOGETHER PCH plain LIBRARIES stepd_text stepd_sdk)

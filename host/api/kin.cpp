@@ -78,7 +78,7 @@ JobKin kin_of(storage::Reader& reader, const engine::LoadedJob& job, const engin
   add_functions(kin, reader, state);
   const auto id = kin.derived.empty() ? std::nullopt : reader.undo_of(job.id);
   if (!id) return kin;
-  kin.undo.emplace().job = *id;
+  kin.undo = JobKin::Undo{.job = *id};
   if (const auto undo = engine::unless_damaged(reader.find(*id))) {
     kin.undo->state = engine::word_of(engine::fold(*undo), undo->head);
   }

@@ -19,7 +19,6 @@ target_sources(stepd_daemon PRIVATE
   monitoring/backup_schedule.cpp monitoring/host_reports.cpp monitoring/problems.cpp
   monitoring/client_certificates.cpp reload/secret_watch.cpp
   monitoring/startup_probes.cpp reload/config_changes.cpp reload/config_reloader.cpp ${tables})
-stepd_optimise_lightly(stepd_daemon)
 target_compile_definitions(stepd_daemon PRIVATE
   STEPD_PLUGINS_FROM_PROGRAM="../${CMAKE_INSTALL_LIBDIR}/stepd/plugins")
 
@@ -32,7 +31,6 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release")
 endif()
 target_link_libraries(stepd PRIVATE stepd_commit_version stepd_daemon)
 stepd_use_pch(stepd engine)
-stepd_optimise_lightly(stepd)
 add_dependencies(stepd stepd-plugin)  # what it runs plugins in
 install(TARGETS stepd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 # The unit names the program where it is installed, and that is known only then. systemd looks into

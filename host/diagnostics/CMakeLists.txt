@@ -1,3 +1,2 @@
 pkg_check_modules(elfutils REQUIRED IMPORTED_TARGET GLOBAL libdw libelf)
 stepd_add_room(stepd_diagnostics LIBRARIES stepd_contained PkgConfig::elfutils)
-stepd_optimise_lightly(stepd_diagnostics)

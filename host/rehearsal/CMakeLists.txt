@@ -1,2 +1,1 @@
 stepd_add_room(stepd_rehearsal LIBRARIES stepd_flow stepd_runtime stepd_storage_memory)
-stepd_optimise_lightly(stepd_rehearsal)

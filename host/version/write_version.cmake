@@ -2,7 +2,7 @@
 #
 # Writes the version with the tree's commit to commit_version.cpp, and to package_version.cmake for
 # CPack. A file whose content is unchanged keeps its time, so nothing is rebuilt.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 include(${TREE}/sdk/cmake/version.cmake)
 
 set(version ${STEPD_VERSION})

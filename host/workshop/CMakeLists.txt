@@ -1,2 +1,1 @@
 stepd_add_room(stepd_workshop LIBRARIES stepd_diagnostics stepd_rehearsal)
-stepd_optimise_lightly(stepd_workshop)

@@ -15,7 +15,7 @@ function(stepd_add_database name)
   target_link_libraries(${name} PRIVATE stepd_${name})
 endfunction()
 
-stepd_add_database(sqlite LIBRARY SQLite::SQLite3 sqlite.cpp)
+stepd_add_database(sqlite LIBRARY SQLite3::SQLite3 sqlite.cpp)
 stepd_add_database(postgres LIBRARY PkgConfig::libpq postgres.cpp postgres_array.cpp)
 stepd_add_database(mariadb LIBRARY PkgConfig::mariadb mariadb.cpp mariadb_errors.cpp
   mariadb_url.cpp)
@@ -23,4 +23,4 @@ stepd_add_database(mariadb LIBRARY PkgConfig::mariadb mariadb.cpp mariadb_errors
 # All but the entry points, so that tests reach it without loading a module.
 add_library(stepd_databases INTERFACE)
 target_link_libraries(stepd_databases INTERFACE stepd_sqlite stepd_postgres stepd_mariadb
-  SQLite::SQLite3 PkgConfig::libpq PkgConfig::mariadb)
+  SQLite3::SQLite3 PkgConfig::libpq PkgConfig::mariadb)

@@ -2,7 +2,7 @@
 #
 # Runs after a plugin is linked, and copies the shared libraries that are not the system's into the
 # folder at the head of its run path.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 
 # Sets <result> to the paths of the direct and indirect dependencies that are not the system's.
 function(private_libraries file result)

@@ -1,5 +1,6 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(my_plugin LANGUAGES CXX)
+set(CMAKE_CXX_STANDARD 23)
 find_package(stepd REQUIRED)
 
 if(NOT CMAKE_BUILD_TYPE)

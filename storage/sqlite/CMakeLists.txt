@@ -1,4 +1,4 @@
-set(sqlite3 SQLite::SQLite3)
+set(sqlite3 SQLite3::SQLite3)
 if(STEPD_STATIC_LIBRARIES AND sqlite3_archive)
   set(sqlite3 ${sqlite3_archive} m ${CMAKE_DL_LIBS})
 endif()

@@ -49,7 +49,7 @@ stepd_add_storm("long/M9: a hundred thousand messages are counted once over kill
 # Orders with their mails, while the application, stepd and the database are killed in turn.
 if(STEPD_CONNECTORS)
   add_executable(order_placer ${CMAKE_CURRENT_LIST_DIR}/order_placer.cpp)
-  target_link_libraries(order_placer PRIVATE stepd_client stepd_build_options SQLite::SQLite3
+  target_link_libraries(order_placer PRIVATE stepd_client stepd_build_options SQLite3::SQLite3
     PkgConfig::libpq PkgConfig::mariadb PkgConfig::mongoc)
   stepd_compile_quickly(order_placer)
 endif()

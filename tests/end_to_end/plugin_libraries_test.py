@@ -366,7 +366,7 @@ def _(daemon):
     project.mkdir()
     (project / "vendor.c").write_text(INDIRECT, "utf-8")
     (project / "job.json").write_text(json.dumps({"steps": [step("a", "rates.get")]}), "utf-8")
-    (project / "CMakeLists.txt").write_text(f"""cmake_minimum_required(VERSION 3.25)
+    (project / "CMakeLists.txt").write_text(f"""cmake_minimum_required(VERSION 4.4)
 project(rates C)
 add_subdirectory("{TREE}/sdk" sdk)
 add_library(base SHARED base.c)

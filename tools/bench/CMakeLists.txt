@@ -1,7 +1,7 @@
 add_executable(stepd-bench main.cpp calls.cpp floor.cpp letter_floor.cpp letters.cpp limits.cpp
   measured_daemon.cpp measures.cpp search.cpp shapes.cpp socket_client.cpp starts.cpp
   transactions.cpp trial.cpp webhooks.cpp)
-# SQLite comes with stepd_storage. SQLite::SQLite3 would replace it with the slower shared library.
+# SQLite comes with stepd_storage. SQLite3::SQLite3 would replace it with the slower shared library.
 target_link_libraries(stepd-bench PRIVATE stepd_client stepd_storage stepd_contained stepd_runtime
   CLI11::CLI11 Threads::Threads)
 stepd_use_pch(stepd-bench engine)

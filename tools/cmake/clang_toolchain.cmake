@@ -1,5 +1,5 @@
 # The presets of CI and of the quickstart use clang, which compiles them sooner than g++. They take
-# the newest one, because Debian 12's default cannot compile ranges.
+# the newest one, because Debian's default is too old for GCC 16's library.
 include(${CMAKE_CURRENT_LIST_DIR}/toolchain.cmake)
 
 file(GLOB clangs /usr/bin/clang-[0-9][0-9])

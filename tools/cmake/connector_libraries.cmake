@@ -22,3 +22,5 @@ endforeach()
 find_path(grpcpp_headers grpcpp/grpcpp.h REQUIRED)
 target_include_directories(stepd_grpcpp SYSTEM INTERFACE ${grpcpp_headers})
 target_link_libraries(stepd_grpcpp INTERFACE absl::cord absl::statusor absl::synchronization)
+# Abseil includes <ciso646>, which warns.
+target_compile_options(stepd_grpcpp INTERFACE -Wno-cpp)

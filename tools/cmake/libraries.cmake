@@ -17,9 +17,10 @@ else()
   target_compile_definitions(Boost::json INTERFACE BOOST_CONTAINER_NO_LIB BOOST_JSON_NO_LIB)
 endif()
 find_package(Threads REQUIRED)
-# The system's Python goes first: it has the packages of tools/setup, and starts without a wrapper.
-find_program(Python3_EXECUTABLE python3 HINTS /usr/bin REQUIRED)
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
+# The virtual environment of tools/setup goes first, because it has the packages that tests need.
+find_program(Python3_EXECUTABLE python3 REQUIRED
+  HINTS $ENV{XDG_CACHE_HOME}/stepd/python/bin $ENV{HOME}/.cache/stepd/python/bin)
+find_package(Python3 3.15 REQUIRED COMPONENTS Interpreter)
 find_package(SQLite3 REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_package(Poco 1.11 REQUIRED COMPONENTS Foundation Net NetSSL Crypto Util)
@@ -28,6 +29,9 @@ get_target_property(poco_definitions Poco::Foundation INTERFACE_COMPILE_DEFINITI
 list(FILTER poco_definitions INCLUDE REGEX "^POCO_")
 set_target_properties(Poco::Foundation PROPERTIES
   INTERFACE_COMPILE_DEFINITIONS "${poco_definitions}")
+if(Poco_VERSION VERSION_LESS 1.13)
+  target_include_directories(Poco::Foundation INTERFACE ${CMAKE_CURRENT_LIST_DIR}/poco)
+endif()
 find_package(spdlog REQUIRED)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND fmt_VERSION MATCHES "^10\\.")
   # A recent clang rejects the compile-time check of format strings in fmt 10.

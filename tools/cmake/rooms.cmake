@@ -6,20 +6,18 @@ target_compile_options(stepd_build_options INTERFACE
                             -Woverloaded-virtual
                             # Designated initialisers leave the rest at its declared default.
                             -Wno-missing-field-initializers>
-  # A file sees the private names of the files that are grouped before it, and may hide them. g++ 12
-  # sees uninitialised alternatives in moved variants.
-  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wshadow=local -Wno-subobject-linkage -Wno-maybe-uninitialized>
-  # Only clang includes these in the options above. Catch2 uses __COUNTER__, libseccomp compound
-  # literals, and libstdc++ 12 a function that it has deprecated.
-  $<$<COMPILE_LANG_AND_ID:CXX,Clang>:-Wno-sign-conversion -Wno-overlength-strings
+  # A file sees the private names of the files that are grouped before it, and may hide them. g++
+  # sees uninitialised alternatives in moved variants. Abseil includes <ciso646>, which warns.
+  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wshadow=local -Wno-subobject-linkage -Wno-maybe-uninitialized
+                                   -Wno-cpp>
+  # Only clang includes these in the options above. Catch2 uses __COUNTER__, and libseccomp compound
+  # literals.
+  $<$<COMPILE_LANG_AND_ID:CXX,Clang>:-Wno-sign-conversion -Wno-overlength-strings -Wno-cpp
                                      -Wno-unused-lambda-capture -Wno-c2y-extensions
                                      -Wno-c99-extensions -Wno-deprecated-declarations>
-  # Optimised, g++ 12 sees copies of 2^63 bytes in the standard library's own strings.
+  # Optimised, g++ sees copies of 2^63 bytes in the standard library's own strings.
   $<$<AND:$<COMPILE_LANG_AND_ID:CXX,GNU>,$<CONFIG:Release>>:-Wno-stringop-overflow
                                                             -Wno-array-bounds -Wno-restrict>)
-if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 19)
-  target_compile_options(stepd_build_options INTERFACE -Wno-unknown-warning-option)
-endif()
 target_link_options(stepd_build_options INTERFACE
   $<$<CONFIG:Release>:-Wno-stringop-overflow -Wno-stringop-overread>)
 target_compile_definitions(stepd_build_options INTERFACE BOOST_DLL_USE_STD_FS)
@@ -131,13 +129,4 @@ function(stepd_add_room name)
   target_link_libraries(${name} PUBLIC stepd_build_options Boost::json ${arg_LIBRARIES})
   stepd_use_pch(${name} ${arg_PCH})
   stepd_group_sources(${name} 48)
-endfunction()
-
-# Of code that no job passes through: it is compiled sooner. Not with link-time optimisation, which
-# may keep this target's copy of a shared inline function and then cannot inline it anywhere.
-function(stepd_optimise_lightly target)
-  # A later g++ refuses a precompiled header of another optimisation level.
-  if(NOT CMAKE_INTERPROCEDURAL_OPTIMIZATION AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
-    target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
-  endif()
 endfunction()

@@ -11,7 +11,6 @@ target_link_libraries(stepd_stepctl PUBLIC stepd_endpoint stepd_operations stepd
   PkgConfig::yaml)
 stepd_use_pch(stepd_stepctl plain)
 stepd_group_sources(stepd_stepctl 30)
-stepd_optimise_lightly(stepd_stepctl)
 
 # What `plugin new` and `init` write is part of the program.
 set(template_folder ${PROJECT_SOURCE_DIR}/sdk/template)
@@ -35,7 +34,6 @@ target_sources(stepd_stepctl PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/plugin_template
 
 add_executable(stepctl main.cpp)
 target_link_libraries(stepctl PRIVATE stepd_commit_version stepd_stepctl)
-stepd_optimise_lightly(stepctl)
 install(TARGETS stepctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 
 # stepctl writes its own completion scripts: they know every flag it has.

@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(mine VERSION 7.3.1 LANGUAGES CXX)
 
 include(FetchContent)

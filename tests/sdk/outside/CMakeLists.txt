@@ -1,5 +1,5 @@
 # A plugin project as an author has it: outside the tree, against the installed SDK.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(outside LANGUAGES C CXX)
 
 find_package(stepd 1.4 REQUIRED COMPONENTS client)
