@@ -77,7 +77,9 @@ def require_own_runtime(daemon, prefix):
     for process in (daemon.daemon_process(), *children_of(daemon.daemon_process())):
         maps = Path(f"/proc/{process}/maps").read_text("utf-8")
         loaded = set(re.findall(r"(?m) (/.*/lib(?:stdc\+\+|gcc_s)\.so.*)$", maps))
-        require(loaded == {f"{prefix}/lib/stepd/libraries/{name}" for name in RUNTIME}, loaded)
+        # The paths of a container's files begin with its root.
+        own = tuple(f"{prefix}/lib/stepd/libraries/{name}" for name in RUNTIME)
+        require(len(loaded) == len(own) and all(file.endswith(own) for file in loaded), loaded)
 
 
 def output_of(daemon, kind, args):
