@@ -58,9 +58,9 @@ set_tests_properties(install/portable install/getting_started PROPERTIES RESOURC
 stepd_add_system_test(long/install/bare_system
   ${CMAKE_CURRENT_SOURCE_DIR}/install/bare_system_test.py
   LABELS long release images PROPERTIES TIMEOUT 7200)
-# Its first line names the interpreter that has Debian's Python packages.
 add_test(NAME long/install/manifests
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/manifests_test.py ${CMAKE_BINARY_DIR})
+  COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/install/manifests_test.py
+          ${CMAKE_BINARY_DIR})
 set_tests_properties(long/install/manifests PROPERTIES LABELS "long;release;images")
 
 # The release is built whole, with every module and helper program, but without most unit tests

@@ -6,21 +6,21 @@
 namespace stepd::workshop {
 namespace {
 
-/// What a distribution brings (its packages libc6 and libstdc++6, or glibc and libstdc++).
+/// Only a distribution's C library counts, because stepd's packages bring the C++ library.
 struct Distribution {
   std::string_view name;
-  LibraryVersions brings;
+  std::string_view glibc;
 };
-const std::array<Distribution, 9> distributions{{
-    {"Debian 11", {"2.31", "3.4.28", "1.3.12"}},
-    {"Debian 12", {"2.36", "3.4.30", "1.3.13"}},
-    {"Debian 13", {"2.41", "3.4.33", "1.3.15"}},
-    {"Ubuntu 20.04", {"2.31", "3.4.28", "1.3.12"}},
-    {"Ubuntu 22.04", {"2.35", "3.4.30", "1.3.13"}},
-    {"Ubuntu 24.04", {"2.39", "3.4.33", "1.3.15"}},
-    {"RHEL 8", {"2.28", "3.4.25", "1.3.11"}},
-    {"RHEL 9", {"2.34", "3.4.29", "1.3.13"}},
-    {"RHEL 10", {"2.39", "3.4.33", "1.3.15"}},
+constexpr std::array<Distribution, 9> distributions{{
+    {"Debian 11", "2.31"},
+    {"Debian 12", "2.36"},
+    {"Debian 13", "2.41"},
+    {"Ubuntu 20.04", "2.31"},
+    {"Ubuntu 22.04", "2.35"},
+    {"Ubuntu 24.04", "2.39"},
+    {"RHEL 8", "2.28"},
+    {"RHEL 9", "2.34"},
+    {"RHEL 10", "2.39"},
 }};
 
 std::vector<unsigned> numbers_of(std::string_view version) {
@@ -43,11 +43,6 @@ bool is_older(std::string_view left, std::string_view right) {
 
 void raise(std::string& version, std::string_view other) {
   if (is_older(version, other)) version = other;
-}
-
-bool suffices(const LibraryVersions& brings, const LibraryVersions& needed) {
-  return !is_older(brings.glibc, needed.glibc) && !is_older(brings.glibcxx, needed.glibcxx) &&
-         !is_older(brings.cxxabi, needed.cxxabi);
 }
 
 void append(std::string& list, std::string_view one) {
@@ -81,7 +76,7 @@ std::string distributions_text(const LibraryVersions& needed) {
   std::string fit;
   std::string unfit;
   for (const Distribution& distribution : distributions) {
-    append(suffices(distribution.brings, needed) ? fit : unfit, distribution.name);
+    append(is_older(distribution.glibc, needed.glibc) ? unfit : fit, distribution.name);
   }
   std::string text = "needs " + versions;
   text += fit.empty() ? "; newer than all distributions known here" : "; fit: " + fit;

@@ -14,7 +14,7 @@ namespace stepd::workshop {
 [[nodiscard]] Finding check_exports(const ElfContents& contents);
 /// It holds no symbol of which there is one in the whole process.
 [[nodiscard]] Finding check_unique_symbols(const ElfContents& contents);
-/// It needs no Boost of its host's; and which distributions have the C and C++ libraries it needs.
+/// It needs no Boost of its host's; and which distributions have the C library that it needs.
 [[nodiscard]] Finding check_libraries(const ElfContents& contents, const linkage::Libraries& found);
 /// The code says of itself what the note in the file says.
 [[nodiscard]] Finding check_descriptor(const plugin::PluginNote& note,

@@ -104,7 +104,8 @@ RACERS = list(itertools.product(["%s", "task(%s)", "copy(%s)", "gather(%s)"], re
 WINNERS = {
     "python": {
         "by_wait": "bbbbbbbbbbbbbbbb",
-        "by_callbacks": "baaabaaabaaabaaa",
+        # From Python 3.12 on, a gather of futures that have ended is done at once, in any release.
+        "by_callbacks": "baabbaabbaabbaab",
         "by_tasks": "bbbbbbbbbbbbbbbb",
         "by_variable": "bbbbbbbbbbbbbbbb",
     },

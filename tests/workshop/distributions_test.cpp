@@ -14,10 +14,10 @@ TEST_CASE("a plugin fits the distributions whose libraries have every version th
         "Ubuntu 24.04, RHEL 9, RHEL 10; too old: Debian 11, Ubuntu 20.04, RHEL 8");
 }
 
-TEST_CASE("one library that is too old is enough for a distribution not to fit") {
-  CHECK(distributions_text(highest({"GLIBC_2.28", "GLIBCXX_3.4.30"})) ==
-        "needs glibc 2.28, GLIBCXX_3.4.30; fit: Debian 12, Debian 13, Ubuntu 22.04, Ubuntu 24.04, "
-        "RHEL 10; too old: Debian 11, Ubuntu 20.04, RHEL 8, RHEL 9");
+TEST_CASE("a new C++ library rules out no distribution because stepd brings it") {
+  CHECK(distributions_text(highest({"GLIBC_2.28", "GLIBCXX_3.4.35"})) ==
+        "needs glibc 2.28, GLIBCXX_3.4.35; fit: Debian 11, Debian 12, Debian 13, Ubuntu 20.04, "
+        "Ubuntu 22.04, Ubuntu 24.04, RHEL 8, RHEL 9, RHEL 10");
 }
 
 TEST_CASE("a plugin whose relative relocations are packed needs the loader that knows them") {
