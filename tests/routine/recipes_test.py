@@ -586,7 +586,8 @@ class Checkout(Run):
         program = importlib.util.module_from_spec(source)
         source.loader.exec_module(program)
         program.post = self.request
-        with contextlib.closing(sqlite3.connect(self.recipe.place / "shop.db", 30)) as database:
+        with contextlib.closing(sqlite3.connect(self.recipe.place / "shop.db",
+                                                timeout=30)) as database:
             self.placed = program.place_order(database, self.name, 2500, False).split()[-1]
         return self.job
 
