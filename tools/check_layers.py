@@ -102,7 +102,7 @@ CONFINED = {
     ),
     r"Poco/": (
         "host/http", "host/api", "host/dtm", "host/daemon", "tools/stepctl", "tools/bench",
-        "host/endpoint", "host/plugin_worker",
+        "host/endpoint", "host/plugin_worker", "tools/cmake",
         "plugins/dtm", "plugins/http", "plugins/long_request", "tests",
     ),
     r"boost/dll": ("host/plugin", "tests"),

@@ -274,7 +274,8 @@ std::string JobReader::variable(const Sent& sent) {
   std::string name = text::unquoted(sent.text);
   const auto parsed = expression::Expression::parse(name);
   const auto* read = std::get_if<expression::Expression>(&parsed);
-  const bool is_identifier = read && read->reads() == std::vector<expression::Read>{{{name}}};
+  const std::vector<expression::Read> only_name{{.path = {name}}};
+  const bool is_identifier = read && read->reads() == only_name;
   if (!is_identifier || std::ranges::count(own_variables, name) != 0) {
     refuse(sent.place, "bad_name",
            "must be an identifier such as \"line\", and none of " + text::listed(own_variables));
