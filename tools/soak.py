@@ -187,9 +187,10 @@ class Soak:
                         f"-exact_artifact_path={log.with_suffix('.input')}",
                         str(test.corpus), str(TESTS / "fuzz/seeds" / test.corpus.name)]
         log.write_text(shlex.join(command) + "\n", encoding="utf-8")
+        # Not every build of Python has the option `setsid`.
         process = os.posix_spawnp(
-            "env", ["env", *command], {**os.environ, "PYTHONUNBUFFERED": "1"},
-            setsid=True, setsigmask=(), setsigdef=(*STOP_SIGNALS, signal.SIGPIPE, signal.SIGXFSZ),
+            "setsid", ["setsid", "env", *command], {**os.environ, "PYTHONUNBUFFERED": "1"},
+            setsigmask=(), setsigdef=(*STOP_SIGNALS, signal.SIGPIPE, signal.SIGXFSZ),
             file_actions=[(os.POSIX_SPAWN_OPEN, 0, os.devnull, os.O_RDONLY, 0),
                           (os.POSIX_SPAWN_OPEN, 1, log, os.O_WRONLY | os.O_APPEND, 0),
                           (os.POSIX_SPAWN_DUP2, 1, 2)])

@@ -123,7 +123,7 @@ class Statement {
   template <typename... Values>
   void bind([[maybe_unused]] Lifetime lifetime, const Values&... values) {
     require_parameters(sizeof...(values));
-    int position = 0;
+    [[maybe_unused]] int position = 0;
     (bind_one(++position, lifetime, values), ...);
   }
   void bind_one(int position, Lifetime lifetime, std::int64_t value);
