@@ -1,8 +1,6 @@
 # Workflow functions of all SDKs; README.md says what these tests cover.
 
-# A test replaces the version in this file's bytes, which an optimiser would split up.
-stepd_add_plugin(interpreter ${CMAKE_CURRENT_LIST_DIR}/interpreter.cpp)
-stepd_compile_quickly(interpreter)
+stepd_add_test_plugin(interpreter ${CMAKE_CURRENT_LIST_DIR}/interpreter.cpp)
 
 # The library is preloaded, so it can depend on no sanitizer's runtime.
 add_library(commit_gate MODULE ${CMAKE_CURRENT_LIST_DIR}/commit_gate.c)

@@ -72,6 +72,9 @@ class DefinedPlugin {
   }
 
   [[nodiscard]] static const stepd_plugin* describe_once(const char* id, const char* version) {
+    // An optimiser that knows the text splits it into instructions. The empty statement hides it,
+    // so that the version can be found and replaced in the file, as the tests of deploys do.
+    __asm__("" : "+r"(version));
     id_ = id;
     version_ = version;
     return kept(new_plugin());
