@@ -211,7 +211,7 @@ async def check_lost_response():
 
 
 async def check_steps_have_own_threads():
-    steps = Steps()
+    steps = Steps(token=False)
 
     @steps.step("shop.total")
     def total(prices: list[int]) -> int:

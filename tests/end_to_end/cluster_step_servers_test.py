@@ -13,7 +13,7 @@ from step_server_support import (
 
 @case("J10 N8: jobs go to the host that reaches their step server", plugins=PLUGINS)
 def _(daemon):
-    deployed, later, undone = [Steps()], Steps(), []
+    deployed, later, undone = [Steps(token=False)], Steps(token=False), []
     for steps in deployed[0], later:
         steps.step("demo.noop")(lambda: None)
     later.step("shop.new")(lambda: "served").compensate(lambda: undone.append(True))

@@ -55,7 +55,7 @@ def _(daemon: Daemon) -> None:
 
 @case("B7: steps in Python and Node.js and steps configured by hand declare no effect", ("remote",))
 def _(daemon: Daemon) -> None:
-    steps = Steps()
+    steps = Steps(token=False)
 
     @steps.step("py.query", read_only={"mode": ["read"]})
     def query(mode: str) -> None:
@@ -99,7 +99,7 @@ def _(daemon: Daemon) -> None:
 
 @case("B6: a parked undo holds one place while the others are undone", ("remote",))
 def _(daemon: Daemon) -> None:
-    steps = Steps()
+    steps = Steps(token=False)
     stuck, undone = {4}, []
 
     @steps.step("py.book")

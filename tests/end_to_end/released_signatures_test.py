@@ -21,6 +21,7 @@ REMOVED = {
     "python_signatures.py": {
         *(f"stepd.api.{name}.defaults"
           for name in ("Job", "StepType", "StepTypes_step_types", "Submitted")),
+        "stepd.steps.Steps.wsgi",  # It is a property now, whose value is called in the same way.
         "stepd.transactions.with_key"},
     "node_names.mjs": set(),
     "node_types.mjs": {

@@ -154,7 +154,7 @@ def check_rotated_token(daemon):
 
 def check_step_servers(daemon):
     def serving(text):
-        steps = Steps()
+        steps = Steps(token=False)
         steps.step("shop.greet")(lambda: text)
         return web_server(steps.wsgi)
 

@@ -17,7 +17,7 @@ from step_server_support import (
 PYTHON = '''
 import sys, time, wsgiref.simple_server
 from stepd.steps import Call, Steps
-name, port, steps, real_time = sys.argv[0][:-3], int(sys.argv[1]), Steps(), time.time
+name, port, steps, real_time = sys.argv[0][:-3], int(sys.argv[1]), Steps(token=False), time.time
 time.time = lambda: real_time() + (3600 if name == "wsgi" else -3600)
 
 def work(call: Call):
@@ -80,7 +80,7 @@ def _(daemon):
 
 @case("J11: a call that expires behind a long one does not run", plugins=("remote",))
 def _(daemon):
-    steps, ran, began, released = Steps(), [], threading.Event(), threading.Event()
+    steps, ran, began, released = Steps(token=False), [], threading.Event(), threading.Event()
 
     @steps.step("shop.long", timeout=120)
     def long():
@@ -139,7 +139,7 @@ def _(daemon):
 
 @case("A5: a heartbeat on a remote step is ignored with a warning", plugins=PLUGINS)
 def _(daemon):
-    steps = Steps()
+    steps = Steps(token=False)
 
     @steps.step("shop.export")
     @steps.step("manual.export")

@@ -230,7 +230,7 @@ def answering(answers):
 
 def check_changes(daemon, first):
     def version(*names, undone=None):
-        steps = Steps()
+        steps = Steps(token=False)
         for name in names:
             made = steps.step(name)(lambda: len(names))
             if undone is not None:
@@ -379,7 +379,7 @@ def require_error(words, action):
 
 @case("annotations of a Python step give its schemas and convert its values", plugins=PLUGINS)
 def _(daemon):
-    steps, undone = Steps(), []
+    steps, undone = Steps(token=False), []
 
     @steps.step("shop.ship")
     def ship(call: Call, lines: list[Line], to: Address | None, day: datetime.date,
@@ -431,7 +431,34 @@ def _(daemon):
     require_error("no parameter colour", lambda: ship.probe(lambda colour: None))
     require_error("token is empty", lambda: Steps(token=""))
     require_error("line break", lambda: Steps(token="secret\n"))
-    require_error("pass a token", lambda: steps.start(0, "127.1"))  # not recognised as loopback
+
+
+MOUNTING = """
+const http = require("node:http");
+const { Steps } = require("./steps.js");
+try { http.createServer(new Steps().handler); } catch (error) { console.log(error.message); }
+const server = http.createServer(new Steps({ token: false }).step("shop.pay", () => 7).handler);
+server.listen(0, "127.0.0.1", async () => {
+  const answer = await fetch(`http://127.0.0.1:${server.address().port}/`, {
+    method: "POST", headers: { "Content-Type": "application/json" },
+    body: JSON.stringify({ phase: "execute", step_type: "shop.pay", args: {} }) });
+  console.log(await answer.text());
+  process.exit();
+});
+"""
+
+
+@case("J10: a step server is mounted only with a token or the word that there is none", ())
+def _(daemon):
+    for steps in (Steps(), Steps(token=None)):
+        require_error("pass a token", lambda: steps.wsgi)
+        require_error("pass a token", lambda: steps.asgi)
+        require_error("pass a token", lambda: steps.start(0, "127.1"))  # not known as loopback
+    Steps(token=False).start(0, "127.1").abort()
+
+    ran = subprocess.run(["node", "-e", MOUNTING], cwd=TREE / "sdk/node/lib", capture_output=True,
+                         text=True, timeout=120, check=False)
+    require_in(["pass a token", '"output":7'], ran.stdout + ran.stderr)
 
 
 @case("the guide to step servers runs as written", plugins=("remote",))

@@ -373,7 +373,7 @@ def _(daemon: Daemon) -> None:
 
 @case("C9: a job gets a compensation that was deployed after it was accepted", PLUGINS)
 def _(daemon: Daemon) -> None:
-    old, new, undone = Steps(), Steps(), list[str]()
+    old, new, undone = Steps(token=False), Steps(token=False), list[str]()
     old.step("shop.book")(lambda name: name)
     new.step("shop.book")(lambda name: name).compensate(lambda name: undone.append(name))
     deployed = [old]

@@ -16,6 +16,8 @@ const { JOB_SETTINGS, Step } = require("./workflow/handles.js");
  */
 
 const STEP_TYPE = /^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$/;
+// This is the key of a step server's request listener, for servers that listen on loopback.
+const HANDLE = Symbol("handle");
 const FUNCTIONS = ["execute", "compensate", "probe"];
 const SETTINGS = ["title", "description", "argsSchema", "outputSchema", "timeoutMs", "retry",
   "notRepeatable", "readOnly", "heartbeatMs", "outageMs"];
@@ -286,6 +288,6 @@ function definitionsOf(step) {
 }
 
 module.exports = {
-  FUNCTIONS, RETRY_SETTINGS, Registry, STEP_FIELDS, definitionsOf, described, invoke, schemaOf,
-  withDefaults, withOptions,
+  FUNCTIONS, HANDLE, RETRY_SETTINGS, Registry, STEP_FIELDS, definitionsOf, described, invoke,
+  schemaOf, withDefaults, withOptions,
 };

@@ -13,7 +13,7 @@ const { checkOptions, limitArguments, refuseExtra } = require("./options.js");
 const {
   Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, returned, thrown,
 } = require("./outcomes.js");
-const { FUNCTIONS, Registry, definitionsOf, described, invoke } = require("./registry.js");
+const { FUNCTIONS, HANDLE, Registry, definitionsOf, described, invoke } = require("./registry.js");
 
 /** @typedef {import("../types/steps.js").ListenOptions} ListenOptions */
 /** @typedef {Record<string, unknown>} Answer */
@@ -117,11 +117,12 @@ async function serve(handler, port, host) {
 class Steps extends Registry {
   /** @type {Buffer | undefined} */
   #authorization;
+  #hasStatedToken;
   #loggedUnauthorized = false;
   #overloadedUntil = 0; // by performance.now
 
   /**
-   * @param {{ token?: string }} [options]
+   * @param {{ token?: string | false }} [options]
    * @param {never[]} extra
    */
   constructor(options = {}, ...extra) {
@@ -129,14 +130,27 @@ class Steps extends Registry {
     refuseExtra("new Steps(options)", extra);
     checkOptions("Steps", options, ["token"]);
     // An unset environment variable must not turn authentication off.
-    if ("token" in options && !options.token) {
-      throw new TypeError("the token is empty; pass a secret, or omit it for no authentication");
+    if ("token" in options && !options.token && options.token !== false) {
+      throw new TypeError("the token is empty; pass a secret, or false for no authentication");
     }
-    if (/[\r\n]|[ \t]$/.test(options.token ?? "")) {
+    if (/[\r\n]|[ \t]$/.test(options.token || "")) {
       throw new TypeError("the token has a line break or ends with a space, so no request could "
         + "match it: trim it");
     }
     this.#authorization = options.token ? digest(`Bearer ${options.token}`) : undefined;
+    this.#hasStatedToken = "token" in options;
+  }
+
+  get handler() {
+    this.#requireToken("the web server");
+    return this[HANDLE];
+  }
+
+  /** @param {string} place */
+  #requireToken(place) {
+    if (this.#hasStatedToken) return;
+    throw new TypeError(`anyone who reaches ${place} could run these steps: pass a token to Steps, `
+      + "or token: false if something else keeps strangers out");
   }
 
   /**
@@ -144,7 +158,7 @@ class Steps extends Registry {
    * @param {any} response an http.ServerResponse
    * @returns {Promise<void>}
    */
-  handler = async (request, response) => {
+  [HANDLE] = async (request, response) => {
     if (request.method === "GET" && /\/health(\?|$)/.test(request.url)) {
       return respond(response, 200, { status: "ok" });
     }
@@ -183,11 +197,8 @@ class Steps extends Registry {
       throw new TypeError("listen takes a port and a host, as in "
         + 'listen(7070, { host: "127.0.0.1" }), and no callback: await its result');
     }
-    if (!this.#authorization && !LOOPBACK.test(host)) {
-      throw new TypeError(`anyone who reaches "${host}" could run these steps: pass a token to `
-        + "Steps, or listen on 127.0.0.1");
-    }
-    return serve(this.handler, port, host);
+    if (!LOOPBACK.test(host)) this.#requireToken(`"${host}"`);
+    return serve(this[HANDLE], port, host);
   }
 
   /**

@@ -13,6 +13,7 @@ const { NotFound, StepdError, Unreachable } = require("./errors.js");
 const { WorkflowKit } = require("./kit/index.js");
 const { TaskKit } = require("./kit/tasks.js");
 const { checkOptions } = require("./options.js");
+const { HANDLE } = require("./registry.js");
 const { WorkflowBug, WorkflowChanged } = require("./workflow/errors.js");
 
 const START_MILLISECONDS_MAX = 60_000;
@@ -95,7 +96,8 @@ async function startDaemon(options = {}) {
   try {
     let config = options.config ?? "";
     if (steps) {
-      const listener = http.createServer(steps.handler).listen(0, "127.0.0.1");
+      const handler = /** @type {any} */ (steps)[HANDLE];
+      const listener = http.createServer(handler).listen(0, "127.0.0.1");
       cleanups.push(() => listener.close().closeAllConnections());
       await once(listener, "listening");
       config += serverTables(listener, steps.types, token);

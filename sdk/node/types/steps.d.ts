@@ -246,14 +246,17 @@ export type { Registry };
 
 /** A set of steps. stepd needs only its address, in `[plugin.remote.servers.NAME]`. */
 export class Steps extends Registry {
-  /** With a `token`, only requests with `Authorization: Bearer TOKEN` are answered. */
-  constructor(options?: { token?: string });
+  /**
+   * With a `token`, only requests with `Authorization: Bearer TOKEN` are answered. Only `listen` on
+   * loopback needs none. `token: false` says that something else keeps strangers out.
+   */
+  constructor(options?: { token?: string | false });
   /**
    * The steps as a request listener of `node:http`, or a route of Express, for any path. It must
-   * come before any middleware that reads the body.
+   * come before any middleware that reads the body. Reading it throws without a `token`.
    */
   readonly handler: (request: object, response: object) => Promise<void>;
-  /** By default on 127.0.0.1:7070. Port 0 takes a free one. Only loopback needs no token. */
+  /** By default on 127.0.0.1:7070. Port 0 takes a free one. */
   listen(port?: number, host?: string | Pick<ListenOptions, "host">): Promise<StepServer>;
   listen(options: ListenOptions): Promise<StepServer>;
 }

@@ -26,7 +26,7 @@ import threading
 from collections.abc import Awaitable, Callable, Iterable, Mapping, MutableMapping
 from concurrent.futures import ThreadPoolExecutor
 from http import HTTPStatus
-from typing import Any
+from typing import Any, Literal
 
 from ._steps_call import Call, Cancelled, Channel
 from ._steps_outcomes import (
@@ -78,18 +78,21 @@ class _AsgiApplication:
 class Steps(Registry):
     """A set of steps, served by `serve` or `start`, or inside an application by `wsgi` or `asgi`.
 
-    With a `token`, only requests with `Authorization: Bearer TOKEN` are answered. Functions are
-    called from several threads at once; `async` ones share one event loop.
+    With a `token`, only requests with `Authorization: Bearer TOKEN` are answered. Only `serve` and
+    `start` on loopback need none. `token=False` says that something else keeps strangers out.
+    Functions are called from several threads at once; `async` ones share one event loop.
     """
 
-    def __init__(self, *, token: str | None = None) -> None:
+    def __init__(self, *, token: str | Literal[False] | None = None) -> None:
         super().__init__()
         if token == "":
-            raise ValueError("the token is empty; pass a secret, or None for no authentication")
+            raise ValueError("the token is empty; pass a secret, or False for no authentication")
         if token and re.search(r"[\r\n]|[ \t]$", str(token)):
             raise ValueError("the token has a line break or ends with a space, so no request "
                              "could match it: strip it")
-        self._authorization = None if token is None else f"Bearer {token}".encode()
+        self._authorization = f"Bearer {token}".encode() if token else None
+        # An unset environment variable gives None, which must not turn authentication off.
+        self._has_stated_token = token is not None
         self._logged_unauthorized = False
         # The loop's default executor may be full of callers that wait for these very steps.
         self._threads = ThreadPoolExecutor(_ASGI_THREADS_MAX, "stepd-step")
@@ -98,9 +101,8 @@ class Steps(Registry):
 
     def start(self, port: int = 7070, host: str = "127.0.0.1") -> StepServer:
         """Serves in background threads. Port 0 takes a free one; see the server's `url`."""
-        if self._authorization is None and not _is_loopback(host):
-            raise ValueError(f"anyone who reaches {host!r} could run these steps: pass a token to "
-                             "Steps, or listen on 127.0.0.1")
+        if not _is_loopback(host):
+            self._require_token(repr(host))
         return StepServer(host, port, self._check, self._answer)
 
     def serve(self, port: int = 7070, host: str = "127.0.0.1") -> None:
@@ -117,9 +119,28 @@ class Steps(Registry):
         finally:
             signal.signal(signal.SIGTERM, before)
 
-    def wsgi(self, environ: Mapping[str, Any],
-             start_response: Callable[..., object]) -> Iterable[bytes]:
-        """The steps as a WSGI application, for any path."""
+    @property
+    def wsgi(self) -> Callable[[Mapping[str, Any], Callable[..., object]], Iterable[bytes]]:
+        """The steps as a WSGI application, for any path. Raises ValueError without a `token`."""
+        self._require_token("the web server")
+        return self._serve_wsgi
+
+    @property
+    def asgi(self) -> _AsgiApplication:
+        """The steps as an ASGI 3 application. `async` steps run in the application's loop.
+
+        Raises ValueError without a `token`.
+        """
+        self._require_token("the web server")
+        return _AsgiApplication(self._serve_asgi)
+
+    def _require_token(self, place: str) -> None:
+        if not self._has_stated_token:
+            raise ValueError(f"anyone who reaches {place} could run these steps: pass a token to "
+                             "Steps, or token=False if something else keeps strangers out")
+
+    def _serve_wsgi(self, environ: Mapping[str, Any],
+                    start_response: Callable[..., object]) -> Iterable[bytes]:
         head = Head(*(environ.get(name, "") for name in (
             "REQUEST_METHOD", "HTTP_AUTHORIZATION", "CONTENT_TYPE", "CONTENT_LENGTH")))
         if is_health_check(head.method, environ.get("PATH_INFO", "")):
@@ -132,11 +153,6 @@ class Steps(Registry):
         start_response(f"{status.value} {status.phrase}",
                        [("Content-Type", "application/json"), ("Content-Length", str(len(body)))])
         return [body]
-
-    @property
-    def asgi(self) -> _AsgiApplication:
-        """The steps as an ASGI 3 application. `async` steps run in the application's loop."""
-        return _AsgiApplication(self._serve_asgi)
 
     async def _serve_asgi(self, scope: _Message, receive: _Receive, send: _Send) -> None:
         if scope["type"] != "http":
