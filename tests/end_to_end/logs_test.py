@@ -213,6 +213,40 @@ def _(daemon):
     require("of no job" in printed and "got " not in printed, f"the workers printed {printed}")
 
 
+WORKER_WITH_LIBRARY = """
+import logging, stepd
+worker = stepd.Worker()
+logging.getLogger("quiet").setLevel(logging.ERROR)
+own, quiet = logging.getLogger("shop"), logging.getLogger("quiet.part")
+
+@worker.step("py.locate")
+def locate() -> None:
+    for _ in range(2):  # The first `logging.info` gives the root logger a handler.
+        logging.getLogger("httpx").info("GET /geocode?key=made-up-key")
+        logging.info("by the root")
+    logging.getLogger(__name__ + ".maps").info("by the package")
+    own.info("by a global")
+    quiet.info("below its stated level")
+    logging.getLogger("httpx").warning("a warning")
+
+worker.run()
+"""
+
+
+@case("R8: a Python worker logs INFO for the application and not for its libraries", ())
+def _(daemon):
+    daemon.start()
+    with running(daemon, PYTHON, "-B", "-c", WORKER_WITH_LIBRARY):
+        job = post(daemon, step("it", "py.locate"))
+        wait_for_state(daemon, job, "succeeded")
+
+    texts = [line["text"] for line in lines_of(daemon, job)]
+    require(texts == ["by the root", "by the root", "by the package", "by a global", "a warning"],
+            texts)
+    printed = (daemon.place / "worker.log").read_text(encoding="utf-8")
+    require("made-up-key" not in printed + daemon.log.read_text(encoding="utf-8"), printed)
+
+
 @case("R8: logs survive a backup and a move and are shown by every host")
 def _(daemon):
     require_sqlite("SQLite backups")

@@ -59,7 +59,7 @@ def _offer(worker: Worker, step_type: str, task: Any) -> None:
         # A job of a schedule or of the dashboard was not enqueued by Django.
         return _run(new_result(task, args or [], kwargs or {}, enqueued or {"id": call.job}), call)
 
-    run_task.__doc__ = task.func.__doc__
+    run_task.__doc__, run_task.__module__ = task.func.__doc__, task.func.__module__
     worker.step(step_type, timeout=0)(run_task)
 
 

@@ -3,7 +3,9 @@
 import contextlib
 import functools
 import logging
+import sys
 import traceback
+from collections.abc import Iterable
 
 from ._steps_call import logging_channel
 
@@ -28,11 +30,31 @@ def install_forwarding() -> None:
     logging.Logger.callHandlers = call_handlers_and_forward  # type: ignore[assignment]
 
 
-def enable_info_unless_configured() -> None:
-    """Without handlers, Python still prints only warnings and errors."""
+def enable_info_unless_configured(modules: Iterable[str]) -> None:
+    """Enables INFO for the application, whose steps these modules define.
+
+    That concerns the loggers of their packages, those in their globals, and `logging.info`.
+    Libraries keep the level WARNING, because some log URLs with their keys at INFO.
+    """
     root = logging.getLogger()
-    if not root.handlers and root.level == logging.WARNING:
-        root.setLevel(logging.INFO)
+    if root.handlers or root.level != logging.WARNING:
+        return
+    # The root's level itself must stay, since every other logger inherits it.
+    root.getEffectiveLevel = lambda: (  # type: ignore[method-assign]
+        logging.INFO if root.level == logging.WARNING else root.level)
+    root.setLevel(root.level)  # This clears the cache of enabled levels.
+    for name in modules:
+        held = getattr(sys.modules.get(name), "__dict__", {}).values()
+        # isinstance would evaluate lazy objects, such as Django's settings.
+        own = [each for each in held if issubclass(type(each), logging.Logger)]
+        for logger in (logging.getLogger(name.partition(".")[0]), *own):
+            if logger.level == logging.NOTSET and not _inherits_stated_level(logger):
+                logger.setLevel(logging.INFO)
+
+
+def _inherits_stated_level(logger: logging.Logger) -> bool:
+    parent = logger.parent
+    return bool(parent and parent.parent and (parent.level or _inherits_stated_level(parent)))
 
 
 def traceback_of(error: BaseException) -> str:

@@ -260,7 +260,8 @@ class Worker(Registry):
         os.environ[_HAS_WORKER] = "1"
         _log_to_stderr()
         if self._forwards_logging:
-            enable_info_unless_configured()
+            enable_info_unless_configured(
+                {step._phases["execute"].module or "__main__" for step in self._steps.values()})
 
     def _prepare(self, process: int) -> tuple[Transport, Json]:
         """Returns the settings and the `hello`. `process` is the id in the default name."""
