@@ -39,12 +39,10 @@ std::variant<Caller, Denial> Access::identify(std::string_view secret) {
   return *std::move(caller);
 }
 
-bool Access::still_admits(const Caller& caller) try {
+bool Access::still_admits(const Caller& caller) {
   if (!caller.claim) return admits(caller);
   const auto current = sign_on();
   return current && current->still_admits(caller);
-} catch (const storage::StoreError&) {
-  return false;
 }
 
 std::chrono::milliseconds Access::recheck_interval() const {

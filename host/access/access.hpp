@@ -30,7 +30,7 @@ class Access {
   /// By a token, a session or an invitation to one; its door is not filled in. Throws StoreError
   /// while a shared store cannot be read.
   [[nodiscard]] std::variant<Caller, Denial> identify(std::string_view secret);
-  /// Whether what has let it in still would. False while a shared store cannot be read.
+  /// Whether what has let it in still would. It throws as `identify` does.
   [[nodiscard]] bool still_admits(const Caller& caller);
   /// A stream that asks that so often ends within a second of its token or session (X7).
   [[nodiscard]] std::chrono::milliseconds recheck_interval() const;

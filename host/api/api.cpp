@@ -115,7 +115,7 @@ class AdmittedSource final : public Source {
       : scope_(scope), source_(std::move(source)) {}
 
   Next produce(std::string& out, const Turn& turn) override {
-    const bool is_admitted = scope_->access.still_admits(scope_->caller);
+    const bool is_admitted = is_surely_admitted();
     const Next next = telling_of_damage(scope_->host, [&] {
       return source_->produce(out, {.wake = turn.wake, .is_last = turn.is_last || !is_admitted});
     });
@@ -131,6 +131,13 @@ class AdmittedSource final : public Source {
   }
 
  private:
+  /// A stream has no status left to send. Its client connects again, and then gets the reason.
+  [[nodiscard]] bool is_surely_admitted() const try {
+    return scope_->access.still_admits(scope_->caller);
+  } catch (const storage::StoreError&) {
+    return false;
+  }
+
   const KeptScope scope_;
   const std::shared_ptr<Source> source_;
 };

@@ -105,6 +105,11 @@ std::optional<engine::Duration> wait_of(const Query& query) {
       "the parameter wait is \"" + *given + "\"; it must be a duration of up to 10m, such as 30s");
 }
 
+void require_access(const Scope& scope) {
+  if (scope.access.still_admits(scope.caller)) return;
+  refuse(403, "access_ended", "the token or session has ended during the wait; use a valid one");
+}
+
 Answer after_loading_job(const Scope& scope, JobWait wait, AfterLoad then) {
   return Later{std::make_shared<JobWaiter>(scope, std::move(wait), std::move(then))};
 }

@@ -12,6 +12,10 @@ namespace stepd::http {
 /// Reads the parameter `wait`. Throws Refusal.
 [[nodiscard]] std::optional<engine::Duration> wait_of(const Query& query);
 
+/// Throws Refusal if the caller's token or session has ended during a wait (X7), and StoreError if
+/// that cannot be known.
+void require_access(const Scope& scope);
+
 /// What a request waits for.
 struct JobWait {
   engine::JobId job;

@@ -8,7 +8,8 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from case import case, deeds, listen_on_port, main, require, require_in, require_in_time, wait_for
+from case import (case, deeds, listen_on_port, main, require, require_in, require_in_time, submit,
+                  wait_for)
 from postgres import Cluster, Proxy
 
 FILE_TOKEN = "0123456789abcdef" * 4
@@ -137,6 +138,23 @@ def _(daemon):
         proxy.restore()
         wait_for("bob is admitted again", lambda: ask(port, secrets[2])[0] == 200)
         require(not admits(port, ann["token"]), "a revocation during the outage is lost")
+
+
+@case("N14: a wait whose token cannot be checked gets 503 and not 403", ())
+def _(daemon):
+    with Cluster(daemon) as cluster, ThreadPoolExecutor() as threads:
+        host = cluster.add()
+        port = listen_on_port(host)
+        token = add_token(host, "ann", "read")["token"]
+        job = submit(host, ("shop.order", {}))
+        waiting = threads.submit(ask, port, token, "GET", f"/v1/jobs/{job}/value?name=a&wait=3s")
+        wait_for("the request is admitted", lambda: cluster.server.sql(
+            "SELECT id FROM token WHERE used_on IS NOT NULL").strip())
+
+        cluster.server.sql("ALTER TABLE token RENAME TO unreadable")
+        status, text = waiting.result()
+
+        require(status == 503, text)
 
 
 if __name__ == "__main__":

@@ -148,10 +148,7 @@ Answer show_value(const Scope& scope, Request& request) {
     if (!job || job->definition->tenant != tenant) {
       refuse(404, "no_such_job", "job " + engine::to_text(id) + " has been removed");
     }
-    if (!kept.access.still_admits(kept.caller)) {  // (X7)
-      refuse(403, "access_ended",
-             "the token or session has ended during the wait; use a valid one");
-    }
+    require_access(kept);
     std::string value = value_named(kept.host.reader(), *job, name);
     if (value.empty()) refuse_missing_value(kept.host.reader(), *job, name);
     Reply reply;

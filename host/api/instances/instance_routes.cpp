@@ -99,11 +99,6 @@ bool may_bring_reply(const engine::Entry& entry) {
          std::holds_alternative<engine::Settled>(entry);
 }
 
-void require_access(const Scope& scope) {
-  if (scope.access.still_admits(scope.caller)) return;  // (X7)
-  refuse(403, "access_ended", "the token or session has ended during the wait; use a valid one");
-}
-
 std::optional<Answer> answer_if_replied(const ReplyWait& wait, const Scope& scope) {
   const text::JsonText reply = reply_to(scope.host.reader(), wait);
   if (reply.empty()) return std::nullopt;
