@@ -171,7 +171,8 @@ FiringPlan plan_firings(const Schedule& schedule, const engine::ScheduleProgress
   if (!progress.due || *progress.due > now) return {.due = corrected_due(timetable, progress, now)};
   const TimePoint from = after_last_firing(*progress.due, progress.last_at, now);
 
-  TimePoint kept_from = std::max(from, now - schedule.catch_up_window);
+  TimePoint kept_from = from;
+  if (schedule.catch_up_window) kept_from = std::max(from, now - *schedule.catch_up_window);
   if (schedule.catch_up == CatchUp::none) kept_from = std::max(kept_from, now - late_after + tick);
   if (schedule.catch_up != CatchUp::all) {
     kept_from = std::max(kept_from, timetable.previous(now + tick).value_or(kept_from));

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string_view>
 #include <vector>
 
@@ -19,7 +20,7 @@ struct Schedule {
   Timetable timetable{};
   engine::Overlap overlap = engine::Overlap::skip;
   CatchUp catch_up = CatchUp::latest;
-  engine::Duration catch_up_window = std::chrono::days(1);
+  std::optional<engine::Duration> catch_up_window{};
   engine::Duration jitter{};  // A firing's job starts less than this after its instant (K6).
   text::JsonText job{};       // as written
 };

@@ -136,6 +136,24 @@ def _(daemon):
     require_in("cancels", refused(daemon, "--tenant", "acme", "schedule", "pause", "cancels"))
 
 
+@case("S1: a firing is caught up however late it is unless the schedule states a window")
+def _(daemon):
+    daemon.start()
+    week = 7 * 24 * HOUR
+    last = int(time.time()) - 25 * HOUR
+    weekly = {"every": "7d", "start": rfc3339(last - 10 * week)}
+    apply(daemon, latest=weekly, all={**weekly, "catch_up": "all"},
+          fresh={**weekly, "catch_up_window": "1d"})
+    daemon.stop()
+    move_due(daemon, -2 * week, "latest", "all", "fresh")
+    daemon.start()
+
+    require(instants(daemon, "latest", 1) == [last], "latest")
+    require(instants(daemon, "all", 2) == [last - week, last], "all")
+    wait_for("both count as missed", lambda: schedule(daemon, "fresh")["missed"] == 2)
+    require(not jobs(daemon, "fresh"), "an instant outside the window has fired")
+
+
 @case("S1 K4: downtime is caught up as asked, and a due time in the far future is corrected")
 def _(daemon):
     daemon.start()

@@ -90,6 +90,7 @@ name: weekly
 cron: "@weekly"
 zone: Europe/Berlin
 catch_up: all  #
+catch_up_window: 1d
 job: {workflow: urgent}
 """
 

@@ -69,7 +69,8 @@ TEST_CASE("K3: only other zone rules are reported also after missed instants and
 
 TEST_CASE("S1: a year of downtime is counted without visiting each instant") {
   CHECK(plan_of(R"("every":"1s")", new_year + a_year).missed == 365ULL * 86'400);
-  CHECK(plan_of(R"("every":"1s","catch_up":"all")", new_year + a_year).missed == 364ULL * 86'400);
+  CHECK(plan_of(R"("every":"1s","catch_up":"all","catch_up_window":"1d")", new_year + a_year)
+            .missed == 364ULL * 86'400);
   CHECK(plan_of(R"("cron":"* * * * *","zone":"Europe/Berlin")", new_year + a_year).missed ==
         365ULL * 1440);
 }

@@ -12,7 +12,6 @@ cron: "30 2 * * *"
 zone: Europe/Berlin
 overlap: queue_all
 catch_up: all
-catch_up_window: 7d
 job:
   workflow: report
   args:

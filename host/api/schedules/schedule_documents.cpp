@@ -16,6 +16,7 @@ namespace {
 
 /// Whether two of the next instants are close enough to be caught up together.
 bool may_catch_up_several(const schedule::Schedule& schedule, engine::TimePoint now) {
+  if (!schedule.catch_up_window) return true;
   constexpr int instants_max = 24;
   auto at = schedule.timetable.next(now);
   for (int tried = 0; tried < instants_max; ++tried) {
@@ -42,8 +43,7 @@ std::vector<text::Problem> ignored_schedule_fields(const schedule::Schedule& sch
   }
   if (schedule.catch_up == schedule::CatchUp::all && !may_catch_up_several(schedule, now)) {
     warn("catch_up",
-         "catches up at most one instant, because catch_up_window (default: 1d) holds no more; "
-         "raise that");
+         "catches up at most one instant, because catch_up_window holds no more; raise that");
   }
   if (schedule.timetable.cron) return warnings;
   if (schedule.jitter > schedule.timetable.every) {
