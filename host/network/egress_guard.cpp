@@ -8,6 +8,7 @@
 #include <cstdlib>
 #include <fstream>
 #include <memory>
+#include <tuple>
 
 namespace stepd::network {
 namespace {
@@ -22,6 +23,20 @@ namespace {
   return std::ranges::any_of(rule.own, [port](const AddressPattern& own) {
     return own.port != 0 && (port == 0 || own.port == port);
   });
+}
+
+[[nodiscard]] std::vector<IpAddress> look_up(const std::string& host, int flags) {
+  addrinfo hints{};
+  hints.ai_flags = flags;
+  hints.ai_socktype = SOCK_STREAM;
+  addrinfo* first = nullptr;
+  if (::getaddrinfo(host.c_str(), nullptr, &hints, &first) != 0) return {};
+  const std::unique_ptr<addrinfo, decltype(&::freeaddrinfo)> owner(first, &::freeaddrinfo);
+  std::vector<IpAddress> addresses;
+  for (const addrinfo* each = first; each != nullptr; each = each->ai_next) {
+    if (const auto address = ip_address_of(*each->ai_addr)) addresses.push_back(*address);
+  }
+  return addresses;
 }
 
 }  // namespace
@@ -83,7 +98,7 @@ std::vector<IpAddress> EgressGuard::permitted(const std::string& host,
 }
 
 void EgressGuard::check_behind_proxy(const std::string& host, std::uint16_t port) const {
-  if (!restricts(port)) return;
+  if (!restricts(port)) return check_if_numeric(host, port);
   const auto check = [&](std::optional<IpAddress> address) {
     const auto denial = denial_at({.host = host, .address = address, .port = port});
     if (denial) throw AddressDenied(denial->message);
@@ -91,6 +106,10 @@ void EgressGuard::check_behind_proxy(const std::string& host, std::uint16_t port
   const std::vector<IpAddress> addresses = resolve(host);
   if (addresses.empty()) check(std::nullopt);
   for (const IpAddress& address : addresses) check(address);
+}
+
+void EgressGuard::check_if_numeric(const std::string& host, std::uint16_t port) const {
+  std::ignore = permitted(host, look_up(host, AI_NUMERICHOST), port);
 }
 
 void EgressGuard::check_socket(const std::string& path) const {
@@ -109,17 +128,6 @@ std::vector<IpAddress> local_addresses() {
   return addresses;
 }
 
-std::vector<IpAddress> resolve(const std::string& host) {
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* first = nullptr;
-  if (::getaddrinfo(host.c_str(), nullptr, &hints, &first) != 0) return {};
-  const std::unique_ptr<addrinfo, decltype(&::freeaddrinfo)> owner(first, &::freeaddrinfo);
-  std::vector<IpAddress> addresses;
-  for (const addrinfo* each = first; each != nullptr; each = each->ai_next) {
-    if (const auto address = ip_address_of(*each->ai_addr)) addresses.push_back(*address);
-  }
-  return addresses;
-}
+std::vector<IpAddress> resolve(const std::string& host) { return look_up(host, 0); }
 
 }  // namespace stepd::network

@@ -28,7 +28,7 @@ class EgressGuard final {
   /// Has the rule that the daemon has passed to this plugin. Outside a daemon there is none.
   [[nodiscard]] static EgressGuard of_plugin(std::string_view plugin);
 
-  /// False if every address is permitted with this port. Port 0 asks about all ports.
+  /// False if only link-local addresses may be denied with this port. Port 0 asks about all ports.
   [[nodiscard]] bool restricts(std::uint16_t port) const;
 
   /// Returns those of the host's addresses that are permitted; connect to no others. Throws
@@ -38,8 +38,11 @@ class EgressGuard final {
                                                  std::uint16_t port) const;
 
   /// A proxy chooses the address itself, so this throws AddressDenied unless all addresses of the
-  /// host are permitted. It resolves the name if it has to.
+  /// host are permitted. It resolves a name only if the port is restricted.
   void check_behind_proxy(const std::string& host, std::uint16_t port) const;
+
+  /// Throws AddressDenied if the host is a denied address, in any spelling. It resolves no name.
+  void check_if_numeric(const std::string& host, std::uint16_t port) const;
 
   /// Throws AddressDenied.
   void check_socket(const std::string& path) const;

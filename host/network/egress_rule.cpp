@@ -1,6 +1,7 @@
 #include "host/network/egress_rule.hpp"
 
 #include <algorithm>
+#include <array>
 #include <sstream>
 #include <stdexcept>
 #include <utility>
@@ -34,6 +35,21 @@ template <class Place>
     return allowed.matches(destination) && lies_within(allowed, denied) &&
            !lies_within(denied, allowed);
   });
+}
+
+/// Clouds serve a machine's credentials at link-local addresses. The last range has those of AWS
+/// for IPv6.
+[[nodiscard]] bool is_denied_as_link_local(const EgressRule& rule, const Destination& destination) {
+  static const std::array ranges{std::get<AddressPattern>(parse_address_pattern("169.254.0.0/16")),
+                                 std::get<AddressPattern>(parse_address_pattern("fe80::/10")),
+                                 std::get<AddressPattern>(parse_address_pattern("fd00:ec2::/112"))};
+  return rule.denies_link_local && std::ranges::any_of(ranges, [&](const AddressPattern& range) {
+           const auto is_exception = [&](const AddressPattern& allowed) {
+             return allowed.matches(destination) && lies_within(allowed, range);
+           };
+           return range.matches(destination) &&
+                  std::ranges::none_of(rule.allow.entries, is_exception);
+         });
 }
 
 [[nodiscard]] bool is_own_listener(const EgressRule& rule, const Destination& destination) {
@@ -99,6 +115,10 @@ std::optional<Denial> denial_of(const EgressRule& rule, Destination destination)
     return denied_because(destination, "is denied by \"" + denied.text + "\" in " + rule.deny.key,
                           "remove or narrow that entry");
   }
+  if (is_denied_as_link_local(rule, destination)) {
+    return denied_because(destination, "is link-local, where clouds serve a machine's credentials",
+                          how_to_allow(rule.allow, destination));
+  }
   if (cannot_be_checked(rule, destination)) {
     return denied_because(destination, "does not resolve here, so its address cannot be checked",
                           how_to_allow(rule.allow, destination));
@@ -126,7 +146,7 @@ std::string encode(const EgressRule& rule) {
 }
 
 EgressRule decode_egress_rule(std::string_view plugin, std::string_view text) {
-  EgressRule rule{.plugin = std::string(plugin)};
+  EgressRule rule{.plugin = std::string(plugin), .denies_link_local = !text.empty()};
   std::istringstream lines{std::string(text)};
   for (std::string word, value; std::getline(lines, word, ' ') && std::getline(lines, value);) {
     if (word == "allow_key" || word == "deny_key") {

@@ -22,6 +22,8 @@ struct EgressRule {
   AddressList deny{};
   /// stepd's listeners that need no token. "*:PORT" is one on all addresses of this machine.
   std::vector<AddressPattern> own{};
+  /// Every rule that comes from a daemon has this, so `encode` leaves it out.
+  bool denies_link_local = false;
 };
 
 /// Why a destination is denied.
@@ -34,7 +36,8 @@ struct Denial {
 ///
 /// 1. It is one of stepd's own listeners.
 /// 2. An entry of `deny` matches, and no matching entry of `allow` lies strictly within that entry.
-/// 3. `allow` has entries, and none matches.
+/// 3. It is link-local, and no matching entry of `allow` lies within the link-local range.
+/// 4. `allow` has entries, and none matches.
 ///
 /// 0.0.0.0 and :: count as loopback, because a connection to them goes there. A name without
 /// an address might have any, so 1 and the ranges of 2 apply to it unless `allow` has the name.

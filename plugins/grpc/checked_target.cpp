@@ -82,7 +82,11 @@ namespace network = stepd::network;
   constexpr std::string_view dns = "dns:///";
   const std::string authority = target.substr(target.starts_with(dns) ? dns.size() : 0);
   const auto plain = plain_destination(authority);
-  if (!guard.restricts(plain ? plain->port : 0)) return {.target = target};
+  if (!guard.restricts(plain ? plain->port : 0)) {
+    // The library keeps resolving names itself, since no cloud serves credentials over gRPC.
+    if (plain) guard.check_if_numeric(plain->host, plain->port);
+    return {.target = target};
+  }
   if (!plain) {
     throw network::AddressDenied(authority + " cannot be checked: write it as HOST:PORT");
   }

@@ -40,7 +40,6 @@ std::vector<Poco::Net::IPAddress> permitted_addresses(const std::string& host, s
                                                       const stepd::network::EgressGuard& guard) {
   using stepd::network::IpAddress;
   auto addresses = addresses_of(host);
-  if (!guard.restricts(port)) return addresses;
   const auto converted = [port](const Poco::Net::IPAddress& address) {
     const Poco::Net::SocketAddress target{address, port};
     return stepd::network::ip_address_of(*target.addr()).value_or(IpAddress{});

@@ -157,6 +157,31 @@ TEST_CASE("X55: a name that only a proxy resolves must be allowed if its address
   CHECK_THAT(denial(rule_with({"10.0.0.0/8"}, {}), unknown), Contains("is not in egress.allow"));
 }
 
+TEST_CASE("X55: a link-local address is denied unless an allowed entry names it") {
+  const auto passed = [](const Entries& allow) {
+    return decode_egress_rule("http", encode(rule_with(allow, {})));
+  };
+  const std::string address =
+      GENERATE("169.254.7.7", "::ffff:169.254.7.7", "fe80::7", "fd00:ec2::7");
+
+  CAPTURE(address);
+  CHECK_THAT(denial(passed({}), to(address)),
+             Contains("is link-local") && Contains("set egress.allow = [\"*\", "));
+  CHECK_THAT(denial(passed({"*", "0.0.0.0/0", "::/0", "a.example"}), to(address, 80, "a.example")),
+             Contains("is link-local"));
+  CHECK(denial(passed({"*", address}), to(address)) == "permitted");
+  CHECK(denial(passed({"169.254.0.0/16", "fe80::/10", "fd00:ec2::7"}), to(address)) == "permitted");
+  CHECK(denial(passed({}), to("169.255.0.1")) == "permitted");
+}
+
+TEST_CASE("X55: behind a proxy every spelling of a link-local address is denied") {
+  const EgressGuard guard(decode_egress_rule("http", encode(rule_with({}, {}))));
+
+  CHECK_THROWS_WITH(guard.check_behind_proxy("169.254.7.7", 80), Contains("is link-local"));
+  CHECK_THROWS_WITH(guard.check_behind_proxy("0xa9fe0707", 80), Contains("is link-local"));
+  CHECK_NOTHROW(guard.check_behind_proxy("partner.example", 443));
+}
+
 TEST_CASE("X55: only the permitted addresses of a name are used") {
   const EgressRule rule = rule_with({}, {"10.0.0.0/8"}, {"127.0.0.1:7"});
   const EgressGuard guard(decode_egress_rule("http", encode(rule)));
