@@ -12,20 +12,26 @@
 namespace stepd::storage::postgres {
 namespace {
 
-void require_all_settled(Connection& connection) {
+[[noreturn]] void refuse_copy(const Connection& connection, const std::string& work) {
+  throw StoreError(StoreError::Kind::broken,
+                   "PostgreSQL at " + describe(connection.url()) +
+                       ": the store is a copy, or was restored or upgraded, and has " + work +
+                       ". They would run twice if the original runs, too. If it will never run "
+                       "again, run `stepd --moved` once with the same store, and start as before");
+}
+
+void require_no_work(Connection& connection) {
   const Rows bundled = connection.send("SELECT sum(letters)::bigint FROM bundle");
+  const Rows active = connection.send(
+      "SELECT count(*) FROM definition WHERE due IS NOT NULL AND deleted_at IS NULL AND NOT paused");
   const Totals totals = read_totals(connection);
   const std::int64_t unsettled = std::accumulate(
       totals.jobs.begin(), totals.jobs.begin() + static_cast<int>(engine::JobWord::succeeded),
       bundled.front().get<std::int64_t>(0));
-  if (unsettled == 0) return;
-  throw StoreError(StoreError::Kind::broken,
-                   "PostgreSQL at " + describe(connection.url()) +
-                       ": the store is a copy, or was restored or upgraded, and has unsettled "
-                       "jobs (" +
-                       std::to_string(unsettled) +
-                       "). They would run twice if the original runs, too. If it will never run "
-                       "again, run `stepd --moved` once with the same store, and start as before");
+  if (unsettled != 0) refuse_copy(connection, "unsettled jobs (" + std::to_string(unsettled) + ")");
+  if (const auto schedules = active.front().get<std::int64_t>(0); schedules != 0) {
+    refuse_copy(connection, "active schedules (" + std::to_string(schedules) + ")");
+  }
 }
 
 bool has_unrevoked_tokens(Connection& connection) {
@@ -54,7 +60,7 @@ void require_no_stale_tokens(Connection& connection) {
 
 void require_harmless_copy(Connection& connection) {
   require_no_stale_tokens(connection);
-  require_all_settled(connection);
+  require_no_work(connection);
 }
 
 void revoke_stale_tokens(Connection& connection) {

@@ -27,6 +27,9 @@ UPDATE host SET restored_at = 1000 * max(round((julianday('now') - 2440587.5) * 
 constexpr const char* count_unsettled = R"sql(
 SELECT sum(jobs) + (SELECT coalesce(sum(letters), 0) FROM bundle) FROM word WHERE code < 7)sql";
 
+constexpr const char* count_active_schedules = R"sql(
+SELECT count(*) FROM definition WHERE due IS NOT NULL AND deleted_at IS NULL AND NOT paused)sql";
+
 std::optional<FileMark> noted_mark(Database& database) {
   Statement select{database, select_mark};
   Rows found = select.query();
@@ -40,15 +43,13 @@ bool is_same_file(const FileMark& before, const FileMark& now) {
   return !is_restored && (!both_tell || before.born == now.born);
 }
 
-[[noreturn]] void refuse_copy(const Database& database, std::int64_t unsettled) {
+[[noreturn]] void refuse_copy(const Database& database, const std::string& work) {
   const std::string folder = database.file().parent_path().string();
   throw StoreError{
       StoreError::Kind::broken,
       "the state folder " + folder +
-          " is a copy, or was moved here from another file system or a backup, and jobs in it have "
-          "not settled (" +
-          std::to_string(unsettled) +
-          "): they would run twice if the stepd of the original runs, too. If that one will never "
+          " is a copy, or was moved here from another file system or a backup, and has " + work +
+          ": they would run twice if the stepd of the original runs, too. If that one will never "
           "run again, say so once with `stepd --moved --state-dir " +
           folder + "` and start as before; else choose another folder here (--state-dir)"};
 }
@@ -73,8 +74,12 @@ bool is_copy(Database& database) {
 
 void require_original(Database& database) {
   if (!is_copy(database)) return;
-  const std::int64_t unsettled = database.number(count_unsettled);
-  if (unsettled != 0) refuse_copy(database, unsettled);
+  if (const std::int64_t jobs = database.number(count_unsettled); jobs != 0) {
+    refuse_copy(database, "unsettled jobs (" + std::to_string(jobs) + ")");
+  }
+  if (const std::int64_t schedules = database.number(count_active_schedules); schedules != 0) {
+    refuse_copy(database, "active schedules (" + std::to_string(schedules) + ")");
+  }
 }
 
 bool take_over_file(Database& database, bool is_moved) {

@@ -19,8 +19,8 @@ struct FileMark {
 [[nodiscard]] bool is_copy(Database& database);
 
 /// Compares the file with the mark that was noted in it when it was last taken over. A StoreError
-/// when it is another file and has unsettled jobs: where the first one is still in use they would
-/// run twice.
+/// when it is another file and has unsettled jobs or active schedules: where the first one is still
+/// in use they would run twice.
 void require_original(Database& database);
 
 /// The same, unless `is_moved` says that the first file is idle for good; then notes the mark that

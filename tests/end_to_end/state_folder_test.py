@@ -64,6 +64,33 @@ def _(daemon):
         copied.kill()
 
 
+@case("D7: a copied state folder is refused while it has an active schedule")
+def _(daemon):
+    require_sqlite("the SQLite file")
+
+    def copy(name):
+        daemon.stop()
+        copied = Daemon(daemon.build, daemon.place / name, daemon.command[-2:],
+                        daemon.place / "plugins")
+        copied.place.mkdir()
+        subprocess.run(["cp", "-a", daemon.state, copied.state], check=True)
+        daemon.start()
+        return copied
+
+    daemon.start()
+    daemon.stepctl("apply", "-", given=json.dumps(
+        {"kind": "schedule", "name": "bill", "cron": "0 0 1 1 *",
+         "job": {"steps": [step("it", "demo.noop")]}}))
+    require_in(["is a copy", "active schedules (1)", "--moved"], refusal_to_start(copy("active")))
+
+    daemon.stepctl("schedule", "pause", "bill")
+    paused = copy("paused")
+    try:
+        paused.start()
+    finally:
+        paused.kill()
+
+
 @case("a damaged database is refused by name and left as it is")
 def _(daemon):
     require_sqlite("the SQLite file")

@@ -17,8 +17,8 @@ void check_copied_folder(const std::filesystem::path& folder, bool accepts_damag
 /// Checks that a dump was restored to its end, and the checksums of its records.
 void check_restored_database(const std::string& url, bool accepts_damage);
 
-/// A copy without unsettled jobs starts without `--moved`. This checks only its pages, which is
-/// quick, and does nothing for an original.
+/// A copy without work (D7) starts without `--moved`. This checks only its pages, which is quick,
+/// and does nothing for an original.
 void check_pages_if_copied(const std::filesystem::path& folder);
 
 }  // namespace stepd::daemon
