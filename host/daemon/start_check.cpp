@@ -1,5 +1,7 @@
 #include "host/daemon/start_check.hpp"
 
+#include <linux/magic.h>
+#include <sys/statfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -23,10 +25,22 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Why files cannot be made there, or the folder itself cannot; empty: they can.
-std::string fault_of_folder(fs::path folder) {
+/// Returns the folder, or else the nearest one above it that exists.
+fs::path existing_part(fs::path folder) {
   std::error_code unseen;  // what cannot be looked at is looked for further up
   while (!fs::exists(folder, unseen) && folder.has_relative_path()) folder = folder.parent_path();
+  return folder;
+}
+
+bool is_on_nfs(const fs::path& folder) {
+  struct statfs system {};
+  return ::statfs(existing_part(folder).c_str(), &system) == 0 && system.f_type == NFS_SUPER_MAGIC;
+}
+
+/// Why files cannot be made there, or the folder itself cannot; empty: they can.
+std::string fault_of_folder(const fs::path& wanted) {
+  const fs::path folder = existing_part(wanted);
+  std::error_code unseen;
   const int error = !fs::is_directory(folder, unseen)            ? ENOTDIR
                     : ::access(folder.c_str(), W_OK | X_OK) != 0 ? errno
                                                                  : 0;
@@ -82,6 +96,11 @@ void look_at_state(const Config& config, bool is_moved, std::vector<ConfigProble
     if (!config.store.url.empty()) {
       if (const auto fault = fault_of_jobs_left(folder); !fault.empty()) note(fault);
       return;
+    }
+    if (is_on_nfs(folder)) {
+      return note("the state folder " + folder.string() +
+                  " is on NFS, where SQLite can lose jobs; move it to a local disk and run stepd "
+                  "--moved there, or use PostgreSQL (--store)");
     }
     storage::require_usable(folder, is_moved);
     if (!is_moved && fs::exists(storage::sqlite_file(folder))) check_pages_if_copied(folder);

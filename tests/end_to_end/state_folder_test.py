@@ -91,6 +91,26 @@ def _(daemon):
         paused.kill()
 
 
+EVERY_DISK_IS_NFS = """
+#include <linux/magic.h>
+int statfs(const char* path, long* type) { *type = NFS_SUPER_MAGIC; return 0; }
+int statfs64(const char* path, long* type) { return statfs(path, type); }
+"""
+
+
+@case("D11: a state folder on NFS is refused before a store is created", ())
+def _(daemon):
+    require_sqlite("the SQLite file")
+    library = daemon.place / "nfs.so"
+    subprocess.run(["gcc", "-shared", "-fPIC", "-xc", "-", "-o", library], input=EVERY_DISK_IS_NFS,
+                   text=True, check=True)
+    daemon.command[:0] = ["env", f"LD_PRELOAD={library}", "ASAN_OPTIONS=verify_asan_link_order=0"]
+
+    require_in([str(daemon.state), "is on NFS", "local disk"], refusal_to_start(daemon))
+
+    require(not (daemon.state / "stepd.db").exists(), "a store was created")
+
+
 @case("a damaged database is refused by name and left as it is")
 def _(daemon):
     require_sqlite("the SQLite file")
