@@ -17,6 +17,7 @@ struct JobOutline {
   std::optional<TimePoint> imported_at{};
   std::optional<JobId> parent{};
   bool is_body = false;  // it is kept as long as its parent (F7)
+  bool needs_attention = false;
 };
 
 /// A rerun or an undo, as recorded with its origin. The row can outlive `job`.

@@ -5,9 +5,10 @@
 namespace stepd::storage {
 namespace {
 
-/// The retention of an imported job begins with its import (R3).
+/// The retention of an imported job begins with its import (R3). A job that asks for attention
+/// waits for a person.
 bool has_expired(const JobOutline& job, const Expiry& expiry) {
-  if (!job.settled_at || job.is_body) return false;
+  if (!job.settled_at || job.is_body || job.needs_attention) return false;
   const bool has_succeeded = job.word == engine::JobWord::succeeded;
   return job.imported_at.value_or(*job.settled_at) <
          (has_succeeded ? expiry.succeeded_before : expiry.unsuccessful_before);

@@ -18,8 +18,8 @@ seconds period_or(const RetentionPeriods& periods, const std::string& kind, seco
 }  // namespace
 
 RetentionPeriods default_periods() {
-  return {{"succeeded", week}, {"unsuccessful", week},     {"events", week},    {"keys", days(90)},
-          {"messages", week},  {"dead_letters", days(30)}, {"audit", days(400)}};
+  return {{"succeeded", week}, {"unsuccessful", week}, {"events", week},
+          {"keys", days(90)},  {"messages", week},     {"audit", days(400)}};
 }
 
 RetentionPeriods adopt_periods(RetentionPeriods recorded, const StatedRetention& stated) {
@@ -27,6 +27,12 @@ RetentionPeriods adopt_periods(RetentionPeriods recorded, const StatedRetention&
   if (period_or(recorded, "unsuccessful", week) == unknown_period &&
       period_or(stated.own, "succeeded", week) > week) {
     recorded.erase("unsuccessful");
+  }
+  // Earlier releases have recorded their default for dead letters as if a host had stated it.
+  const seconds dead = period_or(recorded, "dead_letters", unknown_period);
+  if ((dead == days(30) || dead == unknown_period) &&
+      !stated.longest_of_others.contains("dead_letters")) {
+    recorded.erase("dead_letters");
   }
   for (const auto& [kind, period] : stated.own) {
     recorded[kind] = std::max(period, period_or(stated.longest_of_others, kind, period));

@@ -24,7 +24,8 @@ struct StatedRetention {
   RetentionPeriods longest_of_others{};  // Only the hosts on record count.
 };
 
-/// These hold until a host states others. "unsuccessful" follows a longer "succeeded".
+/// These hold until a host states others. "unsuccessful" follows a longer "succeeded". Dead letters
+/// wait for a person, so they have no period unless one is stated.
 [[nodiscard]] RetentionPeriods default_periods();
 
 /// Returns the store's rows after the start of a host.

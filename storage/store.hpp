@@ -385,9 +385,11 @@ struct Facts {
   std::string backend;  // "sqlite 3.40.1"
   std::string place;
   std::uint64_t bytes = 0;
-  std::uint64_t attention = 0;      // jobs flagged so; a tree counts once (B2)
-  std::uint64_t dead_letters = 0;   // but those that wait for their saga's instance
-  std::uint64_t early_letters = 0;  // the dead letters that wait for their saga's instance
+  std::uint64_t attention = 0;              // jobs flagged so; a tree counts once (B2)
+  std::uint64_t dead_letters = 0;           // but those that wait for their saga's instance
+  std::uint64_t early_letters = 0;          // the dead letters that wait for their saga's instance
+  std::optional<JobId> oldest_attention{};  // This job has the lowest id of those flagged.
+  std::optional<TimePoint> oldest_dead_letter_at{};  // The first of `dead_letters` died then.
 };
 
 /// A tenant that has jobs, messages or events.

@@ -193,7 +193,12 @@ Answer show_status(const Scope& scope, Request&) {
   }
   write_counts(json, scope.host.reader().counts());
   json.member("attention", facts.attention);
+  json.member_or_null(
+      "oldest_attention_at",
+      facts.oldest_attention ? to_text(engine::created_at(*facts.oldest_attention)) : "");
   json.member("dead_letters", facts.dead_letters);
+  json.member_or_null("oldest_dead_letter_at",
+                      facts.oldest_dead_letter_at ? to_text(*facts.oldest_dead_letter_at) : "");
   json.member("early_letters", facts.early_letters);
   json.member("breakers_open", count_open_breakers(scope.host.reader()));
   write_failing_schedules(json, schedule_figures(scope.host.reader()).failing);

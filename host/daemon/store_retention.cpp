@@ -21,6 +21,11 @@ std::string period_text(seconds period) {
   return period == unknown_period ? "unknown" : http::to_text(period);
 }
 
+std::string period_text(const storage::RetentionPeriods& periods, const std::string& kind) {
+  const auto period = periods.find(kind);
+  return period == periods.end() ? "unlimited" : period_text(period->second);
+}
+
 seconds time_kept(const storage::RetentionPeriods& periods, const std::string& kind) {
   const auto period = periods.find(kind);
   if (period == periods.end() || period->second == unknown_period) return std::chrono::years(100);
@@ -34,8 +39,13 @@ void StoreRetention::start(const storage::RetentionChange& change) {
   follow(change.after);
   const storage::RetentionChange in_force{.before = storage::periods_in_force(change.before),
                                           .after = storage::periods_in_force(change.after)};
-  for (const auto& [kind, period] : in_force.before) {
-    if (in_force.after.at(kind) != period) announce(kind, in_force);
+  // A new store has no periods yet, and so no change.
+  storage::RetentionPeriods kinds = in_force.before;
+  if (!kinds.empty()) kinds.try_emplace("dead_letters");
+  for (const auto& [kind, period] : kinds) {
+    if (period_text(in_force.before, kind) != period_text(in_force.after, kind)) {
+      announce(kind, in_force);
+    }
   }
   for (const http::Finding& finding : report().findings) {
     if (finding.state == http::Finding::State::ok) continue;
@@ -45,11 +55,13 @@ void StoreRetention::start(const storage::RetentionChange& change) {
 }
 
 void StoreRetention::announce(const std::string& kind, const storage::RetentionChange& in_force) {
-  const seconds from = in_force.before.at(kind);
-  const seconds to = in_force.after.at(kind);
+  const std::string from = period_text(in_force.before, kind);
+  const seconds to = time_kept(in_force.after, kind);
   const bool is_shorter =
-      from == unknown_period ? to <= storage::default_periods().at(kind) : to < from;
-  std::string details = "from=" + period_text(from) + " to=" + period_text(to);
+      from == period_text(unknown_period)
+          ? to <= time_kept(storage::default_periods(), kind) && in_force.after.contains(kind)
+          : to < time_kept(in_force.before, kind);
+  std::string details = "from=" + from + " to=" + period_text(in_force.after, kind);
   if (!config_.store.url.empty()) details += " host=" + config_.store.host_name;
   const std::string fields = " key=" + retention_key(kind) + " " + details;
   is_shorter ? log::warn("retention shortened" + fields) : log::info("retention set" + fields);

@@ -35,7 +35,7 @@ struct Retention {
   std::chrono::seconds events = std::chrono::days(7);  // from when they arrived
   std::chrono::seconds keys = std::chrono::days(90);
   std::chrono::seconds messages = std::chrono::days(7);  // from when they were published
-  std::chrono::seconds dead_letters = std::chrono::days(30);
+  std::chrono::seconds dead_letters = std::chrono::years(100);
   friend bool operator==(const Retention&, const Retention&) = default;
 };
 

@@ -75,9 +75,10 @@ std::optional<JobOutline> MemoryEdit::outline(JobId id) {
   const auto found = record_.jobs.find(id);
   if (found == record_.jobs.end()) return std::nullopt;
   const Job& job = *found->second;
-  return JobOutline{job.kept.head.word, job.kept.head.settled_at, job.kept.imported_at,
-                    job.parent ? std::optional(job.parent->job) : std::nullopt,
-                    job.outermost.has_value()};
+  return JobOutline{
+      job.kept.head.word,        job.kept.head.settled_at,
+      job.kept.imported_at,      job.parent ? std::optional(job.parent->job) : std::nullopt,
+      job.outermost.has_value(), job.kept.head.attention};
 }
 
 std::vector<DerivedRow> MemoryEdit::derived(JobId origin) {

@@ -381,7 +381,15 @@ std::vector<Count> MemoryStore::counts() {
 Facts MemoryStore::facts() {
   const std::lock_guard lock{mutex_};
   Facts facts{.backend = "memory", .place = "this process"};
-  for (const auto& [id, job] : record_.jobs) facts.bytes += bytes_of(*job);
+  for (const auto& [id, job] : record_.jobs) {
+    facts.bytes += bytes_of(*job);
+    if (job->kept.head.attention && !facts.oldest_attention) facts.oldest_attention = id;
+  }
+  for (const auto& [number, letter] : record_.letters) {
+    if (letter.state != LetterState::dead || letter.reason == DeadReason::no_instance) continue;
+    auto& oldest = facts.oldest_dead_letter_at;
+    if (!oldest || letter.died_at < oldest) oldest = letter.died_at;
+  }
   for (const auto& [name, tenant] : tenants_of(record_)) {
     facts.attention += tenant.attention;
     facts.dead_letters += tenant.dead_letters;

@@ -75,8 +75,8 @@ void Derivations::want_with_links(JobId id) {
 std::optional<JobOutline> Derivations::outline(JobId id) {
   const JobRow* job = jobs_.find(id);
   if (job == nullptr) return std::nullopt;
-  return JobOutline{job->head.word, job->head.settled_at, job->imported_at, job->parent,
-                    job->outermost.has_value()};
+  return JobOutline{job->head.word, job->head.settled_at,       job->imported_at,
+                    job->parent,    job->outermost.has_value(), job->head.attention};
 }
 
 std::vector<JobId> Derivations::relying_on(JobId origin) {

@@ -75,6 +75,7 @@ std::string expired_jobs_sql(std::string_view has_succeeded) {
       .append(has_succeeded)
       .append(R"(
         AND settled_at IS NOT NULL AND outermost IS NULL AND coalesce(imported_at, settled_at) < $1
+        AND NOT attention
         AND CASE WHEN (SELECT settled_at IS NULL FROM job WHERE id = wanted.parent) THEN false
           ELSE )")
       .append(needing_sql)

@@ -23,7 +23,8 @@ namespace {
 void require_no_work(Connection& connection) {
   const Rows bundled = connection.send("SELECT sum(letters)::bigint FROM bundle");
   const Rows active = connection.send(
-      "SELECT count(*) FROM definition WHERE due IS NOT NULL AND deleted_at IS NULL AND NOT paused");
+      "SELECT count(*) FROM definition WHERE due IS NOT NULL AND deleted_at IS NULL AND NOT "
+      "paused");
   const Totals totals = read_totals(connection);
   const std::int64_t unsettled = std::accumulate(
       totals.jobs.begin(), totals.jobs.begin() + static_cast<int>(engine::JobWord::succeeded),

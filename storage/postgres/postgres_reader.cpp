@@ -25,7 +25,8 @@ SELECT current_setting('server_version'),
   (SELECT sum(pg_total_relation_size(oid))::bigint FROM pg_class WHERE relkind = 'r'
      AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = 'commit_log'::regclass)),
   (SELECT count(DISTINCT coalesce(outermost, id)) FROM job WHERE attention),
-  count(*) FILTER (WHERE reason <> 2), count(*) FILTER (WHERE reason = 2)
+  count(*) FILTER (WHERE reason <> 2), count(*) FILTER (WHERE reason = 2),
+  (SELECT min(id) FROM job WHERE attention), min(died_at) FILTER (WHERE reason <> 2)
 FROM letter WHERE state = 3)";
 static_assert(static_cast<int>(DeadReason::no_instance) == 2);
 
@@ -219,7 +220,8 @@ Facts PostgresReader::facts() {
   std::string version;  // "15.4 (Debian 15.4-1)"
   reading.finish_with(postgres::select_store_facts)
       .front()
-      .read(0, version, facts.bytes, facts.attention, facts.dead_letters, facts.early_letters);
+      .read(0, version, facts.bytes, facts.attention, facts.dead_letters, facts.early_letters,
+            facts.oldest_attention, facts.oldest_dead_letter_at);
   facts.backend = "postgresql " + version.substr(0, version.find(' '));
   return facts;
 }

@@ -96,7 +96,7 @@ std::string select_expired(const std::string& words) {
   return R"sql(
 SELECT id FROM job AS settled INDEXED BY job_word
 WHERE word <> 1 AND word <> 2 AND word IN )sql" +
-         words + R"sql( AND settled_at < ? AND NOT EXISTS (
+         words + R"sql( AND settled_at < ? AND +attention = 0 AND NOT EXISTS (
     SELECT 1 FROM job AS starter WHERE starter.id = settled.parent AND starter.settled_at IS NULL)
   AND NOT EXISTS (SELECT 1 FROM body_job WHERE body_job.job = settled.id)
   AND NOT EXISTS ()sql" +
@@ -118,7 +118,7 @@ constexpr std::string_view add_count = "UPDATE word SET jobs = jobs + ? WHERE co
 
 constexpr std::string_view select_outline = R"sql(
 SELECT word, settled_at, (SELECT at FROM imported_job WHERE imported_job.job = ?1), parent,
-  EXISTS (SELECT 1 FROM body_job WHERE body_job.job = ?1)
+  EXISTS (SELECT 1 FROM body_job WHERE body_job.job = ?1), attention
 FROM job WHERE id = ?1)sql";
 
 constexpr std::string_view select_derived_rows =
@@ -213,9 +213,10 @@ std::optional<JobOutline> JobWriter::outline(JobId id) {
   Rows found = outline_.query(id.value);
   if (!found.next()) return std::nullopt;
   const auto parent = found.maybe_integer(3);
-  return JobOutline{word_of(found.integer(0)), settled_time(found.maybe_integer(1)),
-                    time_of(found.maybe_integer(2)),
-                    parent ? std::optional(JobId{*parent}) : std::nullopt, found.integer(4) != 0};
+  return JobOutline{
+      word_of(found.integer(0)),       settled_time(found.maybe_integer(1)),
+      time_of(found.maybe_integer(2)), parent ? std::optional(JobId{*parent}) : std::nullopt,
+      found.integer(4) != 0,           found.integer(5) != 0};
 }
 
 std::vector<DerivedRow> JobWriter::derived(JobId origin) {

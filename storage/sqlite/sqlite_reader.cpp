@@ -332,13 +332,18 @@ std::vector<Count> SqliteReader::counts() {
 
 Facts SqliteReader::facts() {
   const std::uint64_t bytes = size_of(file_) + size_of(file_.string() + "-wal");
-  const TenantLine all = Borrowed { *this } -> tenants.total();
+  Borrowed connection{*this};
+  const TenantLine all = connection->tenants.total();
   return {.backend = std::string{"sqlite "} + sqlite3_libversion(),
           .place = file_.string(),
           .bytes = bytes,
           .attention = all.attention,
           .dead_letters = all.dead_letters,
-          .early_letters = all.early_letters};
+          .early_letters = all.early_letters,
+          .oldest_attention = connection->tenants.oldest_attention(),
+          // Without a dead letter, the search would pass over all the early ones.
+          .oldest_dead_letter_at =
+              all.dead_letters == 0 ? std::nullopt : connection->tenants.oldest_dead_letter_at()};
 }
 
 std::vector<TenantLine> SqliteReader::tenants(const std::string& after, std::size_t limit) {

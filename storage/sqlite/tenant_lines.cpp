@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "storage/sqlite/job_columns.hpp"
+
 namespace stepd::storage::sqlite {
 namespace {
 
@@ -23,6 +25,14 @@ const std::string of_flagged_jobs =
 constexpr std::string_view select_dead_counts = R"sql(
 SELECT tenant, reason = 2, letters FROM dead_count WHERE letters > 0)sql";
 
+constexpr std::string_view select_oldest_flagged = R"sql(
+SELECT min(id) FROM job INDEXED BY job_flagged
+WHERE (attention = 1 OR needs <> '') AND attention = 1)sql";
+
+constexpr std::string_view select_oldest_dead = R"sql(
+SELECT died_at FROM letter INDEXED BY letter_died WHERE state = 3 AND reason <> 2
+ORDER BY died_at LIMIT 1)sql";
+
 std::uint64_t count_in(const Rows& found, int place) {
   return static_cast<std::uint64_t>(found.integer(place));
 }
@@ -43,7 +53,9 @@ TenantLines::TenantLines(Database& database)
     : next_(database, select_next_tenant),
       attention_(database, "SELECT tenant, " + of_flagged_jobs + " GROUP BY tenant"),
       all_attention_(database, "SELECT " + of_flagged_jobs),
-      letters_(database, select_dead_counts) {}
+      letters_(database, select_dead_counts),
+      oldest_attention_(database, select_oldest_flagged),
+      oldest_letter_(database, select_oldest_dead) {}
 
 std::vector<TenantLine> TenantLines::page(const std::string& after, std::size_t limit) {
   std::vector<TenantLine> lines;
@@ -66,6 +78,17 @@ TenantLine TenantLines::total() {
   if (Rows found = all_attention_.query(); found.next()) all.attention = count_in(found, 0);
   for (Rows found = letters_.query(); found.next();) add_letters(all, found);
   return all;
+}
+
+std::optional<JobId> TenantLines::oldest_attention() {
+  Rows found = oldest_attention_.query();
+  const auto id = found.next() ? found.maybe_integer(0) : std::nullopt;
+  return id ? std::optional(JobId{*id}) : std::nullopt;
+}
+
+std::optional<TimePoint> TenantLines::oldest_dead_letter_at() {
+  Rows found = oldest_letter_.query();
+  return found.next() ? time_of(found.maybe_integer(0)) : std::nullopt;
 }
 
 }  // namespace stepd::storage::sqlite

@@ -10,6 +10,7 @@ set(quick_on_postgres
   "A11: a message that reuses an expired id"
   "C8: a queue and a schedule and a finally"
   "D5: events and dead letters that expire"
+  "D5 M16: what waits for a person"
   "D16: an upgrade keeps"
   "J14: only bugs in three jobs"
   "K4 K8: a queue keeps a backfill"

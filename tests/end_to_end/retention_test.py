@@ -4,12 +4,12 @@ import json
 import sys
 
 sys.dont_write_bytecode = True
-from case import (Daemon, case, deeds, main, require, require_in, run_stepd, submit,  # noqa: E402
-                  wait_for)
+from case import (Daemon, case, deeds, main, require, require_in, run_stepd, step,  # noqa: E402
+                  submit, wait_for, wait_for_state)
 from stores import UNDO_LAST_MIGRATION, edit_store, on_postgres  # noqa: E402
 
 DEFAULTS = {"succeeded": "7d", "unsuccessful": "7d", "events": "7d", "keys": "90d",
-            "messages": "7d", "dead_letters": "30d", "audit": "400d"}
+            "messages": "7d", "audit": "400d"}
 YEAR = '[retention]\nsucceeded = "365d"\n'
 DAY = 86400 * 10**6
 
@@ -58,6 +58,39 @@ def _(daemon):
     rows = deeds(daemon, "shorten_retention")
     require([row["object"] for row in rows] == ["retention.unsuccessful", "retention.succeeded"],
             rows)
+
+
+SHOP = '[database.shop]\ndriver = "sqlite"\nfile = "shop.db"\n'
+
+
+@case("D5 M16: what waits for a person outlasts retention and the status tells its age",
+      ("demo", "sqlite"), SHOP + '[retention]\ndead_letters = "30d"\n')
+def _(daemon):
+    daemon.start()
+    failing = {"steps": [step("a", "demo.refuse")]}
+    committed = submit(daemon, failing | {"transaction": {"database": "shop", "check_after": "1h"}})
+    daemon.ask("POST", f"/v1/jobs/{committed}:submit", '{"verified": true}')
+    plain = submit(daemon, failing)
+    created = wait_for_state(daemon, committed, "failed")["created_at"]
+    wait_for_state(daemon, plain, "failed")
+    daemon.stepctl("message", "publish", "shop.paid", "--to", "shop.nobody")
+    daemon.stop()
+    edit_store(daemon, f"UPDATE letter SET died_at = died_at - {400 * DAY}")
+
+    # The store has the row that 1.4 wrote by default.
+    require(restart(daemon, SHOP, days=400) == DEFAULTS, "the dead letters have a period")
+
+    wait_for("the other job is removed", lambda: not exists(daemon, plain))
+    status = daemon.get("/v1/status")
+    require((status["attention"], status["dead_letters"]) == (1, 1), status)
+    require(status["oldest_dead_letter_at"] < status["oldest_attention_at"] == created, status)
+    require_in("1 dead letter, the oldest from 400d", daemon.stepctl("status").stdout)
+
+    daemon.stepctl("job", "rerun", committed, "--wait", check=False)
+    restart(daemon, SHOP + '[retention]\ndead_letters = "30d"\n')
+    wait_for("the rerun job is removed", lambda: not exists(daemon, committed))
+    wait_for("a stated period holds", lambda: daemon.get("/v1/status")["dead_letters"] == 0)
+    require_in("key=retention.dead_letters from=unlimited to=30d", daemon.log.read_text())
 
 
 @case("D16: an upgrade keeps what is older than the default until a host states a retention")

@@ -68,7 +68,7 @@ def _(daemon):
     daemon.stepctl(*publish, "notes.say", '{"what": "x"}', "--correlation", "a")
     daemon.stepctl(*publish, "notes.start", "--to", "nobody")
 
-    require_in(["1 dead letter (see: stepctl tenant list", "1 dead letter waiting for a saga"],
+    require_in(["1 dead letter, the oldest from ", "1 dead letter waiting for a saga"],
                daemon.stepctl("status").stdout)
     require_in(["stepd_dead_letters 1\n", "stepd_early_letters 1\n"],
                daemon.ask("GET", "/metrics")[1])

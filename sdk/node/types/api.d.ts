@@ -1750,8 +1750,12 @@ export type Status = {
   jobs: Record<string, number>;
   /** Jobs of all tenants that need attention, including committed jobs that have failed. */
   attention: number;
+  /** When the oldest of these jobs was created. */
+  oldest_attention_at?: MaybeTime;
   /** Dead letters of all tenants, excluding `early_letters`. */
   dead_letters: number;
+  /** Since when the oldest of these has been a dead letter. */
+  oldest_dead_letter_at?: MaybeTime;
   /**
    * Dead letters with the reason `no_instance`, which are delivered when their saga instance
    * starts.

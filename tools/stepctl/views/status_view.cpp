@@ -55,12 +55,22 @@ std::string count_text(const json::object& status, std::string_view name) {
   return std::to_string(number_at(status, name));
 }
 
+/// Returns a text such as ", the oldest from 3d ago".
+std::string age_of_oldest(const json::object& status, std::string_view field,
+                          std::optional<Instant> now) {
+  const std::optional<Instant> oldest = parse_instant(text_at(status, field));
+  return oldest ? ", the oldest from " + relative_text(*oldest, now) : "";
+}
+
 /// The counts cover all tenants, and `message dead` lists one tenant.
-std::string dead_letter_lines(const json::object& status, const Screen& screen) {
+std::string dead_letter_lines(const json::object& status, std::optional<Instant> now,
+                              const Screen& screen) {
   const std::string see = " (see: stepctl tenant list, stepctl --tenant NAME message dead)";
   std::string text;
   if (const std::int64_t dead = number_at(status, "dead_letters"); dead > 0) {
-    text += line("dead", paint(counted(dead, "dead letter") + see, Tone::bad, screen), screen);
+    const std::string fact =
+        counted(dead, "dead letter") + age_of_oldest(status, "oldest_dead_letter_at", now);
+    text += line("dead", paint(fact + see, Tone::bad, screen), screen);
   }
   if (const std::int64_t early = number_at(status, "early_letters"); early > 0) {
     const std::string fact = counted(early, "dead letter") + " waiting for a saga instance";
@@ -179,13 +189,12 @@ ExitCode view_status(const Session& session, const Answered& answered) {
   text += problems + retention_line(status, screen) + host_lines(status, screen);
   text += job_lines(session, status);
   if (const std::int64_t wanted = number_at(status, "attention"); wanted > 0) {
-    text +=
-        line("attention",
-             paint(counted(wanted, "job") + " (see: stepctl job list --attention --all-tenants)",
-                   Tone::bad, screen),
-             screen);
+    const std::string fact = counted(wanted, "job") +
+                             age_of_oldest(status, "oldest_attention_at", now) +
+                             " (see: stepctl job list --attention --all-tenants)";
+    text += line("attention", paint(fact, Tone::bad, screen), screen);
   }
-  text += dead_letter_lines(status, screen) + breaker_and_schedule_lines(status, screen);
+  text += dead_letter_lines(status, now, screen) + breaker_and_schedule_lines(status, screen);
   text += line("active",
                count_text(status, "calls_running") + " calls, " +
                    count_text(status, "jobs_in_memory") + " jobs in memory",

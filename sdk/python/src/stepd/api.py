@@ -2132,8 +2132,12 @@ class Status(TypedDict):
     jobs: dict[str, int]
     # Jobs of all tenants that need attention, including committed jobs that have failed.
     attention: int
+    # When the oldest of these jobs was created.
+    oldest_attention_at: NotRequired[MaybeTime]
     # Dead letters of all tenants, excluding `early_letters`.
     dead_letters: int
+    # Since when the oldest of these has been a dead letter.
+    oldest_dead_letter_at: NotRequired[MaybeTime]
     # Dead letters with the reason `no_instance`, which are delivered when their saga instance
     # starts.
     early_letters: int
