@@ -171,6 +171,18 @@ def _(daemon: Daemon) -> None:
     require([later.count(each) for each in set(later)] == [3, 3], later)
 
 
+@case("A13: quick calls go on while twelve replaced processes finish long ones", (),
+      "[process]\ncalls_max = 1")
+def _(daemon: Daemon) -> None:
+    install(daemon)
+    daemon.start()
+    running = [hang(daemon, f"note{number}") for number in range(12)]
+
+    process_of(daemon, work(daemon))
+
+    require(all(shown(daemon, job)["state"] == "running" for job in running), "a call has ended")
+
+
 @case("A13: a restart lets running calls finish, and keeps the process if it fails", (),
       'secret.key = {file = "PLACE/key"}\nplugin.leaky.key = {"$secret" = "key"}')
 def _(daemon: Daemon) -> None:

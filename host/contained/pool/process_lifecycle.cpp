@@ -17,9 +17,6 @@ constexpr milliseconds ends_threads_within{1000};
 /// After an extra process has failed to start, suspects use the ordinary ones for this long.
 constexpr std::chrono::minutes without_extras_for{1};
 
-/// So many replaced processes of one number may finish their calls beside their successor.
-constexpr std::ptrdiff_t finishing_processes_max = 8;
-
 milliseconds doubled(milliseconds first, std::uint32_t times) {
   return first * (1U << std::min(times, 10U));
 }
@@ -235,16 +232,12 @@ bool ProcessPool::works_in_background(const Slot& slot) const {
   return !limits_.idle_after || slot.process->has_threads();
 }
 
-/// Returns a process that must end before that of the slot starts, or null.
+/// Returns a process that must end before that of the slot starts, or null. The processes that are
+/// finishing their calls need no bound of their own, because each of them holds a call slot.
 const ProcessPool::Slot* ProcessPool::predecessor_of(const Slot& slot) const {
-  const auto precedes = [&](const Slot& other) {
-    return !other.is_live() && other.stage < Stage::ended && other.number == slot.number &&
-           (limits_.is_exclusive || other.build == slot.build);
-  };
-  const bool may_overlap =
-      !limits_.is_exclusive && std::ranges::count_if(slots_, precedes) <= finishing_processes_max;
   const auto found = std::ranges::find_if(slots_, [&](const Slot& other) {
-    return precedes(other) && !(may_overlap && other.finishes_calls());
+    return !other.is_live() && other.stage < Stage::ended && other.number == slot.number &&
+           (limits_.is_exclusive || (other.build == slot.build && !other.finishes_calls()));
   });
   return found == slots_.end() ? nullptr : &*found;
 }
