@@ -99,8 +99,8 @@ void look_at_state(const Config& config, bool is_moved, std::vector<ConfigProble
     }
     if (is_on_nfs(folder)) {
       return note("the state folder " + folder.string() +
-                  " is on NFS, where SQLite can lose jobs; move it to a local disk and run stepd "
-                  "--moved there, or use PostgreSQL (--store)");
+                  " is on NFS, where SQLite can lose jobs; choose a folder on a local disk "
+                  "(--state-dir), move any jobs there, and then run stepd --moved");
     }
     storage::require_usable(folder, is_moved);
     if (!is_moved && fs::exists(storage::sqlite_file(folder))) check_pages_if_copied(folder);

@@ -115,6 +115,7 @@ http::RetentionReport StoreRetention::report() const {
                                       {"stated", period_text(stated->second)},
                                       {"kept", period_text(period)}});
   }
+  if (!periods_.empty()) result.periods["dead_letters"] = period_text(periods_, "dead_letters");
   if (!unknown.empty()) note(found::retention_unknown, {{"keys", unknown}});
   if (result.findings.empty() && !all.empty()) note(found::retention_known, {{"periods", all}});
   return result;

@@ -26,7 +26,8 @@ SELECT current_setting('server_version'),
      AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = 'commit_log'::regclass)),
   (SELECT count(DISTINCT coalesce(outermost, id)) FROM job WHERE attention),
   count(*) FILTER (WHERE reason <> 2), count(*) FILTER (WHERE reason = 2),
-  (SELECT min(id) FROM job WHERE attention), min(died_at) FILTER (WHERE reason <> 2)
+  (SELECT min(id) FROM job WHERE attention),
+  (SELECT min(died_at) FROM letter WHERE state = 3 AND reason <> 2)
 FROM letter WHERE state = 3)";
 static_assert(static_cast<int>(DeadReason::no_instance) == 2);
 

@@ -23,7 +23,7 @@ def block_until_go():
 
 
 def square(number):
-    logging.getLogger("app").info("squaring")
+    logging.getLogger(__name__).info("squaring")
     return number * number
 
 

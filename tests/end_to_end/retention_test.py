@@ -9,7 +9,7 @@ from case import (Daemon, case, deeds, main, require, require_in, run_stepd, ste
 from stores import UNDO_LAST_MIGRATION, edit_store, on_postgres  # noqa: E402
 
 DEFAULTS = {"succeeded": "7d", "unsuccessful": "7d", "events": "7d", "keys": "90d",
-            "messages": "7d", "audit": "400d"}
+            "messages": "7d", "dead_letters": "unlimited", "audit": "400d"}
 YEAR = '[retention]\nsucceeded = "365d"\n'
 DAY = 86400 * 10**6
 

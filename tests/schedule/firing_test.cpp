@@ -118,7 +118,8 @@ TEST_CASE("K2: an interval counts from start and stops at end") {
   CHECK(plan.firings == Firings{{new_year + 1min, true}, {new_year + 8min, false}});
   CHECK(plan.missed == 0);
   CHECK_FALSE(plan.due);
-  CHECK(plan_of(fields, new_year + a_year).missed == 2);
+  CHECK(plan_of(fields, new_year + a_year).firings.size() == 2);
+  CHECK(plan_of(fields + R"(,"catch_up_window":"1d")", new_year + a_year).missed == 2);
 }
 
 TEST_CASE("S1: a clock that is set back repeats no firing and does not silence the schedule") {

@@ -1801,8 +1801,8 @@ export type Status = {
   plugins_refused: number;
   step_types: number;
   /**
-   * How long the store keeps each kind of `[retention]`, and `audit`: a duration such as `7d`, or
-   * `unknown` if nothing of that kind is deleted until a host states one.
+   * How long the store keeps each kind of `[retention]`, and `audit`: a duration such as `7d`,
+   * `unlimited`, or `unknown` if nothing of that kind is deleted until a host states one.
    */
   retention?: Record<string, string>;
   /**

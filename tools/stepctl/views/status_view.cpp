@@ -55,7 +55,7 @@ std::string count_text(const json::object& status, std::string_view name) {
   return std::to_string(number_at(status, name));
 }
 
-/// Returns a text such as ", the oldest from 3d ago".
+/// Returns a text such as ", the oldest from 3d ago", or nothing without a time.
 std::string age_of_oldest(const json::object& status, std::string_view field,
                           std::optional<Instant> now) {
   const std::optional<Instant> oldest = parse_instant(text_at(status, field));

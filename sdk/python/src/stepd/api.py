@@ -2162,8 +2162,8 @@ class Status(TypedDict):
     # Files of which nothing runs; /v1/plugins says why.
     plugins_refused: int
     step_types: int
-    # How long the store keeps each kind of `[retention]`, and `audit`: a duration such as `7d`, or
-    # `unknown` if nothing of that kind is deleted until a host states one.
+    # How long the store keeps each kind of `[retention]`, and `audit`: a duration such as `7d`,
+    # `unlimited`, or `unknown` if nothing of that kind is deleted until a host states one.
     retention: NotRequired[dict[str, str]]
     # A restore in the last seven days, and what is wrong with retention or with plugins that are
     # loaded, each with its remedy.
