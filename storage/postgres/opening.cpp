@@ -29,7 +29,10 @@ void require_no_work(Connection& connection) {
   const std::int64_t unsettled = std::accumulate(
       totals.jobs.begin(), totals.jobs.begin() + static_cast<int>(engine::JobWord::succeeded),
       bundled.front().get<std::int64_t>(0));
-  if (unsettled != 0) refuse_copy(connection, "unsettled jobs (" + std::to_string(unsettled) + ")");
+  if (unsettled != 0) {
+    refuse_copy(connection, "unsettled jobs (" + std::to_string(unsettled) +
+                                "), counting any that read outboxes or brokers");
+  }
   if (const auto schedules = active.front().get<std::int64_t>(0); schedules != 0) {
     refuse_copy(connection, "active schedules (" + std::to_string(schedules) + ")");
   }

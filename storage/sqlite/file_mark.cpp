@@ -75,7 +75,8 @@ bool is_copy(Database& database) {
 void require_original(Database& database) {
   if (!is_copy(database)) return;
   if (const std::int64_t jobs = database.number(count_unsettled); jobs != 0) {
-    refuse_copy(database, "unsettled jobs (" + std::to_string(jobs) + ")");
+    refuse_copy(database, "unsettled jobs (" + std::to_string(jobs) +
+                              "), counting any that read outboxes or brokers");
   }
   if (const std::int64_t schedules = database.number(count_active_schedules); schedules != 0) {
     refuse_copy(database, "active schedules (" + std::to_string(schedules) + ")");

@@ -214,8 +214,8 @@ def _(daemon):
 
 
 WORKER_WITH_LIBRARY = """
-import logging, stepd
-worker = stepd.Worker()
+import logging, stepd, wsgiref
+worker, library = stepd.Worker(), logging.getLogger("wsgiref")
 logging.getLogger("quiet").setLevel(logging.ERROR)
 own, quiet = logging.getLogger("shop"), logging.getLogger("quiet.part")
 
@@ -226,6 +226,7 @@ def locate() -> None:
         logging.info("by the root")
     logging.getLogger(__name__ + ".maps").info("by the package")
     own.info("by a global")
+    library.info("made-up-key")
     quiet.info("below its stated level")
     logging.getLogger("httpx").warning("a warning")
 

@@ -437,6 +437,7 @@ MOUNTING = """
 const http = require("node:http");
 const { Steps } = require("./steps.js");
 try { http.createServer(new Steps().handler); } catch (error) { console.log(error.message); }
+try { new Steps({ token: true }); } catch (error) { console.log(error.message); }
 const server = http.createServer(new Steps({ token: false }).step("shop.pay", () => 7).handler);
 server.listen(0, "127.0.0.1", async () => {
   const answer = await fetch(`http://127.0.0.1:${server.address().port}/`, {
@@ -454,11 +455,13 @@ def _(daemon):
         require_error("pass a token", lambda: steps.wsgi)
         require_error("pass a token", lambda: steps.asgi)
         require_error("pass a token", lambda: steps.start(0, "127.1"))  # not known as loopback
+    for slip in (True, 0):
+        require_error("not a string", lambda: Steps(token=slip))
     Steps(token=False).start(0, "127.1").abort()
 
     ran = subprocess.run(["node", "-e", MOUNTING], cwd=TREE / "sdk/node/lib", capture_output=True,
                          text=True, timeout=120, check=False)
-    require_in(["pass a token", '"output":7'], ran.stdout + ran.stderr)
+    require_in(["pass a token", "not a string", '"output":7'], ran.stdout + ran.stderr)
 
 
 @case("the guide to step servers runs as written", plugins=("remote",))

@@ -203,6 +203,7 @@ TEST_CASE("D7: a copy of the database with unsettled jobs is refused until it is
   run_at(copy,
          "INSERT INTO definition (tenant, kind, name, version, content, applied, at, paused, "
          "writes, due, missed, error) VALUES ('default', 4, 'bill', 1, '{}', true, 0, false, 1, "
-         "1, 0, ''); UPDATE store SET mark = 'a third'");
+         "1, 0, '')");
+  run_at(copy, "UPDATE store SET mark = 'a third'");
   CHECK_THAT(refusal_at(copy), Contains("active schedules (1)") && Contains("stepd --moved"));
 }

@@ -133,6 +133,10 @@ class Steps extends Registry {
     if ("token" in options && !options.token && options.token !== false) {
       throw new TypeError("the token is empty; pass a secret, or false for no authentication");
     }
+    if (options.token && typeof options.token !== "string") {
+      throw new TypeError("the token is not a string; pass a secret, or false for no "
+        + "authentication");
+    }
     if (/[\r\n]|[ \t]$/.test(options.token || "")) {
       throw new TypeError("the token has a line break or ends with a space, so no request could "
         + "match it: trim it");

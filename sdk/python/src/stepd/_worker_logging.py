@@ -5,7 +5,7 @@ import functools
 import logging
 import sys
 import traceback
-from collections.abc import Iterable
+from collections.abc import Collection
 
 from ._steps_call import logging_channel
 
@@ -30,11 +30,11 @@ def install_forwarding() -> None:
     logging.Logger.callHandlers = call_handlers_and_forward  # type: ignore[assignment]
 
 
-def enable_info_unless_configured(modules: Iterable[str]) -> None:
+def enable_info_unless_configured(modules: Collection[str]) -> None:
     """Enables INFO for the application, whose steps these modules define.
 
-    That concerns the loggers of their packages, those in their globals, and `logging.info`.
-    Libraries keep the level WARNING, because some log URLs with their keys at INFO.
+    That concerns `logging.info`, the loggers of their packages, and those in their globals that are
+    not named after another package. Libraries keep WARNING, since some log URLs with keys at INFO.
     """
     root = logging.getLogger()
     if root.handlers or root.level != logging.WARNING:
@@ -43,13 +43,16 @@ def enable_info_unless_configured(modules: Iterable[str]) -> None:
     root.getEffectiveLevel = lambda: (  # type: ignore[method-assign]
         logging.INFO if root.level == logging.WARNING else root.level)
     root.setLevel(root.level)  # This clears the cache of enabled levels.
-    for name in modules:
-        held = getattr(sys.modules.get(name), "__dict__", {}).values()
-        # isinstance would evaluate lazy objects, such as Django's settings.
-        own = [each for each in held if issubclass(type(each), logging.Logger)]
-        for logger in (logging.getLogger(name.partition(".")[0]), *own):
-            if logger.level == logging.NOTSET and not _inherits_stated_level(logger):
-                logger.setLevel(logging.INFO)
+    packages = {name.partition(".")[0] for name in modules}
+    foreign = sys.modules.keys() - packages
+    # isinstance would evaluate lazy objects, such as Django's settings.
+    held = [each for name in modules
+            for each in getattr(sys.modules.get(name), "__dict__", {}).values()
+            if issubclass(type(each), logging.Logger)
+            and each.name.partition(".")[0] not in foreign]
+    for logger in (*map(logging.getLogger, packages), *held):
+        if logger.level == logging.NOTSET and not _inherits_stated_level(logger):
+            logger.setLevel(logging.INFO)
 
 
 def _inherits_stated_level(logger: logging.Logger) -> bool:

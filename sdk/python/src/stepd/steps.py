@@ -87,7 +87,10 @@ class Steps(Registry):
         super().__init__()
         if token == "":
             raise ValueError("the token is empty; pass a secret, or False for no authentication")
-        if token and re.search(r"[\r\n]|[ \t]$", str(token)):
+        if token is not None and token is not False and not isinstance(token, str):
+            raise TypeError("the token is not a string; pass a secret, or False for no "
+                            "authentication")
+        if token and re.search(r"[\r\n]|[ \t]$", token):
             raise ValueError("the token has a line break or ends with a space, so no request "
                              "could match it: strip it")
         self._authorization = f"Bearer {token}".encode() if token else None
