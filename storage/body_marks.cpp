@@ -16,9 +16,9 @@ namespace {
 using engine::Ancestor;
 using engine::BodyMarks;
 
-constexpr std::array marks_by_bit{&BodyMarks::is_nested, &BodyMarks::passes_on,
-                                  &BodyMarks::paused,    &BodyMarks::turned_back,
-                                  &BodyMarks::skipped,   &BodyMarks::left};
+constexpr std::array marks_by_bit{
+    &BodyMarks::is_nested, &BodyMarks::passes_on, &BodyMarks::paused,  &BodyMarks::turned_back,
+    &BodyMarks::skipped,   &BodyMarks::left,      &BodyMarks::is_idle, &BodyMarks::has_one_open};
 
 bool begins_to_skip(const BodyMarks& before, const BodyMarks& after) {
   return (after.skipped && !before.skipped) || (after.left && !before.left);

@@ -45,6 +45,7 @@ struct MessageLinks {
   std::string correlation{};  // It is empty in an erased message.
   JobId sender{};
   bool has_body = false;
+  TimePoint at{};
   std::vector<LetterLinks> letters{};
 };
 struct EventLinks {
@@ -54,6 +55,7 @@ struct EventLinks {
   JobId sender{};
   JobId addressee{};
   JobId given_to{};
+  TimePoint at{};
 };
 
 /// A page of one tenant's records, in ascending order.

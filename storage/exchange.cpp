@@ -247,7 +247,8 @@ void Exchange::listen_for_children(const Change& change, const StepWait& said) {
   const auto kept = find_brood(change.job, said.step);
   Brood brood = kept.value_or(Brood{.counts = {.step = said.step}});
   brood.beyond = beyond;
-  if (brood.marks != said.marks) mark(change.job, brood, said.marks, change.now());
+  const engine::BodyMarks marks = brood.with_open_bodies(said.marks);
+  if (brood.marks != marks) mark(change.job, brood, marks, change.now());
   // Also of a step without any: that there are none comes with the job (E6).
   if (!kept || kept->beyond != beyond || kept->marks != brood.marks) keep_brood(change.job, brood);
   tell_parent(change.job, brood, change.now());
@@ -298,6 +299,7 @@ std::optional<Brood> Exchange::find_brood(JobId parent, StepIndex step) {
 void Exchange::keep_brood(JobId parent, const Brood& brood) {
   if (unwritten_brood_ && !unwritten_brood_->is_of(parent, brood.counts.step)) flush_brood();
   unwritten_brood_ = UnwrittenBrood{parent, brood};
+  unwritten_brood_->brood.marks = brood.with_open_bodies(brood.marks);
 }
 
 void Exchange::flush_brood() {

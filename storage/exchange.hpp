@@ -30,6 +30,13 @@ struct Brood {
   bool turned_back = false;             // the parent has, and so are they to do
   engine::BodyMarks marks{};
   bool has_discarded = false;  // Unless this is set, no child's row is read for its mark (G3).
+
+  /// A parent that is due may start further bodies, so none stands for it meanwhile (Q19).
+  [[nodiscard]] engine::BodyMarks with_open_bodies(engine::BodyMarks said) const {
+    said.has_one_open = said.is_idle && counts.spawned == counts.settled + 1 &&
+                        !(beyond && counts.settled > *beyond);
+    return said;
+  }
 };
 
 /// A backend's part: single finds and writes, within the transaction of one commit.

@@ -6,9 +6,9 @@
 
 #include "host/model/record.hpp"
 
-/// Idempotency keys are made from message ids, which are free again after their retention. So a
-/// store counts for good how often each id has expired, and that count goes into the keys (A11).
-/// Unlike a time or a number, it is the same when a message is sent again after a restore.
+/// Idempotency keys are made from message ids and job keys, which are free after their retention.
+/// So a store counts for good how often each id has expired, and that count goes into the keys
+/// (A11). Unlike a time or a number, it is the same when a message is sent again after a restore.
 namespace stepd::storage {
 
 /// Returns the number under which the id is counted, which is part of the stored format. Generated

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string_view>
 
+#include "storage/expired_ids.hpp"
 #include "storage/store.hpp"
 
 /// What a submit with a key is answered with: decided here once, found by each backend (J3).
@@ -59,6 +60,29 @@ struct ExpiredKeys {
   if (settled_at < generated_keys_end) settled_at += generated_key_offset;
   if (now - settled_at > kept) return true;  // it may not have been removed yet
   return key.rerun_unsuccessful && !succeeded && key.content == holder.job.content;
+}
+
+/// Returns the number under which a key's expiries are counted. stepd's own keys have none.
+[[nodiscard]] inline std::optional<std::int64_t> digest_of_key(std::string_view tenant,
+                                                               std::string_view key) {
+  if (is_generated_key(key) || key.starts_with('\x1f')) return std::nullopt;
+  return digest_of_id(tenant, "\x1fkey:" + std::string(key));  // A UUID may name a customer.
+}
+
+/// Decides about a new job with a key. `uses` returns the count of a digest.
+template <class Uses>
+[[nodiscard]] std::optional<Duplicate> answer_to_key(const std::optional<KeyHolder>& holder,
+                                                     const engine::NewJob& job, const Uses& uses) {
+  const engine::SubmitKey& key = job.key.value();
+  if (holder && !gives_way(*holder, key, job.at)) return holder->job;
+  if (!key.generation) return std::nullopt;
+  engine::KeyReused reused;
+  if (!holder || holder->word == engine::JobWord::discarded) {
+    const auto digest = digest_of_key(job.tenant, key.key);
+    reused.generation = digest ? uses(*digest) : 0;
+  }
+  if (reused.generation == key.generation) return std::nullopt;
+  return Duplicate{.id = {}, .content = {}, .reused = reused};
 }
 
 }  // namespace stepd::storage

@@ -54,7 +54,7 @@ void end_trial(Semaphore& semaphore, const Permit& permit) {
 void assert_may_use(const PermitCounts& counts, const SemaphoreLevel& level, const Permit& permit) {
   assert_that(permit.state == PermitState::granted && counts.granted > 0, permit.job,
               "a permit is used only after its semaphore has granted it");
-  assert_that(level.concurrency == 0 || counts.used < level.concurrency, permit.job,
+  assert_that(level.concurrency == 0 || counts.running() < level.concurrency, permit.job,
               "no more permits are in use than the concurrency allows");
 }
 
@@ -142,7 +142,7 @@ void Permits::update(const Permit& permit, const PermitUpdate& update, engine::T
     if (update.is_forced) recount_holders(semaphore);
     if (is_use) assert_may_use(semaphore.counts, numbers, permit);
     if (is_use && !permit.first) charge_rate(semaphore, numbers, now);
-    if (is_use || permit.state != PermitState::used) return;
+    if (is_use || permit.state != PermitState::used || permit.slot == engine::vacancy_slot) return;
     assert_that(semaphore.counts.used > 0, permit.job,
                 "a semaphore counts each permit that is in use");
     if (update.health == engine::CallHealth::failing) {
@@ -162,8 +162,10 @@ void Permits::recount_holders(Semaphore& semaphore) {
   write_new_permits();
   const std::vector<Permit> holders =
       rows_.holders(semaphore.name, std::numeric_limits<std::int32_t>::max());
-  semaphore.counts.used = std::ranges::count(holders, PermitState::used, &Permit::state);
-  semaphore.counts.granted = std::ssize(holders) - semaphore.counts.used;
+  PermitCounts& counts = semaphore.counts;
+  counts.vacant = std::ranges::count(holders, engine::vacancy_slot, &Permit::slot);
+  counts.granted = std::ranges::count(holders, PermitState::granted, &Permit::state);
+  counts.used = std::ssize(holders) - counts.granted - counts.vacant;
 }
 
 void Permits::remove(const Permit& permit) {
@@ -177,6 +179,16 @@ void Permits::remove(const Permit& permit) {
 void Permits::request(engine::PermitRequest asked) {
   const PermitId id{asked.permit.job, asked.permit.slot};
   if (const auto replaced = find(id)) remove(*replaced);
+  if (id.second == engine::vacancy_slot) {
+    count(asked.permit, 1);
+    unwritten_.emplace(id, std::move(asked.permit));
+    return;
+  }
+  if (id.second == engine::return_slot) {
+    std::vector returning{std::move(asked.permit)};
+    assign_rounds(returning);
+    asked.permit = std::move(returning.front());
+  }
   // Earlier releases kept a number's digits in its key, and such a key may still be busy.
   for (const std::string& spelling : asked.spellings) {
     if (open({asked.permit.owner, spelling}).state.counts == PermitCounts{}) continue;
@@ -336,7 +348,10 @@ void Permits::cancel_older(const Permit& newer, std::int64_t count) {
 void Permits::remind(engine::JobId job, const engine::PermitChanges& changes) {
   std::vector<Permit> permits = rows_.permits_of(job);
   for (Permit& permit : permits) {
-    const bool is_kept = changes.awaits_quota && permit.slot >= engine::schedule_slot;
+    const bool is_kept = engine::is_of_call(permit.slot)
+                             ? permit.state == PermitState::granted &&
+                                   find({job, permit.slot + engine::next_limit_slot})
+                             : changes.awaits_quota && permit.slot >= engine::schedule_slot;
     const bool is_unheeded = (permit.state == PermitState::granted && !is_kept) ||
                              permit.state == PermitState::dropped ||
                              (permit.cancelled && !changes.knows_cancellation);
@@ -458,7 +473,9 @@ void Permits::count(const Permit& permit, std::int64_t sign) {
     }
     PermitCounts& counts = semaphore.counts;
     if (!permit.patient && !permit.cancelled) counts.contending += sign;
-    if (permit.state == waiting_state_at(semaphore.name)) {
+    if (permit.slot == engine::vacancy_slot) {
+      counts.vacant += sign;
+    } else if (permit.state == waiting_state_at(semaphore.name)) {
       counts.waiting += sign;
       if (permit.first) counts.waiting_first += sign;
     } else if (permit.state == PermitState::waiting_for_key) {

@@ -26,7 +26,10 @@ struct PermitCounts {
   std::int64_t used = 0;
   std::int64_t waiting_for_keys = 0;  // of an overall semaphore: those that wait at its keys
   std::int64_t contending = 0;        // all of the above that are neither patient nor cancelled
+  std::int64_t vacant = 0;  // So many of `used` have left their overall places for now (Q19).
   friend bool operator==(const PermitCounts&, const PermitCounts&) = default;
+
+  [[nodiscard]] std::int64_t running() const { return used - vacant; }
 };
 
 /// One without a row is in this default state.

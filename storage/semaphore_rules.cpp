@@ -25,7 +25,7 @@ std::int64_t tokens(const Semaphore& semaphore, const SemaphoreLevel& level,
 
 std::int64_t free_places(const Semaphore& semaphore, const SemaphoreLevel& level) {
   if (level.concurrency == 0) return unlimited;
-  return std::int64_t{level.concurrency} - semaphore.counts.granted - semaphore.counts.used;
+  return std::int64_t{level.concurrency} - semaphore.counts.granted - semaphore.counts.running();
 }
 
 }  // namespace
@@ -66,7 +66,8 @@ std::int64_t grantable(const Semaphore& semaphore, const SemaphoreLevel& level,
 bool allows_use(const Semaphore& semaphore, const SemaphoreLevel& level,
                 const engine::Permit& permit, std::int64_t others, engine::TimePoint now) {
   if (semaphore.open && semaphore.trial != permit.ticket) return false;
-  if (level.concurrency != 0 && semaphore.counts.used + others >= level.concurrency) return false;
+  if (level.concurrency != 0 && semaphore.counts.running() + others >= level.concurrency)
+    return false;
   return permit.first || tokens(semaphore, level, now) > others;
 }
 

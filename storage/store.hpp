@@ -52,6 +52,8 @@ struct Committed {
 struct Duplicate {
   JobId id;
   engine::ContentHash content;
+  /// If this is set, the key is free, but an earlier job has had the new job's idempotency keys.
+  std::optional<engine::KeyReused> reused{};
   friend bool operator==(const Duplicate&, const Duplicate&) = default;
 };
 /// The job is not there, or its journal does not end where the change expects.

@@ -45,6 +45,7 @@ enum class HostState : std::uint8_t;
 
 namespace stepd::http {
 
+class ErasureMarks;
 class ConnectionSeat;
 class JobFigures;
 class PluginControl;
@@ -103,6 +104,7 @@ struct ApiSettings {
   /// Runs the work on the thread that writes to the store, and returns why that failed.
   using ErasureWork = std::function<void(storage::Eraser&, engine::Epoch)>;
   std::function<std::optional<std::string>(const ErasureWork&)> with_eraser{};
+  ErasureMarks* erasure_marks = nullptr;  // It is borrowed, and an erasure needs it too.
   std::shared_ptr<std::atomic<std::uint64_t>> erased_records =
       std::make_shared<std::atomic<std::uint64_t>>();
   /// Where a browser finds the dashboard, without a path; empty: the daemon has no TCP address.

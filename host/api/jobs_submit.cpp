@@ -19,42 +19,20 @@
 namespace stepd::http {
 namespace {
 
-constexpr int offers_max = 5;  // of one job, when others are after its key, too
-
 Rules rules_of(const Scope& scope, const std::string& tenant, const Request& request) {
   const bool is_checked = request.head.field("X-Stepd-Checked") == "true";
-  return {scope, tenant, scope.host.catalogue(), request.query.truth("strict").value_or(false),
-          is_checked ? engine::Sender::knows_code : engine::Sender::any};
+  return {scope,
+          tenant,
+          scope.host.catalogue(),
+          request.query.truth("strict").value_or(false),
+          is_checked ? engine::Sender::knows_code : engine::Sender::any,
+          true};
 }
 
 struct Accepted {
   engine::JobId id;
   bool existing = false;
 };
-
-bool names_discarded(runtime::Host& host, const runtime::SubmitAnswer& answer) {
-  const auto* existing = std::get_if<runtime::JobExists>(&answer);
-  const auto known = existing ? host.reader().find(existing->id) : std::nullopt;
-  return known && known->head.word == engine::JobWord::discarded;
-}
-
-/// One answer for each, in order. The key of a job is free as soon as that is discarded, which may
-/// come about together with a submit: that one is offered again (P11).
-std::vector<runtime::SubmitAnswer> submit_all(runtime::Host& host,
-                                              std::vector<runtime::JobOffer> offers) {
-  std::map<std::size_t, runtime::JobOffer> in_transaction;
-  for (std::size_t place = 0; place < offers.size(); ++place) {
-    const runtime::JobOffer& offer = offers[place];
-    if (offer.key && offer.definition->transaction) in_transaction.emplace(place, offer);
-  }
-  std::vector<runtime::SubmitAnswer> answers = host.submit(std::move(offers));
-  for (const auto& [place, offer] : in_transaction) {
-    for (int time = 1; time < offers_max && names_discarded(host, answers[place]); ++time) {
-      answers[place] = host.submit({offer}).front();
-    }
-  }
-  return answers;
-}
 
 /// What the application needs to put into its transaction (P3).
 void write_transaction_terms(JsonWriter& json, const Scope& scope, engine::JobId job) {
@@ -196,7 +174,8 @@ class SingleSubmit final : public Pending {
     if (offers_ == 0) offer(turn.wake);
     const std::optional<runtime::SubmitAnswer> told = outcome_->take();
     if (!told) return std::nullopt;
-    if (!may_repeat_ || offers_ == offers_max || !names_discarded(scope_->host, *told)) {
+    if (!may_repeat_ || offers_ == offers_max ||
+        !offer_again(scope_->host, std::get<runtime::JobOffer>(judged_.result), *told)) {
       return answer(*told);
     }
     offer(turn.wake);
@@ -227,10 +206,9 @@ class SingleSubmit final : public Pending {
     std::optional<runtime::SubmitAnswer> answer_;
   };
 
-  /// A job with a transaction and a key may have to be offered again, as in `submit_all`.
   void offer(const Waker& wake) {
     auto& own = std::get<runtime::JobOffer>(judged_.result);
-    may_repeat_ = judged_.in_transaction && own.key;
+    may_repeat_ = may_be_offered_again(own);
     ++offers_;
     scope_->host.submit_then(may_repeat_ ? runtime::JobOffer(own) : std::move(own),
                              [outcome = outcome_, wake](runtime::SubmitAnswer told) {

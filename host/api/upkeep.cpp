@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "host/api/audited.hpp"
+#include "host/api/erasure/erasure_marks.hpp"
 #include "host/api/routes.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/system/thread_clock.hpp"
@@ -95,7 +96,20 @@ Answer confirm_backup(const Scope& scope, Request& request) {
            "no backup of this stepd ends with these digits (see: POST /v1/backup)");
   }
   const std::uint64_t damaged = damaged_records_in(made.front().deed.details);
-  return Reply{.body = R"({"damaged_records":)" + std::to_string(damaged) + "}"};
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("damaged_records", damaged);
+  json.key("erasures");
+  json.begin_array();
+  if (ErasureMarks* marks = scope.settings.erasure_marks) {
+    const std::string file = request.query.one("file").value_or("");
+    if (file.starts_with('/') && !file.contains('\n')) marks->note_backup(file);
+    for (const std::string& mark : marks->all()) json.text(mark);
+  }
+  json.end_array();
+  json.end_object();
+  return reply;
 }
 
 Answer examine_host(const Scope& scope, Request& request) {

@@ -47,6 +47,11 @@ void read_rerun(Verb& verb, const JsonBody& body) {
   verb.latest = body.member("latest") == "true";
   verb.from_failure = body.member("failed") == "true";
   verb.repeats_cleanups = body.member("repeat_cleanups") == "true";
+  verb.repeats_effects = body.member("again") == "true";
+  if (verb.from_failure && verb.repeats_effects) {
+    invalid("not_allowed", "/again",
+            "cannot be combined with failed, which repeats no effect: keep one of the two");
+  }
   if (verb.from_failure && !verb.step.empty()) {
     invalid("not_allowed", "/from",
             "cannot be combined with failed, which continues the job's own steps where they "
@@ -95,6 +100,7 @@ engine::ContentHash content_of(const Verb& verb) {
   if (verb.latest) json.member("latest", true);
   if (verb.retry_mode == Verb::RetryMode::accept_arguments) json.member("accept_arguments", true);
   if (verb.from_failure) json.member("failed", true);
+  if (verb.repeats_effects) json.member("again", true);
   if (verb.kind == Verb::Kind::resolve) json.member("truth", word_of(verb.truth));
   if (verb.kind == Verb::Kind::priority) json.member("priority", verb.priority);
   if (verb.start.run_at) json.member("run_at", text::to_text(*verb.start.run_at));

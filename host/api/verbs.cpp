@@ -88,16 +88,6 @@ engine::Verdict ask(const Scope& scope, const engine::LoadedJob& job, const Verb
       .front();
 }
 
-/// The resume has been accepted, so a failed read only costs its warnings.
-void warn_about_resume(JsonWriter& json, const Scope& scope, engine::JobId resumed) try {
-  const auto job = engine::unless_damaged(scope.host.reader().find(resumed));
-  if (!job) return;
-  const engine::JobDefinition definition = engine::decode_definition(job->definition);
-  if (definition.origin) write_resume_warnings(json, definition, *definition.origin);
-} catch (const storage::StoreError&) {
-  return;
-}
-
 engine::JobId first_id_of(const engine::LoadedJob& job) try {
   const engine::JobId first = engine::decode_definition(job.definition).first_id;
   return first == engine::JobId{} ? job.id : first;
@@ -251,7 +241,6 @@ Answer act_on_job(const Scope& scope, Request& request, const Verb& verb) {
     json.member("new_keys", new_keys);
     if (new_keys) write_repeated_effects(json, scope.host.reader(), job, verb.step);
   }
-  if (verb.from_failure) warn_about_resume(json, scope, made);
   json.end_object();
   return reply;
 }

@@ -143,9 +143,11 @@ stepd_status CallAnswer::set_child_wait(engine::ChildWait wait) {
   return STEPD_OK;
 }
 
-stepd_status CallAnswer::add_child(std::string key,
+stepd_status CallAnswer::add_child(NamedJob given,
                                    std::shared_ptr<const engine::JobDefinition> job) {
-  return add({.key = std::move(key), .definition = std::move(job)});
+  const stepd_status status = add({.key = given.key, .definition = std::move(job)});
+  if (status == STEPD_OK) unsaved_children_.push_back(std::move(given));
+  return status;
 }
 
 stepd_status CallAnswer::add_undo(std::string key, std::shared_ptr<const engine::DerivedJob> undo) {
@@ -166,16 +168,32 @@ stepd_status CallAnswer::add(engine::Spawn spawn) {
 }
 
 bool CallAnswer::has_room_for_submit(std::size_t bytes) const {
-  return submits_.size() < submits_max && submitted_bytes_ + bytes < published_bytes_max;
+  return submitted_ < submits_max && submitted_bytes_ + bytes < published_bytes_max;
 }
 
 stepd_status CallAnswer::add_submit(std::shared_ptr<const engine::JobDefinition> child,
-                                    std::size_t bytes) {
-  if (!has_room_for_submit(bytes)) return STEPD_TOO_BIG;
-  submitted_bytes_ += bytes + 1;  // A worker sends them as one list.
+                                    text::JsonText job) {
+  if (!has_room_for_submit(job.view().size())) return STEPD_TOO_BIG;
+  ++submitted_;
+  submitted_bytes_ += job.view().size() + 1;  // A worker sends them as one list.
+  pending_.jobs.push_back(std::move(job));
   submits_.push_back(
       {.key = engine::submit_key(phase_, submits_.size() + 1), .definition = std::move(child)});
   return STEPD_OK;
+}
+
+SaveRecord CallAnswer::pending_sends() const {
+  SaveRecord record{.key = {}, .bytes = {}, .sends = pending_, .children = unsaved_children_};
+  record.sends.messages = messages_;
+  return record;
+}
+
+void CallAnswer::note_saved_checkpoint() {
+  pending_ = {.after = pending_.end() + static_cast<std::uint32_t>(messages_.size())};
+  checkpoint_.reset();
+  submits_.clear();
+  messages_.clear();
+  unsaved_children_.clear();
 }
 
 stepd_status CallAnswer::set_checkpoint(stepd_str bytes) {
@@ -278,11 +296,13 @@ engine::Outcome CallAnswer::unsuccessful(OutcomeKind kind) && {
   if (kind == OutcomeKind::suspended) {
     outcome.wait = wait_;
     outcome.spawns = std::move(spawns_);
-    outcome.checkpoint = std::move(checkpoint_);
-    if (!handles_letters_) {
+    if (checkpoint_) {
+      outcome.spawns.append_range(submits_);
+    } else if (!handles_letters_) {
       // The step is called again from its beginning, and would publish them once more.
       std::erase_if(messages_, [](const engine::Publish& one) { return one.name.empty(); });
     }
+    outcome.checkpoint = std::move(checkpoint_);
     outcome.messages = std::move(messages_);
     outcome.timeouts = std::move(timeouts_);
     return outcome;

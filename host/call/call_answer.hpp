@@ -9,8 +9,10 @@
 #include <string_view>
 #include <vector>
 
+#include "host/call/call_question.hpp"
 #include "host/model/definition.hpp"
 #include "host/model/outcome.hpp"
+#include "host/model/pending_sends.hpp"
 
 namespace stepd::plugin {
 
@@ -32,18 +34,20 @@ class CallAnswer final {
   /// What starting one more job under this name comes to, whatever the job: a name given before in
   /// this call stays what it was, and there may be too many. Nothing: the job decides.
   [[nodiscard]] std::optional<stepd_status> answer_to_job(std::string_view name) const;
-  [[nodiscard]] stepd_status add_child(std::string key,
+  [[nodiscard]] stepd_status add_child(NamedJob given,
                                        std::shared_ptr<const engine::JobDefinition> job);
   [[nodiscard]] stepd_status add_undo(std::string key,
                                       std::shared_ptr<const engine::DerivedJob> undo);
-  /// Takes the child that submits a job of so many bytes. Only a success starts it (H8).
+  /// Takes a job, and the child that submits it. A checkpoint or a success starts that (H8, W3).
   [[nodiscard]] stepd_status add_submit(std::shared_ptr<const engine::JobDefinition> child,
-                                        std::size_t bytes);
+                                        text::JsonText job);
   [[nodiscard]] bool has_room_for_submit(std::size_t bytes) const;
   [[nodiscard]] bool starts_jobs() const { return !spawns_.empty(); }
   [[nodiscard]] stepd_status set_checkpoint(stepd_str bytes);
-  /// A later checkpoint has been saved at once, and the last one counts.
-  void drop_checkpoint() { checkpoint_.reset(); }
+  /// Returns a record with what a checkpoint must commit.
+  [[nodiscard]] SaveRecord pending_sends() const;
+  /// A checkpoint has been saved at once, with the pending sends. The last checkpoint counts.
+  void note_saved_checkpoint();
   /// Of several with one name the first stays.
   [[nodiscard]] stepd_status add_message(engine::Publish message);
   /// Replaces what was wished for this name before. `set` names the time-outs that the instance has
@@ -77,6 +81,9 @@ class CallAnswer final {
   std::optional<engine::Wait> wait_;
   std::vector<engine::Spawn> spawns_;
   std::vector<engine::Spawn> submits_;
+  engine::PendingSends pending_;            // It has the jobs of `submits_`, and no messages.
+  std::vector<NamedJob> unsaved_children_;  // They stay in `spawns_`; a repeat starts nothing.
+  std::size_t submitted_ = 0;
   std::size_t submitted_bytes_ = 0;
   std::optional<std::string> checkpoint_;
   std::vector<engine::Publish> messages_;

@@ -123,9 +123,9 @@ stepd_status checkpoint_load(stepd_context* context, std::int32_t phase, stepd_s
 stepd_status checkpoint_save(stepd_context* context, stepd_str bytes) {
   if (cannot_carry(context, bytes)) return STEPD_UNAVAILABLE;
   return in_step_call(context, [=](CallContext& call) {
-    const stepd_status status = call.records.save_checkpoint(bytes);
     const std::lock_guard lock(call.answer_mutex);
-    if (status == STEPD_OK) call.answer.drop_checkpoint();
+    const stepd_status status = call.records.save_checkpoint(bytes, call.answer.pending_sends());
+    if (status == STEPD_OK) call.answer.note_saved_checkpoint();
     return status;
   });
 }
@@ -267,7 +267,8 @@ stepd_status spawn(stepd_context* context, stepd_str child_key, stepd_str job_js
     }
     const std::lock_guard lock(call.answer_mutex);
     using Job = std::shared_ptr<const engine::JobDefinition>;
-    return call.answer.add_child(std::move(key), std::get<Job>(std::move(checked)));
+    return call.answer.add_child({std::move(key), std::string(view(job_json))},
+                                 std::get<Job>(std::move(checked)));
   });
 }
 
@@ -287,11 +288,11 @@ stepd_status submit(stepd_context* context, stepd_str job_json, stepd_str* refus
     }
     if (!is_json_object(view(job_json), call.limits.json_depth_max))
       return refuse("a job is a JSON object in UTF-8, nested no deeper than json_depth_max");
-    CheckedJob child =
-        call.ports.ask(CheckJob{.json = text::without_blanks(view(job_json)), .is_submit = true});
+    std::string job = text::without_blanks(view(job_json));
+    CheckedJob child = call.ports.ask(CheckJob{.json = job, .is_submit = true});
     if (auto* why = std::get_if<std::string>(&child)) return refuse(std::move(*why));
     const std::scoped_lock lock(call.answer_mutex);
-    return call.answer.add_submit(std::get<0>(std::move(child)), job_json.len);
+    return call.answer.add_submit(std::get<0>(std::move(child)), text::JsonText(std::move(job)));
   });
 }
 

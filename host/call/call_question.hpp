@@ -11,6 +11,7 @@
 #include "host/call/job_folder.hpp"
 #include "host/engine/engine.hpp"
 #include "host/model/definition.hpp"
+#include "host/model/pending_sends.hpp"
 #include "host/rules/derived_job.hpp"
 
 /// What a running call may ask of its host, as values that name their answers, so that they go the
@@ -46,12 +47,19 @@ struct ChildNow {
   std::optional<engine::ChildOutcome> outcome;
 };
 
+/// A child job that `CheckJob` has passed, with the step's own key for it.
+struct NamedJob {
+  std::string key;
+  std::string json;
+};
 /// Answered once the bytes are on disk, or the call turns out to be over.
 struct SaveRecord {
   using Answer = engine::BlobStatus;
   engine::StepBlob::Kind kind = engine::StepBlob::Kind::checkpoint;
   std::string key;  // of a memo
   std::string bytes;
+  engine::PendingSends sends{};  // A checkpoint commits these, and the children.
+  std::vector<NamedJob> children{};
 };
 /// Everything on record for the step, all phases. Asked once at most, and only when the request
 /// says that there may be something.

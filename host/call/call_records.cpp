@@ -51,14 +51,15 @@ stepd_status CallRecords::load_checkpoint(std::int32_t phase, stepd_str* bytes) 
   return STEPD_OK;
 }
 
-stepd_status CallRecords::save_checkpoint(stepd_str bytes) {
+stepd_status CallRecords::save_checkpoint(stepd_str bytes, SaveRecord sends) {
   if (!is_sound(bytes)) return STEPD_INVALID;
   if (bytes.len > record_bytes_max) return STEPD_TOO_BIG;
   const std::lock_guard lock(mutex_);
   // What is on record must not come in over what is saved now.
   read_once();
   auto copy = std::make_unique<const std::string>(view(bytes));
-  const auto status = ports_.ask(SaveRecord{Kind::checkpoint, {}, *copy});
+  sends.bytes = *copy;
+  const auto status = ports_.ask(std::move(sends));
   if (status != engine::BlobStatus::stored) return status_of(status);
   Checkpoint& checkpoint = checkpoints_[own_phase()];
   if (checkpoint.lent) superseded_.push_back(std::move(checkpoint.bytes));

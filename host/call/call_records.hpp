@@ -22,7 +22,7 @@ class CallRecords final {
       : request_(request), ports_(ports) {}
 
   [[nodiscard]] stepd_status load_checkpoint(std::int32_t phase, stepd_str* bytes);
-  [[nodiscard]] stepd_status save_checkpoint(stepd_str bytes);
+  [[nodiscard]] stepd_status save_checkpoint(stepd_str bytes, SaveRecord sends);
   [[nodiscard]] stepd_status load_memo(std::int32_t phase, stepd_str key, stepd_str* bytes);
   [[nodiscard]] stepd_status save_memo(stepd_str key, stepd_str bytes);
 

@@ -189,7 +189,7 @@ void LeaseGuard::ended(std::vector<engine::CallReported> reports) {
 
 void LeaseGuard::overran(engine::CallOverran overran) {
   at_.sink.overran(overran);
-  note_stop(overran.call);
+  if (!overran.is_stuck) note_stop(overran.call);
 }
 
 /// A record waits for its commit anyway, and an event has an id, so it can be sent again.

@@ -19,7 +19,7 @@ using std::chrono::milliseconds;
 // Image copies these structs field by field. When one grows, copy the new field, use it in
 // tests/end_to_end/modules/features.cpp, and only then update its number here.
 static_assert(boost::pfr::tuple_size_v<Described> == 4);
-static_assert(boost::pfr::tuple_size_v<engine::StepType> == 27);  // Plugins have no pool.
+static_assert(boost::pfr::tuple_size_v<engine::StepType> == 28);  // Plugins have no pool.
 static_assert(boost::pfr::tuple_size_v<engine::ReadOnly> == 2);
 static_assert(boost::pfr::tuple_size_v<engine::Connector> == 4);  // Only the host sets is_remote.
 static_assert(boost::pfr::tuple_size_v<engine::Hears> == 8);

@@ -55,7 +55,7 @@ concept OneOf = (std::same_as<std::remove_const_t<T>, Ts> || ...);
 
 template <class A, OneOf<Limits, CallId, StoreName, EarlierOutput, CallRequest, Outcome, StepBlob,
                          ChildOutcome, StepType, Connector, Hears, Publish, TimeoutWish,
-                         BarredWorkers, WorkerKey, Declarations>
+                         BarredWorkers, WorkerKey, Declarations, PendingSends, plugin::NamedJob>
                        T>
 void fields(A& archive, T& value) {
   contained::each_field(archive, value);

@@ -139,7 +139,7 @@ void require_possible_of_saga(const engine::Outcome& outcome) {
 void require_possible_of_step(const engine::Outcome& outcome) {
   require(outcome.timeouts.empty(), "time-outs of what is no saga");
   const auto has_name = [](const engine::Publish& message) { return !message.name.empty(); };
-  require(!outcome.wait || std::ranges::all_of(outcome.messages, has_name),
+  require(!outcome.wait || outcome.checkpoint || std::ranges::all_of(outcome.messages, has_name),
           "a message that would be published again");
 }
 
@@ -151,12 +151,22 @@ void require_possible(const engine::Usage& used) {
           "more memory than any machine has");
 }
 
-void require_possible(const plugin::SaveRecord& wish, const engine::Limits&) {
+void require_possible(const plugin::SaveRecord& wish, const engine::Limits& limits) {
   const bool memo = wish.kind == engine::StepBlob::Kind::memo;
   require(
       memo ? !wish.key.empty() && is_text(wish.key, limit::memo_key_bytes_max) : wish.key.empty(),
       "a memo of no key");
   require(wish.bytes.size() <= limit::record_bytes_max, "a record that is too large");
+  require(wish.sends.jobs.size() <= limit::submits_max, "too many jobs to start");
+  for (const text::JsonText& job : wish.sends.jobs) {
+    require(plugin::is_json_object(job.view(), limits.json_depth_max),
+            "a job to submit that is no object");
+  }
+  require_possible(wish.sends.messages, limits);
+  require(wish.children.size() <= limit::spawns_max, "too many jobs to start");
+  for (const plugin::NamedJob& job : wish.children)
+    require(is_name(job.key, limits) && !engine::is_name_of_undo(job.key),
+            "a job to start that has no key");
 }
 
 void require_possible(const plugin::SendEvent& wish, const engine::Limits& limits) {

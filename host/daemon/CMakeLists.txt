@@ -14,7 +14,7 @@ target_sources(stepd_daemon PRIVATE
   functions/function_registry.cpp functions/hello_gate.cpp sources/source_router.cpp
   downgrade/downgrade.cpp downgrade/newer_records.cpp
   sources/subscription_wait.cpp
-  integrity/copy_check.cpp integrity/job_scan.cpp
+  integrity/copy_check.cpp integrity/job_scan.cpp integrity/ungranted_definitions.cpp
   integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp
   monitoring/backup_schedule.cpp monitoring/host_reports.cpp monitoring/problems.cpp
   monitoring/client_certificates.cpp reload/secret_watch.cpp

@@ -8,6 +8,8 @@
 #include <vector>
 
 #include "host/access/secret_text.hpp"
+#include "host/api/erasure/erasure.hpp"
+#include "host/api/erasure/erasure_marks.hpp"
 #include "host/api/figures/job_figures.hpp"
 #include "host/api/http_server.hpp"
 #include "host/api/quotas/tenant_quotas.hpp"
@@ -54,10 +56,13 @@
 #include "host/runtime/store_name.hpp"
 #include "host/runtime/workflow_cache.hpp"
 #include "host/version/version.hpp"
+#include "storage/pages.hpp"
 
 namespace stepd::daemon {
 
 namespace {
+
+constexpr const char* mark_verb = "mark_erasure";
 
 runtime::FunctionSubmits::Reservation reserve_submit(http::TenantQuotas& quotas,
                                                      const std::string& tenant,
@@ -190,6 +195,7 @@ class Daemon {
   }
   void on_away(const std::string& reason);
   void keep_audit();
+  void keep_erasures();
   void on_trouble(const std::string& trouble);
   [[nodiscard]] bool start_host();
   void listen();
@@ -235,6 +241,13 @@ class Daemon {
   http::JobFigures figures_;
   http::WebhookServer webhooks_;
   JobFolders job_folders_;
+  http::ErasureMarks erasure_marks_{
+      config_.state_dir, [this](const std::string& mark) {
+        if (!member_) return;
+        access_.audit.note(
+            {.actor = "stepd", .verb = mark_verb, .object = mark, .outcome = access::outcome_done});
+      }};
+  http::ApiSettings api_;  // This is a copy of the server's.
   ConfigReloader reloader_;
   Problems problems_;
   HostReports reports_;
@@ -268,6 +281,7 @@ http::HttpSettings Daemon::server_settings() {
   settings.api.with_eraser = [this](const http::ApiSettings::ErasureWork& work) {
     return host_.run_removal([&](engine::Epoch epoch) { work(storage_.eraser(), epoch); });
   };
+  settings.api.erasure_marks = &erasure_marks_;
   settings.api.figures = &figures_;
   settings.api.job_files = &job_folders_;
   settings.api.connection_usage = [this] {
@@ -286,7 +300,24 @@ http::HttpSettings Daemon::server_settings() {
   settings.api.host_state = [this] { return workers_.host_state(); };
   settings.api.unresponsive_for = [this] { return host_.unresponsive_for(); };
   settings.api.webhooks = &webhooks_.webhooks();
+  api_ = settings.api;
   return settings;
+}
+
+/// The hosts of a shared store learn of each other's marks through the audit log (D19).
+void Daemon::keep_erasures() try {
+  if (host_.health().store_away) return;
+  http::ErasureMarks::Names marks;
+  for (storage::AuditFilter filter{.verb = mark_verb}; member_;) {
+    const auto rows = access_.store.deeds(filter, storage::lines_per_read);
+    if (rows.empty()) break;
+    for (const storage::AuditRow& row : rows) marks.insert(row.deed.object);
+    filter.before = rows.back().number;
+  }
+  erasure_marks_.adopt(marks);
+  http::repeat_lost_erasures(host_, api_);
+} catch (const std::exception& error) {
+  log::warn("erasures not repeated yet" + field("reason", error.what()));
 }
 
 /// Whoever can write the audit can compute its hashes anew: only one that was kept elsewhere proves
@@ -351,6 +382,7 @@ bool Daemon::start_host() {
   if (member_ && !member_->try_join()) return false;
   retention_.start(member_ ? member_->membership().retention
                            : storage_.adopt_retention(config_.retention));
+  workers_.recall_settings();
   job_folders_.claim({});  // Jobs may expire as soon as the host starts.
   host_.start(
       member_ ? static_cast<runtime::AttemptRunner&>(member_->guard()) : workers_.hub(),
@@ -415,6 +447,7 @@ Ended Daemon::serve() {
                                  " configuration=" + access::hash_of(to_toml(config_)),
                       .outcome = access::outcome_done});
   keep_audit();
+  keep_erasures();
   workers_.functions().start();
   plugins_.start();
   step_servers_.watch_only(step_server_names(config_));
@@ -429,6 +462,7 @@ Ended Daemon::serve() {
   while (true) {
     if (const auto asked_to_end = ends_.wait(house_is_kept_every)) return end(*asked_to_end);
     keep_audit();
+    keep_erasures();
     plugins_.forget_builds();
   }
 }

@@ -10,6 +10,7 @@
 #include "host/access/tokens.hpp"
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/integrity/damaged_records.hpp"
+#include "host/daemon/integrity/ungranted_definitions.hpp"
 #include "host/daemon/monitoring/client_certificates.hpp"
 #include "host/daemon/monitoring/problems.hpp"
 #include "host/daemon/store_doctor.hpp"
@@ -18,6 +19,7 @@
 #include "host/model/codec.hpp"
 #include "host/model/worker_label.hpp"
 #include "host/model/worker_pool.hpp"
+#include "host/plugin/connectors.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/system/file_descriptor.hpp"
 #include "host/text/blotter.hpp"
@@ -187,6 +189,13 @@ class Doctor {
     const auto reader = open_reader();
     const auto on_damage = [this](const engine::DamagedRecord& damage) { note_damage(damage); };
     find_damaged_definitions(*reader, on_damage);
+    const Config& config = patient_.config;
+    const auto grants =
+        plugin::grants_of({config.plugin.begin(), config.plugin.end()}, config.secrets);
+    for (const auto& [key, refusal] : ungranted_definitions(*reader, grants)) {
+      note(found::definition_not_granted,
+           {{"kind", std::string(kind_name(key.kind))}, {"name", key.name}, {"error", refusal}});
+    }
     if (patient_.is_deep) {
       const std::size_t jobs = find_damaged_records(*reader, on_damage, [this] { require_time(); });
       note_if_well(found::records_intact, {{"jobs", std::to_string(jobs)}});

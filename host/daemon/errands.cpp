@@ -8,6 +8,7 @@
 #include <iostream>
 
 #include "host/access/access.hpp"
+#include "host/api/erasure/erasure_marks.hpp"
 #include "host/daemon/doctor.hpp"
 #include "host/daemon/integrity/copy_check.hpp"
 #include "host/daemon/log.hpp"
@@ -24,11 +25,6 @@ namespace stepd::daemon {
 namespace {
 
 namespace fs = std::filesystem;
-
-constexpr const char* lost_work_warning =
-    "if this store is from a backup, later jobs are lost. Such a job gets new idempotency keys "
-    "when you submit it again, unless it states \"idempotency\": \"key\". A repeated workflow "
-    "function may get new keys too";
 
 [[noreturn]] void fail_with_errno(const std::string& what) {
   throw std::system_error(errno, std::generic_category(), what);
@@ -129,7 +125,6 @@ void take_over_dump(const std::string& url, TakeOver how) {
   const auto warn = [](const std::string& sentence) { log::warn(sentence); };
   const storage::PostgresStore store(
       url, {.is_moved = true, .listeners = {.on_warning = warn}, .keeps_tokens = how.keeps_tokens});
-  log::warn(lost_work_warning);
   log::info("jobs go on here once stepd is started" + log::field("store", place));
 }
 
@@ -189,8 +184,8 @@ void take_over_moved(const Config& config, TakeOver how) {
     check_copied_folder(state_dir, how.accepts_damage);
   }
   const storage::SqliteStore store(state_dir, {.prewrite_wal = false, .is_moved = true});
+  http::ErasureMarks(state_dir).take_over();
   if (how.keeps_tokens) warn_of_revoked_tokens(state_dir);
-  log::warn(lost_work_warning);
   log::info("jobs go on here once stepd is started" + log::field("state_dir", state_dir.string()));
 }
 
@@ -218,8 +213,15 @@ void restore(const Config& config, const fs::path& backup, TakeOver how) {
     throw;
   }
   clear_restore(folder);
+  // Standard input may be the file itself, and its folder has the marks of later erasures (D19).
+  std::error_code is_pipe;
+  const fs::path file =
+      backup == "-" ? fs::read_symlink("/proc/self/fd/0", is_pipe) : fs::absolute(backup);
+  http::ErasureMarks marks(folder);
+  marks.take_over(file);
   std::cout << "The backup of " << text::to_text(made_at) << " is in " << folder.string()
             << ". Its tokens are " << (how.keeps_tokens ? "kept" : "revoked")
+            << ".\nErasures that stepd knows, and repeats when it starts: " << marks.all().size()
             << ".\nIts unsettled jobs will continue from that time, and repeat their later steps.\n"
                "Make sure that the original store never runs again, and then run:\n"
                "  stepd --moved --state-dir "

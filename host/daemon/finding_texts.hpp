@@ -139,6 +139,9 @@ inline constexpr FindingText step_type_missing{
     "step_type_missing", warning, "jobs wait for the step type {type} (tenant {tenant})",
     "install a plugin that offers it, start its worker or step server, or cancel them; for "
     "example, see: stepctl --tenant {tenant} job why {job}"};
+inline constexpr FindingText definition_not_granted{
+    "definition_not_granted", warning, "the {kind} {name} cannot run: {error}",
+    "reload the configuration after that change; then retry the jobs that have parked"};
 inline constexpr FindingText worker_missing{
     "worker_missing", warning,
     "jobs wait for a worker with the step type {needs} (tenant {tenant})",

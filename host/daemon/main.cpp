@@ -24,6 +24,7 @@
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/start_check.hpp"
 #include "host/daemon/suspect_file.hpp"
+#include "host/daemon/tables/connection_config.hpp"
 #include "host/daemon/worker/worker_command.hpp"
 #include "host/diagnostics/symbolizer.hpp"
 #include "host/network/certificate_authorities.hpp"
@@ -83,6 +84,7 @@ int print(const LoadedConfig& loaded) {
   }
   Config shown = loaded.config;
   shown.retention = storage::periods_in_force(storage::adopt_periods({}, {.own = shown.retention}));
+  for (auto& [id, table] : shown.plugin) table = without_credentials(table);
   std::cout << to_toml(shown);
   return exit_ok;
 }

@@ -8,6 +8,7 @@
 
 #include "host/daemon/functions/hello_gate.hpp"
 #include "host/daemon/log.hpp"
+#include "host/definition/type_settings.hpp"
 #include "host/workers/worker_lines.hpp"
 
 namespace stepd::daemon {
@@ -80,7 +81,20 @@ void WorkerService::follow_drains() {
   for (auto& row : host_.reader().definitions_of_kind(engine::DefinitionKind::worker))
     names.insert(std::move(row.key.name));
   hub_.set_drained(std::move(names));
+  recall_settings();
   drains_revision_ = revision;
+}
+
+void WorkerService::recall_settings() {
+  decltype(last_settings_) stored;
+  for (auto& row : host_.reader().definitions_of_kind(engine::DefinitionKind::settings)) {
+    if (!row.damaged) stored.emplace(std::move(row.key.name), std::move(row.content));
+  }
+  const std::scoped_lock lock(mutex_);
+  if (stored == last_settings_) return;
+  last_settings_ = std::move(stored);
+  merge();
+  publish();
 }
 
 std::string WorkerService::worker_of(const engine::CallId& call) const {
@@ -150,8 +164,14 @@ void WorkerService::offer_pools(std::vector<engine::StepType> types) {
 }
 
 void WorkerService::merge() {
-  merged_ = std::make_shared<const engine::Catalogue>(
-      engine::with_pools(*plugins_.catalogue, pool_types_));
+  engine::Catalogue merged = engine::with_pools(*plugins_.catalogue, pool_types_);
+  for (const auto& [name, type] : merged.types) {
+    last_settings_.erase(name);
+    text::JsonText fields = engine::job_settings_of(type);
+    if (!fields.empty()) last_settings_.emplace(name, std::move(fields));
+  }
+  merged.last_settings = last_settings_;
+  merged_ = std::make_shared<const engine::Catalogue>(std::move(merged));
 }
 
 void WorkerService::publish() {

@@ -26,6 +26,8 @@ class WorkerService final : public workers::Workers {
   [[nodiscard]] workers::WorkerHub& hub() { return hub_; }
   [[nodiscard]] FunctionRegistry& functions() { return functions_; }
   [[nodiscard]] workers::HostState host_state() const;
+  /// Reads what absent step types last declared for their jobs (U19). Throws StoreError.
+  void recall_settings();
   /// Admits workers, once the host has started. Throws StoreError.
   void open();
   /// Asks the workers to leave, because the host is about to stop (U7).
@@ -61,9 +63,10 @@ class WorkerService final : public workers::Workers {
   cluster::Member* const member_;
   std::atomic<workers::HostState> state_{workers::HostState::starting};
 
-  std::mutex mutex_;  // It guards the next three, and is held until the host has a change.
+  std::mutex mutex_;  // It guards the next four, and is held until the host has a change.
   runtime::LiveHost::Plugins plugins_;
   std::vector<engine::StepType> pool_types_;
+  decltype(engine::Catalogue::last_settings) last_settings_;
   std::shared_ptr<const engine::Catalogue> merged_;  // The host shares it.
 
   FunctionRegistry functions_;

@@ -46,7 +46,7 @@ function bodyOf(values, id) {
 function flagsOf({ reason, output, truth, latest, ...more }) {
   return { "--latest": latest, "--reason": reason, "--output": output, "--none": truth === "none",
     "--undone": truth === "undone", "--accept-arguments": more.accept_arguments,
-    "--failed": more.failed, "--yes": more.repeat_cleanups };
+    "--failed": more.failed, "--again": more.again, "--yes": more.repeat_cleanups };
 }
 
 /** A resume is a rerun with `failed`. */

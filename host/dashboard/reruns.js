@@ -8,8 +8,7 @@ import { after, ask, verbButton } from "./verb_dialog.js";
 import { isSettled, statesFor } from "./verbs.js";
 
 /**
- * @typedef {{refusal: ?string, warnings?: {message: string}[]} &
- *   Record<typeof PLAN_LISTS[number], string[]>} Plan
+ * @typedef {{refusal: ?string} & Record<typeof PLAN_LISTS[number], string[]>} Plan
  * @typedef {{workflow?: object, reruns: {resume?: Plan, whole?: Plan}}} JobWithPlans
  */
 
@@ -38,8 +37,7 @@ function planText(plan) {
   const listed = (/** @type {string[]} */ paths) =>
     paths.slice(0, PATHS_SHOWN).join(", ") + (paths.length > PATHS_SHOWN ? ", …" : "");
   return PLAN_LISTS.filter((name) => plan[name].length > 0)
-    .map((name) => say(`resume.${name}`, { steps: listed(plan[name]) }))
-    .concat(plan.warnings?.map(({ message }) => `${message}.`) ?? []).join(" ");
+    .map((name) => say(`resume.${name}`, { steps: listed(plan[name]) })).join(" ");
 }
 
 /**

@@ -147,6 +147,7 @@ function semaphoresView(kind, page) {
     each.definition.overlap && ["overlap", make("code", {}, each.definition.overlap)],
     ...Object.entries(each.definition.debounce ?? {}),
     ["running", number(each.running)], each.granted > 0 && ["granted", number(each.granted)],
+    each.retrying > 0 && ["retrying", number(each.retrying)],
     ["waiting", number(each.waiting)],
     nextPermit(each) && ["next_permit", nextPermit(each)],
     each.breaker && ["breaker", breakerState(each)],

@@ -31,7 +31,7 @@ function control(name, choices) {
     return make("textarea", { ...own, rows: 3, placeholder: '{"receipt": "R-1"}', class: "json" });
   }
   if (["force", "even_if_busy", "latest", "even_if_rerun", "accept_arguments", "repeat_cleanups",
-    "even_if_cancelled"].includes(name)) {
+    "even_if_cancelled", "again"].includes(name)) {
     return make("input", { ...own, type: "checkbox" });
   }
   if (["from", "to", "run_at"].includes(name)) {
@@ -207,8 +207,7 @@ export function askAboutDefinition(kind, verb, name, page, key = "") {
     },
     backfill: (answer) => {
       page.look();
-      const mayRepeat = answer.warnings?.some(({ code }) => code === "new_keys");
-      return say("schedule.backfilled", answer) + (mayRepeat ? ` ${say("schedule.new_keys")}` : "");
+      return say("schedule.backfilled", answer);
     },
     try: ({ breakers, under_way: underWay, waiting }) => {
       page.look();
@@ -245,7 +244,8 @@ function bulkWords(kind, verb, n) {
   return { title: `${say(`${prefix}verb.${verb}`)}: ${say(`${kind}.n`, { n })}`,
     does: `${say("many.each")} ${say(`${prefix}does.${verb}`)}`,
     fields: { delete: [], discard: [], replay: ["latest", "reason"],
-      rerun_failed: ["latest", "reason", "repeat_cleanups"] }[verb] ?? ["reason"] };
+      rerun_failed: ["latest", "reason", "repeat_cleanups"],
+      rerun: ["again", "reason"] }[verb] ?? ["reason"] };
 }
 
 /**

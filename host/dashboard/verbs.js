@@ -59,7 +59,8 @@ export const JOB_VERBS = {
     fields: ["run_at!", "reason"],
     applies: (job) => !isSettled(job) && isDelayed(job),
   },
-  rerun: { fields: ["reason"], applies: (job) => mayDerive(job) && !job.reruns.whole?.refusal },
+  rerun: { fields: ["again", "reason"],
+    applies: (job) => mayDerive(job) && !job.reruns.whole?.refusal },
   undo: {
     fields: ["reason"],
     applies: (job) =>

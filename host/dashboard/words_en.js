@@ -107,9 +107,9 @@ export default {
   "does.priority": "-100 to 100. A point counts as 10 s of waiting; no call is interrupted.",
   "verb.reschedule": "Reschedule", "field.run_at": "New start time, in your time zone",
   "does.reschedule": "The job starts at the new time, and its deadline counts from then.",
-  "does.rerun": "A new job does the same again, and the old one stays as it is. The new job gets " +
-    "new idempotency keys, so effects repeat. An unsuccessful job that a message started passes " +
-    "its keys on, unless something was undone or left, or it was run again before.",
+  "does.rerun": "A new job runs the work again, and the old one stays as it is. Where effects " +
+    "stand, it continues where the old one failed.",
+  "field.again": "Run all steps from the start, and repeat the effects that stand",
   "verb.rerun_failed": "Resume from failure",
   "does.rerun_failed": "A new job continues where the old one failed. Work that has succeeded " +
     "and was not undone does not run again.",
@@ -173,6 +173,7 @@ export default {
     "The last firings of {n} schedules were refused"],
   "job.queue": "queue", "job.run_at": "start time", "job.schedule": "schedule",
   "definition.state": "state", "definition.name": "name", "definition.active": "active",
+  "definition.retrying": "waiting for a retry",
   "definition.running": "running", "definition.granted": "starting",
   "definition.waiting": "waiting", "definition.policy": "policy", "definition.if": "condition",
   "definition.step_type": "step type", "definition.overlap": "overlap",
@@ -219,8 +220,6 @@ export default {
   "schedule.unsettled": "Unsettled jobs", "schedule.newest": "Latest jobs",
   "schedule.refused": "The last firing was refused:",
   "schedule.backfilled": "{submitted} submitted, {skipped} skipped.",
-  "schedule.new_keys": "A restore or failover may have lost earlier jobs of these instants. " +
-    "The new jobs have new idempotency keys, so they would repeat the effects.",
   "nav.webhooks": "Webhooks", "webhook.none": "No webhooks. Store one with stepctl apply.",
   "webhook.failing": "failing", "webhook.no_listener": "no listener",
   "webhook.deliveries": "Last deliveries", "webhook.no_deliveries": "No request has arrived.",
@@ -319,7 +318,7 @@ export default {
   "legend.shortened": "long wait, shortened", "legend.in_all": "{span} in all",
   "why.operation_waits": "Waits for", "verb.retry_failing": "Retry the failing steps now",
   "many.newest": "These are the newest {n} of the jobs.",
-  "rerun.repeats": "These steps have taken effect, or may have, and would run again:",
+  "rerun.repeats": "These steps have taken effect, or may have. A run from the start repeats them:",
   "rerun.or_resume": "“Resume from failure” keeps finished work instead.",
 
   "filter.prefix": "Name or key starts with", "filter.all": "all", "filter.menu": "Filters",
@@ -334,7 +333,7 @@ export default {
   "many.actions": "Actions", "many.more": "More",
   "hint.retry": "Try waiting and parked steps now", "hint.resume": "Continue paused jobs",
   "hint.rerun_failed": "Continue failed jobs, and keep finished work",
-  "hint.pause": "Start no new calls", "hint.rerun": "Repeat settled jobs from the start",
+  "hint.pause": "Start no new calls", "hint.rerun": "Run settled jobs again",
   "hint.cancel": "Stop unsettled jobs, and roll them back",
   "hint.undo": "Compensate successful jobs", "hint.delete": "Remove settled jobs permanently",
   "list.search_all": "Search messages and sagas too",

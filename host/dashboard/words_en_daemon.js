@@ -21,6 +21,6 @@ export default {
   "park.record_damaged": "a record that it needs is damaged",
   "park.state_unreadable": "the saga cannot read its saved state",
   "park.workflow_changed": "the function's code no longer fits its history",
-  "park.bad_input": "its arguments fail the workers' validation",
+  "park.bad_input": "its arguments are refused",
   "park.unknown": "of an unknown cause", "why.no_error": "no error",
 };

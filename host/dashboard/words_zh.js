@@ -79,8 +79,8 @@ export default {
   "does.cancel": "任务回滚：按相反顺序撤销各步骤已完成的操作。", "does.priority": "-100 到 100。每一点相当于等待 10 秒；不会中止正在运行的调用。",
   "verb.reschedule": "改期", "field.run_at": "新的开始时间（本地时区）",
   "does.reschedule": "任务在新的时间开始，其截止时限也从那时算起。",
-  "does.rerun": "由一个新任务重做同样的事，原任务保持不变。新任务使用新的幂等键，因此效果会重复。" +
-    "只有由消息启动且未成功的任务会沿用原有的键，除非有效果被撤销或遗留，或它已被重跑过。",
+  "does.rerun": "由一个新任务重新运行，原任务保持不变。如果已有效果仍然存在，则从原任务失败之处继续。",
+  "field.again": "从头运行所有步骤，并重复已有的效果",
   "verb.rerun_failed": "从失败处继续",
   "does.rerun_failed": "由一个新任务从原任务失败之处继续。已成功且未撤销的工作不会再次运行。",
   "resume.kept": "保留：{steps}。", "resume.same_key": "沿用原幂等键运行：{steps}。",
@@ -122,6 +122,7 @@ export default {
   "need.schedules": "{n} 个定时调度的上次触发被拒绝",
   "job.queue": "队列", "job.run_at": "开始时间", "job.schedule": "定时调度",
   "definition.state": "状态", "definition.name": "名称", "definition.active": "生效中",
+  "definition.retrying": "等待重试",
   "definition.running": "运行中", "definition.granted": "即将开始", "definition.waiting": "等待中",
   "definition.policy": "策略", "definition.if": "条件", "definition.step_type": "步骤类型",
   "definition.overlap": "重叠策略", "definition.next_permit": "下一个许可", "definition.breaker": "熔断器",
@@ -158,8 +159,6 @@ export default {
   "schedule.next": "接下来的触发时间", "schedule.next_if_resumed": "恢复后的触发时间",
   "schedule.unsettled": "未结束的任务", "schedule.newest": "最近的任务",
   "schedule.refused": "上次触发被拒绝：", "schedule.backfilled": "已提交 {submitted} 个，跳过 {skipped} 个。",
-  "schedule.new_keys": "恢复备份或故障转移可能丢失了这些触发时刻的原有任务。" +
-    "新任务使用新的幂等键，因此效果可能重复。",
   "nav.webhooks": "Webhook", "webhook.none": "没有 Webhook。请用 stepctl apply 保存。",
   "webhook.failing": "不可用", "webhook.no_listener": "未监听",
   "webhook.deliveries": "最近的投递", "webhook.no_deliveries": "尚未收到请求。",

@@ -71,6 +71,8 @@ export default {
   "remedy.table_without_plugin": "更正表名，或安装该插件",
   "finding.step_type_crashed": "步骤类型 {type} 崩溃，导致任务被搁置（租户 {tenant}）",
   "remedy.step_type_crashed": "安装修正后的插件构建，或重试、取消这些任务；示例：stepctl --tenant {tenant} job why {job}",
+  "finding.definition_not_granted": "{kind} {name} 无法运行：{error}",
+  "remedy.definition_not_granted": "修改后重新加载配置，然后重试已搁置的任务",
   "finding.step_type_missing": "有任务在等待步骤类型 {type}（租户 {tenant}）",
   "remedy.step_type_missing":
     "安装提供它的插件、启动其 Worker 或步骤服务器，或取消这些任务；示例：stepctl --tenant {tenant} job why {job}",

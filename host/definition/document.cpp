@@ -172,7 +172,8 @@ std::string_view Document::variable(std::string_view name, std::string& buffer) 
     const JobId outermost = job.enclosure ? job.enclosure->outermost : id;
     if (!buffer.empty()) return buffer;
     const std::string first = to_text(job.first_id != JobId{} ? job.first_id : outermost);
-    buffer = R"({"id":")" + to_text(outermost) + R"(","first_id":")" + first + R"(","files":")";
+    const std::string own = job.reads_first_id ? first : to_text(outermost);
+    buffer = R"({"id":")" + own + R"(","first_id":")" + first + R"(","files":")";
     return buffer.append(job_folders_name).append("/").append(first).append("\"}");
   }
   if (name == "steps" || job.scope.empty()) return {};

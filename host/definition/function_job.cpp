@@ -48,7 +48,7 @@ text::JsonText literal_arguments(const JobDefinition& job, const Limits& limits)
 void add_queue_arguments(JobDefinition& job, const Catalogue& catalogue, const Limits& limits) {
   if (!job.admission || job.admission->queue.empty()) return;
   if (is_task(job) || is_made_from_function(job, catalogue) ||
-      (job.args.empty() && type_with_settings(job, catalogue) != nullptr)) {
+      (job.args.empty() && !job.workflow && has_type_settings(job, catalogue))) {
     job.args = literal_arguments(job, limits);
   }
 }

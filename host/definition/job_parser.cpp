@@ -75,6 +75,10 @@ ParsedJob JobReader::finish() {
 
 bool JobReader::take_of_job(std::string_view name, const Sent& sent) {
   JobDefinition& job = parsed_.definition;
+  if (const auto* found = std::ranges::find(setting_names, name); found != setting_names.end()) {
+    parsed_.stated_settings.set(static_cast<std::size_t>(found - setting_names.begin()));
+    if (sent.text == "null") return true;
+  }
   if (name == "name") {
     job.name = text(sent, "a string");
   } else if (name == "key") {
@@ -96,7 +100,6 @@ bool JobReader::take_of_job(std::string_view name, const Sent& sent) {
     job.steps = steps(sent);
   } else if (name == "priority") {
     job.priority = priority(sent);
-    parsed_.states_priority = true;
   } else if (name == "pin") {
     job.pin = pin(sent);
   } else if (name == "runs_on") {
@@ -420,23 +423,23 @@ text::Problem problem_of(const text::JsonFault& fault) {
 /// A repeated key finds its job even if these fields differ (J3).
 constexpr FieldNames<3> fields_beside_content{"on_settled", "idempotency", "defaults"};
 
-bool is_beside_content(std::string_view quoted_name) {
-  return std::ranges::any_of(fields_beside_content, [quoted_name](std::string_view name) {
-    return text::stands_for(quoted_name, name);
-  });
-}
-
-bool has_only_content(std::string_view job) {
-  text::JsonCursor cursor(job);
-  for (cursor.open(); cursor.more(); cursor.take()) {
-    if (is_beside_content(cursor.key())) return false;
-  }
-  return true;
+/// Null only turns a declared setting off, and those are no part of the content either.
+bool is_beside_content(std::string_view quoted_name, std::string_view value) {
+  const auto is_it = [&](std::string_view name) { return text::stands_for(quoted_name, name); };
+  return std::ranges::any_of(fields_beside_content, is_it) ||
+         (value == "null" && std::ranges::any_of(setting_names, is_it) && !is_it("runs_on"));
 }
 
 std::string content_of(std::string_view job) {
-  if (has_only_content(job)) return text::canonical(job);
-  return text::canonical(text::without_fields(job, is_beside_content));
+  std::vector<std::string_view> beside;
+  text::JsonCursor cursor(job);
+  for (cursor.open(); cursor.more();) {
+    const std::string_view name = cursor.key();
+    if (is_beside_content(name, cursor.take())) beside.push_back(name);
+  }
+  if (beside.empty()) return text::canonical(job);
+  return text::canonical(text::without_fields(
+      job, [&](std::string_view name) { return std::ranges::contains(beside, name); }));
 }
 
 template <class Read>

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <array>
+#include <bitset>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -32,13 +34,17 @@ struct WorkflowText {
 /// Finds a workflow of the job's tenant. An empty function finds none.
 using WorkflowLookup = std::function<std::optional<WorkflowText>(const WorkflowName&)>;
 
+/// A step type may declare these fields for its jobs (U19).
+inline constexpr std::array<std::string_view, 6> setting_names{
+    "queue", "priority", "tags", "runs_on", "expected_errors", "delay"};
+
 /// A submitted job as it was sent: read, not yet judged (see `validate`). The form is that of the
 /// http room's README. Every problem says where (a JSON pointer) and what would do.
 struct ParsedJob {
   JobDefinition definition{};
   bool rerun_unsuccessful = false;  // "on_settled": "rerun_unsuccessful" (J3)
   bool is_keyed_for_good = false;   // The job states "idempotency": "key" (A14).
-  bool states_priority = false;
+  std::bitset<setting_names.size()> stated_settings{};  // Null counts as stated.
   std::string canonical{};  // what a content hash is made of; empty when there is no key
   std::vector<text::Problem> problems{};  // any: the rest is not to be used
   std::vector<WorkflowName> workflows{};  // those it names as written, also through sub-workflows

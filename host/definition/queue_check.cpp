@@ -43,6 +43,12 @@ class QueueCheck {
     const auto value = semaphore_key(*queue.key, {job.tenant, job.args.view()});
     const auto* error = std::get_if<Error>(&value);
     if (error == nullptr) return;
+    // The queue of a step type may read the step's own arguments instead (U19).
+    const bool is_of_step = job.steps.size() == 1 && job.steps.front().type == queue_of(job);
+    if (is_of_step && !job.workflow && job.steps.front().args != job.args &&
+        !job.steps.front().args.empty() && job.steps.front().id != "task") {
+      return;
+    }
     problems_.push_back({"bad_queue_key", "/args",
                          "do not yield a key for the queue " + text::in_quotes(queue_of(job)) +
                              ": " + error->message + "; pass what its per_key reads (see: GET " +

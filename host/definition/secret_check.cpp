@@ -10,49 +10,42 @@
 namespace stepd::engine {
 namespace {
 
-bool may_stand_at(const StepType* type, const std::string& pointer,
-                  const boost::json::value& like) {
+bool takes_string_at(const StepType* type, const std::string& pointer) {
   const auto path = text::pointer_tokens(pointer).value_or(std::vector<std::string>{});
-  if (path.empty()) return like.is_object();
+  if (path.empty()) return false;
   return type == nullptr || type->args_schema.empty() ||
-         (text::types_at(type->args_schema.value(), path) & text::types_of(like)).any();
+         (text::types_at(type->args_schema.value(), path) & text::types_of("")).any();
 }
 
 }  // namespace
 
-SecretVerdict take_secrets(JobDefinition& job, StepIndex step, const References& found,
-                           const Catalogue& catalogue, const std::string& place) {
-  SecretVerdict verdict;
+std::vector<text::Problem> take_secrets(JobDefinition& job, StepIndex step, const References& found,
+                                        const Catalogue& catalogue, const std::string& place) {
+  std::vector<text::Problem> problems;
   const std::string& type = job.steps[step].type;
   const std::string none_such =
       ", and there is none of this name for the step type " + type + " and the tenant " +
       job.tenant +
       ": its table [secret.NAME] in stepd's configuration lists them under steps and tenants";
-  const auto take = [&](const std::string& pointer, const std::string& name, bool is_in_text) {
+  const auto take = [&](const std::string& pointer, const std::string& name) {
     const std::string names = "names the secret " + text::in_quotes(name);
     const auto grant = catalogue.secrets.find(name);
-    if (catalogue.secrets.empty() && !is_in_text &&
-        may_stand_at(catalogue.find(type), pointer, boost::json::object())) {
-      verdict.warnings.push_back(
-          {"no_secrets", place + pointer,
-           names + ", and stepd has no table [secret.NAME]: the step gets this object as it is"});
-    } else if (grant == catalogue.secrets.end() || !grant->second.is_for_step(type) ||
-               !grant->second.is_for_tenant(job.tenant)) {
-      verdict.problems.push_back(
-          {std::string(unknown_secret_code), place + pointer, names + none_such});
-    } else if (!may_stand_at(catalogue.find(type), pointer, "")) {
-      verdict.problems.push_back(
+    if (grant == catalogue.secrets.end() || !grant->second.is_for_step(type) ||
+        !grant->second.is_for_tenant(job.tenant)) {
+      problems.push_back({std::string(unknown_secret_code), place + pointer, names + none_such});
+    } else if (!takes_string_at(catalogue.find(type), pointer)) {
+      problems.push_back(
           {"wrong_type", place + pointer,
            "is a secret, which is a string, and " + type + " does not accept a string here"});
     } else {
       job.secrets.push_back({step, pointer, name});
     }
   };
-  for (const Reference& secret : found.secrets) take(secret.pointer, secret.target, false);
+  for (const Reference& secret : found.secrets) take(secret.pointer, secret.target);
   for (const EmbeddedExpression& each : found.expressions) {
-    for (const std::string& name : each.secrets) take(each.pointer, name, true);
+    for (const std::string& name : each.secrets) take(each.pointer, name);
   }
-  return verdict;
+  return problems;
 }
 
 std::string connection_refusal(const JobDefinition& job, const StepDefinition& step,

@@ -8,17 +8,12 @@
 
 namespace stepd::engine {
 
-struct SecretVerdict {
-  std::vector<text::Problem> problems{};
-  std::vector<text::Problem> warnings{};
-};
-
-/// Adds the secrets that a step names to those of its job. One that is another's is told of as one
-/// that is not there (X33). Where none is configured at all, {"$secret": NAME} is an object like
-/// any other, but a text cannot name one. `place` is the pointer to the step's arguments.
-[[nodiscard]] SecretVerdict take_secrets(JobDefinition& job, StepIndex step,
-                                         const References& found, const Catalogue& catalogue,
-                                         const std::string& place);
+/// Adds the secrets that a step names to those of its job, and returns the problems. Another's
+/// secret is reported as an absent one (X33). `place` is the pointer to the step's arguments.
+[[nodiscard]] std::vector<text::Problem> take_secrets(JobDefinition& job, StepIndex step,
+                                                      const References& found,
+                                                      const Catalogue& catalogue,
+                                                      const std::string& place);
 
 /// Returns why the job's tenant may not use the connection that the step names, or an empty text.
 /// A computed name is checked only by the step itself (X90).

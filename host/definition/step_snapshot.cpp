@@ -8,16 +8,12 @@
 
 namespace stepd::engine {
 
-bool outlasts_outages(const StepType& type, const StepDefinition& step) {
-  return (type.kind == StepKind::saga || step.compensation) && type.hears.empty();
-}
-
 StepTypeSnapshot snapshot_of(const StepType& type, const StepDefinition& step,
                              const PolicyDefaults& defaults, const JobDefinition& job) {
   // Of both the attempts have an end: then the way back begins, or the letter is dead.
   const bool is_saga = type.kind == StepKind::saga || type.message_saga || step.compensation;
   RetryPolicy of_host = is_saga ? defaults.saga : defaults.plain;
-  if (is_saga && !outlasts_outages(type, step)) {
+  if (is_saga && (type.message_saga || !type.hears.empty())) {
     of_host.attempts_max = defaults.delivery_attempts_max;
   }
   StepTypeSnapshot snapshot{

@@ -6,10 +6,6 @@
 
 namespace stepd::engine {
 
-/// Says whether the step is a saga step with the long retry of A15. Message sagas and consumers
-/// are not.
-[[nodiscard]] bool outlasts_outages(const StepType& type, const StepDefinition& step);
-
 /// What a job keeps of a step's type.
 [[nodiscard]] StepTypeSnapshot snapshot_of(const StepType& type, const StepDefinition& step,
                                            const PolicyDefaults& defaults,

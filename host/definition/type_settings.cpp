@@ -57,12 +57,24 @@ std::vector<std::string> declared_tenants(const StepType& type, const boost::jso
   return names;
 }
 
-/// Returns a job that has only the type's fields.
-ParsedJob job_of_settings(const StepType& type) {
-  return parse_job(R"({"steps":[])" + job_fields_of(type) + '}', Limits{});
+/// Returns a job that has only these fields.
+ParsedJob job_with(const text::JsonText& settings) {
+  return parse_job(R"({"steps":[],)" + settings.text().substr(1), Limits{});
 }
 
-}  // namespace
+bool has_fields_apart(const StepType& type) {
+  return type.declared && !text::child(type.declared->settings.view(), "job").empty();
+}
+
+/// The parser appends the step of a transaction.
+text::JsonText settings_for(const JobDefinition& job, const Catalogue& catalogue) {
+  if (job.steps.size() != (job.transaction ? 2U : 1U) || job.steps.front().flow) return {};
+  const std::string& name = job.steps.front().type;
+  if (job.workflow && job.workflow->name != name) return {};
+  if (const StepType* type = catalogue.find(name)) return job_settings_of(*type);
+  const auto last = catalogue.last_settings.find(name);
+  return last != catalogue.last_settings.end() ? last->second : text::JsonText();
+}
 
 void declare_limit(StepType& type, const boost::json::value& fields) {
   type.declared.ensure().limit = declared_document(DefinitionKind::limit, type, fields);
@@ -73,49 +85,72 @@ void declare_queue(StepType& type, const boost::json::value& fields) {
   type.declared->queue_tenants = declared_tenants(type, fields.get_object());
 }
 
+}  // namespace
+
 void declare_settings(StepType& type, const boost::json::value& settings) {
   if (!settings.is_object()) reject_setting("settings", type, "which are not an object");
   type.declared.ensure().settings = text::JsonText(text::text_of(settings));
   if (const auto* limit = settings.get_object().if_contains("limit")) declare_limit(type, *limit);
   const auto* queue = settings.get_object().if_contains("queue");
   if (queue != nullptr && !queue->is_string()) declare_queue(type, *queue);
-  const ParsedJob job = job_of_settings(type);
+  const text::JsonText fields = job_settings_of(type);
+  if (fields.empty()) return;
+  const ParsedJob job = job_with(fields);
   reject_problems("settings", type, job.problems);
   if (job.definition.tags.empty()) return;
   reject_problems("settings", type, check_tag_names(job.definition.tags));
 }
 
-std::string job_fields_of(const StepType& type) {
+text::JsonText job_settings_of(const StepType& type) {
+  if (!type.declared || type.declared->settings.empty()) return {};
+  const std::string_view all = type.declared->settings.view();
+  const std::string_view apart = text::child(all, "job");
   std::string fields;
-  if (!type.declared || type.declared->settings.empty()) return fields;
-  for (const std::string_view name : {"queue", "priority", "tags", "runs_on"}) {
-    const std::string_view json = text::child(type.declared->settings.view(), name);
-    if (json.empty()) continue;
-    const bool is_own_queue = name == "queue" && json.starts_with('{');
-    fields.append(",").append(text::in_quotes(name)).append(":");
+  for (const std::string_view name : setting_names) {
+    const std::string_view json = text::child(apart.empty() ? all : apart, name);
+    const bool is_own_queue = name == "queue" && text::child(all, name).starts_with('{');
+    if (json.empty() && !is_own_queue) continue;
+    fields.append(fields.empty() ? "{" : ",").append(text::in_quotes(name)).append(":");
     fields += is_own_queue ? text::in_quotes(type.name) : std::string(json);
   }
-  return fields;
+  return text::JsonText(fields.empty() ? fields : fields + '}');
 }
 
-/// The parser appends the step of a transaction.
-const StepType* type_with_settings(const JobDefinition& job, const Catalogue& catalogue) {
-  if (job.workflow || job.steps.size() != (job.transaction ? 2U : 1U)) return nullptr;
-  const StepType* type = job.steps.front().flow ? nullptr : catalogue.find(job.steps.front().type);
-  return type != nullptr && type->declared && !type->declared->settings.empty() ? type : nullptr;
+std::string workflow_fields_of(const StepType& function) {
+  const text::JsonText fields = job_settings_of(function);
+  if (fields.empty() || has_fields_apart(function)) return {};
+  return ',' + fields.text().substr(1, fields.view().size() - 2);
 }
 
-void add_type_settings(ParsedJob& parsed, const Catalogue& catalogue) {
-  JobDefinition& job = parsed.definition;
-  const StepType* type = type_with_settings(job, catalogue);
-  if (type == nullptr) return;
-  JobDefinition usual = job_of_settings(*type).definition;
-  if (!parsed.states_priority) job.priority = usual.priority;
-  if (job.runs_on.empty()) job.runs_on = std::move(usual.runs_on);
-  if (usual.admission && (!job.admission || job.admission->queue.empty())) {
-    job.admission.ensure().queue = std::move(usual.admission->queue);
+bool has_type_settings(const JobDefinition& job, const Catalogue& catalogue) {
+  return !settings_for(job, catalogue).empty();
+}
+
+void add_type_settings(JobDefinition& job, const Catalogue& catalogue,
+                       std::bitset<setting_names.size()> stated) {
+  const text::JsonText settings = settings_for(job, catalogue);
+  if (settings.empty()) return;
+  const auto is_open = [stated](std::string_view name) {
+    return !stated[static_cast<std::size_t>(std::ranges::find(setting_names, name) -
+                                            setting_names.begin())];
+  };
+  JobDefinition usual = job_with(settings).definition;
+  if (is_open("priority") && job.priority == 0) job.priority = usual.priority;
+  if (is_open("runs_on") && job.runs_on.empty()) job.runs_on = std::move(usual.runs_on);
+  if (is_open("expected_errors") && job.expected_errors.empty()) {
+    job.expected_errors = std::move(usual.expected_errors);
   }
-  job.tags = merged_tags(usual.tags, job.tags);
+  const StepType* type = catalogue.find(job.steps.front().type);
+  if (is_open("tags") || (type != nullptr && !has_fields_apart(*type))) {
+    job.tags = merged_tags(usual.tags, job.tags);
+  }
+  if (!usual.admission) return;
+  Admission own = job.admission ? *job.admission : Admission{};
+  if (is_open("queue") && own.queue.empty()) own.queue = std::move(usual.admission->queue);
+  if (is_open("delay") && !own.run_at && !own.schedule && !job.message) {
+    own.delay = usual.admission->delay;
+  }
+  if (own != Admission{}) job.admission = std::move(own);
 }
 
 }  // namespace stepd::engine

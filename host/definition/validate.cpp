@@ -24,6 +24,7 @@
 #include "host/definition/transaction_check.hpp"
 #include "host/model/http_connection.hpp"
 #include "host/model/name_check.hpp"
+#include "host/model/plugin_grants.hpp"
 #include "host/text/completed.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_place.hpp"
@@ -444,6 +445,10 @@ void Judge::args(StepIndex index, ReferenceCheck& references, const text::Place&
                       std::move(refusal)});
     return;
   }
+  if (auto refusal = grant_refusal(catalogue_.grants, job_.tenant, step.type, step.args.view())) {
+    refusal->pointer.insert(0, here.pointer());
+    return add(*std::move(refusal));
+  }
   const StepType* type = catalogue_.find(step.type);
   const bool has_schema = type && !type->args_schema.empty();
   step.args_have_references = false;
@@ -457,9 +462,9 @@ void Judge::args(StepIndex index, ReferenceCheck& references, const text::Place&
     step.args_have_references = !found.found.empty() || evaluates || holds_literal(value);
     if (evaluates) mask_expressions(value);
     references.mark_secrets(found);
-    SecretVerdict secrets = take_secrets(job_, index, found, catalogue_, here.pointer());
-    append(std::move(secrets.warnings));
-    for (text::Problem& problem : secrets.problems) add(std::move(problem));
+    for (text::Problem& problem : take_secrets(job_, index, found, catalogue_, here.pointer())) {
+      add(std::move(problem));
+    }
     Site site{.step = index, .taker = type};
     if (!step.condition.empty()) site.conditions = site.guards = {step.condition};
     references.check(std::move(found), here.pointer(), site, findings_);

@@ -14,7 +14,9 @@ namespace stepd::engine {
   const auto bound = [&](Duration span) {
     return span == Duration{} ? settings.worker_outage : std::min(span, settings.worker_outage);
   };
-  return std::min(bound(timeout), step.outage.value_or(bound(build.outage)));
+  const bool is_untimed = timeout == Duration{} && build.outage == Duration{};
+  return std::min(bound(timeout),
+                  step.outage.value_or(bound(is_untimed ? build.untimed_outage : build.outage)));
 }
 
 /// Returns for how long after its worker's last answered ping a call may still be running (U15).

@@ -60,7 +60,7 @@ struct CallReported {
 struct CallOverran {
   CallId call{};
   bool silent = false;
-  bool is_stuck = false;  // The call has ignored its stop, and nothing will kill it (U5).
+  bool is_stuck = false;  // Nothing will end the call, so it only asks for attention (A5, U5).
 };
 /// A call wants something on disk before it goes on: a checkpoint or a memo of its step.
 struct BlobOffered {
@@ -69,7 +69,8 @@ struct BlobOffered {
   StepBlob::Kind kind = StepBlob::Kind::checkpoint;
   std::string key{};
   std::string bytes{};
-  std::vector<Spawn> spawns{};  // These jobs start in the commit of the checkpoint (W3).
+  std::vector<Spawn> spawns{};      // These jobs start in the commit of the checkpoint (W3).
+  std::vector<Publish> messages{};  // These are published in it. Each has a name.
 };
 
 /// An event is to be recorded, and given to whoever waits for it (W2).

@@ -81,6 +81,11 @@ void Engine::State::write_what_follows(ActiveJob& active) {
     if (!active.ancestors.empty()) obey_ancestors(active);
     Entries next = follow(active.state(), rulebook(), active.condition_budget);
     if (next.empty()) return;
+    // A deferred step is a body, and the jobs above a body go on when it settles (Q19).
+    const bool needs_place =
+        std::holds_alternative<DeferredStarted>(next.front()) ||
+        (!active.ancestors.empty() && std::holds_alternative<Settled>(next.back()));
+    if (needs_place && active.permits.is_vacant()) return;
     if (!std::holds_alternative<DeferredStarted>(next.front())) {
       active.write(std::move(next), now.wall);
       continue;
@@ -128,6 +133,7 @@ JobDefinition Engine::State::define_child(const JobState& job, StepIndex step, c
     definition.enclosure = enclosure_for(job, step, *std::move(definition.enclosure));
     definition.priority = job.priority;
     definition.first_id = job.definition->first_id;
+    definition.reads_first_id = job.definition->reads_first_id;
     if (definition.runs_on.empty() && !label_of(job, step).empty()) {
       definition.runs_on = runs_on_of(job, step);
     }

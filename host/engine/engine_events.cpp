@@ -127,7 +127,8 @@ void Engine::State::on(BlobOffered& event) {
   ActiveJob* active = find(event.call.job);
   const CallTrack* track = calls.find(event.call);
   const bool is_alive = active && track && !track->is_over();
-  if (!is_alive || (!event.spawns.empty() && !may_start_jobs(active->state(), *track))) {
+  const bool sends = !event.spawns.empty() || !event.messages.empty();
+  if (!is_alive || (sends && !may_start_jobs(active->state(), *track))) {
     effects.push_back({.action = AnswerBlob{event.call, event.reply, BlobStatus::fenced}});
     return;
   }
@@ -138,6 +139,9 @@ void Engine::State::on(BlobOffered& event) {
     const auto count = static_cast<std::uint32_t>(event.spawns.size());
     active->write({ChildrenSpawned{.step = step, .count = count}}, now.wall);
     spawn(*active, step, event.spawns);
+  }
+  if (!event.messages.empty()) {
+    publish(*active, step, {.kind = OutcomeKind::suspended, .messages = std::move(event.messages)});
   }
   active->draft().blobs.push_back(
       {event.kind, step, phase, std::move(event.key), std::move(event.bytes)});

@@ -16,6 +16,7 @@ void renew(JobDefinition& definition, const Catalogue& catalogue) {
   definition.has_stable_keys = true;
   definition.origin.reset();
   definition.first_id = {};
+  definition.reads_first_id = false;
   if (definition.admission) definition.admission->place = {};
 }
 

@@ -1,6 +1,7 @@
 #include "host/definition/arguments.hpp"
 #include "host/definition/document.hpp"
 #include "host/definition/step_snapshot.hpp"
+#include "host/definition/type_settings.hpp"
 #include "host/definition/validate.hpp"
 #include "host/engine/engine_state.hpp"
 #include "host/engine/job_ids.hpp"
@@ -285,6 +286,7 @@ Delivery Engine::State::delivery_of(const SentMessage& message, const Subscriber
     return delivery;
   }
   definition.is_own = continues_own_job(message, to);
+  if (!to.as.saga && !definition.is_own) add_type_settings(definition, *catalogue, {});
   if (!to.as.saga && definition.message) {
     definition.message->replayed = replay != nullptr;
     if (!replay || !replay->keys_spent) definition.key_root = key_root_of(message, to);

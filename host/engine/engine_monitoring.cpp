@@ -54,7 +54,7 @@ void Engine::State::on(TrialAsked& event) {
 
 void Engine::State::tag_for_breakers(Change& change) const {
   for (const PermitUpdate& update : change.permits->updates) {
-    const bool has_failed = update.health == CallHealth::failing && update.slot < schedule_slot;
+    const bool has_failed = update.health == CallHealth::failing && is_of_call(update.slot);
     if (!has_failed || !semaphores.has_breaker(update.owner.name)) continue;
     change.tags.push_back(breaker_tag({update.owner.name}));
     if (update.key) change.tags.push_back(breaker_tag({update.owner.name, update.key}));

@@ -3,6 +3,7 @@
 #include <utility>
 #include <vector>
 
+#include "host/definition/type_settings.hpp"
 #include "host/engine/engine_state.hpp"
 #include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
@@ -71,18 +72,17 @@ CallHealth health_of_last_call(const Entries& entries, StepIndex step) {
 }  // namespace
 
 Permit Engine::State::new_permit(const JobState& job, PermitSlot slot, SemaphoreOwner owner) {
-  const bool is_of_call = slot < schedule_slot;
-  const TimePoint since =
-      std::min(now.wall, is_of_call ? job.steps[slot].ready_since : at_gate_since(job));
+  const StepState* step = is_of_call(slot) ? &job.steps[step_of_slot(slot)] : nullptr;
+  const TimePoint since = std::min(now.wall, step ? step->ready_since : at_gate_since(job));
   return {.job = job.id,
           .slot = slot,
           .ticket = ids.next(now.wall).value,
           .owner = std::move(owner),
           .since = since,
           .turn = turn_of(since, priority_of(job)),
-          .first = is_of_call ? job.steps[slot].phase == Phase::compensate : job.backward,
-          .patient = !is_of_call && job.past_pivot,  // it could not be dropped
-          .attempts = is_of_call ? job.steps[slot].attempts : 0};
+          .first = step ? step->phase == Phase::compensate : job.backward,
+          .patient = !step && job.past_pivot,  // it could not be dropped
+          .attempts = step ? step->attempts : 0};
 }
 
 Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
@@ -105,6 +105,11 @@ Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
   std::vector<std::string> spellings;
   if (queue->key) {
     auto key = spelled_semaphore_key(*queue->key, {definition.tenant, definition.args.view()});
+    if (std::holds_alternative<Error>(key) && has_type_settings(definition, *catalogue)) {
+      // A declared queue reads the arguments of its step, which a message may have supplied (U19).
+      if (const auto args = next_args(job, 0, rulebook()))
+        key = spelled_semaphore_key(*queue->key, {definition.tenant, args->view()});
+    }
     auto* error = std::get_if<Error>(&key);
     if (error != nullptr && !job.backward) {
       error->message = "the key of queue " + admission.queue + ": " + error->message;
@@ -211,24 +216,71 @@ void Engine::State::pass_gates(ActiveJob& active) {
   }
 }
 
+/// All calls take their limits in one order, so that no two wait for each other.
 bool Engine::State::obtain_call_permit(ActiveJob& active, StepIndex step) {
-  if (const auto* known = active.permits.find(step)) {
-    const bool is_granted = known->permit.state == PermitState::granted;
-    if (is_granted) active.tenant->note_permit(known->permit.job, step);
-    return is_granted;
-  }
   const JobState& job = active.state();
   const JobDefinition& definition = *job.definition;
+  const std::string& type = definition.steps[step].type;
+  JobPermits& permits = active.permits;
+  if (permits.is_vacant()) return false;
+  const bool has_asked = permits.find(step) != nullptr;
+  if (has_asked && !permits.is_granted(step)) return false;
   if (is_outside_limits(job, step)) return true;
-  auto limit = semaphores.limit_for(definition.steps[step].type, definition.tenant,
-                                    [&] { return next_args(job, step, rulebook()); });
-  if (!limit) return true;
-  Permit permit = new_permit(job, step, {{}, DefinitionKind::limit, std::move(limit->name)});
-  permit.key = std::move(limit->key);
-  permit.caller = std::int64_t{Checksum{}.add(definition.tenant).value()} + 1;
-  active.permits.request({.permit = std::move(permit), .spellings = std::move(limit->spellings)});
-  if (active.tenant->note_permit(job.id, step)) update_at_quota(*active.tenant);
-  return false;
+  std::vector<QueuesAndLimits::Match> limits;
+  if (!has_asked || semaphores.has_several_limits_for(type)) {
+    limits = semaphores.limits_for(type, definition.tenant,
+                                   [&] { return next_args(job, step, rulebook()); });
+  }
+  PermitSlot slot = step;
+  for (QueuesAndLimits::Match& limit : limits) {
+    const auto known = permits.all().find(slot);
+    if (known != permits.all().end() && known->second.permit.owner.name == limit.name) {
+      slot += next_limit_slot;
+      continue;
+    }
+    if (known != permits.all().end()) permits.release(slot, CallHealth::not_made);
+    Permit permit = new_permit(job, slot, {{}, DefinitionKind::limit, std::move(limit.name)});
+    permit.key = std::move(limit.key);
+    permit.caller = std::int64_t{Checksum{}.add(definition.tenant).value()} + 1;
+    permits.request({.permit = std::move(permit), .spellings = std::move(limit.spellings)});
+    if (!has_asked && active.tenant->note_permit(job.id, step)) update_at_quota(*active.tenant);
+    return false;
+  }
+  if (has_asked) active.tenant->note_permit(job.id, step);
+  return true;
+}
+
+/// A body may do so for the holder above it, while it is all that the jobs above it wait for.
+void Engine::State::vacate_or_return(ActiveJob& active) {
+  const JobState& job = active.state();
+  JobPermits& permits = active.permits;
+  if (permits.is_granted(return_slot)) {
+    permits.release(return_slot, CallHealth::unknown);
+    permits.release(vacancy_slot, CallHealth::unknown);
+    write_what_follows(active);
+  }
+  if (job.settled || job.gate || permits.is_vacant() == waits_for_retry(job)) return;
+  const std::optional<HeldQueue> place = queue_held_by(job);
+  if (!place || !place->key || permits.find(return_slot) != nullptr) return;
+  const SemaphoreDefinition* queue = semaphores.queue(job.definition->tenant, place->name);
+  const SemaphoreLevel overall = queue != nullptr ? queue->policy.overall : SemaphoreLevel{};
+  Permit permit = new_permit(job, permits.is_vacant() ? return_slot : vacancy_slot,
+                             {job.definition->tenant, DefinitionKind::queue, place->name});
+  permit.patient = true;
+  if (permit.slot == return_slot) {
+    permit.first = job.backward || overall.interval != Duration::zero();  // It uses up no rate.
+    return permits.request({std::move(permit)});
+  }
+  const auto is_awaited = [](const Ancestor& above) {
+    return above.marks.is_idle && above.marks.has_one_open;
+  };
+  const bool is_holder = permits.find(queue_slot) != nullptr;
+  const bool stands_for_holder =
+      !active.ancestors.empty() && std::ranges::all_of(active.ancestors, is_awaited);
+  permit.state = PermitState::used;
+  if (overall.concurrency != 0 && (is_holder || stands_for_holder)) {
+    permits.request({std::move(permit)});
+  }
 }
 
 void Engine::State::park_at_damaged_limits(ActiveJob& active) {
@@ -251,15 +303,17 @@ void Engine::State::park_at_damaged_limits(ActiveJob& active) {
 bool Engine::State::needs(const JobState& job, const Permit& permit) const {
   if (job.settled || permit.state == PermitState::dropped) return false;
   const bool is_used = permit.state == PermitState::used;
-  if (permit.slot >= schedule_slot) {
+  if (permit.slot == return_slot) return !waits_for_retry(job) && (permit.first || !job.backward);
+  if (!is_of_call(permit.slot)) {
     return is_used || (step_at_gate(job) && permit.first == job.backward);
   }
-  if (permit.slot >= job.steps.size()) return false;
-  const StepState& step = job.steps[permit.slot];
+  const StepIndex index = step_of_slot(permit.slot);
+  if (index >= job.steps.size()) return false;
+  const StepState& step = job.steps[index];
   if (is_used) return is_in_call(step) || held.contains(job.id);
   if (!std::holds_alternative<Ready>(step.condition)) return false;
   // A request keeps its place while the job is with another host (N8).
-  const Obstacle found = obstacle(job, permit.slot, *catalogue);
+  const Obstacle found = obstacle(job, index, *catalogue);
   return (found == Obstacle::none || found == Obstacle::elsewhere) &&
          permit.first == (step.phase == Phase::compensate);
 }
@@ -269,14 +323,18 @@ void Engine::State::return_permits(ActiveJob& active) {
   std::vector<PermitSlot> unneeded;
   for (const auto& [slot, known] : active.permits.all()) {
     const TimePoint turn = turn_of(known.permit.since, priority_of(job));
-    if (!needs(job, known.permit)) {
+    // The store may have taken back the grant of the call's earlier limit (Q7).
+    const bool is_out_of_order =
+        is_of_call(slot) && slot >= next_limit_slot && known.permit.state != PermitState::used &&
+        is_waiting(active.permits.all().at(slot - next_limit_slot).permit.state);
+    if (is_out_of_order || !needs(job, known.permit)) {
       unneeded.push_back(slot);
     } else if (known.permit.turn != turn && is_waiting(known.permit.state)) {
       active.permits.reorder(slot, priority_of(job));
     }
   }
-  for (const PermitSlot slot : unneeded) {
-    active.permits.release(slot, health_of_last_call(active.draft().entries, slot));
+  for (const PermitSlot slot : std::views::reverse(unneeded)) {
+    active.permits.release(slot, health_of_last_call(active.draft().entries, step_of_slot(slot)));
   }
 }
 

@@ -15,8 +15,9 @@ Change parking_of(const LoadedJob& loaded, JobWord word, TimePoint now) {
   permits.load(loaded.mail.permits);
   for (const Permit& permit : loaded.mail.permits) {
     // Like any parked job, one that has started keeps its place in its queue (Q1).
-    const bool stays = permit.slot >= schedule_slot && permit.state == PermitState::used;
-    if (!stays) permits.release(permit.slot, CallHealth::unknown);
+    const bool stays = !is_of_call(permit.slot) && permit.state == PermitState::used;
+    if (!stays && permits.find(permit.slot) != nullptr)
+      permits.release(permit.slot, CallHealth::unknown);
   }
   Change change{.job = loaded.id,
                 .head = JobHead{.word = word, .attention = true, .priority = loaded.head.priority},

@@ -183,13 +183,14 @@ void Engine::State::follow_up(ActiveJob& active) {
   if (definition.admission) fire(needless_request_waits(active.state(), semaphores));
   if (!active.permits.empty()) return_permits(active);
   if (active.state().gate) pass_gates(active);
+  if (definition.admission) vacate_or_return(active);
   if (!foreign_targets.empty() || active.hand_over) plan_hand_over(active);
   if (active.worker_use.reserved_until != SteadyPoint{} && !calls.has_detached(active.state().id))
     end_reservation(active);
   if (ending && calls.last_lease_end(active.state().id) && !std::exchange(active.is_surplus, true))
     withdraw_steps(active);
   if ((is_source(active.state()) && call_source(active)) || ending || draining) return;
-  if (calls.has_unrecorded(active.state().id)) return;
+  if (calls.has_unrecorded(active.state().id) || active.permits.is_vacant()) return;
   if (semaphores.has_damaged_limit()) park_at_damaged_limits(active);
   if (active.is_over_quota && join_quota_backlog(active)) return;
   if (!stalled.empty()) pass_over_if_stalled(active);
@@ -529,8 +530,9 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
     head.settled_at = job.last_at;
     // Raised once, as it settles: a rerun clears the flag in the store (P16).
     const bool settles_now = !active.draft().entries.empty();
-    head.attention =
-        settles_now ? head.attention || failed_after_commit(job) : active.head_on_record.attention;
+    head.attention = settles_now
+                         ? head.attention || failed_after_commit(job) || leaves_period_open(job)
+                         : active.head_on_record.attention;
     return head;
   }
   bool can_go_on = held.contains(job.id) || active.permits.awaits_answer();  // in a moment
@@ -550,8 +552,8 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
         hindered == Obstacle::version_unfit || hindered == Obstacle::build_missing;  // (M20, J8)
     head.attention = head.attention || is_undecidable || is_outdated || wants_attention(state);
     const bool waits_for_type =
-        lacks_build || (parked != nullptr && (parked->reason == ParkReason::crashes ||
-                                              awaits_untried_build(parked->reason)));
+        lacks_build || (parked != nullptr &&
+                        (parked->reason == ParkReason::crashes || awaits_untried_build(*parked)));
     const bool waits_for_permit = active.permits.waits(step);
     const bool is_callable = ready && has_build && !waits_for_permit;
     const bool waits_for_slot =

@@ -14,8 +14,7 @@ void Engine::State::on(FiringAsked& event) {
   ScheduleFiring firing{std::move(event.schedule), std::move(event.progress)};
   firing.jobs.reserve(event.jobs.size());
   for (FiringAsked::Job& job : event.jobs) {
-    job.definition.key_root =
-        cause_digest({"firing", std::to_string(settings.lineage.value), job.definition.key_root});
+    job.definition.key_root = root_of_firing(settings.lineage.value, job.definition.key_root);
     const auto definition = std::make_shared<const JobDefinition>(std::move(job.definition));
     Acceptance accepted{.submission = {.definition = definition,
                                        .encoded = encode(*definition),

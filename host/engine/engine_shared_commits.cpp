@@ -137,7 +137,10 @@ void Engine::State::admit_claimed_bodies(ActiveJob& parent) {
   for (ClaimedBody& claimed : std::exchange(parent.tallies->claimed, {})) {
     NewJob& made = parent.draft().children.at(claimed.child);
     const StepIndex step = made.ancestors.front().step;
+    const BodyTally* counted = parent.tallies->find(step);
     made.ancestors.front().marks = marks_of(parent.state(), step);
+    made.ancestors.front().marks.has_one_open =
+        counted != nullptr && counted->counts.spawned == counted->counts.settled + 1;
     std::ranges::copy(parent.ancestors, made.ancestors.begin() + 1);
     if (!settings.suspects.empty() || !is_unhindered(parent, made, *claimed.definition)) continue;
     const JobSize size(*claimed.definition, made.definition.size());

@@ -178,6 +178,8 @@ struct Engine::State {
     return (!semaphores.has_limits() && active.permits.empty()) || obtain_call_permit(active, step);
   }
   [[nodiscard]] bool obtain_call_permit(ActiveJob& active, StepIndex step);
+  /// Leaves the job's overall place in its queue while it waits for a retry, or regains it (Q19).
+  void vacate_or_return(ActiveJob& active);
   void park_at_damaged_limits(ActiveJob& active);
   [[nodiscard]] bool needs(const JobState& job, const Permit& permit) const;
   /// Gives back those that the job needs no longer, and lets the others follow its priority.

@@ -24,13 +24,18 @@ class JobPermits {
   [[nodiscard]] const std::map<PermitSlot, Known>& all() const { return known_; }
   [[nodiscard]] bool has_changes() const { return static_cast<bool>(changes_); }
 
+  /// A call asks for the permits of its limits one by one, so the last one stands for all.
   [[nodiscard]] const Known* find(PermitSlot slot) const {
     const auto found = known_.find(slot);
-    return found == known_.end() ? nullptr : &found->second;
+    if (found == known_.end()) return nullptr;
+    const Known* later = is_of_call(slot) ? find(slot + next_limit_slot) : nullptr;
+    return later != nullptr ? later : &found->second;
   }
-  /// The store has said that the request has to wait.
-  [[nodiscard]] bool waits(PermitSlot slot) const {
-    const Known* known = find(slot);
+  [[nodiscard]] bool is_vacant() const { return known_.contains(vacancy_slot); }
+  /// The store has said that the step has to wait, for its own request or for its job's place.
+  [[nodiscard]] bool waits(PermitSlot step) const {
+    if (known_.empty()) return false;
+    const Known* known = find(is_vacant() ? return_slot : step);
     return known != nullptr && known->is_answered && is_waiting(known->permit.state);
   }
   [[nodiscard]] bool is_granted(PermitSlot slot) const {
@@ -58,15 +63,18 @@ class JobPermits {
   }
 
   void request(PermitRequest asked) {
-    known_.insert_or_assign(asked.permit.slot, Known{asked.permit});
+    known_.insert_or_assign(asked.permit.slot,
+                            Known{asked.permit, asked.permit.slot == vacancy_slot});
     changes_.ensure().requests.push_back(std::move(asked));
   }
+  /// This and `release` also concern the call's later permits.
   void use(PermitSlot slot) {
     Permit& permit = known_.at(slot).permit;
     assert_that(permit.state == PermitState::granted, permit.job,
                 "a job uses only a permit that it was granted");
     permit.state = PermitState::used;
     changes_.ensure().updates.push_back(update_of(permit, PermitUpdate::Kind::use));
+    if (has_later(slot)) use(slot + next_limit_slot);
   }
   void reorder(PermitSlot slot, std::int32_t priority) {
     Permit& permit = known_.at(slot).permit;
@@ -76,6 +84,7 @@ class JobPermits {
     changes_.ensure().updates.push_back(std::move(update));
   }
   void release(PermitSlot slot, CallHealth health) {
+    if (has_later(slot)) release(slot + next_limit_slot, health);
     PermitUpdate update = update_of(known_.at(slot).permit, PermitUpdate::Kind::release);
     update.health = health;
     const std::int64_t ticket = update.ticket;
@@ -98,6 +107,9 @@ class JobPermits {
   }
 
  private:
+  [[nodiscard]] bool has_later(PermitSlot slot) const {
+    return is_of_call(slot) && known_.contains(slot + next_limit_slot);
+  }
   [[nodiscard]] static PermitUpdate update_of(const Permit& permit, PermitUpdate::Kind kind) {
     return {.kind = kind,
             .slot = permit.slot,

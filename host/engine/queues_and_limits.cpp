@@ -1,11 +1,35 @@
 #include "host/engine/queues_and_limits.hpp"
 
 #include <algorithm>
+#include <bitset>
 #include <stdexcept>
-
-#include "host/definition/limit_order.hpp"
+#include <tuple>
 
 namespace stepd::engine {
+namespace {
+
+/// The lowest rank goes first (L1). It borrows `name`.
+auto limit_rank(const SemaphoreDefinition& limit, std::string_view name) {
+  const bool is_prefix = limit.step.ends_with('*');
+  return std::tuple(-(std::ssize(limit.step) - (is_prefix ? 1 : 0)), is_prefix, !limit.condition,
+                    name);
+}
+
+/// These are a concurrency, a rate and a breaker, each overall and per key.
+using Restrictions = std::bitset<6>;
+
+Restrictions restrictions_of(const SemaphorePolicy& policy) {
+  Restrictions stated;
+  for (const SemaphoreLevel& level : {policy.overall, policy.per_key}) {
+    stated <<= 3;
+    stated[0] = level.concurrency != 0;
+    stated[1] = level.interval != Duration::zero();
+    stated[2] = level.breaker_failures != 0;
+  }
+  return stated;
+}
+
+}  // namespace
 
 std::optional<PolicyEdit> QueuesAndLimits::put(const StoredDefinition& row, TimePoint now) {
   const DefinitionKey& key = row.key;
@@ -41,9 +65,11 @@ std::optional<PolicyEdit> QueuesAndLimits::put(const StoredDefinition& row, Time
     queues_.emplace(std::pair(key.tenant, key.name), std::move(parsed.definition));
     return edit;
   }
-  limits_.push_back({key.name, std::move(parsed.definition)});
-  std::ranges::sort(limits_, {},
-                    [](const Limit& limit) { return limit_rank(limit.definition, limit.name); });
+  parsed.definition.policy.paused = edit.policy->paused;
+  limits_.push_back({key.name, std::move(parsed.definition), row.applied});
+  std::ranges::sort(limits_, {}, [](const Limit& limit) {
+    return std::pair(limit.is_applied, limit_rank(limit.definition, limit.name));
+  });
   return edit;
 }
 
@@ -75,24 +101,41 @@ bool QueuesAndLimits::has_breaker(std::string_view limit) const {
   return policy.overall.breaker_failures != 0 || policy.per_key.breaker_failures != 0;
 }
 
-std::optional<QueuesAndLimits::Match> QueuesAndLimits::limit_for(
+bool QueuesAndLimits::has_several_limits_for(std::string_view step_type) const {
+  const auto matches = [&](const Limit& limit) {
+    return matches_step(limit.definition, step_type);
+  };
+  return limits_.size() > 1 && std::ranges::count_if(limits_, matches) > 1;
+}
+
+std::vector<QueuesAndLimits::Match> QueuesAndLimits::limits_for(
     std::string_view step_type, std::string_view tenant,
     const std::function<std::optional<text::JsonText>()>& args) const {
+  std::vector<Match> matches;
   std::optional<text::JsonText> known;
-  for (const auto& [name, limit] : limits_) {
+  Restrictions replaced;
+  std::ptrdiff_t selective = 0;
+  for (const auto& [name, limit, is_applied] : limits_) {
     if (!matches_step(limit, step_type)) continue;
-    if (!limit.condition && !limit.key) return Match{name, std::nullopt};
-    if (!known) known = args();
-    if (!known) return std::nullopt;
-    const SemaphoreInput input{tenant, known->view()};
+    const Restrictions stated = restrictions_of(limit.policy);
+    if (replaced.any() && (stated & ~replaced).none() && !limit.policy.paused) continue;
+    if (!known && (limit.condition || limit.key) && !(known = args())) return {};
+    const SemaphoreInput input{tenant, known ? known->view() : std::string_view()};
     if (!condition_holds(limit, input)) continue;
-    if (!limit.key) return Match{name, std::nullopt};
-    auto key = spelled_semaphore_key(*limit.key, input);
-    auto* found = std::get_if<text::ValueName>(&key);
-    if (found == nullptr) return Match{name, std::string()};
-    return Match{name, std::move(found->text), std::move(found->spellings)};
+    // A call that waits for a few calls' limit must not hold the permit of everybody's meanwhile.
+    const bool is_selective = limit.condition || limit.key;
+    Match& match =
+        *matches.emplace(is_selective ? matches.begin() + selective++ : matches.end(), name);
+    if (limit.key) {
+      auto key = spelled_semaphore_key(*limit.key, input);
+      auto* found = std::get_if<text::ValueName>(&key);
+      match.key = found != nullptr ? std::move(found->text) : std::string();
+      if (found != nullptr) match.spellings = std::move(found->spellings);
+    }
+    if (is_applied && stated.none()) break;  // It is an exemption.
+    if (is_applied) replaced |= stated;
   }
-  return std::nullopt;
+  return matches;
 }
 
 }  // namespace stepd::engine

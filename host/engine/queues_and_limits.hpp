@@ -49,19 +49,21 @@ class QueuesAndLimits {
 
   struct Match {
     std::string name;
-    std::optional<std::string> key;
+    std::optional<std::string> key{};
     std::vector<std::string> spellings{};  // see PermitRequest
   };
-  /// The one limit that applies to a call (L1). `args` is asked at most once, and only if needed;
-  /// if it has no answer there will be no call.
-  [[nodiscard]] std::optional<Match> limit_for(
+  /// Returns the limits that apply to a call, in the order of their permits (L1). `args` is asked
+  /// at most once, and only if needed; if it has no answer there will be no call.
+  [[nodiscard]] std::vector<Match> limits_for(
       std::string_view step_type, std::string_view tenant,
       const std::function<std::optional<text::JsonText>()>& args) const;
+  [[nodiscard]] bool has_several_limits_for(std::string_view step_type) const;
 
  private:
   struct Limit {
     std::string name;
-    SemaphoreDefinition definition;
+    SemaphoreDefinition definition;  // Its policy says whether it is paused.
+    bool is_applied = false;         // Otherwise a step declares it.
   };
   std::map<std::pair<std::string, std::string>, SemaphoreDefinition> queues_;  // by tenant and name
   std::vector<Limit> limits_;                                                  // by precedence

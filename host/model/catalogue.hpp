@@ -84,7 +84,7 @@ struct Declarations {
   text::JsonText limit{};  // This and the next are whole documents, or empty.
   text::JsonText queue{};
   std::vector<std::string> queue_tenants{};
-  text::JsonText settings{};  // This is a plugin's `settings_json`, which other hosts are told too.
+  text::JsonText settings{};  // It has the form of `settings_json`, and other hosts are told it.
   friend bool operator==(const Declarations&, const Declarations&) = default;
 };
 
@@ -117,6 +117,8 @@ struct StepType {
   std::optional<Connector> connector{};  // Other hosts are not told of this.
   Rare<Declarations> declared{};
   Duration outage{};  // A call outlasts at most so long an outage (N4, U15). Zero: none is stated.
+  /// This stands in for `outage` while a call has no timeout. Other hosts are not told of it.
+  Duration untimed_outage{};
 
   [[nodiscard]] bool is_of_workers() const { return pool != PoolState::none; }
   /// Returns the build that `pin: exact` records.
@@ -148,6 +150,10 @@ struct Catalogue {
   std::map<std::string, Connector, std::less<>> connectors{};  // These types are this host's own.
   /// These are the named connections of `http.request`. Only their tenants are set (X90).
   std::map<std::string, SecretGrant, std::less<>> connections{};
+  /// These tenants may use the named commands and servers of the bundled plugins (X36).
+  std::map<std::string, SecretGrant, std::less<>> grants{};
+  /// A type last declared these fields for its jobs. They hold while nothing offers it (U19).
+  std::map<std::string, text::JsonText, std::less<>> last_settings{};
 
   [[nodiscard]] const StepType* find(std::string_view name) const {
     const auto found = types.find(name);

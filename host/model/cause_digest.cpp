@@ -31,6 +31,10 @@ std::string cause_digest(std::initializer_list<std::string_view> parts) {
   return boost::uuids::to_string(id);
 }
 
+std::string root_of_firing(std::uint64_t lineage, std::string_view cause) {
+  return cause_digest({"firing", std::to_string(lineage), cause});
+}
+
 std::string root_of_job_key(std::uint64_t lineage, std::string_view tenant, std::string_view key) {
   return cause_digest({"key", std::to_string(lineage), tenant, key});
 }

@@ -16,6 +16,9 @@ namespace stepd::engine {
 [[nodiscard]] std::string root_of_job_key(std::uint64_t lineage, std::string_view tenant,
                                           std::string_view key);
 
+/// Returns the `key_root` of a schedule's job for an instant (S1).
+[[nodiscard]] std::string root_of_firing(std::uint64_t lineage, std::string_view cause);
+
 /// Returns what stands for `digest` if its message reuses an id that has expired so many times.
 [[nodiscard]] std::string in_generation(std::string digest, std::uint32_t generation);
 

@@ -48,6 +48,8 @@ struct BodyMarks {
   bool turned_back = false;
   bool skipped = false;  // the bodies skip their remaining steps
   bool left = false;     // the undos of the bodies skip their remaining compensations
+  bool is_idle = false;  // Its job holds a key's place, and waits for nothing but its bodies (Q19).
+  bool has_one_open = false;  // Exactly one body is unsettled. The store keeps this current.
   friend bool operator==(const BodyMarks&, const BodyMarks&) = default;
 
   /// Says whether a body may have anything to obey.

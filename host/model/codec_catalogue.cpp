@@ -11,9 +11,6 @@ namespace {
 
 constexpr std::uint64_t catalogue_format = 1;
 
-/// A host of 1.4.0 gives a type's saga steps 20 attempts only if this field says so.
-constexpr std::string_view defaults_slot = "1.4";
-
 /// The schemas and subscriptions of a build as they are encoded.
 struct EncodedParts {
   text::JsonText args_schema{};
@@ -35,7 +32,7 @@ void build_fields(A& archive, typename A::template Field<StepType> type,
   auto& [name, version, accepts_from, kind, offers_probe, not_repeatable, retry, compensate_retry,
          timeout, heartbeat, compensate_timeout, args_schema, output_schema, title, description,
          plugin, module, message_saga, hears, elsewhere, read_only, pool, workers, is_function,
-         connector, declared, outage] = type;
+         connector, declared, outage, untimed_outage] = type;
   archive(name, version, accepts_from, kind, retry, compensate_retry, timeout, heartbeat);
   archive(compensate_timeout, title, description, plugin, module);
   archive.flags(offers_probe, not_repeatable, message_saga);
@@ -56,7 +53,6 @@ std::string encode_build(const StepType& type, bool is_loaded, bool withdrawn) {
   writer.flags(type.is_of_workers(), type.pool == PoolState::serving, type.is_function);
   writer(type.workers.labels, type.workers.unlabelled);
   writer(type.workers.members, type.outage);
-  writer(defaults_slot);
   writer(type.declared ? type.declared->settings : text::JsonText{});
   return writer.take();
 }
@@ -82,9 +78,8 @@ void decode_build(std::string_view bytes, Catalogue& catalogue) {
   reader.flags(is_of_workers, is_serving, build.type.is_function);
   reader(build.type.workers.labels, build.type.workers.unlabelled);
   reader(build.type.workers.members, build.type.outage);
-  std::string ignored_defaults;
   text::JsonText settings;
-  reader(ignored_defaults, settings);
+  reader(settings);
   if (!settings.empty()) build.type.declared.ensure().settings = std::move(settings);
   if (is_of_workers) build.type.pool = is_serving ? PoolState::serving : PoolState::vacant;
   build.type.args_schema = checked_schema(reader, std::move(parts.args_schema));

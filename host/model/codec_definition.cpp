@@ -55,7 +55,8 @@ DtmType implied_dtm_type(const JobDefinition& job) {
 
 std::string encode(const JobDefinition& definition) {
   codec::Writer writer;
-  writer.version(codec::definition_version);
+  writer.version(definition.reads_first_id ? codec::resumed_definition_version
+                                           : codec::definition_version);
   writer(definition);
   writer(definition.priority, definition.origin, definition.parent, definition.pin,
          definition.message, definition.transaction, definition.submitter, definition.trace,
@@ -64,12 +65,13 @@ std::string encode(const JobDefinition& definition) {
          definition.args_template, definition.message_body, definition.admission,
          definition.shares_values, definition.dtm, definition.is_own, definition.has_stable_keys,
          definition.runs_on, definition.first_id, definition.expected_errors);
+  writer.since(23, definition.reads_first_id);
   return writer.take();
 }
 
 JobDefinition decode_definition(std::string_view bytes) {
   codec::Reader reader("definition", bytes);
-  reader.version(codec::definition_version);
+  reader.version(codec::resumed_definition_version);
   JobDefinition definition;
   reader(definition);
   reader.since(2, definition.priority, definition.origin, definition.parent);
@@ -87,6 +89,7 @@ JobDefinition decode_definition(std::string_view bytes) {
   reader.since(17, definition.has_stable_keys);
   reader.since(18, definition.runs_on);
   reader.since(19, definition.first_id, definition.expected_errors);
+  reader.since(23, definition.reads_first_id);
   drop_defaults_marker(definition.expected_errors);
   reader.end();
   check_predecessors(definition, reader);

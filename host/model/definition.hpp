@@ -184,6 +184,7 @@ struct JobDefinition {
   // the outermost job is the first itself.
   JobId first_id{};
   std::vector<std::string> expected_errors{};  // These first causes ask for no attention (P16).
+  bool reads_first_id = false;  // Its expressions read `first_id` as `job.id` too (J17).
   friend bool operator==(const JobDefinition&, const JobDefinition&) = default;
 };
 

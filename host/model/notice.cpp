@@ -62,7 +62,7 @@ constexpr auto notice_catalogue = std::to_array<NoticeKind>({
      "event until the original deadline"},
     {NoticeCode::submits_dropped, "submits_dropped",
      "a call did not succeed, so its jobs and messages were dropped, but its checkpoint skips some "
-     "of them; check what is missing, and pass such jobs to call.save"},
+     "of them; check what is missing"},
     {NoticeCode::near_limit, "near_limit",
      "the function has used 80 % of its {}, and parks beyond that limit; let an instance "
      "continue_as_new when should_continue is true, or divide the function into sub-workflows"},

@@ -33,7 +33,7 @@ enum class NoticeCode : std::uint8_t {
   events_unused,
   cancelled_by_return,
   event_set_aside,
-  submits_dropped,
+  submits_dropped,  // Only the jobs of 1.4 have it.
   near_limit,
 };
 

@@ -46,10 +46,20 @@ struct PolicyEdit {
   TimePoint at{};
 };
 
-/// What a job needs a permit for: the next call of the step with this index, or one of these two.
+/// What a job needs a permit for: the next call of the step with this index, or one of these.
 using PermitSlot = std::uint32_t;
 inline constexpr PermitSlot queue_slot = std::numeric_limits<PermitSlot>::max();
 inline constexpr PermitSlot schedule_slot = queue_slot - 1;
+/// A holder of a key has left its overall place to others, and then asks to have it back (Q19).
+inline constexpr PermitSlot vacancy_slot = queue_slot - 2;
+inline constexpr PermitSlot return_slot = queue_slot - 3;
+/// Each further limit of a call adds this to the slot (L1).
+inline constexpr PermitSlot next_limit_slot = PermitSlot{1} << 24U;
+
+[[nodiscard]] constexpr bool is_of_call(PermitSlot slot) { return slot < return_slot; }
+[[nodiscard]] constexpr std::uint32_t step_of_slot(PermitSlot slot) {
+  return slot % next_limit_slot;
+}
 
 /// The order is recorded: append only.
 enum class PermitState : std::uint8_t {

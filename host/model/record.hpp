@@ -91,7 +91,15 @@ struct SubmitKey {
   Duration kept_otherwise = Duration::max();
   // A discarded job keeps the key too, so an aborted DTM message is not submitted again (Y4).
   bool taken_by_discarded = false;
+  /// The job's idempotency keys derive from this key, as if it had expired so many times (A14).
+  std::optional<std::uint32_t> generation{};
   friend bool operator==(const SubmitKey&, const SubmitKey&) = default;
+};
+
+/// A job must be offered again with other idempotency keys (A14).
+struct KeyReused {
+  std::optional<std::uint32_t> generation{};  // Without one, the job gets keys of its own.
+  friend bool operator==(const KeyReused&, const KeyReused&) = default;
 };
 
 struct SentMessage;

@@ -212,6 +212,7 @@ struct StepState {
   bool in_doubt = false;                 // how its last call ended is not known
   bool resuming = false;  // its present or next call goes on where an earlier one suspended
   bool attention = false;
+  bool is_silent = false;     // Only the silence of its running call asks for attention (A5).
   bool lacks_secret = false;  // its last call did not begin for want of one (X34)
   bool was_hung_up = false;   // An orderly stop has left its last request unanswered (A12).
   bool had_only_502 = false;  // Each request that counts as running has got a 502 (C8).

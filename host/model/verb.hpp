@@ -74,6 +74,7 @@ struct Verb {
   NewStart start{};               // reschedule
   Rare<KeptOperations> kept{};    // The host adds this to a rerun whose `step` names an operation.
   bool from_failure = false;      // The rerun continues the job where it has failed (J16).
+  bool repeats_effects = false;   // The rerun is whole, even if effects stand (J23).
   bool repeats_cleanups = false;  // It may repeat a `finally` or a deferred step.
   std::shared_ptr<const PreparedReruns> prepared{};  // All copies of the verb own this.
 };

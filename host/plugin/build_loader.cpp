@@ -4,6 +4,7 @@
 #include <system_error>
 #include <utility>
 
+#include "host/plugin/connectors.hpp"
 #include "host/plugin/module_library.hpp"
 #include "host/plugin/plugin_libraries.hpp"
 #include "host/plugin/plugin_start.hpp"
@@ -228,7 +229,8 @@ std::optional<std::string> BuildLoader::refused_for_an_earlier_start(const Candi
 
 boost::json::object BuildLoader::configuration_of(const std::string& id) const {
   const auto configured = settings_->configuration.find(id);
-  return configured == settings_->configuration.end() ? boost::json::object{} : configured->second;
+  return configured == settings_->configuration.end() ? boost::json::object{}
+                                                      : without_grants(id, configured->second);
 }
 
 /// For code in this process; other processes get theirs as they start.

@@ -4,6 +4,7 @@
 #include <array>
 #include <boost/json/value_to.hpp>
 #include <chrono>
+#include <format>
 #include <optional>
 #include <string_view>
 
@@ -85,8 +86,42 @@ void grant_connections(engine::Catalogue& catalogue, const RegistrySettings& set
 
 }  // namespace
 
+/// A signing key has the tenants of the secret that it names.
+engine::Grants grants_of(const PluginTables& tables, const SecretPlaces& secrets) {
+  engine::Grants grants;
+  for (const engine::GrantedName& named : engine::granted_names) {
+    const auto plugin = tables.find(named.plugin);
+    const auto* table = plugin == tables.end() ? nullptr : plugin->second.if_contains(named.table);
+    if (table == nullptr || !table->is_object()) continue;
+    for (const auto& [name, entry] : table->get_object()) {
+      auto& tenants =
+          grants[std::format("{}.{}.{}", named.plugin, named.table, std::string_view(name))]
+              .tenants;
+      if (const auto secret = secrets.find(named_secret(entry).value_or(""));
+          secret != secrets.end()) {
+        tenants = secret->second.grant.tenants;
+      } else if (entry.is_object() && entry.get_object().contains("tenants")) {
+        tenants = boost::json::value_to<std::vector<std::string>>(entry.at("tenants"));
+      }
+    }
+  }
+  return grants;
+}
+
+boost::json::object without_grants(std::string_view plugin, boost::json::object configuration) {
+  for (const engine::GrantedName& named : engine::granted_names) {
+    auto* table = named.plugin == plugin ? configuration.if_contains(named.table) : nullptr;
+    if (table == nullptr || !table->is_object()) continue;
+    for (auto& entry : table->get_object()) {
+      if (entry.value().is_object()) entry.value().get_object().erase("tenants");
+    }
+  }
+  return configuration;
+}
+
 void add_connectors(engine::Catalogue& catalogue, const RegistrySettings& settings) {
   grant_connections(catalogue, settings);
+  catalogue.grants = grants_of(settings.configuration, settings.secrets);
   const auto add = [&](engine::StepType& type) {
     auto connector = connector_of(type);
     if (!connector) return;

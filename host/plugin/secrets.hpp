@@ -22,6 +22,7 @@ struct SecretPlace {
   engine::SecretGrant grant{};
   std::function<void(const std::string& secret)> on_read{};  // any thread; may be absent
   bool is_for_webhooks = false;  // The webhooks of the grant's tenants may use it (G7).
+  bool is_in_command = false;    // The table of the plugin `program` names it (X35).
   /// It bridges the time in which `file` is being written (X11). The copies of the place share it.
   std::shared_ptr<CredentialFile> source{};
 };

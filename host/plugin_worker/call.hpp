@@ -41,6 +41,7 @@ struct Call {
   std::optional<std::int64_t> files_user{};  // It is absent if the folder is open to a group.
   std::shared_ptr<const plugin::StepModule> step{};
   std::stop_source stop{};
+  std::uint32_t sends = 0;  // Its checkpoints have had so many jobs and messages.
 
   // The session's lock guards the rest.
   bool is_stopped_by_host = false;

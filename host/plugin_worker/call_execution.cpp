@@ -9,6 +9,7 @@
 
 #include "host/flow/functions/recorded_arguments.hpp"
 #include "host/model/submit_child.hpp"
+#include "host/plugin_worker/messages.hpp"
 #include "host/plugin_worker/session.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/runtime/clock.hpp"
@@ -47,7 +48,8 @@ class SessionPorts final : public plugin::CallPorts {
                workers::json_of_memo(
                    {.phase = call_.request.phase, .key = record->key, .bytes = record->bytes}));
     } else {
-      ask.json("checkpoint", record->bytes);
+      ask.json("checkpoint", record->bytes).json("pending", pending_list(record->sends));
+      call_.sends = record->sends.end();
     }
     const std::string reply = session_.ask(call_, std::move(ask));
     return workers::Message(reply).flag("saved") ? engine::BlobStatus::stored

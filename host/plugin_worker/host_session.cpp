@@ -279,6 +279,13 @@ void HostSession::take_call(const Message& message) {
   if (shared_.is_leaving || is_draining_ || !has_lease())
     return end_call(*call, {.kind = engine::OutcomeKind::not_started});
   if (const auto unfit = check_arguments(*call)) return end_call(*call, *unfit);
+  const engine::CallRequest& request = call->request;
+  const auto refusal =
+      grant_refusal(shared_.offer.grants, request.tenant, request.type, request.args.view());
+  if (refusal && request.phase == engine::Phase::execute) {
+    return end_call(*call, {.kind = engine::OutcomeKind::not_started,
+                            .error = {std::string(engine::bad_input_code), refusal->message}});
+  }
   shared_.kill_at(std::min(shared_.killed_at, exit_at(*call)));
   call->session = this;
   calls_.emplace_hint(calls_.end(), call->number, call);

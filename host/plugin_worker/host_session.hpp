@@ -8,6 +8,7 @@
 #include <set>
 
 #include "host/cluster/log_line.hpp"
+#include "host/model/plugin_grants.hpp"
 #include "host/plugin_worker/call_threads.hpp"
 #include "host/plugin_worker/outbox.hpp"
 #include "host/runtime/call_secrets.hpp"
@@ -36,6 +37,7 @@ struct Offer {
   std::string source{};  // This is the field `plugin` of `hello`.
   Steps steps{};
   Connectors connectors{};
+  engine::Grants grants{};  // These come from the worker's own configuration.
   std::size_t slots = 0;
   engine::Duration stop_limit{};
 };

@@ -132,11 +132,9 @@ std::string published_list(const std::vector<engine::Publish>& messages) {
   return list.empty() ? list : list + ']';
 }
 
-/// A worker's call has no other children than those that submit its jobs.
-std::string submitted_list(const std::vector<engine::Spawn>& children) {
+std::string submitted_list(const std::vector<text::JsonText>& jobs) {
   std::string list;
-  for (const engine::Spawn& each : children)
-    list.append(list.empty() ? "[" : ",") += each.definition->steps.front().args.view();
+  for (const text::JsonText& job : jobs) list.append(list.empty() ? "[" : ",") += job.view();
   return list.empty() ? list : list + ']';
 }
 
@@ -198,7 +196,14 @@ SharedCall read_call(const workers::Message& message, const Steps& steps) {
   return call;
 }
 
-std::string result_message(const Call& call, const engine::Outcome& outcome) {
+std::string pending_list(const engine::PendingSends& sends) {
+  if (sends.end() == sends.after) return {};
+  workers::MessageWriter batch("batch");
+  batch.integer("after", sends.after).json("jobs", submitted_list(sends.jobs));
+  return '[' + batch.json("messages", published_list(sends.messages)).take() + ']';
+}
+
+std::string result_message(const Call& call, engine::Outcome outcome) {
   const std::string_view word = outcome_word(call, outcome);
   workers::MessageWriter result("result");
   result.integer("call", call.number).string("outcome", word);
@@ -217,10 +222,17 @@ std::string result_message(const Call& call, const engine::Outcome& outcome) {
   if (const auto delay = delay_after(outcome)) result.integer("after_ms", whole_ms(*delay));
   if (outcome.used.ran) result.integer("duration_us", outcome.used.ran->count());
   if (outcome.checkpoint) result.json("checkpoint", *outcome.checkpoint);
+  // A worker's call has no other children than those that submit its jobs.
+  engine::PendingSends sends = engine::take_sends(outcome, call.sends);
+  if (outcome.kind == OutcomeKind::suspended) {
+    result.json("pending", pending_list(sends));
+  } else {
+    result.json("jobs", submitted_list(sends.jobs));
+    outcome.messages.append_range(sends.messages);
+  }
   return result.json("output", outcome.output.view())
       .json("workflow", outcome.turn.view())
       .json("messages", published_list(outcome.messages))
-      .json("jobs", submitted_list(outcome.spawns))
       .take();
 }
 

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "host/model/pending_sends.hpp"
 #include "host/plugin_worker/call.hpp"
 #include "host/workers/message.hpp"
 
@@ -13,6 +14,9 @@ namespace stepd::plugin_worker {
 /// Throws workers::BadMessage.
 [[nodiscard]] SharedCall read_call(const workers::Message& message, const Steps& steps);
 
-[[nodiscard]] std::string result_message(const Call& call, const engine::Outcome& outcome);
+[[nodiscard]] std::string result_message(const Call& call, engine::Outcome outcome);
+
+/// Returns the field `pending` of a checkpoint, or an empty text.
+[[nodiscard]] std::string pending_list(const engine::PendingSends& sends);
 
 }  // namespace stepd::plugin_worker

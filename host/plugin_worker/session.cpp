@@ -183,7 +183,7 @@ std::string Session::ask(const Call& call, MessageWriter question) {
 }
 
 void Session::finish(Call& call, engine::Outcome outcome) {
-  shared_.settings.secrets.blot(outcome.error);
+  shared_.settings.secrets.blot(call.request, outcome);
   const std::scoped_lock lock(shared_.mutex);
   const engine::Error& error = outcome.error;
   if (outcome.kind == engine::OutcomeKind::bad_answer && error.code == "unsupported_on_worker" &&

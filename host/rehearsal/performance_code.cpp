@@ -22,7 +22,10 @@ class Performance::Needs final : public CodeNeeds, public plugin::EmptyHost {
   using EmptyHost::operator();
   BlobStatus operator()(plugin::SaveRecord& wish) const {
     const auto answer = play_.answer_to_code([&](ReplyToken token) {
-      return BlobOffered{call_.id, token, wish.kind, std::move(wish.key), std::move(wish.bytes)};
+      BlobOffered offered{call_.id, token, wish.kind, std::move(wish.key), std::move(wish.bytes)};
+      wish.sends.jobs.clear();  // A submitted job is independent of the test.
+      add_named(std::move(wish.sends), call_, offered.spawns, offered.messages);
+      return offered;
     });
     return answer ? std::get<BlobStatus>(*answer) : BlobStatus::fenced;
   }

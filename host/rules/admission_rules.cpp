@@ -76,6 +76,17 @@ std::optional<HeldQueue> queue_held_by(const JobState& job) {
   return HeldQueue{admission.queue, job.queue_key ? std::optional(*job.queue_key) : std::nullopt};
 }
 
+bool waits_for_retry(const JobState& job) {
+  const auto waits = [&job](StepIndex step) {
+    const auto& condition = job.steps[step].condition;
+    const auto* retrying = std::get_if<Retrying>(&condition);
+    return (retrying != nullptr && retrying->due.span != Duration::zero()) ||
+           std::holds_alternative<Parked>(condition);
+  };
+  const auto& active = job.progress.active;
+  return !active.empty() && job.progress.broods_open == 0 && std::ranges::all_of(active, waits);
+}
+
 std::optional<std::string> schedule_held_by(const JobDefinition& job) {
   if (!job.admission) return std::nullopt;
   const std::optional<ScheduleLink>& link = job.admission->schedule;

@@ -29,6 +29,9 @@ namespace stepd::engine {
 /// The queue's permit that the job holds or shares, for its children.
 [[nodiscard]] std::optional<HeldQueue> queue_held_by(const JobState& job);
 
+/// Says whether the job does nothing until a retry, or until an operator acts (Q19).
+[[nodiscard]] bool waits_for_retry(const JobState& job);
+
 /// Names the schedule that starts no other job while this one, or one above it, is unsettled.
 [[nodiscard]] std::optional<std::string> schedule_held_by(const JobDefinition& job);
 

@@ -44,6 +44,19 @@ Entries skip_idle_steps(const JobState& job) {
   return entries;
 }
 
+bool only_waits_for_bodies(const JobState& job, StepIndex step) {
+  const auto& admission = job.definition->admission;
+  const auto* suspended = std::get_if<Suspended>(&job.steps[step].condition);
+  if (!admission || suspended == nullptr || suspended->wait.due || suspended->wait.takes_event) {
+    return false;
+  }
+  // A body inherits its place. The outermost job must be the holder, and no child of one.
+  const bool has_key = job.definition->enclosure && admission->inherited
+                           ? admission->inherited->key.has_value()
+                           : job.queue_key && !admission->inherited;
+  return has_key && job.progress.active.size() == 1 && job.progress.broods_open == 1;
+}
+
 }  // namespace
 
 BodyMarks marks_of(const JobState& job, StepIndex step) {
@@ -60,7 +73,8 @@ BodyMarks marks_of(const JobState& job, StepIndex step) {
           .paused = job.paused,
           .turned_back = job.backward && state.phase == Phase::execute,
           .skipped = !job.backward && is_done,
-          .left = std::holds_alternative<Left>(state.condition) || (is_finally && is_done)};
+          .left = std::holds_alternative<Left>(state.condition) || (is_finally && is_done),
+          .is_idle = only_waits_for_bodies(job, step)};
 }
 
 Entries obey(const JobState& job, std::span<const Ancestor> ancestors, const Rulebook& rules) {

@@ -1,13 +1,11 @@
 #include <algorithm>
 #include <string>
 
-#include "host/definition/step_snapshot.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
 #include "host/model/notice.hpp"
 #include "host/rules/abandoned_call.hpp"
 #include "host/rules/abandoned_race.hpp"
-#include "host/rules/admission_rules.hpp"
 #include "host/rules/deferred_steps.hpp"
 #include "host/rules/failed_login.hpp"
 #include "host/rules/function_rules.hpp"
@@ -402,41 +400,28 @@ class CallEnd {
     push_watched(std::move(entry));
   }
 
-  /// A compensation that fails again and again is to be seen by somebody (C5), and so is a bug in a
+  /// A step that fails again and again is to be seen by somebody (A4, C5), and so is a bug in a
   /// workflow function (H4). Unless it has thrown, it may only have met a deploy under way.
   void push_watched(StepMoved entry) {
     const std::string& code = outcome_.error.code;
     const std::uint32_t bug_after = code == "exception" || code == "workflow_bug" ? 1 : 3;
-    const bool undoes = step_.phase == Phase::compensate || cleans_up(*job_.definition);
     const bool raise =
-        !step_.attention && ((undoes && entry.attempts >= rules_.attention_after) ||
-                             (is_turn() && entry.attempts >= bug_after) || is_stuck(entry));
+        !step_.attention && ((is_turn() && entry.attempts >= bug_after) || keeps_failing(entry));
     entries_.push_back(std::move(entry));
     if (raise) entries_.push_back(AttentionRaised{index_});
   }
 
-  /// The step keeps failing and is retried without end, although its job cannot be cancelled (C4)
-  /// or keeps other jobs from starting (K8), or reads a broker or an outbox (O5). Or it is a saga
-  /// step that is halfway through a long retry, outside a DTM transaction (A15).
-  [[nodiscard]] bool is_stuck(const StepMoved& entry) const {
-    if (!std::holds_alternative<Retrying>(entry.to) || cleans_up(*job_.definition)) return false;
+  /// A step whose job cannot roll back is retried beyond its attempts (C4). An outbox whose
+  /// database is locked has not failed, and neither has a DTM branch that reports its progress.
+  [[nodiscard]] bool keeps_failing(const StepMoved& entry) const {
+    const bool is_often = entry.attempts >= rules_.attention_after;
+    if (step_.phase == Phase::compensate || cleans_up(*job_.definition)) return is_often;
+    if (!std::holds_alternative<Retrying>(entry.to)) return false;
     const RetryPolicy& policy = policy_of(type_, step_.phase);
-    if (policy.ends()) {
-      return entry.attempts >= policy.attempts_max ||
-             (entry.attempts >= rules_.attention_after && is_in_long_retry());
-    }
-    const bool stalls_source =
-        reads_source(*job_.definition) && outcome_.error.code != "database_busy";
-    return entry.attempts >= rules_.attention_after &&
-           (stalls_source || job_.past_pivot || schedule_held_by(*job_.definition) ||
-            queue_held_by(job_));
-  }
-
-  [[nodiscard]] bool is_in_long_retry() const {
-    const StepDefinition& step = job_.definition->steps[index_];
-    const StepType* type = rules_.catalogue.find(step.type);
-    return type != nullptr && outlasts_outages(*type, step) &&
-           job_.definition->dtm == DtmType::none;
+    const std::string& code = outcome_.error.code;
+    const bool only_waits = (reads_source(*job_.definition) && code == "database_busy") ||
+                            (job_.definition->dtm != DtmType::none && code == "ongoing");
+    return (is_often && !only_waits) || (policy.ends() && entry.attempts >= policy.attempts_max);
   }
 
   /// Whatever attempts it has left.

@@ -123,12 +123,16 @@ class Deriving {
     }
     if (from && from == transaction) {
       return refuse(
-          "cannot be rerun from its transaction, which is committed once; rerun the whole job, "
+          "cannot be rerun from its transaction, which is committed once; rerun the whole job "
+          "(--again), "
           "which repeats its effects");
     }
     link_to_message();
     const JobId first = old_.first_id != JobId{} ? old_.first_id : job_.id;
     made_.definition.first_id = prepared().resumed || from ? first : JobId{};
+    // The previous release can read a job that has no use for this (D17).
+    made_.definition.reads_first_id =
+        made_.definition.first_id != JobId{} && encode(made_.definition).contains("job");
     begin(from);
     if (prepared().resumed) {
       resume(*prepared().resumed);
@@ -399,16 +403,17 @@ class Deriving {
     return refuse(
         "undoes job " + undone + ", so it is not undone itself; " +
             (left_some ? "to undo what it left, rerun it" : "to do it again, rerun that one"),
-        {{"rerun_job", left_some ? to_text(job_.id) : undone}});
+        {left_some ? Hint{"rerun_job", to_text(job_.id)} : Hint{"rerun_job", undone, {"again"}}});
   }
   [[nodiscard]] Refused refuse_keeping(StepIndex step) const {
     const bool undone = std::holds_alternative<Compensated>(job_.steps[step].condition);
-    return refuse("cannot be rerun from step \"" + verb_.step + "\": step \"" +
-                  old_.steps[step].id + "\" comes before it and " +
-                  (undone ? "was undone"
-                          : "did not succeed (it is " +
-                                std::string(name_of(job_.steps[step].condition)) + ")") +
-                  "; rerun from that step, or rerun the whole job, which repeats its effects");
+    return refuse(
+        "cannot be rerun from step \"" + verb_.step + "\": step \"" + old_.steps[step].id +
+        "\" comes before it and " +
+        (undone
+             ? "was undone"
+             : "did not succeed (it is " + std::string(name_of(job_.steps[step].condition)) + ")") +
+        "; rerun from that step, or rerun the whole job (--again), which repeats its effects");
   }
 
   const JobState& job_;

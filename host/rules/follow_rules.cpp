@@ -4,6 +4,7 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/definition/validate.hpp"
+#include "host/model/plugin_grants.hpp"
 #include "host/model/resumption.hpp"
 #include "host/rules/abandoned_race.hpp"
 #include "host/rules/body_rules.hpp"
@@ -159,7 +160,7 @@ void release_by_build(Entries& entries, const JobState& job, StepIndex step,
   }
   const auto* parked = std::get_if<Parked>(&state.condition);
   if (parked == nullptr) return;
-  if (awaits_untried_build(parked->reason) && has_untried_build(job, step, rules.catalogue)) {
+  if (awaits_untried_build(*parked) && has_untried_build(job, step, rules.catalogue)) {
     entries.emplace_back(moved(job, step, Ready{}));
   }
   if (parked->reason != ParkReason::crashes) return;
@@ -336,6 +337,25 @@ Entries without_arguments(const JobState& job, StepIndex step, FirstCall call) {
   return {moved(job, step, Parked{reason, std::move(error)})};
 }
 
+/// The acceptance of a job has checked the names that its template shows. A stored subscription is
+/// not checked for each message (X36).
+std::optional<text::Problem> late_grant_refusal(const JobState& job, StepIndex step,
+                                                const text::JsonText& args,
+                                                const Catalogue& catalogue) {
+  if (catalogue.grants.empty() || job.steps[step].last_call != 0 || job.backward)
+    return std::nullopt;
+  const JobDefinition& definition = *job.definition;
+  const auto refusal_of = [&](const text::JsonText& given) {
+    return grant_refusal(catalogue.grants, definition.tenant, definition.steps[step].type,
+                         given.view());
+  };
+  const bool is_of_message =
+      definition.message || (definition.enclosure && definition.enclosure->message);
+  auto refusal = refusal_of(args);
+  return refusal && (is_of_message || !refusal_of(definition.steps[step].args)) ? refusal
+                                                                                : std::nullopt;
+}
+
 bool is_turn_next(const StepState& step, const StepTypeSnapshot& type) {
   return type.is_function && step.phase != Phase::compensate && step.overtime != Overtime::check;
 }
@@ -432,8 +452,11 @@ Obstacle obstacle(const JobState& job, StepIndex step, const Catalogue& catalogu
 std::optional<text::JsonText> next_args(const JobState& job, StepIndex step,
                                         const Rulebook& rules) {
   if (!needs_resolving(job, step)) return args_of(job, step);
-  FirstCall call = first_call(job, step, *build_for(job, step, rules.catalogue), rules);
-  auto* args = std::get_if<text::JsonText>(&call.args);
+  const StepType* type = build_for(job, step, rules.catalogue);
+  Resolution resolved = type != nullptr
+                            ? first_call(job, step, *type, rules).args
+                            : resolve_args(job, step, {}, rules.args_bytes_max, rules.now);
+  auto* args = std::get_if<text::JsonText>(&resolved);
   return args != nullptr ? std::optional(std::move(*args)) : std::nullopt;
 }
 
@@ -452,6 +475,9 @@ Entries start(const JobState& job, StepIndex step, const Rulebook& rules, const 
   }
   const text::JsonText& given =
       entries.empty() ? args_of(job, step) : std::get<ArgumentsResolved>(entries.front()).args;
+  if (auto refusal = late_grant_refusal(job, step, given, rules.catalogue)) {
+    return {moved(job, step, Parked{ParkReason::bad_input, {refusal->code, refusal->message}})};
+  }
   Rare<CallTimeouts> raised = raised_timeouts(job, step, *type);
   const Duration request_timeout =
       type->is_of_workers() && !type->connector

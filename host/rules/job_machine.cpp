@@ -45,7 +45,10 @@ struct Decide {
   Decision operator()(const CallTooLong& event) const {
     const auto step = step_in_call(job, event.call);
     if (step && event.is_stuck) {
-      if (job.steps[*step].attention) return Ignored{Ignored::Why::no_change};
+      // A source's call waits for messages.
+      if (job.steps[*step].attention || job.definition->is_own) {
+        return Ignored{Ignored::Why::no_change};
+      }
       return Entries{AttentionRaised{*step}};
     }
     if (!step || !std::holds_alternative<Running>(job.steps[*step].condition)) {

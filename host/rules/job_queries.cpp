@@ -4,6 +4,7 @@
 #include "host/definition/step_graph.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/rules/step_bodies.hpp"
+#include "host/text/json_cursor.hpp"
 
 /// These functions answer questions about a job's state. `job_state.cpp` builds that state.
 namespace stepd::engine {
@@ -102,6 +103,14 @@ bool failed_after_commit(const JobState& job) {
   if (job.settled != SettledState::failed && job.settled != SettledState::compensated) return false;
   const JobDefinition& definition = *job.definition;
   return (definition.transaction || definition.from_outbox) && !undone_job(definition) &&
+         !has_ended_as_expected(job);
+}
+
+bool leaves_period_open(const JobState& job) {
+  if (job.settled != SettledState::failed && job.settled != SettledState::compensated) return false;
+  const JobDefinition& definition = *job.definition;
+  return definition.admission && definition.admission->schedule && !undone_job(definition) &&
+         !text::child(definition.tags.view(), "previous_run_at").empty() &&
          !has_ended_as_expected(job);
 }
 

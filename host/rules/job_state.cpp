@@ -102,7 +102,9 @@ class Fold {
 
   void operator()(const CallEnded& entry) const {
     StepState& step = job_.steps[entry.step];
-    if (lacks_credential(job_, entry.step) || step.unfit_since) step.attention = false;
+    const bool was_silent = std::exchange(step.is_silent, false);
+    if (was_silent || lacks_credential(job_, entry.step) || step.unfit_since)
+      step.attention = false;
     note_unfit_build(job_, entry);
     if (!entry.worker.empty()) note_worker(job_, entry);
     step.was_hung_up = step.request_timeout != Duration{} && is_hung_up_by_stop(step, entry);
@@ -159,10 +161,7 @@ class Fold {
     if (is_any_of<Succeeded, Skipped, Abandoned, Compensated, Left>(entry.to)) {
       step.attention = false;
     }
-    if (step.attention && step.phase == Phase::execute &&
-        (is_function(job_, entry.step) || job_.definition->is_own)) {
-      step.attention = !is_any_of<Suspended>(entry.to);
-    }
+    if (step.phase == Phase::execute && is_any_of<Suspended>(entry.to)) step.attention = false;
     if (lacks_credential(job_, entry.step) && !is_any_of<Ready>(entry.to)) {
       step.attention = is_any_of<Retrying>(entry.to);
     } else if (step.unfit_since && !is_any_of<Ready>(entry.to)) {
@@ -178,7 +177,11 @@ class Fold {
     }
   }
 
-  void operator()(const AttentionRaised& entry) const { job_.steps[entry.step].attention = true; }
+  void operator()(const AttentionRaised& entry) const {
+    StepState& step = job_.steps[entry.step];
+    step.attention = true;
+    step.is_silent = is_any_of<Running>(step.condition);
+  }
 
   void operator()(const TurnedBack& entry) const {
     job_.backward = true;

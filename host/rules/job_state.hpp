@@ -160,6 +160,8 @@ using RowObserver = std::function<void(const JobState&, const JournalRow&)>;
 
 /// An application has committed the job with its own data, and it has ended without success (P16).
 [[nodiscard]] bool failed_after_commit(const JobState& job);
+/// A schedule's job has failed, and no later one covers its period since `previous_run_at` (K9).
+[[nodiscard]] bool leaves_period_open(const JobState& job);
 
 /// A replay of this job may use its idempotency keys again: it has failed, and has neither
 /// compensated a step nor started a job. Otherwise its descendants decide (A11).

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "host/model/call_request.hpp"
+#include "host/model/plugin_grants.hpp"
 #include "host/model/worker_pool.hpp"
 #include "host/rules/job_state.hpp"
 
@@ -35,9 +36,10 @@ inline constexpr std::uint32_t suspect_after_losses = 3;
   return kind == OutcomeKind::not_started && error.code == bad_input_code;
 }
 
-/// A step that is parked for this reason goes on with a build that it has not tried (H3, U4).
-[[nodiscard]] inline bool awaits_untried_build(ParkReason reason) {
-  return reason == ParkReason::workflow_changed || reason == ParkReason::bad_input;
+/// A step that is parked so goes on with a build that it has not tried (H3, U4).
+[[nodiscard]] inline bool awaits_untried_build(const Parked& parked) {
+  return parked.reason == ParkReason::workflow_changed ||
+         (parked.reason == ParkReason::bad_input && parked.error.code != not_granted_code);
 }
 
 /// Says whether the pool offers this phase, in a version that the step's record and pin allow.

@@ -76,8 +76,9 @@ std::optional<StepTrouble> trouble_in(const JobState& job, const Entry& entry) {
     trouble->error = parked->error;
   } else if (const auto* raised = std::get_if<AttentionRaised>(&entry)) {
     trouble = trouble_of(job, raised->step, StepTrouble::Kind::attention);
-    trouble->reason = "still_failing";
-    trouble->error = job.steps[raised->step].last_error;
+    const StepState& step = job.steps[raised->step];
+    trouble->reason = step.is_silent ? "silent" : "still_failing";
+    if (!step.is_silent) trouble->error = step.last_error;
   } else if (const auto* acted = std::get_if<OperatorActed>(&entry)) {
     if (const auto notice = notice_in(*acted)) return trouble_of(job, *notice);
     if (acted->verb != hidden_effect_code || !job.hidden_effect) return std::nullopt;

@@ -480,7 +480,7 @@ class VerbRules {
                     {{"rerun_job", id, {"failed"}}});
     }
     return refuse(fact + "; a new job can repeat or undo its effects",
-                  {{"rerun_job", id}, {"undo_job", id}});
+                  {{"rerun_job", id, {"again"}}, {"undo_job", id}});
   }
   [[nodiscard]] Hints see() const { return {{"show_job", to_text(job_.id)}}; }
   [[nodiscard]] Decision refuse(std::string message) const {

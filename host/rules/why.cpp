@@ -138,6 +138,10 @@ class StepReason {
       case Obstacle::none:
         break;
     }
+    if (awaited_ != nullptr && awaited_->slot == return_slot) {
+      return reason("waiting_for_queue", "waiting to have its place in queue " +
+                                             awaited_->owner.name + " back after a failure");
+    }
     if (awaited_ != nullptr) {
       return reason("waiting_for_limit",
                     "waiting for a permit of limit " + awaited_->owner.name + awaited_key());
@@ -145,10 +149,13 @@ class StepReason {
     return reason("ready", "waiting for a free slot to " + what_it_does(state_.phase));
   }
   Reason operator()(const Running& running) const {
+    constexpr const char* silence =
+        ", and has given no sign of life for an hour. If it hangs, restart its worker or plugin, "
+        "or abandon the step. State a timeout or send heartbeats, so that stepd can tell";
     return reason("running", "call " + std::to_string(running.call) + ", attempt " +
                                  std::to_string(state_.attempts + 1) + ", is running (" +
                                  std::string(name_of(state_.phase)) + ")" +
-                                 suspicion_in_words(state_));
+                                 suspicion_in_words(state_) + (state_.is_silent ? silence : ""));
   }
   Reason operator()(const Stopping& stopping) const {
     return reason(
@@ -268,7 +275,7 @@ class StepReason {
       hints.push_back({"resolve_step", job});
     }
     if (!undoes() && !job_.past_pivot) hints.push_back({"abandon_step", job});
-    const bool has_changed = awaits_untried_build(parked.reason);
+    const bool has_changed = awaits_untried_build(parked);
     const bool takes_fix = has_changed && !is_pinned_to_plugin(job_, index_);
     const char* fix = "a deploy of code that fits (and a retry, if only settings change), or ";
     const bool accepts = !parked_change(state_).empty();
@@ -544,15 +551,49 @@ std::string advice_on_exit_status(const JobState& job) {
          "exit_codes: {other: retry}";
 }
 
+std::vector<Reason> why_settled(const JobState& job) {
+  std::vector<Reason> reasons;
+  std::string because = job.cause ? " because " + in_words(job, *job.cause) : "";
+  because += advice_on_exit_status(job);
+  reasons.push_back(
+      {"", "settled", "the job has settled: " + std::string(name_of(*job.settled)) + because, {}});
+  add_successor(reasons, job);
+  add_false_conditions(reasons, job);
+  add_notices(reasons, job);
+  add_hidden_effect(reasons, job);
+  if (leaves_period_open(job)) {
+    reasons.push_back({.code = "period_open",
+                       .message = "the schedule's next job begins after this one's period; "
+                                  "delete this job, or fix the cause and rerun it",
+                       .hints = {{"rerun_job", to_text(job.id)}}});
+  }
+  if (failed_after_commit(job)) {
+    const bool is_cancelled = job.settled == SettledState::cancelled;
+    const Hint rerun{"rerun_job", to_text(job.id), {is_cancelled ? "again" : "failed"}};
+    reasons.push_back(
+        {"",
+         "failed_after_commit",
+         "the application's transaction was committed, but the job did not succeed; " +
+             std::string(is_cancelled
+                             ? "delete it, or rerun it, which repeats its effects"
+                             : "delete it, or fix the cause and rerun it from its failure"),
+         {},
+         {rerun}});
+  }
+  return reasons;
+}
+
 }  // namespace
 
 const Permit* awaited_permit(const JobState& job, StepIndex step, std::span<const Permit> permits) {
   if (job.gate == Gate::start_time) return nullptr;
   const PermitSlot of_job = job.gate == Gate::schedule ? schedule_slot : queue_slot;
-  const PermitSlot slot = job.gate ? of_job : step;
-  const auto found = std::ranges::lower_bound(permits, slot, {}, &Permit::slot);
-  const bool waits = found != permits.end() && found->slot == slot && is_waiting(found->state);
-  return waits ? &*found : nullptr;
+  const auto found = std::ranges::find_if(permits, [&](const Permit& permit) {
+    const bool is_of_step = is_of_call(permit.slot) && step_of_slot(permit.slot) == step;
+    return is_waiting(permit.state) &&
+           (job.gate ? permit.slot == of_job : is_of_step || permit.slot == return_slot);
+  });
+  return found != permits.end() ? &*found : nullptr;
 }
 
 std::optional<AwaitedHosts> awaited_hosts(const JobState& job, StepIndex step,
@@ -576,34 +617,8 @@ std::optional<AwaitedHosts> awaited_hosts(const JobState& job, StepIndex step,
 
 std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
                         std::span<const ChildCounts> children, std::span<const Permit> permits) {
+  if (job.settled) return why_settled(job);
   std::vector<Reason> reasons;
-  if (job.settled) {
-    std::string because = job.cause ? " because " + in_words(job, *job.cause) : "";
-    because += advice_on_exit_status(job);
-    reasons.push_back({"",
-                       "settled",
-                       "the job has settled: " + std::string(name_of(*job.settled)) + because,
-                       {}});
-    add_successor(reasons, job);
-    add_false_conditions(reasons, job);
-    add_notices(reasons, job);
-    add_hidden_effect(reasons, job);
-    if (failed_after_commit(job)) {
-      const bool is_cancelled = job.settled == SettledState::cancelled;
-      Hint rerun{"rerun_job", to_text(job.id)};
-      if (!is_cancelled) rerun.values = {"failed"};
-      reasons.push_back(
-          {"",
-           "failed_after_commit",
-           "the application's transaction was committed, but the job did not succeed; " +
-               std::string(is_cancelled
-                               ? "delete it, or rerun it, which repeats its effects"
-                               : "delete it, or fix the cause and rerun it from its failure"),
-           {},
-           {rerun}});
-    }
-    return reasons;
-  }
   if (job.quarantine) {
     const std::string id = to_text(job.id);
     return {{.code = "quarantined",

@@ -73,7 +73,7 @@ engine::Verdict verdict_of(const engine::Derivation& asked, const storage::Under
                     origin +
                         " cannot be rerun from a step: what it would keep is undone, or being "
                         "undone, by job " +
-                        other + "; rerun the whole job, which repeats its effects");
+                        other + "; rerun the whole job (--again), which repeats its effects");
     case Why::relied_on:
       return refuse(engine::Refused::Why::wrong_state,
                     origin + " is not undone while job " + other +
@@ -106,7 +106,7 @@ engine::Verdict verdict_of(const engine::Derivation& asked, const storage::Under
                     origin + " cannot be rerun from a step: what it would keep ran in job " +
                         other +
                         ", which has been removed, so whether it was undone is not known; rerun "
-                        "the whole job, which repeats its effects");
+                        "the whole job (--again), which repeats its effects");
   }
   return engine::Accepted{};
 }
@@ -114,6 +114,7 @@ engine::Verdict verdict_of(const engine::Derivation& asked, const storage::Under
 SubmitAnswer answer_of(const engine::NewJob& job, const storage::SubmitResult& result) {
   const auto* duplicate = std::get_if<storage::Duplicate>(&result);
   if (!duplicate) return JobAccepted{job.id};
+  if (duplicate->reused) return KeyTaken{{}, duplicate->reused};
   const bool same = job.key && job.key->content == duplicate->content;
   if (same) return JobExists{duplicate->id};
   return KeyTaken{duplicate->id};

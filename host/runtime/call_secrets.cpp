@@ -18,6 +18,17 @@ bool holds_secret(const text::Blotter& given, std::initializer_list<std::string_
       texts, [&given](std::string_view text) { return given.blotted(std::string(text)) != text; });
 }
 
+/// Returns false if a secret is in the head of a message, which cannot be blotted.
+bool blot_messages(std::vector<engine::Publish>& messages, const text::Blotter& given) {
+  for (engine::Publish& each : messages) {
+    if (holds_secret(given, {each.name, each.id, each.type, each.correlation, each.to}))
+      return false;
+    each.body = given.blotted(each.body);
+    each.headers = given.blotted(each.headers);
+  }
+  return true;
+}
+
 /// All that a call with secrets wants recorded or shown. What it tells others is blotted. What it
 /// goes on from, or what names something, would be wrong with a blot: that parks the step.
 class BlottingPorts final : public plugin::CallPorts {
@@ -26,8 +37,14 @@ class BlottingPorts final : public plugin::CallPorts {
       : ports_(ports), blotter_(blotter) {}
 
   plugin::HostAnswer answer(plugin::CallQuestion question) override {
-    if (const auto* record = std::get_if<plugin::SaveRecord>(&question)) {
+    if (auto* record = std::get_if<plugin::SaveRecord>(&question)) {
       look_into("a checkpoint or memo", {record->key, record->bytes});
+      for (const text::JsonText& job : record->sends.jobs) {
+        if (blotter_.blotted(job) != job) found_in_ = "a job that it submits";
+      }
+      for (const plugin::NamedJob& job : record->children)
+        look_into("the key of a child", {job.key});
+      if (!blot_messages(record->sends.messages, blotter_)) found_in_ = "the head of a message";
     } else if (auto* event = std::get_if<plugin::SendEvent>(&question)) {
       look_into("the id or key of an event", {event->id, event->key});
       event->data = blotter_.blotted(event->data);
@@ -147,11 +164,7 @@ engine::Outcome without_secrets(engine::Outcome outcome, const text::Blotter& gi
     const text::JsonText& job = spawn.definition->steps.front().args;
     if (given.blotted(job) != job) found_in = "a job that it submits";
   }
-  for (engine::Publish& each : outcome.messages) {
-    look_into("the head of a message", {each.name, each.id, each.type, each.correlation, each.to});
-    each.body = given.blotted(each.body);
-    each.headers = given.blotted(each.headers);
-  }
+  if (!blot_messages(outcome.messages, given)) found_in = "the head of a message";
   if (found_in != nullptr) return secret_handed_back(found_in, outcome.used);
   return outcome;
 }
@@ -163,9 +176,10 @@ CallSecrets::CallSecrets(plugin::SecretPlaces places, OnMissing on_missing)
 
 plugin::SecretPlaces CallSecrets::watched(plugin::SecretPlaces places) {
   for (auto& [name, place] : places) {
-    place.on_read = [this](const std::string& secret) {
+    place.on_read = [this, is_in_command = place.is_in_command](const std::string& secret) {
       const std::scoped_lock lock(mutex_);
       known_.add(secret);
+      if (is_in_command) of_commands_.add(secret);
       has_read_any_ = true;
     };
   }
@@ -222,6 +236,13 @@ bool CallSecrets::note_missed(const std::string& name, bool is_missing) {
 std::string CallSecrets::blotted(std::string words) {
   const std::scoped_lock lock(mutex_);
   return known_.blotted(std::move(words));
+}
+
+void CallSecrets::blot(const engine::CallRequest& call, engine::Outcome& outcome) {
+  blot(outcome.error);
+  if (!has_read_any_ || !call.type.starts_with("program.")) return;
+  const std::scoped_lock lock(mutex_);
+  outcome.output = of_commands_.blotted(outcome.output);
 }
 
 void CallSecrets::blot(engine::Error& error) {

@@ -52,6 +52,8 @@ class CallSecrets {
   /// plugin has secrets from its configuration, too, and its calls share a process.
   [[nodiscard]] std::string blotted(std::string words);
   void blot(engine::Error& error);
+  /// A program may also print the secrets that its configuration gives it.
+  void blot(const engine::CallRequest& call, engine::Outcome& outcome);
 
  private:
   [[nodiscard]] std::shared_ptr<const plugin::SecretPlaces> current_places() const;
@@ -63,6 +65,7 @@ class CallSecrets {
   mutable std::mutex mutex_;                            // guards what follows
   std::shared_ptr<const plugin::SecretPlaces> places_;  // Calls that are being filled share them.
   text::Blotter known_;
+  text::Blotter of_commands_;
   std::set<std::string> missed_;
 };
 

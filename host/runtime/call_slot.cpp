@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "host/model/call_silence.hpp"
+
 namespace stepd::runtime {
 
 namespace {
@@ -27,6 +29,7 @@ std::stop_token CallSlot::begin(const engine::CallRequest& request, SteadyPoint 
   timeout_at_ = bounded ? later(now, request.timeout) : SteadyPoint::max();
   stuck_at_ = stuck_after ? later(now, *stuck_after) : SteadyPoint::max();
   heartbeat_ = request.heartbeat;
+  silence_max_ = engine::silence_max_of(request);
   budget_ = budget == nullptr ? CallBudget{} : *budget;
   began_ = now;
   budget_ends_at_ = budget_.time ? later(now, *budget_.time) : SteadyPoint::max();
@@ -87,12 +90,17 @@ CallSlot::Look CallSlot::look(SteadyPoint now) {
   look.next = stuck_at_;
   if (seen_.overran) return look;
   look_at_budget(now);
-  auto silent_at = SteadyPoint::max();
-  if (heartbeat_ > engine::Duration::zero()) {
-    const SteadyPoint last{engine::Duration(last_sign_.load(std::memory_order_relaxed))};
-    silent_at = later(last, heartbeat_);
-  }
+  const SteadyPoint last{engine::Duration(last_sign_.load(std::memory_order_relaxed))};
+  const engine::Duration patience = std::max(heartbeat_, silence_max_);
+  const auto silent_at =
+      patience > engine::Duration::zero() ? later(last, patience) : SteadyPoint::max();
   const bool too_long = now >= timeout_at_ || seen_.over_budget;
+  if (!too_long && now >= silent_at && heartbeat_ == engine::Duration::zero()) {
+    silence_max_ = {};
+    look.overran = engine::CallOverran{.call = *call_, .is_stuck = true};
+    look.next = now;  // Its budget still needs watching.
+    return look;
+  }
   if (too_long || now >= silent_at) {
     seen_.overran = true;
     look.overran = engine::CallOverran{.call = *call_, .silent = !too_long};

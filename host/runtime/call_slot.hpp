@@ -65,7 +65,8 @@ class CallSlot {
   std::stop_source stop_{std::nostopstate};
   engine::SteadyPoint timeout_at_ = engine::SteadyPoint::max();
   engine::SteadyPoint stuck_at_ = engine::SteadyPoint::max();
-  engine::Duration heartbeat_{};  // zero: none
+  engine::Duration heartbeat_{};    // zero: none
+  engine::Duration silence_max_{};  // It is zero beside a heartbeat, and once it is reported.
   CallBudget budget_;
   engine::SteadyPoint began_{};
   engine::SteadyPoint budget_ends_at_ = engine::SteadyPoint::max();

@@ -92,7 +92,7 @@ SteadyPoint CallWatch::look_around() {
     if (look.stuck && on_stuck) on_stuck(*look.stuck);
     if (!look.overran) continue;
     sink_.overran(*look.overran);
-    slot->stop(look.overran->call);
+    if (!look.overran->is_stuck) slot->stop(look.overran->call);
   }
   return next;
 }

@@ -37,6 +37,7 @@ struct JobExists {
 /// The key names this job already, and its content is another.
 struct KeyTaken {
   engine::JobId id;
+  std::optional<engine::KeyReused> reused{};  // Only an offer with a `generation` gets this.
 };
 /// Nothing was recorded: the disk is full, the file damaged, the database away or the host ending.
 /// The message says which.

@@ -81,11 +81,18 @@ class LiveHost::Answers final {
 
   engine::BlobStatus operator()(plugin::SaveRecord& wish) const {
     if (call_.is_function) return engine::BlobStatus::fenced;  // Its checkpoint is the host's.
-    return host_.save({.call = call_.id,
-                       .reply = {},
-                       .kind = wish.kind,
-                       .key = std::move(wish.key),
-                       .bytes = std::move(wish.bytes)});
+    engine::BlobOffered offered{
+        call_.id, {}, wish.kind, std::move(wish.key), std::move(wish.bytes)};
+    engine::add_named(std::move(wish.sends), call_, offered.spawns, offered.messages);
+    for (plugin::NamedJob& child : wish.children) {
+      // A deploy may have changed the verdict. The checkpoint must not pass the job by then.
+      auto checked = (*this)(plugin::CheckJob{std::move(child.json)});
+      if (checked.index() != 0 || call_.phase != engine::Phase::execute)
+        return engine::BlobStatus::fenced;
+      offered.spawns.push_back(
+          {.key = std::move(child.key), .definition = std::get<0>(std::move(checked))});
+    }
+    return host_.save(std::move(offered));
   }
 
   std::vector<engine::StepBlob> operator()(const plugin::TellRecords&) const {

@@ -166,6 +166,8 @@ bool Scheduler::fire(std::span<const engine::StoredDefinition> rows) {
                                    workflows.of(host_.reader(), row.key.tenant)},
                                   share, uncovered_since(host_.reader(), row));
       const bool has_jobs = asked && !asked->jobs.empty();
+      const engine::ScheduleProgress& progress = asked ? asked->progress : row.progress;
+      if (!progress.error.empty() && progress.due <= now) unreadable_.insert(row.key);
       if ((!has_jobs && leaves_to_others(row, now)) || !asked) continue;
       if (has_jobs && last_job_is_overdue(host_.reader(), row, now)) {
         is_any_held = true;

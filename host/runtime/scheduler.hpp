@@ -62,7 +62,7 @@ class Scheduler {
   const SchedulerSettings settings_;
   engine::ClockLeaps leaps_;
   bool doubts_due_times_ = true;  // the clock may have been set back, also before the start
-  std::set<engine::DefinitionKey> unreadable_;  // of the last look; they stay due
+  std::set<engine::DefinitionKey> unreadable_;  // The last look could not fire these.
   bool had_trouble_ = false;
   engine::Duration backoff_{};  // the last pause; zero after a success
 

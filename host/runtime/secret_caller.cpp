@@ -13,7 +13,7 @@ class BlottedAhead final : public plugin::CallsAhead {
   std::optional<engine::Outcome> next(const engine::CallRequest& request, plugin::CallPorts& ports,
                                       std::stop_token stop) override {
     auto outcome = calls_->next(request, ports, std::move(stop));
-    if (outcome) secrets_.blot(outcome->error);
+    if (outcome) secrets_.blot(request, *outcome);
     return outcome;
   }
   std::size_t take_back() override { return calls_->take_back(); }
@@ -32,7 +32,7 @@ engine::Outcome SecretCaller::run(const engine::CallRequest& request, plugin::Ca
   };
   engine::Outcome outcome =
       request.secrets.empty() ? call(request, ports) : secrets_.run(request, ports, call);
-  secrets_.blot(outcome.error);
+  secrets_.blot(request, outcome);
   return outcome;
 }
 

@@ -34,7 +34,7 @@ text::JsonText workflow_of_function(const engine::StepType& function) {
   if (!function.args_schema.empty()) {
     json.append(R"(,"args_schema":)").append(function.args_schema.view());
   }
-  json += engine::job_fields_of(function);
+  json += engine::workflow_fields_of(function);
   json.append(R"(,"steps":[{"id":)").append(text::in_quotes(last_word.empty() ? name : last_word));
   json.append(R"(,"step":)").append(text::in_quotes(name));
   return text::JsonText(json + R"(,"args":{"$ref":"/args"}}]})");

@@ -6,8 +6,10 @@
 #include <mutex>
 #include <utility>
 
+#include "host/model/call_silence.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/http_connection.hpp"
+#include "host/model/pending_sends.hpp"
 #include "host/system/cpu_meter.hpp"
 #include "host/system/thread_clock.hpp"
 
@@ -21,12 +23,22 @@ constexpr engine::Duration worker_may_be_had_after = std::chrono::seconds(1);
 class SinkPorts final : public plugin::CallPorts {
  public:
   SinkPorts(WorkFloor& floor, const engine::CallRequest& request, CallSlot& slot)
-      : floor_(floor), request_(request), slot_(slot) {}
+      : floor_(floor), request_(request), slot_(slot) {
+    seen_.has_begun_at_checkpoint = !request.checkpoint.empty();
+  }
 
   plugin::HostAnswer answer(plugin::CallQuestion question) override {
     heartbeat();
+    const auto* record = std::get_if<plugin::SaveRecord>(&question);
+    if (record != nullptr && record->sends.end() != 0) seen_.count = record->sends.end();
     try {
-      return floor_.sink.answer(request_, std::move(question));
+      plugin::HostAnswer told = floor_.sink.answer(request_, std::move(question));
+      if (const auto* blobs = std::get_if<std::vector<engine::StepBlob>>(&told)) {
+        seen_.has_begun_at_checkpoint = std::ranges::any_of(*blobs, [this](const auto& blob) {
+          return blob.kind == engine::StepBlob::Kind::checkpoint && blob.phase == request_.phase;
+        });
+      }
+      return told;
     } catch (const engine::DamagedRecord& damage) {
       std::call_once(damage_met_,
                      [&] { damage_ = engine::outcome_of_damage(damage, request_.phase); });
@@ -36,6 +48,7 @@ class SinkPorts final : public plugin::CallPorts {
 
   /// A call that has met a damaged record parks its step, whatever it has answered (D10).
   void correct(engine::Outcome& outcome) {
+    engine::name_last_sends(outcome, request_, seen_);
     if (!damage_) return;
     damage_->used = outcome.used;
     outcome = *std::move(damage_);
@@ -72,6 +85,7 @@ class SinkPorts final : public plugin::CallPorts {
   WorkFloor& floor_;
   const engine::CallRequest& request_;
   CallSlot& slot_;
+  engine::SendsSeen seen_;     // A call reads and saves its records one at a time.
   std::once_flag damage_met_;  // A call may ask from several threads.
   std::optional<engine::Outcome> damage_;
   std::mutex stream_mutex_;  // It keeps the chunks in the order of their indexes.
@@ -81,13 +95,12 @@ class SinkPorts final : public plugin::CallPorts {
 engine::SteadyPoint first_look(const engine::CallRequest& request, engine::SteadyPoint now,
                                std::optional<engine::Duration> stuck_after,
                                const CallBudget* budget) {
-  auto soonest = engine::Duration::max();
+  auto soonest = engine::call_silence_max();
   if (request.timeout > engine::Duration::zero()) soonest = std::min(soonest, request.timeout);
   if (request.heartbeat > engine::Duration::zero()) soonest = std::min(soonest, request.heartbeat);
   if (stuck_after) soonest = std::min(soonest, *stuck_after);
   if (budget && budget->time) soonest = std::min(soonest, *budget->time);
-  const bool never = soonest > engine::SteadyPoint::max() - now;
-  return never ? engine::SteadyPoint::max() : now + soonest;
+  return now + soonest;
 }
 
 /// What this thread has had of a processor from now on.

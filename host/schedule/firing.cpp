@@ -55,28 +55,19 @@ std::string in_words(const text::Problem& problem) {
   return problem.pointer + " " + problem.message;
 }
 
-/// What the idempotency keys of a firing are made of. After a restore they are the same only if the
-/// work is (A6, A11).
-std::string cause_of(const Schedule& schedule, const engine::FiringAsked::Job& job) {
-  const auto& workflow = job.definition.workflow;
-  return engine::cause_digest({job.definition.tenant, job.key.key, schedule.job.view(),
-                               job.definition.args.view(),
-                               std::to_string(workflow ? workflow->version : 0)});
-}
-
-void add_firing(engine::FiringAsked& asked, const Schedule& schedule, const Firing& firing,
+/// Returns false if the job is refused. Its instant then stays due, since a deploy may correct it.
+bool add_firing(engine::FiringAsked& asked, const Schedule& schedule, const Firing& firing,
                 const JobContext& context, TimePoint now) {
   engine::ScheduleProgress& progress = asked.progress;
   engine::Validated validated = job_of(asked.schedule, schedule, firing, context);
   if (!validated.problems.empty()) {
     progress.error = in_words(validated.problems.front());
-    restart_after(progress, firing.scheduled_at);
-    ++progress.missed;
-    return;
+    progress.due = firing.scheduled_at;
+    return false;
   }
   engine::FiringAsked::Job job{std::move(validated.definition),
                                key_of_instant(asked.schedule.name, firing.scheduled_at)};
-  job.definition.key_root = cause_of(schedule, job);
+  job.definition.key_root = cause_of_firing(schedule, job.definition, job.key);
   if (const TimePoint start = jittered(asked.schedule, schedule, firing.scheduled_at);
       start > now) {
     job.definition.admission.ensure().run_at = start;
@@ -87,6 +78,7 @@ void add_firing(engine::FiringAsked& asked, const Schedule& schedule, const Firi
     progress.unbroken_since = firing.scheduled_at;
   }
   progress.last_at = firing.scheduled_at;
+  return true;
 }
 
 /// Returns the instant of this timetable that a due time from other zone rules stands for. `last`
@@ -193,6 +185,12 @@ FiringPlan plan_firings(const Schedule& schedule, const engine::ScheduleProgress
   return plan;
 }
 
+std::string cause_of_firing(const Schedule& schedule, const engine::JobDefinition& job,
+                            const engine::SubmitKey& key) {
+  return engine::cause_digest({job.tenant, key.key, schedule.job.view(), job.args.view(),
+                               std::to_string(job.workflow ? job.workflow->version : 0)});
+}
+
 bool has_other_zone_rules(const engine::StoredDefinition& row) {
   const engine::ScheduleProgress& stored = row.progress;
   if (row.damaged || !stored.due) return false;
@@ -238,7 +236,7 @@ std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row, Tim
                                      ? std::string(uncovered_since)
                                      : parsed.schedule.timetable.zone.to_text(*progress.last_at);
       }
-      add_firing(asked, parsed.schedule, firing, context, now);
+      if (!add_firing(asked, parsed.schedule, firing, context, now)) break;
     }
   } else {
     // Its zone is missing on this machine. The instants stay due for a host that has it.

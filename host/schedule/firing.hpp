@@ -33,12 +33,18 @@ struct FiringPlan {
 [[nodiscard]] TimePoint jittered(const engine::DefinitionKey& key, const Schedule& schedule,
                                  TimePoint instant);
 
+/// Returns what the idempotency keys of a firing are made of. After a restore they are the same
+/// only if the work is (A6, A11).
+[[nodiscard]] std::string cause_of_firing(const Schedule& schedule,
+                                          const engine::JobDefinition& job,
+                                          const engine::SubmitKey& key);
+
 /// Says whether this host would have stored another due time or last firing. If so, a firing may be
 /// repeated, or lost without being counted (K3).
 [[nodiscard]] bool has_other_zone_rules(const engine::StoredDefinition& row);
 
 /// The event that carries out the plan for a stored schedule. Absent: the row needs no change. An
-/// instant whose job is invalid counts as missed, and sets `progress.error`. Instants beyond
+/// instant whose job is invalid stays due, and sets `progress.error`. Instants beyond
 /// `firings_max` or `bytes_per_commit` stay due. `uncovered_since` is the `previous_run_at` of the
 /// last firing if its job has never started, and otherwise empty.
 [[nodiscard]] std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row,

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <limits>
 #include <utility>
 #include <vector>
 
@@ -28,6 +29,7 @@ using engine::Phase;
 using std::chrono::milliseconds;
 
 constexpr std::int64_t suspension_ms_default = 1000;
+constexpr std::size_t sends_depth_max = 1003;  // Each job is checked against the configured limit.
 
 /// Workers share these outcomes with plugins.
 constexpr std::array<std::pair<std::string_view, stepd_outcome>, 7> unsuccessful_answers{
@@ -145,6 +147,14 @@ engine::Outcome read_success(const Message& result, const engine::CallRequest& r
   return outcome;
 }
 
+engine::Outcome bad_sends(const BadMessage& error) {
+  return {.kind = OutcomeKind::bad_answer,
+          .error = {"bad_checkpoint",
+                    "what the step sends with its checkpoint cannot be recorded: " +
+                        text::readable(error.what(), plugin::call_limits::note_bytes_max) +
+                        "; correct the step"}};
+}
+
 /// Reads the outcomes that only workers have. `message` is used if the result has none.
 engine::Outcome own_outcome(OutcomeKind kind, const Message& result, std::string_view message) {
   engine::Error error{
@@ -246,6 +256,7 @@ std::string call_message(const engine::CallRequest& request, const Placement& pl
   }
   if (request.first_job != engine::JobId{})
     call.string("first_job", engine::to_text(request.first_job));
+  if (!request.secrets.empty()) call.flag("has_secrets", true);
   if (request.is_last_attempt) call.flag("last_attempt", true);
   if (request.has_compensation) call.flag("has_compensation", true);
   if (request.precedes_cleanup) call.flag("precedes_cleanup", true);
@@ -312,16 +323,35 @@ engine::Outcome outcome_of(const Message& result, const engine::CallRequest& req
 
 engine::Outcome jobs_of_checkpoint(std::string_view jobs, const engine::CallRequest& request,
                                    const engine::Limits& limits) try {
-  constexpr std::size_t depth_max = 1001;  // Each job is checked against the configured limit.
   if (!jobs.starts_with('{')) reject_field("jobs", "an object");
-  if (const auto fault = text::find_fault(jobs, depth_max)) throw BadMessage(fault->message);
+  if (const auto fault = text::find_fault(jobs, sends_depth_max)) throw BadMessage(fault->message);
   return {.spawns = read_submits(jobs, request, limits)};
 } catch (const BadMessage& error) {
-  return {.kind = OutcomeKind::bad_answer,
-          .error = {"bad_checkpoint",
-                    "the jobs that the step saves with its checkpoint cannot be recorded: " +
-                        text::readable(error.what(), plugin::call_limits::note_bytes_max) +
-                        "; correct the step"}};
+  return bad_sends(error);
+}
+
+engine::Outcome sends_of_checkpoint(std::string_view pending, const engine::CallRequest& request,
+                                    const engine::Limits& limits, engine::SendsSeen& seen) try {
+  if (!pending.starts_with('[')) reject_field("pending", "a list");
+  if (const auto fault = text::find_fault(pending, sends_depth_max)) {
+    throw BadMessage(fault->message);
+  }
+  engine::Outcome named;
+  text::JsonCursor cursor(pending);
+  for (cursor.open(); cursor.more();) {
+    const Message batch(cursor.take());
+    const auto after = batch.required("after", 0, std::numeric_limits<std::int32_t>::max());
+    engine::Outcome read = read_success(batch, request, limits);
+    if (read.kind != OutcomeKind::succeeded) return read;
+    auto messages = std::exchange(read.messages, {});  // A plugin's may have names.
+    engine::PendingSends sends = engine::take_sends(read, static_cast<std::uint32_t>(after));
+    sends.messages = std::move(messages);
+    seen.count = sends.end();
+    engine::add_named(std::move(sends), request, named.spawns, named.messages);
+  }
+  return named;
+} catch (const BadMessage& error) {
+  return bad_sends(error);
 }
 
 std::size_t checkpoint_bytes_max(const engine::Limits& limits) {

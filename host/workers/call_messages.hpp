@@ -11,6 +11,7 @@
 #include "host/model/call_request.hpp"
 #include "host/model/definition.hpp"
 #include "host/model/outcome.hpp"
+#include "host/model/pending_sends.hpp"
 #include "host/workers/message.hpp"
 
 /// Converts between the engine's calls and the messages `call` and `result`.
@@ -45,6 +46,12 @@ struct Placement {
 [[nodiscard]] engine::Outcome jobs_of_checkpoint(std::string_view jobs,
                                                  const engine::CallRequest& request,
                                                  const engine::Limits& limits);
+
+/// Reads the `pending` of a checkpoint likewise, into spawns and messages, and updates `seen`.
+[[nodiscard]] engine::Outcome sends_of_checkpoint(std::string_view pending,
+                                                  const engine::CallRequest& request,
+                                                  const engine::Limits& limits,
+                                                  engine::SendsSeen& seen);
 
 [[nodiscard]] std::size_t checkpoint_bytes_max(const engine::Limits& limits);
 

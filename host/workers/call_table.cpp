@@ -10,8 +10,8 @@
 #include "host/call/json_object.hpp"
 #include "host/call/stream_chunk.hpp"
 #include "host/model/assertion.hpp"
+#include "host/model/call_silence.hpp"
 #include "host/model/names.hpp"
-#include "host/model/notice.hpp"
 #include "host/runtime/logs/job_logs.hpp"
 #include "host/text/utf8.hpp"
 #include "host/workers/call_messages.hpp"
@@ -39,18 +39,20 @@ engine::Outcome call_too_large(std::size_t bytes) {
                                           std::to_string(frame_bytes_max) + "; pass less data"}};
 }
 
-/// The call has not succeeded, and another one may go on where it has stopped.
-bool continues_from_checkpoint(const Call& call, const engine::Outcome& outcome) {
-  const bool is_given_up =
-      call.stop_cause && !call.has_overrun && call.stop_cause != StopCause::shutdown;
-  return !is_given_up && outcome.kind != OutcomeKind::succeeded &&
-         outcome.kind != OutcomeKind::refused && outcome.kind != OutcomeKind::failed;
+void add_sends(const Call& call, std::vector<engine::Spawn>& spawns,
+               std::vector<engine::Publish>& messages) {
+  if (!call.checkpoints.sends) return;
+  spawns.append_range(call.checkpoints.sends->spawns);
+  messages.insert_range(messages.begin(), call.checkpoints.sends->messages);
 }
 
 engine::BlobOffered take_next_record(Call& call) {
   std::string next = std::exchange(call.checkpoints.next, {});
   if (!call.checkpoints.is_memo) {
-    return {.call = call.request->id, .bytes = std::move(next), .spawns = call.checkpoints.jobs};
+    engine::BlobOffered offered{
+        .call = call.request->id, .bytes = std::move(next), .spawns = call.checkpoints.jobs};
+    add_sends(call, offered.spawns, offered.messages);
+    return offered;
   }
   engine::StepBlob memo = read_memo(next);
   return {.call = call.request->id,
@@ -140,6 +142,7 @@ Call& CallTable::add(PreparedCall prepared, Session& session, std::uint64_t numb
   // A running call needs neither, and they may be large.
   request.args = {};
   request.turn = {};
+  const bool has_checkpoint = !request.checkpoint.empty();
   std::string().swap(request.checkpoint);
 
   const auto budget = settings_.budgets.find(request.type);
@@ -151,6 +154,7 @@ Call& CallTable::add(PreparedCall prepared, Session& session, std::uint64_t numb
             .budget = budget == settings_.budgets.end() ? nullptr : &budget->second,
             .sent_at = now_.steady,
             .beat_at = now_.steady,
+            .checkpoints = {.seen = {.has_begun_at_checkpoint = has_checkpoint}},
             .turn = std::move(prepared.turn),
             .began_at = now_.steady};
   engine::assert_that(!calls_.contains(request.id), request.id.job, "a call is in one session");
@@ -250,6 +254,10 @@ void CallTable::check_overrun(Call& call) {
     call.over_budget = runtime::over_time_budget(*call.budget, now_.steady - call.began_at);
   }
   const bool is_too_long = call.over_budget || is_over(call.request->timeout, call.began_at);
+  if (!call.is_silent && is_over(engine::silence_max_of(*call.request), call.beat_at)) {
+    call.is_silent = true;
+    at_.sink.overran({.call = call.request->id, .is_stuck = true});
+  }
   if (!is_too_long && !is_over(call.request->heartbeat, call.beat_at)) return;
   at_.sink.overran({.call = call.request->id, .silent = !is_too_long});
   stop(call, is_too_long ? StopCause::timed_out : StopCause::silent);
@@ -299,7 +307,9 @@ void CallTable::take_result(Call& call, const Message& result) {
   // A result proves that its call has arrived, long before the next ping does.
   call.session.channel.acknowledge(call.message);
   if (call.session.hello.has_call_leases) call.session.receipts.hold(call.request->id);
-  take_checkpoint(call, result);
+  if (!take_checkpoint(call, result) && !call.fault && result.json("outcome") == R"("succeeded")") {
+    take_sends(call, result.json_unless_null("pending"));
+  }
   const bool is_isolated = call.request->is_suspect && call.session.hello.isolated_slots != 0;
   const auto death = read_death(result, {is_isolated, call.stop_cause}, at_.secrets);
   if (death) log_death(call, *death);
@@ -434,11 +444,24 @@ bool CallTable::take_checkpoint(Call& call, const Message& message) const {
       call.secrets.blotted(text::JsonText(std::string(checkpoint))).view() != checkpoint) {
     call.fault = runtime::secret_handed_back("its checkpoint", {}).error;
   }
-  if (call.fault) return false;
+  if (call.fault || !take_sends(call, message.json_unless_null("pending"))) return false;
   call.checkpoints.next = checkpoint;
   call.checkpoints.is_memo = false;
-  call.checkpoints.skips = call.checkpoints.skips || message.json("skips") == "true";
   return true;
+}
+
+/// A checkpoint comes with all earlier sends of which the worker has no confirmation.
+bool CallTable::take_sends(Call& call, std::string_view pending) const {
+  Checkpoints& checkpoints = call.checkpoints;
+  engine::Rare<engine::Outcome> sends;
+  if (!pending.empty()) {
+    sends.ensure() = runtime::without_secrets(
+        sends_of_checkpoint(pending, *call.request, settings_.limits, checkpoints.seen),
+        call.secrets);
+    if (sends->kind != OutcomeKind::succeeded) call.fault = sends->error;
+  }
+  if (!call.fault) checkpoints.sends = std::move(sends);
+  return !call.fault;
 }
 
 /// A plugin saves one record at a time, so its memo never has to wait behind a checkpoint.
@@ -574,21 +597,19 @@ void CallTable::finish(Call& call, engine::Outcome outcome, engine::Duration too
   const engine::CallId id = call.request->id;
   answer(session, call.number, call.checkpoints.saving_for, false);
   answer(session, call.number, call.checkpoints.next_for, false);
-  if (!call.checkpoints.next.empty()) {
-    // The engine keeps the checkpoint of an outcome only if the step goes on with that outcome.
-    const bool goes_on =
-        outcome.kind == OutcomeKind::suspended ||
-        (outcome.kind == OutcomeKind::succeeded && call.request->phase == engine::Phase::execute);
-    if (goes_on && !call.stopped_at && call.checkpoints.jobs.empty() && !call.checkpoints.is_memo) {
-      outcome.checkpoint = std::move(call.checkpoints.next);
-    } else {
-      save_last(call);
-    }
+  engine::name_last_sends(outcome, *call.request, call.checkpoints.seen);
+  // The engine keeps the checkpoint of an outcome only if the step goes on with that outcome.
+  const Checkpoints& checkpoints = call.checkpoints;
+  const bool has_succeeded = outcome.kind == OutcomeKind::succeeded;
+  const bool goes_on = outcome.kind == OutcomeKind::suspended ||
+                       (has_succeeded && call.request->phase == engine::Phase::execute);
+  const bool keeps_checkpoint = goes_on && !checkpoints.next.empty() && !call.stopped_at &&
+                                checkpoints.jobs.empty() && !checkpoints.is_memo;
+  if (keeps_checkpoint || has_succeeded) add_sends(call, outcome.spawns, outcome.messages);
+  if (keeps_checkpoint) {
+    outcome.checkpoint = std::exchange(call.checkpoints.next, {});
   }
-  if (call.checkpoints.skips && continues_from_checkpoint(call, outcome)) {
-    outcome.flow.ensure().notices.push_back(
-        {.code = engine::NoticeCode::submits_dropped, .step = call.request->step_index});
-  }
+  save_last(call);
 
   if (outcome.kind != OutcomeKind::not_started) {
     outcome.used.waited = std::max(call.sent_at - call.request->ready_since, engine::Duration{});

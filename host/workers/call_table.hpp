@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "host/model/pending_sends.hpp"
 #include "host/workers/call_preparer.hpp"
 #include "host/workers/process_death.hpp"
 #include "host/workers/session.hpp"
@@ -28,8 +29,9 @@ struct Checkpoints {
   /// These jobs go with every checkpoint until one of those is on disk (W3).
   std::vector<engine::Spawn> jobs{};
   bool is_saving_jobs = false;
-  bool is_memo = false;  // The latest is no checkpoint, but the JSON of a memo.
-  bool skips = false;    // A checkpoint lies beyond jobs or messages that need the call's success.
+  bool is_memo = false;                   // The latest is no checkpoint, but the JSON of a memo.
+  engine::Rare<engine::Outcome> sends{};  // The latest commits these spawns and messages (W3).
+  engine::SendsSeen seen{};
 };
 
 /// A call that was sent to a worker.
@@ -55,6 +57,7 @@ struct Call {
   bool awaits_process = false;     // It is isolated, and its time does not count yet (U10).
   engine::SteadyPoint began_at{};  // Its timeout counts from here.
   bool is_stuck = false;           // Its job was asked for attention (U5).
+  bool is_silent = false;          // Its job was asked for attention (A5).
 
   [[nodiscard]] bool has_own_lease() const { return request->worker_lease != engine::Duration{}; }
 };
@@ -132,6 +135,7 @@ class CallTable {
   void take_log(Call& call, const Message& line);
   void take_chunk(Call& call, const Message& chunk);
   bool take_checkpoint(Call& call, const Message& message) const;
+  bool take_sends(Call& call, std::string_view pending) const;
   static bool take_memo(Call& call, std::string_view json);
   bool take_jobs(Call& call, const Message& ask) const;
   void save_next(Call& call);

@@ -24,7 +24,8 @@ namespace {
 
 constexpr std::size_t described_name_bytes_max = 200;
 constexpr std::int64_t described_ms_max = std::int64_t{365} * 24 * 3600 * 1000;
-constexpr std::chrono::seconds described_timeout_default{30};
+constexpr std::chrono::seconds short_call_timeout{30};
+constexpr std::chrono::seconds untimed_call_outage{30};
 
 /// The fields of an object in a description. Null counts as absent, and unknown fields are ignored.
 /// A field of the wrong type throws InvalidType.
@@ -149,12 +150,17 @@ void add_worker_fields(engine::StepType& type, const DescribedFields& fields) {
   }
 }
 
-/// Only `stepd worker` sends `settings`. Other workers put a job's fields into it themselves.
+/// Only `stepd worker` sends `settings`.
 void add_declarations(engine::StepType& type, const DescribedFields& fields) try {
   if (const auto* settings = fields.find("settings"))
     return engine::declare_settings(type, *settings);
-  if (const auto* limit = fields.find("limit")) engine::declare_limit(type, *limit);
-  if (const auto* queue = fields.find("queue")) engine::declare_queue(type, *queue);
+  boost::json::object settings;
+  for (const char* name : {"limit", "queue", "job"}) {
+    if (const auto* value = fields.find(name)) settings[name] = *value;
+  }
+  if (settings.empty()) return;
+  settings.emplace("job", boost::json::object());
+  engine::declare_settings(type, settings);
 } catch (const engine::BadSetting& error) {
   throw InvalidType(error.what());
 }
@@ -170,8 +176,11 @@ engine::StepType described_type(std::string_view name, const DescribedFields& fi
   type.read_only = fields.read_only("read_only");
   type.is_function = fields.flag("workflow");
   type.heartbeat = heartbeat.value_or(engine::Duration{});
-  const engine::Duration timeout = heartbeat ? engine::Duration{} : described_timeout_default;
-  type.timeout = fields.duration("timeout_ms", is_of_worker ? 0 : 1).value_or(timeout);
+  const auto timeout = fields.duration("timeout_ms", is_of_worker ? 0 : 1);
+  type.timeout = timeout.value_or(engine::Duration{});
+  const bool is_untimed = !timeout && !heartbeat;
+  // A step server's call is one request, and a function's turn only computes.
+  if (is_untimed && (!is_of_worker || type.is_function)) type.timeout = short_call_timeout;
   if (type.kind == engine::StepKind::saga) type.compensate_timeout = type.timeout;
   type.title = fields.string("title");
   type.description = fields.string("description");
@@ -185,6 +194,7 @@ engine::StepType described_type(std::string_view name, const DescribedFields& fi
   // The same checks as for the step types of a plugin.
   const auto checked = contained::checked_again({"described", {}, {}, {type}});
   if (const auto* bad = std::get_if<plugin::BadDescription>(&checked)) throw InvalidType(bad->fact);
+  if (is_untimed) type.untimed_outage = untimed_call_outage;
   return type;
 }
 
@@ -200,7 +210,9 @@ engine::StepType read_server_type(const std::string& server, std::string_view na
     throw InvalidType("describes " + type_in_words(name) +
                       " as a workflow function, which only a worker or a plugin can run");
   }
-  return described_type(name, fields, false);
+  engine::StepType type = described_type(name, fields, false);
+  add_declarations(type, fields);
+  return type;
 }
 
 }  // namespace

@@ -36,6 +36,8 @@ class TrialPorts::Answers final : public plugin::EmptyHost {
   using EmptyHost::operator();
 
   engine::BlobStatus operator()(plugin::SaveRecord& wish) const {
+    for (const engine::Publish& message : wish.sends.messages)
+      ports_.log(STEPD_LOG_INFO, "the checkpoint publishes " + message.type, message.body.view());
     ports_.records_.save({.kind = wish.kind,
                           .phase = ports_.phase_,
                           .key = std::move(wish.key),

@@ -351,6 +351,7 @@ class PostgresConnection final : public Connection {
     return postgres_array(parameter, text_in(named.rows.at(0), "name"));
   }
 
+  /// Throws SqlError if an offset would certainly be lost.
   [[nodiscard]] std::string offset_warning(const std::vector<stepd::JsonText>& parameters,
                                            const std::vector<Oid>& all_types) {
     std::set<Oid> types;
@@ -360,12 +361,14 @@ class PostgresConnection final : public Connection {
     constexpr Oid timestamp = 1114;
     constexpr Oid time_of_day = 1083;
     if (types.contains(timestamp)) {
-      return "the server ignores the offset of a timestamp parameter; cast it with "
-             "::timestamptz for the instant, or ::text::timestamp for the local time";
+      throw SqlError{Trouble::refused,
+                     "the server ignores the offset of a timestamp parameter: cast it with "
+                     "::timestamptz for the instant, or ::text::timestamp for the local time"};
     }
     if (types.contains(time_of_day)) {
-      return "the server ignores the offset of a time parameter; cast it with ::timetz to keep "
-             "the offset, or ::text::time for the local time";
+      throw SqlError{Trouble::refused,
+                     "the server ignores the offset of a time parameter: cast it with ::timetz "
+                     "to keep the offset, or ::text::time for the local time"};
     }
     if (std::ranges::none_of(types, [this](Oid type) { return may_contain_local_time(type); }))
       return {};

@@ -48,7 +48,7 @@ BOOST_DESCRIBE_STRUCT(Command, (),
 struct Settings {
   std::map<std::string, Command> commands;
   bool any_command = false;  // whoever may submit a job may run anything
-  std::chrono::milliseconds timeout = std::chrono::minutes{10};
+  std::chrono::milliseconds timeout = std::chrono::years{100};  // No default ends a healthy run.
   std::optional<std::int64_t> memory_bytes_max;
   std::int64_t output_bytes_max = 524'288;
   std::string files{};  // This folder has a subfolder for each tenant.

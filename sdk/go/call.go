@@ -76,15 +76,15 @@ type Call struct {
 	effects   Effects
 	hasEnded  bool
 	usesFiles bool
-	// A checkpoint skips jobs or messages if the call has gathered some since an earlier one.
-	hasKept, hasGathered, skips bool
-	isUnsaved                   bool // The result must carry the checkpoint.
-	saving                      sync.Mutex
+	isUnsaved bool // The result must carry the checkpoint.
+	sends     pendingSends
+	saving    sync.Mutex
 }
 
 // Effects are what a call has handed to stepd, as JSON.
 type Effects struct {
-	// Jobs and Messages take effect if the call succeeds.
+	// Jobs and Messages take effect with the next checkpoint, or with the call's success. Only a
+	// test keeps them after a checkpoint.
 	Jobs, Messages []json.RawMessage
 	// Checkpoint is the last one, also of an earlier call.
 	Checkpoint json.RawMessage
@@ -136,6 +136,9 @@ func (c *Call) Heartbeat(beat Beat) error {
 		if err := c.keep(beat.Checkpoint, fields, true); err != nil {
 			return err
 		}
+		if c.saveInBackground() {
+			delete(fields, "checkpoint")
+		}
 	}
 	if beat.Progress > 0 {
 		fields["progress"] = math.Min(beat.Progress, 1)
@@ -183,8 +186,7 @@ func (c *Call) SaveWithJobs(ctx context.Context, checkpoint any, jobs map[string
 		maps.Copy(c.effects.SavedJobs, earlier)
 		return err
 	}
-	var answer struct{ Saved bool }
-	if values.Decode(c.link.Ask(ctx, fields), &answer) == nil && answer.Saved {
+	if c.ask(ctx, fields) {
 		return nil
 	}
 	if reason, _ := c.stopper.state(); reason != "" {
@@ -202,14 +204,17 @@ func (c *Call) keep(checkpoint any, fields link.Fields, isForResult bool) error 
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.link != nil {
+		if err := c.sends.close(&c.effects); err != nil {
+			return err
+		}
+	}
 	c.effects.Checkpoint, c.isUnsaved = text, isForResult
-	c.hasKept, c.skips = true, c.hasGathered
-	fields["checkpoint"], fields["skips"] = text, c.skips
+	fields["checkpoint"] = text
 	return nil
 }
 
-// Submit starts a detached job once, if and when this call succeeds. A checkpoint must therefore
-// not skip code that submits; see [Call.SaveWithJobs].
+// Submit starts a detached job once, with this call's next checkpoint or with its success.
 func (c *Call) Submit(job Job) error { return c.gather(&c.effects.Jobs, "the job", job) }
 
 // A Message is published to the subscribers of its type.
@@ -226,7 +231,7 @@ type Message struct {
 	To string `json:"to,omitzero"`
 }
 
-// Publish publishes the message once, if and when this call succeeds.
+// Publish publishes the message once, with this call's next checkpoint or with its success.
 func (c *Call) Publish(message Message) error {
 	if message.To != "" {
 		return Fail("bad_output", "a step cannot publish a message with To: remove it")
@@ -244,7 +249,7 @@ func (c *Call) gather(list *[]json.RawMessage, what string, value any) error {
 	if c.hasEnded {
 		return errors.New("the call has ended: submit and publish before the step returns")
 	}
-	*list, c.hasGathered = append(*list, text), c.hasKept
+	*list = append(*list, text)
 	return nil
 }
 

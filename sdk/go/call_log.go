@@ -54,7 +54,7 @@ func (h jobLog) Handle(ctx context.Context, record slog.Record) error {
 	h.call.link.Log(link.Fields{"level": level, "message": shortened(record.Message), "fields": fields})
 
 	local := h.call.worker.config.Logger.Handler()
-	if !local.Enabled(ctx, record.Level) {
+	if h.call.link.HasSecrets || !local.Enabled(ctx, record.Level) { // Only stepd can hide secrets.
 		return nil
 	}
 	record = slog.NewRecord(record.Time, record.Level, record.Message, record.PC)

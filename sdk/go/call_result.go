@@ -27,7 +27,7 @@ type result struct {
 	NoEffect   bool              `json:"no_effect,omitzero"`
 	BadInput   bool              `json:"bad_input,omitzero"`
 	Checkpoint json.RawMessage   `json:"checkpoint,omitzero"`
-	Skips      bool              `json:"skips,omitzero"`
+	Pending    []json.RawMessage `json:"pending,omitempty"`
 	Jobs       []json.RawMessage `json:"jobs,omitzero"`
 	Messages   []json.RawMessage `json:"messages,omitzero"`
 	Workflow   *turnAnswer       `json:"workflow,omitzero"`
@@ -153,6 +153,9 @@ func (c *Call) badAnswer(err error) *result {
 }
 
 func (c *Call) logLocally(level slog.Level, message string, err error) {
+	if c.link != nil && c.link.HasSecrets {
+		err = fmt.Errorf("%T; the job has the text, without secrets", err)
+	}
 	c.worker.config.Logger.LogAttrs(context.Background(), level, message,
 		append(c.logAttrs(), slog.Any("error", err))...)
 }
@@ -164,8 +167,9 @@ func (c *Call) end(answer *result, duration time.Duration) []byte {
 	answer.Type, answer.Call, answer.DurationUs = "result", c.link.Number, duration.Microseconds()
 	answer.Message = shortened(answer.Message)
 	if c.isUnsaved {
-		answer.Checkpoint, answer.Skips = c.effects.Checkpoint, c.skips
+		answer.Checkpoint = c.effects.Checkpoint
 	}
+	answer.Pending = c.sends.batches
 	if answer.Outcome == "succeeded" {
 		answer.Jobs, answer.Messages = c.effects.Jobs, c.effects.Messages
 	}

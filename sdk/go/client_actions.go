@@ -27,13 +27,15 @@ type Action struct {
 	// Failed lets a rerun continue where the job has failed. If its "finally" or a deferred step has
 	// run, that also needs RepeatCleanups. With Latest, a rerun uses the corrected workflow.
 	Failed, RepeatCleanups, Latest bool
+	// Again lets a rerun repeat the effects that stand. Otherwise it resumes the job, or is refused.
+	Again bool
 }
 
 func (c *Client) act(ctx context.Context, id, verb string, a Action, more map[string]any) (*api.VerbAnswer, error) {
 	a.RequestID = cmp.Or(a.RequestID, newID())
 	body := stated(more, map[string]any{"reason": a.Reason, "actor": a.Actor, "request_id": a.RequestID,
 		"step": a.Step, "accept_arguments": a.AcceptArguments, "from": a.From, "failed": a.Failed,
-		"repeat_cleanups": a.RepeatCleanups, "latest": a.Latest})
+		"repeat_cleanups": a.RepeatCleanups, "latest": a.Latest, "again": a.Again})
 	if a.Output != nil {
 		body["output"] = a.Output
 	}

@@ -45,6 +45,7 @@ type Job struct {
 	More map[string]any
 
 	ownQueue *Queue
+	declared []string // The job's step declares these settings.
 }
 
 // A JobStep is one step of a [Job]. [Step.With] makes one with typed arguments.
@@ -140,10 +141,21 @@ func (j Job) fields() map[string]any {
 			"after": s.After, "pivot": s.Pivot, "retry": s.Retry.fields(), "timeout": s.Timeout,
 			"runs_on": s.RunsOn}))
 	}
-	return stated(j.More, map[string]any{"name": j.Name, "key": j.Key, "steps": steps,
-		"workflow": j.Workflow, "args": j.Args, "queue": j.Queue, "priority": j.Priority,
-		"runs_on": j.RunsOn, "delay": max(j.Delay, 0), "run_at": j.RunAt, "deadline": j.Deadline,
-		"tags": j.Tags, "expected_errors": j.ExpectedErrors})
+	fields := j.settings()
+	for _, name := range j.declared {
+		if _, isStated := fields[name]; !isStated && (name != "delay" || j.RunAt.IsZero()) {
+			fields[name] = nil // Null keeps stepd from adding the setting.
+		}
+	}
+	maps.Copy(fields, stated(j.More, map[string]any{"name": j.Name, "key": j.Key, "steps": steps,
+		"workflow": j.Workflow, "args": j.Args, "run_at": j.RunAt, "deadline": j.Deadline}))
+	return fields
+}
+
+// settings returns the fields that a step can declare to stepd.
+func (j Job) settings() map[string]any {
+	return stated(nil, map[string]any{"queue": j.Queue, "priority": j.Priority, "runs_on": j.RunsOn,
+		"delay": max(j.Delay, 0), "tags": j.Tags, "expected_errors": j.ExpectedErrors})
 }
 
 // isTyped reports whether the compiler has checked all arguments. stepd then accepts the job even

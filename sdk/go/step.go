@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -61,7 +62,13 @@ func outputOf[R any](result R) any {
 }
 
 // job returns a job with the declared settings and no steps.
-func (d declaration) job() Job { return Job{Name: d.name}.With(d.settings...) }
+func (d declaration) job() Job {
+	job := Job{Name: d.name}.With(d.settings...)
+	if len(d.settings) > 0 {
+		job.declared = slices.Sorted(maps.Keys(job.settings()))
+	}
+	return job
+}
 
 func (d declaration) describe(options []StepOption) description {
 	args := *d.args
@@ -69,6 +76,9 @@ func (d declaration) describe(options []StepOption) description {
 	described := description{"args_schema": args, "output_schema": d.output}
 	if queue := d.job().ownQueue; queue != nil {
 		described["queue"] = queue
+	}
+	if settings := d.job().settings(); len(settings) > 0 {
+		described["job"] = settings
 	}
 	for _, option := range options {
 		option(described)
@@ -93,8 +103,8 @@ func readArgs[A any](d declaration, text []byte) (args A, unreadable *result) {
 // A Step declares a step type with the arguments A and the output R. It holds no code.
 type Step[A, R any] struct{ declaration }
 
-// NewStep declares a step type such as "shop.charge". The settings hold for the jobs that
-// [Step.Job] and [Step.Submit] make. It panics if the name is invalid, or if a type has no JSON.
+// NewStep declares a step type such as "shop.charge". The settings hold for each job that has
+// only this step, whoever submits it. It panics if the name is invalid, or if a type has no JSON.
 func NewStep[A, R any](name string, settings ...JobOption) Step[A, R] {
 	return Step[A, R]{declare[A, R](name, settings)}
 }

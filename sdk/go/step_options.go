@@ -14,7 +14,7 @@ type StepOption func(description)
 
 func setting(name string, value any) StepOption { return func(d description) { d[name] = value } }
 
-// Timeout limits each call; 0 means no limit. The default is 30 s, or no limit with a [Heartbeat].
+// Timeout limits each call; 0 means no limit, which is the default of a step.
 func Timeout(limit time.Duration) StepOption { return setting("timeout_ms", wholeMilliseconds(limit)) }
 
 // Heartbeat stops a call that has not called [Call.Heartbeat] for so long.

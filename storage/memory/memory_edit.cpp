@@ -42,10 +42,8 @@ bool may_be_due_at_once(const MemoryRecord& record, JobId id) {
          mail.parent_turned_back || mail.discarded;
 }
 
-}  // namespace
-
-std::optional<Duplicate> job_of_key(const MemoryRecord& record, const std::string& tenant,
-                                    const engine::SubmitKey& key, TimePoint now) {
+std::optional<KeyHolder> holder_of_key(const MemoryRecord& record, const std::string& tenant,
+                                       const engine::SubmitKey& key) {
   const JobId beyond{std::numeric_limits<std::int64_t>::max()};
   auto found = record.keys.upper_bound({key.key, tenant, beyond});
   if (found == record.keys.begin()) return std::nullopt;
@@ -57,12 +55,23 @@ std::optional<Duplicate> job_of_key(const MemoryRecord& record, const std::strin
     holder.word = job->second->kept.head.word;
     holder.settled_at = job->second->kept.head.settled_at;
   }
-  if (gives_way(holder, key, now)) return std::nullopt;
-  return holder.job;
+  return holder;
+}
+
+}  // namespace
+
+std::optional<Duplicate> job_of_key(const MemoryRecord& record, const std::string& tenant,
+                                    const engine::SubmitKey& key, TimePoint now) {
+  const auto holder = holder_of_key(record, tenant, key);
+  return holder && !gives_way(*holder, key, now) ? std::optional(holder->job) : std::nullopt;
 }
 
 std::optional<Duplicate> MemoryEdit::duplicate_of(const NewJob& submit) {
-  return submit.key ? job_of_key(record_, submit.tenant, *submit.key, submit.at) : std::nullopt;
+  if (!submit.key) return std::nullopt;
+  const auto uses = [this](std::int64_t digest) {
+    return record_.expired_ids.contains(digest) ? record_.expired_ids.at(digest) : 0;
+  };
+  return answer_to_key(holder_of_key(record_, submit.tenant, *submit.key), submit, uses);
 }
 
 MemoryRecord::Job& MemoryEdit::edit(JobId id) {
@@ -268,6 +277,8 @@ std::size_t MemoryEdit::expire(const Expiry& expiry, std::size_t limit) {
     const bool outlived = std::ranges::any_of(expired_keys(expiry), [&](const ExpiredKeys& range) {
       return key->second.settled_at >= range.from && key->second.settled_at < range.before;
     });
+    const auto digest = digest_of_key(std::get<1>(key->first), std::get<0>(key->first));
+    if (outlived && digest) ++record_.expired_ids[*digest];
     key = outlived ? (++count, record_.keys.erase(key)) : std::next(key);
   }
   return count + expire_messages(record_, expiry, limit - count);

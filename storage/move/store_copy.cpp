@@ -103,10 +103,10 @@ constexpr std::array<TableSource, 26> table_sources{{
         WHERE whole.per_key = 0 AND keyed.per_key = 1)"},
     {"semaphore",
      "tenant$ kind name$ has_key? key$ waiting waiting_first granted used waiting_for_keys "
-     "contending full_at failures failed_at open? trial due failed_by",
+     "contending full_at failures failed_at open? trial due failed_by vacant",
      R"(SELECT tenant, kind, name, key <> '', substr(CAST(key AS BLOB), 2), waiting, waiting_first,
           granted, used, waiting_for_keys, contending, full_at, failures, failed_at, open, trial,
-          due, failed_by FROM semaphore)"},
+          due, failed_by, vacant FROM semaphore)"},
     {"permit",
      "job slot ticket tenant$ kind name$ has_key? key$ state since turn first? patient? cancelled? "
      "round passed_at attempts place caller",

@@ -174,7 +174,7 @@ bool BatchWriter::is_imported(JobId job) {
 }
 
 void BatchWriter::want(const NewJob& job) {
-  if (job.key) jobs_.want_key(job.tenant, job.key->key);
+  if (job.key) jobs_.want_key(job.tenant, *job.key);
   if (job.permits) permits_.want(job.id, *job.permits);
   if (job.failure) want(*job.failure);
   if (!job.derivation) return;

@@ -126,8 +126,8 @@ Semaphore read_semaphore(const Row& row, int first) {
   const int next = read_owner_and_key(row, first, semaphore.name.owner, semaphore.name.key);
   row.read(next, counts.waiting, counts.waiting_first, counts.granted, counts.used,
            counts.waiting_for_keys, counts.contending, semaphore.full_at, semaphore.failures,
-           semaphore.failed_at, semaphore.open, semaphore.trial, semaphore.due,
-           semaphore.failed_by);
+           semaphore.failed_at, semaphore.open, semaphore.trial, semaphore.due, semaphore.failed_by,
+           counts.vacant);
   return semaphore;
 }
 

@@ -111,7 +111,8 @@ inline constexpr std::string_view semaphore_columns = R"(
   semaphore.tenant, semaphore.kind, semaphore.name, semaphore.has_key, semaphore.key,
   semaphore.waiting, semaphore.waiting_first, semaphore.granted, semaphore.used,
   semaphore.waiting_for_keys, semaphore.contending, semaphore.full_at, semaphore.failures,
-  semaphore.failed_at, semaphore.open, semaphore.trial, semaphore.due, semaphore.failed_by)";
+  semaphore.failed_at, semaphore.open, semaphore.trial, semaphore.due, semaphore.failed_by,
+  semaphore.vacant)";
 [[nodiscard]] Semaphore read_semaphore(const Row& row, int first = 0);
 /// A row in the default state counts as absent.
 [[nodiscard]] std::optional<Semaphore> read_semaphore_unless_blank(const Row& row, int first = 0);

@@ -261,13 +261,17 @@ void CommitLog::append(const LogRow& row, Access access) {
   }
   connection_.query("COMMIT");
   if (restore) {
-    restored_at_ = restore->front().get<std::int64_t>(0);
+    take_restore(*restore);
     checked_server_ = row.place.server;
-    if (restore->front().get<bool>(1)) connection_.warn(failover_warning);
   }
   if (includes(access, Access::claims)) fencing_token_ = row.place.number;
   sharing_.note_commit(access);
   take(row);
+}
+
+void CommitLog::take_restore(const Rows& noted) {
+  restored_at_ = noted.front().get<std::int64_t>(0);
+  if (noted.front().get<bool>(1)) connection_.warn(failover_warning);
 }
 
 /// It deletes only from the start of the log, so a host whose anchor is left has missed no row.

@@ -69,6 +69,8 @@ class CommitLog {
   [[nodiscard]] std::int64_t fencing_token() const { return fencing_token_; }
   /// Any thread may ask.
   [[nodiscard]] LockUse lock_use() const;
+  /// Takes the committed result of `note_failover`.
+  void take_restore(const Rows& noted);
   /// See Store::restored_at.
   [[nodiscard]] TimePoint restored_at() const {
     return TimePoint(engine::Duration(restored_at_.load()));

@@ -78,6 +78,9 @@ constexpr Lookup job_by_id{"id",
 constexpr Lookup key_lock{"hash", "pg_try_advisory_xact_lock(1937007988, wanted.hash::integer)", "",
                           shareable};
 
+constexpr Lookup expired_key{"digest", "uses", "FROM expired_id WHERE digest = wanted.digest",
+                             shareable};
+
 constexpr Lookup newest_job_of_key{
     "tenant, key",
     R"(job_key.job, job_key.content, coalesce(job_key.word, job.word),
@@ -166,6 +169,7 @@ JobRows::JobRows(RowBuffer& buffer)
           [this](JobId id, std::optional<JobRow>& row) { write(id, row); }),
       key_locks_(buffer, key_lock, read_column),
       keys_(buffer, newest_job_of_key, read_by(read_newest_of_key)),
+      expired_keys_(buffer, expired_key, read_column),
       checkpoints_(
           buffer, short_checkpoint,
           [](const CheckpointPlace&, std::string& state, const Row& row) {
@@ -202,24 +206,25 @@ bool JobRows::is_unsettled(const std::optional<JobId>& id) {
   return job != nullptr && !job->head.settled_at;
 }
 
-void JobRows::want_key(const std::string& tenant, const std::string& key) {
-  if (buffer_.is_shared()) key_locks_.want(lock_of_key(key));
-  keys_.want({tenant, key});
+void JobRows::want_key(const std::string& tenant, const engine::SubmitKey& key) {
+  if (buffer_.is_shared()) key_locks_.want(lock_of_key(key.key));
+  keys_.want({tenant, key.key});
+  const auto digest = key.generation ? digest_of_key(tenant, key.key) : std::nullopt;
+  if (digest) expired_keys_.want(*digest);
 }
 
 std::optional<Duplicate> JobRows::duplicate_of(const NewJob& job) {
   if (!job.key) return std::nullopt;
   if (buffer_.is_shared() && !key_locks_.get(lock_of_key(job.key->key))) throw AccessTooNarrow();
   std::optional<KeyHolder> holder = keys_.get({job.tenant, job.key->key});
-  if (!holder) return std::nullopt;
-  buffer_.require(Access::store);  // Another host may be settling the key's job.
+  if (holder) buffer_.require(Access::store);  // Another host may be settling the key's job.
   // This batch may have changed the job. An imported one with its id does not hold the key.
-  if (const JobRow* row = peek(holder->job.id); row != nullptr && !row->imported_at) {
+  const JobRow* row = holder ? peek(holder->job.id) : nullptr;
+  if (holder && row != nullptr && !row->imported_at) {
     holder->word = row->head.word;
     holder->settled_at = row->head.settled_at;
   }
-  if (gives_way(*holder, *job.key, job.at)) return std::nullopt;
-  return std::move(holder->job);
+  return answer_to_key(holder, job, [this](std::int64_t key) { return expired_keys_.get(key); });
 }
 
 void JobRows::want_saga_state(JobId instance) {

@@ -59,7 +59,7 @@ class JobRows {
     return job.holder && *job.holder != buffer_.epoch();
   }
 
-  void want_key(const std::string& tenant, const std::string& key);
+  void want_key(const std::string& tenant, const engine::SubmitKey& key);
   /// The job that the submit's key names (J3).
   [[nodiscard]] std::optional<Duplicate> duplicate_of(const NewJob& job);
 
@@ -119,6 +119,7 @@ class JobRows {
   Cache<JobId, std::optional<JobRow>> jobs_;
   Cache<std::int32_t, bool> key_locks_;  // They are taken before the keys are looked up.
   Cache<KeyName, std::optional<KeyHolder>> keys_;
+  Cache<std::int64_t, std::uint32_t> expired_keys_;
   Cache<CheckpointPlace, std::string> checkpoints_;  // a long one on record reads as empty
   std::set<JobId> mailed_;
 };

@@ -38,17 +38,17 @@ constexpr std::string_view write_semaphore_sql = R"(
       ORDER BY short(key) DESC LIMIT 1) AS place
     FROM unnest($*) AS given (tenant, kind, name, has_key, key, waiting, waiting_first, granted,
       used, waiting_for_keys, contending, full_at, failures, failed_at, open, trial, due,
-      failed_by)),
+      failed_by, vacant)),
   updated AS (
     UPDATE semaphore SET waiting = new.waiting, waiting_first = new.waiting_first,
       granted = new.granted, used = new.used, waiting_for_keys = new.waiting_for_keys,
       contending = new.contending, full_at = new.full_at, failures = new.failures,
       failed_at = new.failed_at, open = new.open, trial = new.trial, due = new.due,
-      failed_by = new.failed_by
+      failed_by = new.failed_by, vacant = new.vacant
     FROM new WHERE semaphore.ctid = new.place)
   INSERT INTO semaphore
   SELECT tenant, kind, name, has_key, key, waiting, waiting_first, granted, used, waiting_for_keys,
-    contending, full_at, failures, failed_at, open, trial, due, failed_by
+    contending, full_at, failures, failed_at, open, trial, due, failed_by, vacant
   FROM new WHERE place IS NULL)";
 
 constexpr std::string_view delete_semaphore_sql = R"(
@@ -425,7 +425,7 @@ void CachedPermits::write_semaphore(const NameKey& name,
   const PermitCounts& counts = row.counts;
   write_semaphore_.add(name, counts.waiting, counts.waiting_first, counts.granted, counts.used,
                        counts.waiting_for_keys, counts.contending, row.full_at, row.failures,
-                       row.failed_at, row.open, row.trial, row.due, row.failed_by);
+                       row.failed_at, row.open, row.trial, row.due, row.failed_by, counts.vacant);
 }
 
 void CachedPermits::write_policy(const OwnerKey& owner,

@@ -53,7 +53,8 @@ constexpr std::string_view expire_events_sql = R"(
 constexpr std::string_view expire_keys_sql = R"(
   DELETE FROM job_key WHERE ctid = ANY(ARRAY(
     SELECT ctid FROM job_key WHERE settled_at >= $1 AND settled_at < $2
-    ORDER BY settled_at LIMIT $3)))";
+    ORDER BY settled_at LIMIT $3))
+  RETURNING tenant, key)";
 
 constexpr std::string_view expire_dead_letters_sql = R"(
   DELETE FROM letter WHERE number = ANY(ARRAY(
@@ -132,7 +133,12 @@ class ExpiryPass final : public ErasureRows {
     });
     for (const auto& [from, before] : expired_keys(expiry)) {
       if (left() == 0) break;
-      removed_ += buffer_.query(std::string(expire_keys_sql), from, before, left()).affected();
+      const Rows gone = buffer_.query(std::string(expire_keys_sql), from, before, left());
+      for (const Row& row : gone) {
+        const auto digest = digest_of_key(row.get<std::string>(0), row.get<std::string>(1));
+        if (digest) count_expired_ids_.add(*digest);
+      }
+      removed_ += gone.affected();
     }
     unused.dead_letters = remove(expire_dead_letters_sql, expiry.letters_before);
     if (expiry.unused != nullptr) *expiry.unused = unused;

@@ -89,9 +89,14 @@ std::size_t JobWriter::expire(const Expiry& expiry, std::size_t limit) {
   removed += letters_.expire(expiry, limit - removed);
   if (removed >= limit || !has_room()) return removed;
   for (const ExpiredKeys& keys : expired_keys(expiry)) {
-    const std::uint64_t before = database_.rows_changed();
-    expire_keys_.run(column(keys.from), column(keys.before), row_limit(limit - removed));
-    removed += database_.rows_changed() - before;
+    std::vector<std::int64_t> digests;
+    const std::int64_t room = row_limit(limit - removed);
+    for (Rows gone = expire_keys_.query(column(keys.from), column(keys.before), room); gone.next();
+         ++removed) {
+      if (const auto digest = digest_of_key(gone.bytes(0), gone.bytes(1)))
+        digests.push_back(*digest);
+    }
+    for (const std::int64_t digest : digests) letters_.count_expiry(digest);
   }
   return removed;
 }

@@ -112,7 +112,8 @@ WHERE succeeded = )sql" +
 
 constexpr std::string_view expire_keys = R"sql(
 DELETE FROM job_key WHERE (key, tenant, job) IN (
-  SELECT key, tenant, job FROM job_key WHERE settled_at >= ? AND settled_at < ? LIMIT ?))sql";
+  SELECT key, tenant, job FROM job_key WHERE settled_at >= ? AND settled_at < ? LIMIT ?)
+RETURNING tenant, key)sql";
 
 constexpr std::string_view add_count = "UPDATE word SET jobs = jobs + ? WHERE code = ?";
 
@@ -206,7 +207,9 @@ JobWriter::JobWriter(Database& database)
       delete_derived_(database, delete_derived) {}
 
 std::optional<Duplicate> JobWriter::duplicate_of(const NewJob& job) {
-  return job.key ? job_of_key(key_holder_, job.tenant, *job.key, job.at) : std::nullopt;
+  if (!job.key) return std::nullopt;
+  return answer_to_key(holder_of_key(key_holder_, job.tenant, job.key->key), job,
+                       [this](std::int64_t digest) { return letters_.expired_uses(digest); });
 }
 
 std::optional<JobOutline> JobWriter::outline(JobId id) {

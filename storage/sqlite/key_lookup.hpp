@@ -17,18 +17,15 @@ FROM job_key LEFT JOIN job ON job.id = job_key.job
 WHERE job_key.key = ? AND job_key.tenant = ?
 ORDER BY job_key.job DESC LIMIT 1)sql";
 
-/// See Reader::job_of_key. `statement` is `select_key_holder`.
-[[nodiscard]] inline std::optional<Duplicate> job_of_key(Statement& statement,
-                                                         const std::string& tenant,
-                                                         const engine::SubmitKey& key,
-                                                         TimePoint now) {
-  Rows found = statement.query(key.key, tenant);
+/// `statement` is `select_key_holder`.
+[[nodiscard]] inline std::optional<KeyHolder> holder_of_key(Statement& statement,
+                                                            const std::string& tenant,
+                                                            const std::string& key) {
+  Rows found = statement.query(key, tenant);
   if (!found.next()) return std::nullopt;
-  KeyHolder holder{.job = {{found.integer(0)}, {found.bytes(1)}},
+  return KeyHolder{.job = {{found.integer(0)}, {found.bytes(1)}},
                    .word = word_of(found.integer(2)),
                    .settled_at = time_of(found.maybe_integer(3))};
-  if (gives_way(holder, key, now)) return std::nullopt;
-  return std::move(holder.job);
 }
 
 }  // namespace stepd::storage::sqlite

@@ -56,6 +56,7 @@ LetterRemoval::LetterRemoval(Database& database)
       letters_of_(database, delete_letters_of),
       messages_(database, delete_messages),
       count_id_(database, count_expired_id),
+      expired_uses_(database, "SELECT uses FROM expired_id WHERE digest = ?"),
       instances_(database, delete_instances) {}
 
 std::size_t LetterRemoval::expire(const Expiry& expiry, std::size_t limit) {
@@ -92,6 +93,11 @@ std::vector<std::int64_t> LetterRemoval::blank(const std::vector<std::int64_t>& 
     letters_of_.run(message);
   }
   return kept;
+}
+
+std::uint32_t LetterRemoval::expired_uses(std::int64_t digest) {
+  Rows found = expired_uses_.query(digest);
+  return found.next() ? static_cast<std::uint32_t>(found.integer(0)) : 0;
 }
 
 std::size_t LetterRemoval::drop_ids(TimePoint before, std::size_t limit) {

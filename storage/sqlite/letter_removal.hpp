@@ -16,6 +16,9 @@ class LetterRemoval {
   std::size_t expire(const Expiry& expiry, std::size_t limit);
   /// See `ErasureRows::blank_messages`.
   [[nodiscard]] std::vector<std::int64_t> blank(const std::vector<std::int64_t>& messages);
+  /// Message ids and job keys share these counts (`expired_ids.hpp`).
+  void count_expiry(std::int64_t digest) { count_id_.run(digest); }
+  [[nodiscard]] std::uint32_t expired_uses(std::int64_t digest);
 
  private:
   void drop_bodies(TimePoint before, std::size_t limit);
@@ -28,6 +31,7 @@ class LetterRemoval {
   Statement letters_of_;
   Statement messages_;
   Statement count_id_;
+  Statement expired_uses_;
   Statement instances_;
 };
 

@@ -28,7 +28,8 @@ std::string of_owner(const std::string& rest) {
 
 std::string select_semaphores(const std::string& rest) {
   return "SELECT tenant, kind, name, key, waiting, waiting_first, granted, used, waiting_for_keys, "
-         "contending, full_at, failures, failed_at, open, trial, due, failed_by FROM semaphore " +
+         "contending, full_at, failures, failed_at, open, trial, due, failed_by, vacant "
+         "FROM semaphore " +
          rest;
 }
 
@@ -77,7 +78,7 @@ std::vector<Semaphore> semaphores_in(Rows found) {
     Semaphore& semaphore = semaphores.emplace_back();
     semaphore = {.name = {owner_in(found)},
                  .counts = {found.integer(4), found.integer(5), found.integer(6), found.integer(7),
-                            found.integer(8), found.integer(9)},
+                            found.integer(8), found.integer(9), found.integer(17)},
                  .full_at = time_of(found.integer(10)),
                  .failures = static_cast<std::uint32_t>(found.integer(11)),
                  .failed_at = time_of(found.integer(12)),
@@ -155,7 +156,7 @@ SqlitePermits::SqlitePermits(Database& database)
       delete_permit_(database, "DELETE FROM permit WHERE job = ? AND slot = ?"),
       write_semaphore_(
           database,
-          "REPLACE INTO semaphore VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"),
+          "REPLACE INTO semaphore VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"),
       delete_semaphore_(database, "DELETE FROM semaphore " + of_owner("AND key = ?")),
       due_semaphores_(
           database,
@@ -293,11 +294,12 @@ void SqlitePermits::remove(const Permit& permit) {
 void SqlitePermits::write(const Semaphore& semaphore) {
   const SemaphoreOwner& owner = semaphore.name.owner;
   const PermitCounts& counts = semaphore.counts;
-  write_semaphore_.run(
-      owner.tenant, kind_column(owner), owner.name, key_column(semaphore.name.key), counts.waiting,
-      counts.waiting_first, counts.granted, counts.used, counts.waiting_for_keys, counts.contending,
-      column(semaphore.full_at), std::int64_t{semaphore.failures}, column(semaphore.failed_at),
-      std::int64_t{semaphore.open}, semaphore.trial, column(semaphore.due), semaphore.failed_by);
+  write_semaphore_.run(owner.tenant, kind_column(owner), owner.name, key_column(semaphore.name.key),
+                       counts.waiting, counts.waiting_first, counts.granted, counts.used,
+                       counts.waiting_for_keys, counts.contending, column(semaphore.full_at),
+                       std::int64_t{semaphore.failures}, column(semaphore.failed_at),
+                       std::int64_t{semaphore.open}, semaphore.trial, column(semaphore.due),
+                       semaphore.failed_by, counts.vacant);
 }
 
 void SqlitePermits::remove(const SemaphoreName& name) {

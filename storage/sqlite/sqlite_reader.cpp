@@ -309,7 +309,8 @@ std::optional<TimePoint> SqliteReader::next_admission() {
 std::optional<Duplicate> SqliteReader::job_of_key(const std::string& tenant,
                                                   const engine::SubmitKey& key, TimePoint now) {
   const Borrowed connection{*this};
-  return sqlite::job_of_key(connection->key_holder, tenant, key, now);
+  const auto holder = sqlite::holder_of_key(connection->key_holder, tenant, key.key);
+  return holder && !gives_way(*holder, key, now) ? std::optional(holder->job) : std::nullopt;
 }
 
 std::vector<DerivedLine> SqliteReader::derived(JobId origin, std::size_t limit) {

@@ -321,6 +321,7 @@ class Application {
     if (verb == "run_at")
       return client_->reschedule(id, std::chrono::system_clock::from_time_t(1'000'000'000),
                                  request);
+    if (verb == "rerun_again") return client_->rerun_again(id, request);
     if (verb == "rerun_failed") return client_->rerun_failed(id, request, true);
     return verb == "rerun" ? client_->rerun(id, {}, request) : client_->undo(id, request);
   }

@@ -115,6 +115,7 @@ const commands = {
   instance: (c) => client.instance(c.function, c.instance),
   publish: (c) => client.publish(c.type, c.body, { id: c.id }),
   async act(c) {
+    if (c.verb === "rerun_again") return (await client.rerun(c.id, { again: true })).job;
     if (c.verb === "rerun_failed") {
       return (await client.rerun(c.id, { failed: true, repeatCleanups: true })).job;
     }

@@ -188,6 +188,8 @@ class Application:
         starts = {"delay": timedelta(hours=2), "run_at": datetime.fromtimestamp(1e9)}
         if c["verb"] in starts:
             return self.client.reschedule(c["id"], **{c["verb"]: starts[c["verb"]]})["id"]
+        if c["verb"] == "rerun_again":
+            return self.client.rerun(c["id"], again=True)["job"]
         if c["verb"] == "rerun_failed":
             return self.client.rerun(c["id"], failed=True, repeat_cleanups=True)["job"]
         more = {"skip": ["it"], "abandon": ["it"], "resolve": ["it", "done"], "priority": [7]}

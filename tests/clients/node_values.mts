@@ -199,11 +199,10 @@ assert.deepEqual(output, [expected, expected, expected]);
 assert.deepEqual((await client.run(getters.job(new Order()), wait)).output, gotten);
 checkWarnings(warnings.join());
 const unsent = /Cart.total is read from the (arguments|result) of values\.\w+, but getters/;
-for (const where of ["function", "step", "compensation", "nowhere"]) {
-  const { logs } = await kit.run(reads, { where });
-  assert.equal(unsent.test(JSON.stringify(logs)), where !== "nowhere", where);
+for (const where of ["function", "step", "compensation"]) {
+  const ended = await kit.run(reads, { where }).then((run) => JSON.stringify(run.logs), String);
+  assert.match(ended, unsent, where);
 }
-assert.equal((await client.run(reads.job({ where: "step" }), wait)).output, 3);
 assert.deepEqual((await client.run(reads.job({ where: "nowhere" }), wait)).output, [1, 2, 3]);
 await worker.stop();
 

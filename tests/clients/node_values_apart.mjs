@@ -21,7 +21,7 @@ const [GUARDED, EXACT, PLAIN] = ["exact true", "exact false", "bigint false"]
 
 function requireGuarded(cart) {
   assert.equal(shapeOf(cart), GUARDED);
-  assert.equal(cart.total, undefined);
+  assert.throws(() => cart.total, /Cart.total is read from the (arguments|result) of shop/);
 }
 
 const [steps, functions] = [new Worker(), new Worker()];
@@ -58,7 +58,7 @@ const late = functions.workflow("shop.late", async (flow) => {
   const [cart] = await flow.run(make);
   flow.set("made", true);
   await flow.event("wake");
-  return shapeOf(cart) === GUARDED && cart.total;
+  requireGuarded(cart);
 });
 
 async function checkKit() {
@@ -69,7 +69,7 @@ async function checkKit() {
   assert.deepEqual(run.operations[0].output, [{ numbers: NUMBERS }]);
   await kit.replay(run.history);
   assert.equal((await kit.run(undo)).compensated.length, 2);
-  assert.match(JSON.stringify((await kit.run(late)).logs), /Cart.total is read from the result/);
+  assert.ifError((await kit.run(late)).error);
 }
 
 async function checkClient() {

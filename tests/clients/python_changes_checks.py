@@ -48,11 +48,12 @@ async def order(flow: stepd.Flow) -> list[object]:
     return [*await flow.run(attempts), first, flow.first_job]
 
 
-@worker.step("shop.skips")
-def skips(call: stepd.Call, way: str) -> None:
+@worker.step("shop.pages")
+def pages(call: stepd.Call, way: str) -> None:
+    call.submit(welcome.job(f"first of {way}"))
     if call.checkpoint is None:
         call.save(1)
-        call.submit(sync.job())
+        call.submit(welcome.job(f"second of {way}"))
         if way == "suspend":
             raise Suspend(0, 2)
         getattr(call, way)(checkpoint=2)
@@ -113,17 +114,19 @@ def check_resume_of_latest() -> None:
     apply(1, "job.id + args.missing")
     failed = client.run({"workflow": "greet"}, timeout=60)
     apply(2, "job.id")
-    with test.assertLogs("stepd", "WARNING") as logged:
-        resumed = client.rerun(failed.id, failed=True, latest=True)["job"]
-    assert "job.id" in logged.output[0] and client.wait(resumed, timeout=60).succeeded
+    resumed = client.wait(client.rerun(failed.id, latest=True)["job"], timeout=60)
+    assert resumed.output == failed.id, resumed
 
 
-def check_notice_of_dropped_jobs() -> None:
-    ids = {client.run(skips.job(way), timeout=60).id for way in ("save", "heartbeat", "suspend")}
+def check_jobs_before_a_checkpoint() -> None:
+    for way in ("save", "heartbeat", "suspend"):
+        job = client.run(pages.job(way), timeout=60)
 
-    noticed = client.request("GET", "/v1/jobs?notice=submits_dropped")["jobs"]
+        users = [client.wait(each["id"], timeout=60).output
+                 for each in client.search(name="shop.welcome")]
 
-    assert {job["id"] for job in noticed} == ids, noticed
+        assert job.succeeded and sorted(user for user in users if user.endswith(way)) == [
+            f"first of {way}", f"second of {way}"], users
 
 
 def check_new_argument() -> None:

@@ -249,8 +249,9 @@ def check_round_trips(client):
         first, second = seen[-1]
         assert (first.count, second.note) == (5, "") and "private" not in repr(first)
         for sent in vote, copy.deepcopy(first):
-            with warns("Vote.note is read as its default"):
-                passed([sent], **position, read=lambda votes: votes[0].note)
+            passed([sent], **position, read=seen.append)
+            with raises(ValueError, "Vote.note has no value"):
+                print(seen[-1][0].note)
     if client:
         with unittest.TestCase().assertLogs("stepd") as logs:
             client.submit({"steps": [{"id": "a", "step": "values.vote", "args": {"vote": vote}}]})

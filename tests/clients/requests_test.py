@@ -102,7 +102,7 @@ def search(daemon, app):
     for period, expected in searches:
         require(app.ask("search", filter={"name": "timed"}, **period) == expected, period)
 
-    rerun = daemon.stepctl("job", "rerun", job).stdout.strip()
+    rerun = daemon.stepctl("job", "rerun", "--again", job).stdout.strip()
     has_rerun = "hasRerun" if app.language == "node" else "has_rerun"
     for more, expected in (({has_rerun: True}, [job]), ({has_rerun: False}, [rerun]),
                            ({"body": False}, [rerun, job]), ({"notice": "in_doubt"}, [])):
@@ -139,7 +139,8 @@ def actions(daemon, app):
     app.ask("act", verb="resolve", id=job)
     wait_for_state(daemon, job, "succeeded")
     job = app.ask("run", job={"steps": [step("it", "demo.undoable", {"note": "n"})]})["id"]
-    again = app.ask("act", verb="rerun", id=job)
+    app.fails("Refused", None, "act", "has taken effect", verb="rerun", id=job)
+    again = app.ask("act", verb="rerun_again", id=job)
     require(wait_for_state(daemon, again, "succeeded")["origin"]["job"] == job, "it is no rerun")
     wait_for_state(daemon, app.ask("act", verb="undo", id=again), "compensated")
     greet = {"step": "demo.greet", "args": {"name": "you"}}
@@ -197,7 +198,7 @@ def lost_responses(daemon, app):
         require(jobs_named(daemon, do) == [job], "the retry had another key")
     wait_for_state(daemon, job, "succeeded")
     relay.trap(b":rerun", "response").release(forward=False)
-    again = app.ask("act", verb="rerun", id=job)
+    again = app.ask("act", verb="rerun_again", id=job)
     require(jobs_named(daemon, "run") == [again, job], "the retry had another request id")
 
     # stepd answers at once, with the job unsettled.

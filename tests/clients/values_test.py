@@ -271,7 +271,7 @@ def _(daemon):
         project.shell("node node_values.mjs")
 
 
-@case("Node keeps large numbers and warns of lost getters in any process", ("wait",))
+@case("Node keeps large numbers and guards lost getters in any process", ("wait",))
 def _(daemon):
     require_node_modules()
     daemon.start()
@@ -288,8 +288,6 @@ def _(daemon):
         project.launch("node shop.mjs functions")
         project.shell("node shop.mjs wake")
         wait_for_state(daemon, job, "succeeded")
-        require_in("Cart.total is read from the result of shop.make",
-                   daemon.stepctl("job", "logs", job).stdout)
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@
 import json
 import sys
 
+import notes_plugin
 from case import case, main, require, require_in, shown, step, submit, wait_for, wait_for_state
 from raw_worker_support import SOON, TYPE, called, join, outcomes
 
@@ -43,6 +44,41 @@ def _(daemon):
     made = [shown(daemon, each["id"]) for each in named(daemon, "next")]
     require([each["submitted_by"] for each in made] == [f"job:{call['job']}"] * 2, made)
     require(len(first["submitted"]) == 2 and not named(daemon, "never"), first)
+
+
+@case("W3: a checkpoint commits the jobs before it once")
+def _(daemon):
+    def batch(after, *names):
+        return {"after": after, "jobs": [job(name) for name in names], "messages": []}
+
+    daemon.start()
+    worker = join(daemon)
+    call = called(daemon, worker)
+    for number, pending in enumerate(([batch(0, "always")], [batch(0, "always"), batch(1, "row")])):
+        worker.send("ask", call=call["call"], ask=number + 1, checkpoint=number, pending=pending)
+        require(worker.take("answer")["saved"], "the checkpoint is refused")
+    worker.answer(call, "retry", checkpoint=2, pending=[batch(1, "row"), batch(2, "row")],
+                  jobs=[job("never")])
+
+    worker.answer(worker.take("call"), jobs=[job("always"), job("last")])
+
+    wait_for_state(daemon, call["job"], "succeeded")
+    counts = [len(named(daemon, name)) for name in ("always", "row", "never", "last")]
+    require(counts == [1, 2, 0, 1], counts)
+
+
+@case("W3: a plugin's checkpoint commits its children and jobs and messages", (),
+      notes_plugin.CONFIG)
+def _(daemon):
+    notes_plugin.start(daemon)
+
+    done = wait_for_state(daemon, submit(daemon, ("notes.act", {"what": "pages"})), "succeeded")
+
+    wait_for("all have run", lambda: all(
+        each["state"] == "succeeded" for each in daemon.get("/v1/jobs")["jobs"]))
+    counts = [len(notes_plugin.noted(daemon, f"page {page}", 4)) for page in range(3)]
+    require(counts == [4, 4, 4], (counts, done))
+    require(len(done["submitted"]) == 3, done)
 
 
 @case("H8: a refused job of a call parks its child and outlasts a restart")

@@ -249,22 +249,6 @@ def _(daemon):
         "apply", "-", given="kind: workflow\nname: flags\n" + yaml).stderr)
 
 
-@case("L1: apply warns when one limit switches a stricter one off")
-def _(daemon):
-    def limit(name, pattern, **more):
-        return {"kind": "limit", "name": name, "step": pattern, **more}
-
-    daemon.start()
-    strict = limit("strict", "demo.*", concurrency=1, **{"if": "tenant == 'default'"})
-    breaker = limit("breaker", "demo.greet", breaker={"failures": 5, "pause": "30s"})
-    require(warnings(daemon, strict)[0] == [], "a single limit hides nothing")
-    require_in(['"breaker" goes before "strict", whose concurrency', "demo.greet"],
-               warnings(daemon, breaker)[1])
-    require(warnings(daemon, strict, breaker)[0] == [], "it warns of unchanged limits")
-    require(warnings(daemon, {**breaker, "concurrency": 1})[0] == [], "it is as strict")
-    require_in("whose rate", warnings(daemon, {**strict, "rate": "5/s"})[1])
-
-
 @case("J8: the plugins of a folder that is no longer configured execute nothing", WAITS)
 def _(daemon):
     daemon.start()

@@ -209,7 +209,7 @@ def _(daemon):
     require(stranded(steps={"other.new": {}}) == [(waiting, None)], "the step type may go")
 
 
-@case("W3: jobs that are saved with a checkpoint start once, and dropped ones give a notice", ())
+@case("W3: jobs that are saved with a checkpoint start once", ())
 def _(daemon):
     def save(page, *names):
         jobs = {name: {"name": "mail", "delay": "1h", "steps": [step("it", TYPE)]}
@@ -230,13 +230,11 @@ def _(daemon):
     save(2, "b", "c")
     require_fields(worker.take("answer"), saved=True)
     wait_for("three jobs exist", lambda: mails() == 3)
-    require("call.save" not in why(daemon, call["job"]), "a right program has a notice")
 
-    worker.answer(call, "retry", checkpoint=3, skips=True)
+    worker.answer(call, "retry", checkpoint=3)
     call = worker.take("call")
     require_fields(call, checkpoint=3, last_attempt=True)
     complete(daemon, worker, call)
-    require_in("pass such jobs to call.save", why(daemon, call["job"]))
     require(mails() == 3, f"{mails()} jobs exist")
 
     call = called(daemon, worker)

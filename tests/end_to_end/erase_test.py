@@ -14,7 +14,7 @@ from typing import Any
 from case import (SETTLED, Daemon, case, deeds, main, require, require_in, require_sqlite, step,
                   submit, wait_for, wait_for_state, wait_for_step)
 from postgres import Cluster, postgres_program
-from stores import back_up, count_in_store, edit_store, on_postgres, store_contents
+from stores import back_up, count_in_store, edit_store, on_postgres, restore, store_contents
 
 HERE = Path(__file__).resolve().parent
 PLUGINS = ("demo", "wait", "message")
@@ -376,6 +376,49 @@ def _(daemon: Daemon) -> None:
         require(not routes_with(one, HERS, ids), "the first host shows the marker")
         require(join(one, "C-17", HERS) == [True, True] and not jobs(one), jobs(one))
         submit(one, ("demo.noop",), "--wait")
+
+
+@case("D19: a restore repeats the erasures that its backup lacks", PLUGINS)
+def _(daemon):
+    def note(customer: str, marker: str, *flags: str) -> str:
+        job = tagged(customer, step("it", "demo.greet", {"name": marker}))
+        return submit(daemon, job, *flags)
+
+    daemon.start()
+    kept = note("C-18", HIS)
+    note("C-17", HERS)
+    note("C-19", HERS, "--tenant", "acme", "--wait")
+    post(daemon, "messages", type="shop.left", body={"text": HERS}, correlation="C-20")
+    settle(daemon)
+    backup = back_up(daemon)
+    erase(daemon, "--tag", "customer=C-17")
+    erase(daemon, "--correlation", "C-20")
+    erase(daemon, "--tenant", "acme", "--all")
+    daemon.stop()
+    names = " ".join(map(str, daemon.place.rglob(".stepd-erasures/*")))
+    require(names and "C-" not in names and "acme" not in names, names)
+    marks = shutil.move(daemon.state / ".stepd-erasures", daemon.place / "marks")
+
+    restore(daemon, backup)
+    if on_postgres():  # The host's disk outlives the database. With SQLite it is lost.
+        daemon.state.mkdir(0o700, exist_ok=True)
+        shutil.move(marks, daemon.state / ".stepd-erasures")
+    daemon.start()
+
+    require(jobs(daemon) == [kept], jobs(daemon))
+    if not on_postgres():  # The restored store may be a test copy.
+        before = set(daemon.place.glob(".stepd-erasures/*"))
+        wait_for_state(daemon, note("C-21", "scrubbed"), "succeeded")
+        erase(daemon, "--tag", "customer=C-21")
+        require(set(daemon.place.glob(".stepd-erasures/*")) == before, "it marks the original")
+    backup.unlink()
+    require(not is_stored(daemon, HERS), "the store has her data")
+    returned = wait_for_state(daemon, note("C-17", "again"), "succeeded")["id"]
+    newer = back_up(daemon)
+    daemon.stop()
+    restore(daemon, newer)
+    daemon.start()
+    require(jobs(daemon) == [returned, kept], jobs(daemon))
 
 
 if __name__ == "__main__":

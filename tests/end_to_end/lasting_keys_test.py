@@ -1,14 +1,16 @@
 #!/usr/bin/env python3
-"""Jobs with "idempotency": "key", which an application submits again after a restore."""
+"""Jobs with a key, which an application submits again after a restore."""
 
 import json
 import subprocess
 import sys
+import uuid
 
 import notes_plugin
 import set_and_submit_test as functions
 import transactions_test as transactions
-from case import CASES, case, main, require, require_in, step, submit, wait_for_state
+from case import CASES, case, main, require, require_in, step, submit, wait_for, wait_for_state
+from held_calls import apply, submit_all
 from released_instances import PYTHON, TREE, environment_of
 from stores import back_up, remove_store, restore
 
@@ -48,13 +50,16 @@ def _(daemon):
     first = keys_of(daemon, ORDER)
     plain = without(ORDER, "idempotency")
     first_plain = keys_of(daemon, plain | {"key": "order-18"})
+    first_of_other_content = keys_of(daemon, plain | {"key": "order-20"})
 
     lose_newer_jobs(daemon, backup)
 
     require(len(set(first)) == 2 and keys_of(daemon, plain, "--idempotency", "key") == first, first)
     require(keys_of(daemon, plain) == [], "the field counts as content")
-    rerun = ("-q", "job", "rerun", submit(daemon, ORDER))
-    others = [*first_plain, *keys_of(daemon, plain | {"key": "order-18"}),
+    require(keys_of(daemon, plain | {"key": "order-18"}) == first_plain, first_plain)
+    rerun = ("-q", "job", "rerun", "--again", submit(daemon, ORDER))
+    others = [*first_plain, *first_of_other_content,
+              *keys_of(daemon, plain | {"key": "order-20", "name": "other"}),
               *keys_of(daemon, ORDER | {"key": "order-19"}),
               *keys_of_run(daemon, lambda: daemon.stepctl(*rerun).stdout.strip())]
     submit(daemon, ORDER, "--tenant", "acme", "--wait")
@@ -63,7 +68,38 @@ def _(daemon):
     remove_store(daemon)
     daemon.start()
     others += keys_of(daemon, ORDER)
-    require(len({*first, *others}) == 14, f"other work shares a key: {first} {others}")
+    require(len({*first, *others}) == 16, f"other work shares a key: {first} {others}")
+
+
+@case("A14 A11: a key that is used again for the same content gives new idempotency keys", (),
+      notes_plugin.CONFIG + '[retention]\nsucceeded = "1s"\nkeys = "2s"\n')
+def _(daemon):
+    notes_plugin.start(daemon)
+    job = {"key": str(uuid.uuid4()), "steps": ORDER["steps"][:1]}
+
+    def next_key():
+        before = len(notes_plugin.all_notes(daemon))
+        wait_for("the key has expired", lambda: submit(daemon, job) and len(
+            notes_plugin.all_notes(daemon)) > before, interval=0.3)
+        return notes_plugin.all_notes(daemon)[before]["key"]
+
+    keys = [next_key() for _ in range(3)]
+    require(len(set(keys)) == 3, keys)
+
+
+@case("A14 Q2: jobs of a batch keep their order if one takes its key over", (), notes_plugin.CONFIG)
+def _(daemon):
+    notes_plugin.start(daemon)
+    apply(daemon, {"kind": "queue", "name": "line", "concurrency": 1})
+    jobs = {what: {"key": what, "queue": "line", "on_settled": "rerun_unsuccessful",
+                   "steps": [step("it", "notes.act", {"what": what})]} for what in ("refuse", "b")}
+    wait_for_state(daemon, submit(daemon, jobs["refuse"]), "failed")
+
+    wait_for_state(daemon, submit_all(daemon, jobs)["b"], "succeeded")
+
+    notes = notes_plugin.all_notes(daemon)
+    require([note["what"] for note in notes] == ["refuse", "refuse", "b"], notes)
+    require(len({note["key"] for note in notes}) == 3, notes)
 
 
 @case("A14: a transaction can be tried again and its steps keep their keys", ("sqlite",),

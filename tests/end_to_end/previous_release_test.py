@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The real previous release beside today's daemon, before it and after it; and its recipes.
+"""The real previous release before and after today's daemon, and its recipes.
 
 Only `tools/test --full` runs these cases. Run tests/released/build_previous first.
 """
@@ -15,12 +15,11 @@ from case import (
     SETTLED, Daemon, case, main, require, require_in, require_sqlite, run_stepd, step, submit,
     wait_for, wait_for_state,
 )
-from postgres import Cluster, Postgres, bury
-from raw_worker import Message, RawWorker
+from postgres import Postgres
+from raw_worker import Message
 from released_flows import ARCHIVES, CONFIG, TREE, calls_in
 from released_functions import PLUGINS, PYTHON, environment_of, workers
 from released_programs import BUILD, RECIPES_IN_CI, STAMP, ReleasedTests, unpack_release
-from released_wallets import FAILING
 
 sys.path.insert(0, str(ARCHIVES))
 from freezing import compile_plugin  # noqa: E402
@@ -42,12 +41,8 @@ def install(host: Daemon, build: Path) -> None:
     compile_plugin("ledger", host.place / "plugins")
 
 
-def step_types(host: Daemon) -> set[str]:
-    return set(host.stepctl("-q", "step", "list").stdout.split())
-
-
-def write(name: str, note: str, hold: str = "") -> Message:
-    return step(note, "ledger.write", {"note": f"{name} {note}", "hold": hold})
+def write(name: str, note: str) -> Message:
+    return step(note, "ledger.write", {"note": f"{name} {note}", "hold": ""})
 
 
 def has_written(daemon: Daemon, name: str, note: str) -> bool:
@@ -87,106 +82,6 @@ def finish_work(daemon: Daemon, host: Daemon, work: Work) -> None:
         found = [[note for phase, note in effects.values() if phase == wanted]
                  for wanted in ("execute", "compensate")]
         require(found == [done, undone], f"{name} has made these calls: {calls}")
-
-
-@contextlib.contextmanager
-def holding(host: Daemon) -> Iterator[None]:
-    """A host that starts in this block keeps the ledger's calls with the argument `hold` open."""
-    file = host.place / "stepd.toml"
-    config = file.read_text("utf-8")
-    file.write_text(config.replace("[plugin.ledger]", '[plugin.ledger]\nholds = "yes"'), "utf-8")
-    yield
-    file.write_text(config, "utf-8")
-
-
-def hold_saga(daemon: Daemon, host: Daemon, name: str) -> str:
-    """Returns a job whose open call keeps it on this host."""
-    job = submit(host, {"steps": [write(name, "first"), write(name, "held", hold="execute"),
-                                  write(name, "last")]})
-    wait_for(f"{name} is in its call", lambda: has_written(daemon, name, "held"))
-    return job
-
-
-def forward_and_kill(daemon: Daemon, victim: Daemon, survivor: Daemon, release: Path) -> None:
-    """The survivor forwards verbs to the victim, and finishes its jobs after the kill."""
-    victim.stop()
-    with holding(victim):
-        victim.start()
-    with workers(survivor, ["python"], release):
-        wait_for("the victim knows the worker's function",
-                 lambda: "python.whole" in step_types(victim))
-        work = begin_work(daemon, victim, f"{victim.name}-victim")
-        work |= begin_work(daemon, survivor, f"{survivor.name}-survivor")
-        names = [f"{victim.name}-{fate}" for fate in ("cancelled", "moved")]
-        cancelled, moved = (hold_saga(daemon, victim, name) for name in names)
-        work[names[0]] = (cancelled, "cancelled", ["first", "held"], ["held", "first"])
-        work[names[1]] = (moved, "succeeded", ["first", "held", "last"], [])
-
-        for verb, job in (("cancel", cancelled), ("pause", moved), ("resume", moved)):
-            survivor.stepctl("job", verb, job)
-        wait_for_state(survivor, cancelled, "cancelled")
-        require(not has_written(daemon, names[1], "last"), "the held call has returned")
-        victim.kill()
-        bury(survivor, victim.name)
-
-        finish_work(daemon, survivor, work)
-    notes = [args["note"] for _, _, args in calls_in(daemon)[names[1]]]
-    require(notes.count(f"{names[1]} held") == 2, f"the held call was not repeated once: {notes}")
-    victim.start()
-
-
-@contextlib.contextmanager
-def side_by_side(daemon: Daemon) -> Iterator[tuple[Daemon, Daemon]]:
-    """Yields a host of the previous release and one of today, both running on one PostgreSQL."""
-    with Cluster(daemon, 2) as cluster:
-        old, new = cluster.hosts
-        install(old, BUILD)
-        install(new, daemon.build)
-        shutil.copy(daemon.build / "plugins/demo.so", new.place / "plugins")
-        old.start()
-        alone = cluster.add(cluster.server.new_database("alone"))
-        alone.start()
-        alone.stop()
-        schemas = [cluster.server.sql("SELECT schema_version FROM store", database=name)
-                   for name in ("stepd", "alone")]
-        require(schemas[0] == schemas[1],
-                f"The previous release has schema {schemas[0]}, and today's is {schemas[1]}, so "
-                "they cannot share a store. Delete the cases that use side_by_side, and say in "
-                "docs/operating/upgrading.md that all hosts must stop for this upgrade. The cases "
-                "that use there_and_back cover the upgrade.")
-        new.start()
-        yield old, new
-
-
-@case("N3 N7: release 1.4.0 and today's daemon share a PostgreSQL and take over each other's jobs",
-      (), CONFIG)
-def _(daemon):
-    require_sqlite("a cluster of its own")
-    release = unpack_release(daemon)
-    with side_by_side(daemon) as (old, new):
-        forward_and_kill(daemon, old, new, release)
-        forward_and_kill(daemon, new, old, release)
-
-
-@case("N8: a host of release 1.4.0 gives 20 attempts to a saga step that only today's host has",
-      (), CONFIG)
-def _(daemon):
-    require_sqlite("a cluster of its own")
-    phases = []
-
-    def serve(call: Message) -> Message:
-        phases.append(call["phase"])
-        return {"outcome": "retry", "code": "busy"} if call["phase"] == "execute" else {}
-
-    with side_by_side(daemon) as (old, new):
-        RawWorker(new.socket, {"shop.charge": {"compensate": True}}, serve=serve).join()
-        wait_for("the old host knows the worker's type", lambda: "shop.charge" in step_types(old))
-
-        wait_for_state(old, submit(old, FAILING), "compensated")
-
-        require(phases == ["execute"] * 20 + ["compensate"], phases)
-        of_plugin = old.get("/v1/step-types/demo.undoable_many")
-        require(of_plugin["retry"]["attempts_max"] == 20, of_plugin)
 
 
 def there_and_back(daemon: Daemon) -> None:

@@ -16,6 +16,14 @@ BUILD = CHECKOUT / "build/quickstart"
 STAMP = CHECKOUT / f"built-{COMMIT}"
 RECIPE_PLUGINS = {"sign-up": "sign_up", "order-fulfilment recipe .* YAML": "fulfil",
                   "model-pipeline": "reviews"}
+#: The release's tests take the changelog's step for reruns. Its clients cannot state `again`, so
+#: their own rerun gets a job without effects.
+RERUN_UPGRADE = {
+    '"job", "rerun", job)': '"job", "rerun", "--again", job)',
+    'again = app.ask("act", verb="rerun", id=job)\n    require(wait_for_state':
+        'again = daemon.stepctl("job", "rerun", "--again", job).stdout.strip()\n'
+        '    require(wait_for_state',
+    '{**NOOP, "name": do}': '{"name": do, "steps": [{**NOOP["steps"][0], "if": "false"}]}'}
 RECIPES_IN_CI = "order-fulfilment recipe .* YAML|trip-booking"
 
 
@@ -33,6 +41,9 @@ class ReleasedTests:
         examples = self._tree / "tests/manual/examples.py"
         examples.write_text(re.sub("stepd/openai(/openai)?", "stepd/python",
                                    examples.read_text("utf-8")), "utf-8")
+        requests = self._tree / "tests/clients/requests_test.py"
+        for old, new in RERUN_UPGRADE.items():
+            requests.write_text(requests.read_text("utf-8").replace(old, new), "utf-8")
         self._build = daemon.place / "build"
         (self._build / "tests/manual").mkdir(parents=True)
         for entry in daemon.build.iterdir():

@@ -26,19 +26,16 @@ def check_postgres_formats(shop, server):
 
 
 def check_postgres_offsets(shop: Any) -> None:
-    """Only a parameter that loses its offset gets a warning, and no result changes."""
+    """Only a parameter that would lose its offset is refused."""
     at = f'["{AT}"]'
     job = shop.submit(
         ("SELECT $1::timestamptz AS a, $2::timestamp AS b", f'["{AT}", "2026-07-01T00:30:00Z"]'),
-        ("SELECT $1::text::timestamp", at),
-        ("INSERT INTO sale VALUES ($1) RETURNING at", at),
+        ("SELECT $1::text::timestamp AS at", at),
         ("SELECT set_config('search_path', '', true), $1::text FROM sale", at))
     results = wait_for_state(shop.daemon, job, "succeeded")["steps"][0]["output"]["results"]
-    require(results[2]["rows"] == [{"at": "2026-07-01 02:30:00"}], results)
-    warnings = wait_for("the lost offset is logged", lambda: [
-        line for line in shop.daemon.stepctl("job", "logs", job).stdout.splitlines()
-        if "ignores the offset" in line])
-    require(len(warnings) == 1 and "/statements/2" in warnings[0], warnings)
+    require(results[1]["rows"] == [{"at": "2026-07-01 02:30:00"}], results)
+    shop.fails(["ignores the offset", "::timestamptz"], ("INSERT INTO sale VALUES ($1)", at))
+    shop.fails("::timetz", ("SELECT $1::time", '["02:30+02"]'))
     shop.fails("42P01", ("INSERT INTO missing VALUES ($1)", at))
     shop.fails("08P01", ("SELECT $1::text, $2::timestamp", at))
 
@@ -49,7 +46,7 @@ def check_postgres_nested_offsets(shop: Any, server: Any) -> None:
     values = {"timestamp#[]": f"{{2026-01-01T00:00Z,{AT}}}", "ts#range": span,
               "ts#range[]": f'{{"{span}"}}', "ts#multirange": f"{{{span}}}",
               "ts#multirange[]": f'{{"{{{span}}}"}}', "moment#": "2026-7-1 2:30 -0:30",
-              "time#": "02:30+02", "time#[]": "{02:30+02}",
+              "time#[]": "{02:30+02}",
               "stay#_range": span, "stay#_multirange": f"{{{span}}}",
               "visit#[]": f'{{"(1,{{{AT}}})"}}'}
     statements = [("SELECT $1::moment[]", '["{2026-07-01T00:30:00+00:00}"]')]

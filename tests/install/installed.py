@@ -17,7 +17,7 @@ from case import (  # noqa: E402
 )
 
 PYTHON = sys.executable
-EXAMPLES = {"demo", "orders"}
+EXAMPLES = {"demo", "hash", "orders"}
 RUNTIME = ("libstdc++.so.6", "libgcc_s.so.1")
 CONFIG = """
 [plugin.bank]

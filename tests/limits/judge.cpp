@@ -114,6 +114,7 @@ void Judge::read_job(const LoadedJob& loaded, News& news) {
   job.permits = loaded.mail.permits;
   for (const Permit& permit : job.permits) {
     if (permit.slot == queue_slot) note_queue_request(job, permit);
+    if (permit.slot == vacancy_slot) job.vacant_in = commit_;
   }
   bool has_new_start = is_new;
   const std::uint64_t known_rows = job.state.rows;
@@ -166,7 +167,11 @@ void Judge::check_admission(Job& job, Gate gate) {
   for (const Name& name : names) {
     job.holds.push_back(name);
     const auto running = std::ranges::count_if(jobs_, [&](const auto& other) {
-      return !other.second.state.settled && has(other.second.holds, name);
+      const Job& holder = other.second;
+      const bool is_vacant =  // It may also have come back in the same commit.
+          !name.key && name.owner.kind == DefinitionKind::queue &&
+          holder.vacant_in + 1 >= commit_ && holder.vacant_in != 0;
+      return !holder.state.settled && has(holder.holds, name) && !is_vacant;
     });
     check_start(name, static_cast<std::size_t>(running), job.state.backward);
   }

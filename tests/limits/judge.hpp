@@ -71,6 +71,7 @@ class Judge {
     std::optional<engine::NewStart> moved{};
     std::int64_t queue_ticket = 0;  // of its latest request
     std::uint64_t waited_in = 0;    // the last commit after which that request was waiting
+    std::uint64_t vacant_in = 0;    // the last commit after which it lacked its overall place
     bool was_granted = false;       // by its queue
     bool was_dropped = false;
     bool is_closed = false;  // it has settled, and is not read again

@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "host/rules/admission_rules.hpp"
 #include "tests/limits/judge.hpp"
 
 namespace stepd::limits_tests {
@@ -12,7 +13,9 @@ constexpr std::size_t semaphores_max = 100;
 
 void add_permit(storage::PermitCounts& counts, const Permit& permit, bool at_key) {
   if (!permit.patient && !permit.cancelled) ++counts.contending;
-  if (permit.state == PermitState::used) {
+  if (permit.slot == vacancy_slot) {
+    ++counts.vacant;
+  } else if (permit.state == PermitState::used) {
     ++counts.used;
   } else if (permit.state == (at_key ? PermitState::waiting_for_key : PermitState::waiting)) {
     ++counts.waiting;
@@ -115,7 +118,7 @@ void Judge::check_waiters(const Name& name, const storage::PermitCounts& counts)
   const SemaphoreLevel level = level_of(name);
   const Gauge& gauge = gauge_of(name);
   const SteadyPoint now = clock_.now.steady;
-  const std::int64_t holders = counts.granted + counts.used;
+  const std::int64_t holders = counts.granted + counts.running();
   if (level.concurrency != 0 && holders >= level.concurrency) {
     ++seen["waits for a place"];
   } else if (spec.paused && !spec.deleted && !name.key) {
@@ -143,9 +146,12 @@ void Judge::check_resting_job(const Job& job) const {
     if (permit.state == PermitState::granted || permit.state == PermitState::dropped) {
       throw Breach("Q3: " + name + " sleeps although its request has been answered");
     }
-    const bool is_of_call = permit.slot < schedule_slot;
-    if (permit.state == PermitState::used && is_of_call && !is_in_call(state.steps[permit.slot]) &&
-        !disturbed_.contains(state.id)) {
+    if (permit.slot == vacancy_slot && !waits_for_retry(state) &&
+        !std::ranges::contains(job.permits, return_slot, &Permit::slot)) {
+      throw Breach("Q19: " + name + " goes on without its overall place");
+    }
+    if (permit.state == PermitState::used && is_of_call(permit.slot) &&
+        !is_in_call(state.steps[step_of_slot(permit.slot)]) && !disturbed_.contains(state.id)) {
       throw Breach("L1: a permit outlives a call of " + name);
     }
     if (permit.cancelled && !state.backward && !state.past_pivot && !state.cancel_wanted) {
@@ -164,7 +170,8 @@ void Judge::check_resting_job(const Job& job) const {
   for (const StepIndex step : state.progress.active) {
     if (state.paused || !std::holds_alternative<Ready>(state.steps[step].condition)) continue;
     const bool waits = std::ranges::any_of(job.permits, [&](const Permit& permit) {
-      return is_waiting(permit.state) && (state.gate || permit.slot == step);
+      return is_waiting(permit.state) &&
+             (state.gate || permit.slot == return_slot || step_of_slot(permit.slot) == step);
     });
     if (!waits) throw Breach("Q3: " + name + " neither runs nor waits for a permit");
   }

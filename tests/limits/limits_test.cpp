@@ -206,16 +206,23 @@ TEST_CASE("Q7 T1: a rerun whose queue is deleted stays due when the clock is set
   CHECK(host.timeline() == "a@0 a@0");
 }
 
-TEST_CASE("L1: the longest pattern applies and then one with a condition and then the first name") {
+TEST_CASE("L1: a limit replaces those with a shorter pattern only in the numbers that it states") {
   engine::QueuesAndLimits limits;
-  const auto put = [&limits](const std::string& name, const std::string& fields) {
+  const auto put = [&limits](const std::string& name, const std::string& fields,
+                             const std::string& numbers = R"("concurrency":1)",
+                             bool applied = true) {
     const std::string document =
-        R"({"kind":"limit","concurrency":1,"name":")" + name + R"(",)" + fields + "}";
-    limits.put({{"", engine::DefinitionKind::limit, name, 1}, text::JsonText(document)}, {});
+        R"({"kind":"limit","name":")" + name + R"(",)" + fields + "," + numbers + "}";
+    limits.put({.key = {"", engine::DefinitionKind::limit, name, 1},
+                .content = text::JsonText(document),
+                .applied = applied},
+               {});
   };
   const auto applies = [&limits](std::string_view type, const std::string& args) {
-    const auto match = limits.limit_for(type, "shop", [&] { return text::JsonText(args); });
-    return match ? match->name + ":" + match->key.value_or("-") : "none";
+    std::string names;
+    for (const auto& match : limits.limits_for(type, "shop", [&] { return text::JsonText(args); }))
+      names += (names.empty() ? "" : " ") + match.name + ":" + match.key.value_or("-");
+    return names.empty() ? "none" : names;
   };
   put("b", R"("step":"http.*")");
   put("c", R"("step":"http.*")");
@@ -227,6 +234,11 @@ TEST_CASE("L1: the longest pattern applies and then one with a condition and the
   CHECK(applies("http.post", "{}") == "b:-");
   CHECK(applies("http.get", R"({"slow":true,"host":"x"})") == "e:x");
   CHECK(applies("http.get", "{}") == "e:");
+  put("f", R"("step":"http.put")", R"("rate":"10/s")");
+  CHECK(applies("http.put", "{}") == "f:- b:-");
+  put("declared", R"("step":"http.post")", R"("concurrency":50)", false);
+  CHECK(applies("http.post", "{}") == "declared:- b:-");
+  CHECK(applies("http.post", R"({"slow":true})") == "d:- declared:-");
 }
 
 TEST_CASE("Q2 Q4 Q5 S1: random stories keep every limit and lose no job or firing") {

@@ -1,6 +1,8 @@
 #include <algorithm>
+#include <chrono>
 #include <cstdlib>
 
+#include "host/model/call_silence.hpp"
 #include "host/model/enumerators.hpp"
 #include "tests/planted/planted_bug.hpp"
 
@@ -18,4 +20,8 @@ namespace {
 }
 
 }  // namespace
+
+/// This replaces the daemon's hour, for which no test can wait.
+Duration call_silence_max() { return std::chrono::seconds(3); }
+
 }  // namespace stepd::engine

@@ -278,10 +278,12 @@ std::optional(as_heard(
                                                                        : waiting.front()));"""),
     ),
     "storage/memory/memory_edit.cpp": (
-        ("  if (gives_way(holder, key, now)) return std::nullopt;\n", """\
-  const bool stays = engine::planted(engine::PlantedBug::keeps_key_of_discarded) &&
-                     holder.word == JobWord::discarded;
-  if (!stays && gives_way(holder, key, now)) return std::nullopt;
+        ("  return holder;\n", """\
+  if (engine::planted(engine::PlantedBug::keeps_key_of_discarded) &&
+      holder.word == JobWord::discarded) {
+    holder.word = JobWord::succeeded;
+  }
+  return holder;
 """),
     ),
     "storage/retention.cpp": (

@@ -147,7 +147,7 @@ TEST_CASE("S1: a catch-up of large jobs is cut by size and the rest stays due") 
   CHECK(row.progress.missed == 0);
 }
 
-TEST_CASE("K2 S1: a job sees both instants and an invalid one is missed and reported") {
+TEST_CASE("K2 S1: a job sees both instants and an invalid one stays due and is reported") {
   engine::StoredDefinition row = hourly_row(R"json({"from":{"$ref":"/previous_at"},
       "n":{"$cel":"6 / (int(format_time(scheduled_at, '%H')) - 7)"}})json");
 
@@ -158,12 +158,14 @@ TEST_CASE("K2 S1: a job sees both instants and an invalid one is missed and repo
 
   CHECK(fire_row(row, new_year + 90min).empty());
   CHECK_THAT(row.progress.error, Catch::StartsWith("/job/args/n "));
-  CHECK(row.progress.missed == 1);
+  CHECK(row.progress.missed == 0);
+  CHECK(row.progress.due == new_year + 90min);
 
   const auto third = fire_row(row, new_year + 150min);
   REQUIRE(third.size() == 1);
   CHECK(third[0].definition.key_root != first[0].definition.key_root);
   CHECK(row.progress.error.empty());
+  CHECK(row.progress.missed == 1);
 }
 
 }  // namespace stepd::schedule

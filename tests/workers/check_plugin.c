@@ -100,7 +100,7 @@ static void act(stepd_context* context, stepd_str verb, const char* command) {
   if (equals(verb, "block")) read_to_end(string(command, "pipe"));
   if (equals(verb, "publish")) {
     const stepd_message message = {.struct_size = sizeof message,
-                                   .name = str("done"),
+                                   .name = string(command, "id"),
                                    .type = string(command, "type"),
                                    .id = string(command, "id"),
                                    .body_json = field(command, "body")};

@@ -64,5 +64,7 @@ export const worker = new Worker({ name: CHECK.name, concurrency: CHECK.slots, b
   .step("check.probed", { execute: obey, probe: obey })
   .step("check.beating", { execute: obey, heartbeatMs: 4000 })
   .step("check.count", (args, call) => (args.directed ? obey(args, call) : ++count))
+  .step("check.queued_node", { execute: obey, priority: 5,
+    queue: { per_key: { key: "args.account", concurrency: 1 } } })
   .step("check.order", { execute: obey, compensate: obey, argsSchema });
 if (process.argv[1].endsWith("worker.mjs")) await worker.run();

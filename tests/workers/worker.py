@@ -132,5 +132,7 @@ worker.step("check.saga")(any_phase).compensate(any_phase)
 worker.step("check.probed")(any_phase).probe(any_phase)
 worker.step("check.beating", heartbeat=4)(any_phase)
 worker.step("check.count")(count)
+worker.step("check.queued_python", priority=5,
+            queue={"per_key": {"key": "args.account", "concurrency": 1}})(any_phase)
 worker.step("check.order")(old_order if CHECK["build"] == "1" else new_order).compensate(any_phase)
 worker.run()

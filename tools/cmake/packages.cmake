@@ -57,10 +57,11 @@ host. With what it takes to rehearse them in tests.")
 
 set(CPACK_DEBIAN_EXAMPLES_PACKAGE_NAME stepd-examples)
 set(CPACK_DEBIAN_EXAMPLES_PACKAGE_SECTION devel)
-set(CPACK_DEBIAN_EXAMPLES_PACKAGE_REPLACES stepd)  # which contained orders.so
+set(CPACK_DEBIAN_EXAMPLES_PACKAGE_REPLACES stepd)  # which contained some of them
 set(CPACK_DEBIAN_EXAMPLES_DESCRIPTION "example plugins for stepd
-The plugins demo and orders, which the manual uses. Not for production: demo
-can crash its process on request, and orders subscribes to orders.* messages.")
+The plugins demo, hash and orders, which the manual uses. Not for production:
+demo can crash its process on request, hash reads any file for any tenant, and
+orders subscribes to orders.* messages.")
 include(CPack)
 
 # What Debian wants to find of every package.

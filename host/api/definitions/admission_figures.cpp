@@ -56,7 +56,7 @@ FiguresByName semaphore_figures(storage::Reader& reader, engine::DefinitionKind 
     SemaphoreFigures& figures = all[key.name];
     if (!overall) return;
     figures.waiting += overall->counts.waiting + overall->counts.waiting_for_keys;
-    figures.running += overall->counts.used;
+    figures.running += overall->counts.running();
     if (since) figures.waiting_since = std::min(figures.waiting_since, *since);
   });
   if (kind == engine::DefinitionKind::limit) {

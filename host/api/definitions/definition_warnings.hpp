@@ -19,14 +19,4 @@ namespace stepd::http {
 [[nodiscard]] std::vector<text::Problem> warnings_of_numbers(
     const engine::SemaphoreDefinition& definition);
 
-struct NamedLimit {
-  std::string name{};
-  engine::SemaphoreDefinition definition{};  // Its policy says whether it is paused.
-};
-
-/// Explains that `winner` takes calls away from `loser` and limits them less (L1). The result is
-/// empty if it does not.
-[[nodiscard]] std::string hiding_of(const NamedLimit& winner, const NamedLimit& loser,
-                                    const engine::Catalogue& catalogue);
-
 }  // namespace stepd::http

@@ -319,6 +319,7 @@ void Deployment::check(Wanted& wanted) {
       return check_webhook(wanted);
     case DefinitionKind::function:
     case DefinitionKind::worker:
+    case DefinitionKind::settings:
       return;
     case DefinitionKind::schedule:
       return check_schedule_job(wanted);
@@ -419,7 +420,6 @@ DeploymentPlan Deployment::plan() && {
   if (plan_.problems.empty() && may_break) check_stored();
   if (plan_.problems.empty()) {
     warn_of_later_versions();
-    warn_of_hidden_limits();
     plan_effects();
   }
   if (is_forced_) plan_.unforced.clear();

@@ -129,7 +129,6 @@ class Deployment {
   void check_schedule_job(Wanted& wanted);
   void check_webhook(Wanted& wanted);
   void plan_replacement(Row row);
-  void warn_of_hidden_limits();
 
   // deployment_effects.cpp
   void plan_effects();

@@ -115,36 +115,6 @@ void Deployment::check_semaphore(Wanted& wanted) {
   plan_replacement(wanted.row);
 }
 
-/// Only the limits that change get a warning, so that a deliberate exception is reported once.
-void Deployment::warn_of_hidden_limits() {
-  std::map<std::string, NamedLimit> limits;
-  const auto put = [&limits](const Row& row) {
-    NamedLimit limit{row.key.name,
-                     engine::parse_semaphore(row.key.kind, row.content.view()).definition};
-    limit.definition.policy.paused = row.paused;
-    limits.insert_or_assign(row.key.name, std::move(limit));
-  };
-  std::vector<const Wanted*> changed;
-  for (const Row& row : plan_.edit.rows) {
-    const Wanted* wanted = wanted_as(row.key.kind, row.key.name);
-    if (row.key.kind != DefinitionKind::limit || wanted == nullptr) continue;
-    if (changed.empty()) std::ranges::for_each(reader_.definitions_of_kind(row.key.kind), put);
-    put(row);
-    changed.push_back(wanted);
-  }
-  const auto catalogue = scope_.host.catalogue();
-  std::set<std::string> told;
-  for (const Wanted* wanted : changed) {
-    const NamedLimit& own = limits.at(wanted->row.key.name);
-    for (const auto& [name, other] : limits) {
-      if (plan_.warnings.size() >= text::problems_max) return;
-      std::string message = hiding_of(own, other, *catalogue) + hiding_of(other, own, *catalogue);
-      if (message.empty() || !told.insert(message).second) continue;
-      warn(*wanted, {{"limit_hidden", "/step", std::move(message)}});
-    }
-  }
-}
-
 void Deployment::check_schedule_job(Wanted& wanted) {
   CheckedSchedule checked = check_schedule(scope_, wanted.row, lookup(wanted.uses));
   wanted.problems = std::move(checked.problems);

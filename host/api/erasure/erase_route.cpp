@@ -1,12 +1,12 @@
 #include <algorithm>
+#include <system_error>
 #include <utility>
 
-#include "host/api/erasure/erasure_plan.hpp"
-#include "host/api/job_files.hpp"
+#include "host/api/erasure/erasure.hpp"
+#include "host/api/erasure/erasure_marks.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/routes.hpp"
-#include "host/api/upkeep.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
 #include "host/model/enumerators.hpp"
@@ -51,27 +51,20 @@ void write_left_records(JsonWriter& json, std::string_view name,
   json.end_object();
 }
 
-/// Each turn of an erasure reads one page or commits one short transaction.
-class Erasure final : public Pending {
+class ErasureRequest final : public Pending {
  public:
-  Erasure(const Scope& scope, DataSubject subject, std::optional<std::int64_t> expected)
+  ErasureRequest(const Scope& scope, DataSubject subject, std::optional<std::int64_t> expected)
       : scope_(scope),
         subject_(std::move(subject)),
         expected_(expected),
-        graph_(*scope.settings.links, scope.host.reader(), subject_) {}
+        erasure_(scope.host, scope.settings, subject_) {}
 
   std::optional<Answer> poll(const Turn& turn) override {
     if (turn.is_last) refuse(503, "ending", "the erasure was interrupted: repeat it");
-    if (is_planned_ && !erase_more()) {
-      write([this](storage::Eraser& store, engine::Epoch epoch) {
-        are_files_wiped_ = store.wipe_files(epoch);
-      });
-      delete_job_files();
-      return reply();
-    }
-    if (!is_planned_ && !graph_.read_more()) {
-      make_plan();
+    if (is_planned_ && !erasure_.erase_more()) return reply();
+    if (!is_planned_ && !erasure_.plan_more()) {
       if (!expected_) return reply();
+      begin();
     }
     turn.wake();
     return std::nullopt;
@@ -80,63 +73,18 @@ class Erasure final : public Pending {
   [[nodiscard]] Lane lane() const override { return Lane::request; }
 
  private:
-  void make_plan() {
-    plan_ = plan_erasure(graph_);
+  /// The mark comes first, and also if nothing matches, because a backup may have more (D19).
+  void begin() try {
     is_planned_ = true;
-    if (!expected_) return;
-    if (std::cmp_equal(plan_.erased.size(), *expected_)) return claim_job_files();
-    refuse(409, "count_differs",
-           "the number of records to erase is " + std::to_string(plan_.erased.size()) + ", not " +
-               std::to_string(*expected_) + "; nothing was erased: ask again with the new count");
-  }
-
-  /// Returns false once nothing is left, not even the bodies of the last job.
-  bool erase_more() {
-    constexpr std::size_t rows_max = 200;
-    std::vector<storage::RecordId> portion;
-    for (std::size_t at = next_, rows = 0; at < plan_.erased.size() && rows < rows_max; ++at) {
-      portion.push_back(plan_.erased[at]->id);
-      rows += 1 + plan_.erased[at]->recipients.size();
+    if (std::cmp_not_equal(plan_.erased.size(), expected_.value_or(0))) {
+      refuse(409, "count_differs",
+             "the number of records to erase is " + std::to_string(plan_.erased.size()) + ", not " +
+                 std::to_string(expected_.value_or(0)) +
+                 "; nothing was erased: ask again with the new count");
     }
-    storage::ErasureProgress progress;
-    write([&](storage::Eraser& store, engine::Epoch epoch) {
-      progress = store.erase(epoch, portion);
-    });
-    for (const storage::RecordId kept : progress.kept) {
-      plan_.unsettled.push_back(&graph_.nodes().at(kept));
-      std::erase(plan_.erased, plan_.unsettled.back());
-    }
-    const std::size_t erased = progress.done - progress.kept.size();
-    next_ += erased;
-    *scope_->settings.erased_records += erased;
-    return !portion.empty() || !progress.was_clean;
-  }
-
-  void claim_job_files() {
-    JobFiles* files = scope_->settings.job_files;
-    if (files == nullptr) return;
-    for (const RecordNode* node : plan_.erased) {
-      if (node->id.kind == storage::RecordKind::job) first_ids_.insert(node->first_id);
-    }
-    files->claim_jobs(subject_.tenant, first_ids_);
-  }
-
-  /// The erasure of a whole tenant includes the folders that earlier jobs have left.
-  void delete_job_files() {
-    const ApiSettings& settings = scope_->settings;
-    if (settings.job_files == nullptr || settings.upkeep == nullptr) return;
-    const std::string trouble = subject_.is_tenant()
-                                    ? settings.upkeep->delete_job_files(subject_.tenant)
-                                    : settings.job_files->delete_jobs(subject_.tenant, first_ids_);
-    if (trouble.empty()) return;
-    refuse(500, "files_not_deleted", "the records are erased, but stepd " + trouble);
-  }
-
-  void write(const ApiSettings::ErasureWork& work) {
-    if (const auto trouble = scope_->settings.with_eraser(work)) {
-      throw Refusal(
-          not_stored(scope_->host, "the erasure has stopped, and can be repeated: " + *trouble));
-    }
+    unmarked_ = scope_->settings.erasure_marks->add(mark_of(scope_->host, subject_));
+  } catch (const std::system_error& error) {
+    throw Refusal(not_stored(scope_->host, std::string("nothing was erased: ") + error.what()));
   }
 
   /// The summary goes into the audit and the log, so it must not have the subject's value.
@@ -167,7 +115,11 @@ class Erasure final : public Pending {
     json.member("keys_kept", keys);
     write_left_records(json, "unsettled", plan_.unsettled);
     write_left_records(json, "shared", plan_.shared);
-    json.member("files_wiped", are_files_wiped_);
+    json.member("files_wiped", erasure_.are_files_wiped());
+    json.key("unmarked_backups");
+    json.begin_array();
+    for (const std::string& folder : unmarked_) json.text(folder);
+    json.end_array();
     json.member("summary", summary);
     json.end_object();
     if (expected_) {
@@ -180,20 +132,18 @@ class Erasure final : public Pending {
   const KeptScope scope_;
   const DataSubject subject_;
   const std::optional<std::int64_t> expected_;
-  RecordGraph graph_;
-  ErasurePlan plan_;
-  JobFiles::FirstIds first_ids_;
+  Erasure erasure_;
+  const ErasurePlan& plan_ = erasure_.plan();
   bool is_planned_ = false;
-  std::size_t next_ = 0;  // This is an index into `plan_.erased`.
-  bool are_files_wiped_ = false;
+  std::vector<std::string> unmarked_;
 };
 
 }  // namespace
 
 Answer erase_data(const Scope& scope, Request& request) {
   const JsonBody body = json_body_of(scope, request);
-  return Later{std::make_shared<Erasure>(scope, data_subject_in(body, request.tenant),
-                                         body.whole_number("expect"))};
+  return Later{std::make_shared<ErasureRequest>(scope, data_subject_in(body, request.tenant),
+                                                body.whole_number("expect"))};
 }
 
 }  // namespace stepd::http

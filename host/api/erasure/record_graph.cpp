@@ -11,16 +11,6 @@ namespace {
 
 using storage::RecordKind;
 
-/// A job keeps its correlation id only in its definition, where it outlives the message.
-std::string correlation_of_job(storage::Reader& reader, engine::JobId id) try {
-  const auto job = reader.find(id);
-  if (!job) return {};
-  const auto message = engine::decode_definition(job->definition).message;
-  return message ? message->correlation : std::string();
-} catch (const engine::UnreadableRecord&) {
-  return {};  // A damaged job is found only through its links.
-}
-
 engine::JobId first_id_of(const storage::JobLinks& job) {
   const std::string name = engine::tag_text(engine::first_id_tag, "");
   for (const std::string& tag : job.tags) {
@@ -52,6 +42,15 @@ void share_creators(const RecordNode& job) {
 }
 
 }  // namespace
+
+std::string correlation_of_job(storage::Reader& reader, engine::JobId id) try {
+  const auto job = reader.find(id);
+  if (!job) return {};
+  const auto message = engine::decode_definition(job->definition).message;
+  return message ? message->correlation : std::string();
+} catch (const engine::UnreadableRecord&) {
+  return {};  // A damaged job is found only through its links.
+}
 
 RecordGraph::RecordGraph(storage::LinkReader& links, storage::Reader& reader, DataSubject subject)
     : links_(links),
@@ -106,6 +105,8 @@ void RecordGraph::add(const storage::JobLinks& job) {
   range_.after = job.id.value;
   RecordNode& node = add_node({RecordKind::job, job.id.value});
   node.owner = owner_of(job);
+  if (node.owner == RecordNode::Owner::subject && is_later(engine::created_at(job.id)))
+    node.owner = RecordNode::Owner::unknown;
   node.is_unsettled = !job.is_settled;
   node.is_body = job.is_body;
   node.has_key = job.has_key;
@@ -146,13 +147,12 @@ void RecordGraph::add(const storage::MessageLinks& message) {
   node.name = message.id;
   // A message without a correlation id has its own id in that place (M4).
   if (is_by_correlation && message.correlation != message.id) node.owner = RecordNode::Owner::other;
-  if (matches) node.owner = RecordNode::Owner::subject;
+  const auto own = is_later(message.at) ? RecordNode::Owner::unknown : RecordNode::Owner::subject;
+  if (matches) node.owner = own;
   node_of(message.sender).products.push_back(&node);
   for (const storage::LetterLinks& letter : message.letters) {
     if (letter.state == storage::LetterState::dead) ++node.dead_letters;
-    if (is_by_correlation && letter.awaits == subject_.correlation) {
-      node.owner = RecordNode::Owner::subject;
-    }
+    if (is_by_correlation && letter.awaits == subject_.correlation) node.owner = own;
     RecordNode& job = node_of(letter.job);
     const bool is_open = letter.state < storage::LetterState::taken;
     const bool is_for_saga = is_open || letter.given_call.has_value();
@@ -170,7 +170,7 @@ void RecordGraph::add(const storage::EventLinks& event) {
   if (event.key.empty()) return;
   RecordNode& node = add_node({RecordKind::event, event.number});
   node.name = engine::public_event_id(event.id);
-  if (subject_.is_tenant() || event.key == subject_.correlation) {
+  if ((subject_.is_tenant() || event.key == subject_.correlation) && !is_later(event.at)) {
     node.owner = RecordNode::Owner::subject;
   }
   node_of(event.sender).products.push_back(&node);

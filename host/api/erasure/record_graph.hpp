@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -14,6 +15,7 @@ struct DataSubject {
   std::string tenant{};
   std::string tag{};  // This is "name=value".
   std::string correlation{};
+  std::optional<engine::TimePoint> until{};  // Later records count only through their links (D19).
 
   [[nodiscard]] bool is_tenant() const { return tag.empty() && correlation.empty(); }
 };
@@ -40,6 +42,9 @@ struct RecordNode {
   std::vector<const RecordNode*> needs{};       // These stay while this job has to.
 };
 
+/// A job keeps its correlation id only in its definition, where it outlives the message.
+[[nodiscard]] std::string correlation_of_job(storage::Reader& reader, engine::JobId id);
+
 /// The links between all records of a tenant. Most have no index, so all are read. One thread at
 /// a time.
 class RecordGraph {
@@ -61,6 +66,9 @@ class RecordGraph {
   void add(const storage::EventLinks& event);
   [[nodiscard]] RecordNode& add_node(storage::RecordId id);
   [[nodiscard]] RecordNode& node_of(engine::JobId job);
+  [[nodiscard]] bool is_later(engine::TimePoint at) const {
+    return subject_.until && at > *subject_.until;
+  }
   [[nodiscard]] RecordNode::Owner owner_of(const storage::JobLinks& job) const;
 
   storage::LinkReader& links_;

@@ -104,11 +104,11 @@ class PermitFacts {
 
   void concurrency(const Semaphore& semaphore, const SemaphoreLevel& level) {
     if (level.concurrency == 0) return;
-    const std::int64_t held = semaphore.counts.granted + semaphore.counts.used;
+    const std::int64_t held = semaphore.counts.granted + semaphore.counts.running();
     is_full_ = held >= level.concurrency;
     add("concurrency " + std::to_string(level.concurrency) +
         (semaphore.name.key ? " per key" : "") + ", " + std::to_string(held) + " held" +
-        holders(semaphore.name, held));
+        (semaphore.counts.vacant == 0 ? holders(semaphore.name, held) : ""));
   }
 
   /// Names what lets later requests pass this one (Q2, Q9).

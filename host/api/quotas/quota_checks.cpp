@@ -133,10 +133,10 @@ std::vector<runtime::SubmitAnswer> submit_within_quota(const Scope& scope,
     for (const runtime::JobOffer& offer : offers) reservations.push_back(reserve_job(scope, offer));
   } catch (const Refusal&) {
     offers.resize(reservations.size());
-    if (!offers.empty()) static_cast<void>(scope.host.submit(std::move(offers)));
+    if (!offers.empty()) static_cast<void>(submit_all(scope.host, std::move(offers)));
     throw;
   }
-  return scope.host.submit(std::move(offers));
+  return submit_all(scope.host, std::move(offers));
 }
 
 void require_priority_within_quota(const Scope& scope, const std::string& tenant,

@@ -7,9 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "host/api/render.hpp"
 #include "host/flow/functions/rerun_plan.hpp"
-#include "host/flow/resume/changed_steps.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/function_instance.hpp"
 #include "host/model/names.hpp"
@@ -124,6 +122,29 @@ Prepared prepare_resume(const Scope& scope, const engine::LoadedJob& loaded, Job
                  "not need that, resume the job with repeat_cleanups (job rerun --failed --yes)"};
 }
 
+/// A rerun that states nothing repeats no effect (J23). The job's own record allows a whole one.
+Prepared prepare_plain_rerun(const Scope& scope, const engine::LoadedJob& loaded, JobState job,
+                             const Verb& verb, RerunOf subject) {
+  storage::Reader& reader = scope.host.reader();
+  Prepared whole = prepare_replay(reader, job, subject);
+  const auto* replay = std::get_if<engine::PreparedRerun>(&whole);
+  if (replay == nullptr || replay->keeps_keys || can_reuse_keys(job)) return whole;
+  const std::string id = engine::to_text(job.id);
+  const std::string lasting = flow::effects_in(reader, {.job = job}).lasting();
+  const bool has_failed = job.settled == engine::SettledState::failed ||
+                          job.settled == engine::SettledState::compensated;
+  if (!lasting.empty() && has_failed) return prepare_resume(scope, loaded, std::move(job), verb);
+  if (subject == RerunOf::dead_letter) return whole;
+  const JobId newest = newest_run_of(scope, loaded, job);
+  if (lasting.empty() && (newest == job.id || !reader.derived(job.id, 1).empty())) return whole;
+  const std::string fact =
+      lasting.empty() ? "job " + engine::to_text(newest) + " has taken over its key or message"
+                      : "its step " + text::in_quotes(lasting) + " has taken effect, or may have";
+  return Refused{.message = "job " + id + " is not rerun, because " + fact +
+                            "; to repeat the effects, rerun it with again",
+                 .hints = {{"rerun_job", id, {"again"}}}};
+}
+
 /// The engine answers for a job that is missing or unreadable. A resume must never reach it without
 /// a plan, because the whole job would run again.
 Prepared prepare_rerun(const Scope& scope, JobId id, const Verb& verb, RerunOf subject) try {
@@ -137,9 +158,12 @@ Prepared prepare_rerun(const Scope& scope, JobId id, const Verb& verb, RerunOf s
     }
     return prepare_resume(scope, *loaded, std::move(job), verb);
   }
+  if (!verb.repeats_effects && !undone_job(*job.definition) && !objection_to_rerun(job, verb)) {
+    return prepare_plain_rerun(scope, *loaded, std::move(job), verb, subject);
+  }
   return prepare_replay(scope.host.reader(), std::move(job), subject);
 } catch (const engine::UnreadableRecord& error) {
-  if (!verb.from_failure) return engine::PreparedRerun{};
+  if (verb.repeats_effects) return engine::PreparedRerun{};
   return Refused{.why = Refused::Why::unreadable,
                  .message = not_resumable(id, error.what()).message};
 }
@@ -188,6 +212,9 @@ std::vector<engine::Verdict> act_prepared(const Scope& scope, const std::vector<
     if (asked.empty()) continue;
     Verb with_portion = verb;
     with_portion.prepared = portion;
+    // An earlier rerun may have had the effects that the job itself has not.
+    const bool checks_reruns = subject == RerunOf::job || verb.newest_rerun_seen;
+    if (checks_reruns && !verb.repeats_effects) with_portion.newest_rerun_seen = JobId{};
     auto answers = scope.host.act_on_each(std::move(asked), with_portion);
     for (std::size_t at = 0; at < places.size(); ++at)
       verdicts[places[at]] = std::move(answers.at(at));
@@ -204,15 +231,15 @@ Prepared prepare_replay(storage::Reader& reader, JobState job, RerunOf subject) 
     const std::string id = engine::to_text(work.job.id);
     return Refused{.message = "job " + id +
                               " cannot be replayed: " + flow::objection_to_fenced(effects.fenced),
-                   .hints = {{"rerun_job", id}}};
+                   .hints = {{"rerun_job", id, {"again"}}}};
   }
   if (subject == RerunOf::dead_letter && is_resumed(*work.job.definition) &&
       !effects.standing.empty()) {
-    return Refused{
-        .message = "job " + engine::to_text(work.job.id) +
-                   " is a resumed job, so a new delivery would repeat step " +
-                   text::in_quotes(effects.standing) +
-                   "; replay without latest, or rerun the job with latest to repeat its effects"};
+    return Refused{.message = "job " + engine::to_text(work.job.id) +
+                              " is a resumed job, so a new delivery would repeat step " +
+                              text::in_quotes(effects.standing) +
+                              "; replay without latest, or rerun the job with latest and again to "
+                              "repeat its effects"};
   }
   return engine::PreparedRerun{.keeps_keys = !effects.has_spent_keys() &&
                                              !work.job.definition->key_root.empty()};
@@ -233,7 +260,7 @@ std::optional<Refused> objection_to_rerun(const JobState& job, const Verb& verb)
       job.settled == engine::SettledState::compensated || is_cancelled_instance(job))
     return std::nullopt;
   return not_resumable(job.id, "it has not failed (it is " + std::string(name_of(*job.settled)) +
-                                   "); rerun it from a step, or as a whole, which repeats the "
+                                   "); rerun it from a step, or with --again, which repeats the "
                                    "effects of the steps that run");
 }
 
@@ -267,21 +294,13 @@ std::variant<flow::ResumePlan, Refused> resume_plan_of(const Scope& scope,
   try {
     flow::ResumePlan plan = flow::plan_resume(context, {.job = std::move(job)}, latest);
     if (plan.report.changed.empty()) return plan;
-    return not_resumable(
-        id, "the work of step " + text::in_quotes(plan.report.changed) +
-                " stands or may stand, but the latest version changes, moves or "
-                "removes that step; restore it, or rerun the whole job, which repeats its effects");
+    return not_resumable(id, "the work of step " + text::in_quotes(plan.report.changed) +
+                                 " stands or may stand, but the latest version changes, moves or "
+                                 "removes that step; restore it, or rerun the whole job (--again), "
+                                 "which repeats its effects");
   } catch (const flow::RerunRefused& refused) {
     return not_resumable(id, refused.what());
   }
-}
-
-void write_resume_warnings(JsonWriter& json, const engine::JobDefinition& job,
-                           const engine::Origin& origin) {
-  std::string warning = flow::warning_of_job_id(job, origin);
-  if (warning.empty()) return;
-  json.key("warnings");
-  write_problems(json, {{.code = "job_id_changes", .message = std::move(warning)}});
 }
 
 }  // namespace stepd::http

@@ -7,7 +7,6 @@
 
 #include "host/api/api.hpp"
 #include "host/flow/resume/resume_plan.hpp"
-#include "host/http/json_writer.hpp"
 #include "host/model/verb.hpp"
 
 namespace stepd::http {
@@ -34,10 +33,6 @@ enum class RerunOf : std::uint8_t { job, filter, dead_letter };
 [[nodiscard]] std::variant<flow::ResumePlan, engine::Refused> resume_plan_of(
     const Scope& scope, const engine::LoadedJob& loaded, engine::JobState job,
     const engine::JobDefinition* latest = nullptr);
-
-/// Writes the field `warnings` of a resume that has this definition and origin, if there are any.
-void write_resume_warnings(JsonWriter& json, const engine::JobDefinition& job,
-                           const engine::Origin& origin);
 
 /// Says whether `why` advises a resume. The bodies of a large job are not examined.
 [[nodiscard]] bool is_resumable(const Scope& scope, const engine::LoadedJob& loaded,

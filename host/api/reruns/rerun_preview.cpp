@@ -49,7 +49,8 @@ std::optional<std::string> objection_to_start(storage::Reader& reader, const Job
   for (const engine::JobId source : made.derivation.relies_on) {
     if (reader.find(source) && !reader.undo_of(source)) continue;
     return "what the rerun would keep ran in job " + engine::to_text(source) +
-           ", which has been undone or removed; rerun the whole job, which repeats its effects";
+           ", which has been undone or removed; rerun the whole job (--again), which repeats its "
+           "effects";
   }
   return std::nullopt;
 }
@@ -136,7 +137,6 @@ Answer show_rerun_plan(const Scope& scope, Request& request) {
       write_paths(json, "same_key", plan->report.same_key);
       write_paths(json, "new_key", plan->report.new_key);
       write_paths(json, "cleanups", plan->report.cleanups);
-      write_resume_warnings(json, latest ? *latest : *job.definition, plan->origin);
     } else {
       refusal = std::get<Refused>(planned).message;
     }

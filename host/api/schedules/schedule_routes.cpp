@@ -13,6 +13,7 @@
 #include "host/api/schedules/blocking_job.hpp"
 #include "host/api/schedules/failed_jobs.hpp"
 #include "host/http/text.hpp"
+#include "host/model/cause_digest.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
 #include "host/runtime/stored_workflows.hpp"
@@ -77,6 +78,11 @@ class ManualFirings {
       throw Refusal(std::move(problem));
     }
     job.definition.submitter = scope_.caller.actor;
+    if (key.generation) {
+      job.definition.key_root =
+          engine::root_of_firing(scope_.host.lineage().value,
+                                 schedule::cause_of_firing(parsed_.schedule, job.definition, key));
+    }
     std::string encoded = engine::encode(job.definition);
     return {std::make_shared<const engine::JobDefinition>(std::move(job.definition)),
             std::move(encoded), std::move(key)};
@@ -143,14 +149,6 @@ std::vector<engine::TimePoint> backfill_instants(const Scope& scope, const JsonB
 std::string asked_of_schedule(const Request& request, const JsonBody& body) {
   return " schedule=" + request.subject + " tenant=" + request.tenant +
          " actor=" + in_quotes(body.name("actor"));
-}
-
-/// The store cannot know which firings a restore has lost, only when it happened (A11).
-text::Problem warning_of_restore(const std::string& restored_at) {
-  return {"new_keys", "",
-          "a restore or failover at " + restored_at +
-              " may have lost the jobs of earlier instants; a backfill has new idempotency keys, "
-              "so it repeats the effects of those that had already run"};
 }
 
 }  // namespace
@@ -234,8 +232,6 @@ Answer backfill_schedule(const Scope& scope, Request& request) {
   const std::vector<engine::TimePoint> instants =
       backfill_instants(scope, body, firings.timetable());
   std::size_t submitted = 0;
-  std::size_t answered = 0;
-  engine::TimePoint first_submitted = engine::TimePoint::max();
   for (std::size_t at = 0; at < instants.size();) {
     std::vector<runtime::JobOffer> offers;
     std::size_t bytes = 0;
@@ -244,15 +240,14 @@ Answer backfill_schedule(const Scope& scope, Request& request) {
       const engine::TimePoint instant = instants[at++];
       engine::SubmitKey key = schedule::key_of_instant(request.subject, instant);
       key.rerun_unsuccessful = true;
+      // A restore may have lost the instant's job. A forced backfill repeats older ones (A11).
+      if (scope.host.now().wall - instant <= scope.host.keys_kept()) key.generation = 0;
       offers.push_back(firings.offer({instant, true}, std::move(key)));
       bytes += offers.back().encoded.size();
     }
     for (const runtime::SubmitAnswer& answer : submit_within_quota(scope, std::move(offers))) {
       firings.job_in(answer);
-      const engine::TimePoint instant = instants.at(answered++);
-      if (!std::holds_alternative<runtime::JobAccepted>(answer)) continue;
-      ++submitted;
-      first_submitted = std::min(first_submitted, instant);
+      if (std::holds_alternative<runtime::JobAccepted>(answer)) ++submitted;
     }
   }
   scope.settings.note("schedule backfilled submitted=" + std::to_string(submitted) + asked_by);
@@ -262,11 +257,6 @@ Answer backfill_schedule(const Scope& scope, Request& request) {
   json.member("instants", instants.size());
   json.member("submitted", submitted);
   json.member("skipped", instants.size() - submitted);
-  if (const engine::TimePoint restored_at = scope.host.restored_at();
-      first_submitted < restored_at) {
-    json.key("warnings");
-    write_problems(json, {warning_of_restore(firings.timetable().zone.to_text(restored_at))});
-  }
   json.end_object();
   return reply;
 }

@@ -60,7 +60,8 @@ class SemaphoreJson {
     json_.key("holders");
     json_.begin_array();
     for (const engine::Permit& permit : reader_.holders({owner_, key}, holders_max)) {
-      write_holder(permit);
+      if (permit.slot != engine::vacancy_slot && permit.slot != engine::return_slot)
+        write_holder(permit);
     }
     json_.end_array();
     std::vector<Semaphore> keys;
@@ -125,7 +126,8 @@ class SemaphoreJson {
   }
 
   void write_state(const Semaphore& semaphore, const SemaphoreLevel& level) {
-    json_.member("running", semaphore.counts.used);
+    json_.member("running", semaphore.counts.running());
+    json_.member("retrying", semaphore.counts.vacant);
     json_.member("granted", semaphore.counts.granted);
     json_.member("waiting", semaphore.counts.waiting + semaphore.counts.waiting_for_keys);
     json_.key("breaker");
@@ -151,11 +153,12 @@ class SemaphoreJson {
     json_.begin_object();
     write_job_id(json_, "job", permit.job);
     if (permit.key) json_.member("key", *permit.key);
-    if (const auto job = permit.slot < engine::schedule_slot
+    if (const auto job = engine::is_of_call(permit.slot)
                              ? engine::unless_damaged(reader_.find(permit.job))
                              : std::nullopt) {
       const StepIds steps = step_ids(engine::decode_definition(job->definition));
-      if (permit.slot < steps.ids.size()) json_.member("step", steps.id_of(permit.slot));
+      const engine::StepIndex step = engine::step_of_slot(permit.slot);
+      if (step < steps.ids.size()) json_.member("step", steps.id_of(step));
       json_.member("tenant", job->tenant);
     }
     json_.end_object();

@@ -33,7 +33,9 @@ std::optional<engine::JobDefinition> definition_if_readable(std::string_view enc
 
 /// These functions return what the previous release cannot read, or an empty text.
 std::string newer_in_definition(std::string_view encoded) {
-  return newer_format(encoded, "definition", previous::definition_format);
+  std::string newer = newer_format(encoded, "definition", previous::definition_format);
+  const auto job = newer.empty() ? std::nullopt : definition_if_readable(encoded);
+  return job && job->reads_first_id ? "a resume that keeps job.id" : newer;
 }
 
 /// Only the checkpoints of steps with bodies are stepd's own. The others belong to plugins.

@@ -8,6 +8,7 @@
 #include <variant>
 
 #include "host/daemon/log.hpp"
+#include "host/definition/type_settings.hpp"
 #include "host/runtime/stored_workflows.hpp"
 
 namespace stepd::daemon {
@@ -24,9 +25,16 @@ engine::DefinitionKey limit_key_of(const engine::StepType& type) {
   return {.kind = DefinitionKind::limit, .name = type.name, .version = 1};
 }
 
+engine::DefinitionKey settings_key_of(const engine::StepType& type) {
+  return {.kind = DefinitionKind::settings, .name = type.name, .version = 1};
+}
+
 void add_declared(FunctionRegistry::Documents& documents, const engine::StepType& type) {
   if (!type.declared) return;
   if (!type.declared->limit.empty()) documents[limit_key_of(type)] = type.declared->limit;
+  if (text::JsonText fields = engine::job_settings_of(type); !fields.empty()) {
+    documents[settings_key_of(type)] = std::move(fields);
+  }
   for (const std::string& tenant : type.declared->queue_tenants) {
     documents[{tenant, DefinitionKind::queue, type.name, 1}] = type.declared->queue;
   }
@@ -44,15 +52,17 @@ FunctionRegistry::Documents declared_by(const engine::Catalogue& catalogue) {
   return documents;
 }
 
-/// A limit goes when the newest build no longer declares it. A queue stays, since jobs may name
-/// it.
+/// A limit or setting goes when the newest build no longer declares it. A queue stays, since jobs
+/// may name it.
 FunctionRegistry::Documents documents_of(const engine::Catalogue& catalogue) {
   FunctionRegistry::Documents documents = declared_by(catalogue);
   for (const auto& [name, type] : catalogue.types) {
     if (runtime::offers_function(catalogue, name)) {
       documents.emplace(runtime::function_key(name), runtime::workflow_of_function(type));
     }
-    if (is_served_here(type)) documents.emplace(limit_key_of(type), text::JsonText());
+    if (!is_served_here(type)) continue;
+    documents.emplace(limit_key_of(type), text::JsonText());
+    documents.emplace(settings_key_of(type), text::JsonText());
   }
   return documents;
 }

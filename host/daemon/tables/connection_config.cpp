@@ -268,6 +268,16 @@ json::object connections_for_plugin(const Config& config) {
   return tables;
 }
 
+json::object without_credentials(json::object table) {
+  for (auto& member : table) {
+    json::value& value = member.value();
+    if (value.is_object()) value = without_credentials(value.get_object());
+    if (value.is_string() && (member.key() == "token" || member.key() == "password"))
+      value = "[left out]";
+  }
+  return table;
+}
+
 json::object without_keys(json::object table) {
   const auto leave_out = [](json::value& value) {
     if (value.is_string()) value = "[left out]";

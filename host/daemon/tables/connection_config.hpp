@@ -21,6 +21,9 @@ void read_connections(TomlReader& at, Config& config, const std::filesystem::pat
 /// Returns the table for printing, without the values that often are further keys.
 [[nodiscard]] boost::json::object without_keys(boost::json::object table);
 
+/// Returns a plugin's table for printing, without the credentials that it has in plain text.
+[[nodiscard]] boost::json::object without_credentials(boost::json::object table);
+
 [[nodiscard]] std::vector<http::ConnectionUsage> connection_usage(const Config& config,
                                                                   runtime::StepCounters& counters);
 

@@ -5,6 +5,7 @@
 #include <cstdlib>
 
 #include "host/daemon/toml_reader.hpp"
+#include "host/plugin/connectors.hpp"
 
 namespace stepd::daemon {
 namespace {
@@ -43,7 +44,11 @@ void read_names(TomlReader& at, const char* key, std::vector<std::string>& names
 /// `place` is what the value is called in messages.
 void look_for_unknown(const json::value& value, const std::string& place, LoadedConfig& loaded) {
   if (const auto name = plugin::named_secret(value)) {
-    if (loaded.config.secrets.contains(*name)) return;
+    if (const auto known = loaded.config.secrets.find(*name);
+        known != loaded.config.secrets.end()) {
+      if (place.starts_with("plugin.program.")) known->second.is_in_command = true;
+      return;
+    }
     loaded.problems.push_back({.place = place,
                                .key = {},
                                .message = "there is no secret " + in_quotes(*name) +
@@ -75,6 +80,16 @@ void check_secrets(LoadedConfig& loaded) {
   for (const auto& [id, table] : tables) look_for_unknown(table, "plugin." + id, loaded);
   for (const auto& [name, table] : loaded.config.connections) {
     look_for_unknown(table, "connection." + name, loaded);
+  }
+  for (const auto& [id, table] : tables) {
+    try {
+      static_cast<void>(plugin::grants_of({{id, table}}, {}));
+    } catch (const std::exception&) {
+      loaded.problems.push_back(
+          {.place = "plugin." + id,
+           .key = {},
+           .message = R"(tenants must be a list of names, such as ["shop"], or ["*"] for all)"});
+    }
   }
 }
 

@@ -98,6 +98,7 @@ plugin_worker::Offer ServedPlugins::offer_of(const plugin::PluginLine& line) con
                              .slots = room == 0 ? config_.workers : std::min(room, config_.workers),
                              .stop_limit = limits.kill_after.value_or(config_.kill_after)};
   const auto catalogue = registry_.catalogue();
+  offer.grants = catalogue->grants;
   for (const std::string& name : line.step_types) {
     if (const auto& connector = catalogue->types.at(name).connector)
       offer.connectors.emplace(name, *connector);

@@ -62,6 +62,7 @@ std::optional<Outcome> FunctionTurn::begin() {
     if (recorded_.key.empty() && recorded_.started_at_ms == 0) {
       recorded_.started_at_ms = call_.now.time_since_epoch() / std::chrono::milliseconds(1);
       recorded_.key = engine::idempotency_key(call_.request, engine::Phase::execute);
+      keep_first_id();
     }
     recorded_.kept = kept_operations(*call_.request.flow_job, call_.request.step_index);
     recorded_.accepted = call_.request.accepted;

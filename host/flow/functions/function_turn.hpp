@@ -63,6 +63,8 @@ class FunctionTurn {
   [[nodiscard]] engine::TurnMark mark() const;
   /// Begins the first turn of a rerun from an operation, and returns its results.
   [[nodiscard]] std::string take_kept_history();
+  /// Lets the function of a resumed job read the first job's id as its own from here on (J17).
+  void keep_first_id();
   void check_answer_of_rerun(engine::OutcomeKind kind) const;
 
   // These are defined in turn_commits.cpp.

@@ -307,7 +307,7 @@ class RerunPlan {
         (is_compensable && (is_rolled_back(body) || reader_.undo_of(body.id)))) {
       throw RerunRefused(named(number) +
                          " comes before it and was undone; rerun from that operation, or rerun the "
-                         "whole job, which repeats its effects");
+                         "whole job (--again), which repeats its effects");
     }
     if (!is_compensable) return;
     relies_on_.push_back(body.id);

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <limits>
 #include <memory>
 #include <set>
 #include <string>
@@ -41,6 +42,13 @@ engine::TurnMark FunctionTurn::mark() const {
   return turn;
 }
 
+void FunctionTurn::keep_first_id() {
+  constexpr std::uint32_t all_results = std::numeric_limits<std::int32_t>::max();
+  const engine::JobDefinition& job = *call_.request.flow_job;
+  if (job.first_id == engine::JobId{} || job.enclosure) return;
+  recorded_.origins.push_back({all_results, recorded_.key, engine::to_text(job.first_id)});
+}
+
 std::string FunctionTurn::take_kept_history() {
   KeptHistory kept = KeptHistory::from(*recorded_.kept);
   recorded_.operations = static_cast<std::uint32_t>(kept.operations.size());
@@ -48,6 +56,7 @@ std::string FunctionTurn::take_kept_history() {
   recorded_.patches = parse_patches(kept.patches);
   recorded_.memo = text::JsonText(std::move(kept.memo));
   recorded_.origins = parse_origins(kept.origins);
+  keep_first_id();
   recorded_.kept_results = kept.replayed;
   state_ = recorded_;
   note_lost_place(call_, kept);

@@ -1,7 +1,5 @@
 #pragma once
 
-#include <string>
-
 #include "host/model/flow.hpp"
 
 /// Compares a failed job's steps with those of a later version of its workflow (J18). Retry
@@ -17,10 +15,5 @@ namespace stepd::flow {
 [[nodiscard]] bool is_same_around_bodies(const engine::StepDefinition& old,
                                          const engine::StepDefinition& latest,
                                          const engine::Catalogue& catalogue);
-
-/// Returns a warning if work that the resumed job keeps and work that it runs both read `job.id`,
-/// and otherwise an empty string (J17).
-[[nodiscard]] std::string warning_of_job_id(const engine::JobDefinition& job,
-                                            const engine::Origin& origin);
 
 }  // namespace stepd::flow

@@ -28,7 +28,7 @@ void require_nothing_left(const WorkEffects& effects) {
   if (effects.left.empty()) return;
   throw RerunRefused("the compensation of step " + text::in_quotes(effects.left) +
                      " was skipped, so its effect is unknown; finish the work by hand, or rerun "
-                     "the whole job, which repeats its effects");
+                     "the whole job (--again), which repeats its effects");
 }
 
 /// Decides about the steps of one job or body, each after its predecessors.

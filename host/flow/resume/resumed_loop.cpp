@@ -169,8 +169,9 @@ class LoopResume {
     if (!line) return std::nullopt;
     const auto loaded = context_.reader.find(line->job);
     if (loaded) return work_below(context_.reader, work_, step_, engine::fold(*loaded));
-    throw RerunRefused("a body of " + text::in_quotes(path_) +
-                       " has been removed; rerun the whole job, which repeats its effects");
+    throw RerunRefused(
+        "a body of " + text::in_quotes(path_) +
+        " has been removed; rerun the whole job (--again), which repeats its effects");
   }
 
   [[nodiscard]] WorkEffects effects_of(const Child& body) const {

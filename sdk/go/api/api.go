@@ -551,9 +551,6 @@ type VerbAnswer struct {
 	// Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that
 	// the earlier run had.
 	NewKeys bool `json:"new_keys,omitzero"`
-	// Only of a resume that has any. `job_id_changes`: kept work and work still to run both read
-	// `job.id`.
-	Warnings []Remark `json:"warnings,omitzero"`
 	// The new one, of a rerun or an undo.
 	Job string `json:"job,omitzero"`
 }
@@ -563,13 +560,13 @@ type WhyReason struct {
 	Step string `json:"step"`
 	// Such as `retrying`, `waiting_for_event` or `parked`. A settled job has `settled`, and also
 	// `failed_after_commit` if its application's transaction was committed and the job did not
-	// succeed. `hidden_effect` names an operation that has lost to a timer and may have left an
-	// effect. `condition_false` names a step that was skipped or took an `else`.
-	// `waiting_for_answer`, `request_in_doubt` and `compensated_in_doubt` concern a request that
-	// an undo must not overtake. Each notice is a reason with its own code. `delayed`,
-	// `waiting_for_schedule`, `waiting_for_queue` and `waiting_for_limit` name what keeps a job or
-	// a call from starting. `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on
-	// a shared store.
+	// succeed, or `period_open` if it reads a schedule's `previous_run_at` and has failed.
+	// `hidden_effect` names an operation that has lost to a timer and may have left an effect.
+	// `condition_false` names a step that was skipped or took an `else`. `waiting_for_answer`,
+	// `request_in_doubt` and `compensated_in_doubt` concern a request that an undo must not
+	// overtake. Each notice is a reason with its own code. `delayed`, `waiting_for_schedule`,
+	// `waiting_for_queue` and `waiting_for_limit` name what keeps a job or a call from starting.
+	// `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on a shared store.
 	Code    string `json:"code"`
 	Message string `json:"message"`
 	// Only if the reason is about a job inside the step's bodies: that job.

@@ -98,7 +98,8 @@ class Context {
     if (!detail::granted(status, "a checkpoint")) return std::nullopt;
     return read<T>(text, detail::rules_of_own_record);
   }
-  /// On disk once this returns. Replaces the one before.
+  /// On disk once this returns, with the jobs, children and messages that the call has sent so far.
+  /// Replaces the one before.
   template <class T>
   void save_checkpoint(const T& value) {
     const auto text = record_of(value);
@@ -166,8 +167,8 @@ class Context {
   /// no folder is configured or reachable.
   [[nodiscard]] std::string files() const;
 
-  /// Submits an independent job, once and only if this call succeeds. `job` is a job document, such
-  /// as client::Job::json() returns.
+  /// Submits an independent job once, with this call's next checkpoint or its success. `job` is a
+  /// job document, such as client::Job::json() returns.
   void submit(const boost::json::object& job);
   /// Submits a job of a step class of this plugin. `fields` are further fields of the job:
   /// `context.submit<Remind>({.order = 42}, {{"delay", "3d"}})`.
@@ -243,8 +244,9 @@ class Context {
   }
 
   /// Publishes a message of a type described with STEPD_MESSAGE (<stepd/messages.hpp>), together
-  /// with a success of this call, or not at all. Under a name it may leave with a suspension, too,
-  /// and is one message however often the step is called. Throws Failed when no host would take it.
+  /// with this call's next checkpoint or its success. Under a name it also leaves with a
+  /// suspension, and is one message however often the step is called. Throws Failed when no host
+  /// would take it.
   template <class Message>
   void publish(const Message& message);
   /// The same, under a name, to one subscriber, or for a certain instance of a saga.
@@ -257,8 +259,8 @@ class Context {
   [[nodiscard]] inline std::optional<Letter> letter() const;
 
   /// Starts a job, as a job file describes one but without a `key`: `key` is this step's own name
-  /// for it, and the second job of a name is the first. It starts together with a success or a
-  /// suspension of this call; a call that ends otherwise has started none. Throws Failed when the
+  /// for it, and the second job of a name is the first. It starts together with this call's next
+  /// saved checkpoint, its success or its suspension, and otherwise not. Throws Failed when the
   /// host would not accept the job.
   void spawn(std::string_view key, const boost::json::value& job) {
     const auto text = detail::text_of_value(job);

@@ -192,7 +192,7 @@ typedef struct stepd_host_calls {
 
   /* Kept on disk: STEPD_OK means it is there. A phase reads its own and, to undo, execute's. */
   stepd_status (*checkpoint_load)(stepd_context*, int32_t phase, stepd_str* bytes);
-  /* Replaces the one before. */
+  /* Replaces the one before, and commits the call's jobs, children and messages so far. */
   stepd_status (*checkpoint_save)(stepd_context*, stepd_str bytes);
   /* The same, but together with a success or a suspension of this call, or not at all. */
   stepd_status (*checkpoint_with_answer)(stepd_context*, stepd_str bytes);
@@ -239,8 +239,8 @@ typedef struct stepd_host_calls {
    * however often it is sent; NONE: the id names an event of other content already. */
   stepd_status (*send_event)(stepd_context*, stepd_str id, stepd_str key, stepd_str data_json);
 
-  /* Starts a job, together with a success or a suspension of this call: a call that ends otherwise
-   * has started none. A key names one job of the step, the first, and does not begin with "undo:";
+  /* Starts a job, together with this call's next checkpoint, its success or its suspension, and
+   * otherwise not. A key names one job of the step, the first, and does not begin with "undo:";
    * INVALID: *refusal says why. */
   stepd_status (*spawn)(stepd_context*, stepd_str child_key, stepd_str job_json,
                         stepd_str* refusal);
@@ -274,10 +274,10 @@ typedef struct stepd_host_calls {
    * body in a job of several steps, whose arguments have it. From 1.2 on there is also
    * "headers", if the message has any. NONE: the call is about none. */
   stepd_status (*letter)(stepd_context*, stepd_str* json);
-  /* Publishes a message together with a success or a suspension of this call, or not at all. Of
-   * several with one name the first counts. One without a name leaves with a success only, because
-   * a step that suspends is called again from its beginning; a message saga is not, and there it
-   * leaves with either. Not in a probe. INVALID: *refusal says why. */
+  /* Publishes a message with this call's next checkpoint, its success or its suspension. Of several
+   * with one name the first counts. One without a name does not leave with a mere suspension,
+   * because a step that suspends is called again; a message saga is not, and there it
+   * does. Not in a probe. INVALID: *refusal says why. */
   stepd_status (*publish)(stepd_context*, const stepd_message*, stepd_str* refusal);
   /* Message sagas only: a letter of the type "timeout:NAME" comes after so many milliseconds, if
    * the instance is still there. Takes the place of the one before of this name; -1 cancels that.
@@ -304,7 +304,7 @@ typedef struct stepd_host_calls {
   /* The absolute path of the folder `job.files`, which is created if it is missing. INVALID: there
    * is none, and *path says why. */
   stepd_status (*files)(stepd_context*, stepd_str* path);
-  /* Submits an independent job together with a success of this call, or not at all. Not in a probe,
+  /* Submits an independent job with this call's next checkpoint or its success. Not in a probe,
    * a message saga or a workflow function. INVALID: *refusal says why. */
   stepd_status (*submit)(stepd_context*, stepd_str job_json, stepd_str* refusal);
   /* end of 1.7 */

@@ -16,7 +16,7 @@ const HOLD_MILLISECONDS = 1000; // short, because the job's warnings arrive only
 const ACTION_OPTIONS = ["reason", "actor", "requestId"];
 /** @type {Record<string, string[]>} Some actions have further options. */
 const OWN_OPTIONS = { retry: ["step", "acceptArguments"], skip: ["output"], resolve: ["output"],
-  rerun: ["from", "latest", "failed", "repeatCleanups"] };
+  rerun: ["from", "latest", "failed", "again", "repeatCleanups"] };
 const SCHEDULE_OPTIONS = ["zone", "description", "start", "end", "overlap", "catch_up",
   "catch_up_window", "jitter"];
 
@@ -267,13 +267,9 @@ class Client {
   }
 
   /** @type {Declared["rerun"]} */
-  async rerun(id, options) {
-    const answer = await this.#act(id, "rerun", options,
+  rerun(id, options) {
+    return this.#act(id, "rerun", options,
       { repeatCleanups: undefined, repeat_cleanups: options?.repeatCleanups });
-    for (const { code, message } of answer.warnings ?? []) {
-      process.emitWarning(`job ${answer.job}: ${message}`, { type: "StepdWarning", code });
-    }
-    return answer;
   }
 
   /** @type {Declared["undo"]} */

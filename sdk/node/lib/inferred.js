@@ -142,12 +142,12 @@ function toSend(role, type, value, { form, log, isSilent }) {
 }
 
 /**
- * Makes a received value warn when a getter that it has lost is first read.
- * @type {(role: Role, type: string, value: any, log: (message: string) => void) => void}
+ * Makes a received value throw when a getter that it has lost is read.
+ * @type {(role: Role, type: string, value: any) => void}
  */
-function guardGetters(role, type, value, log) {
+function guardGetters(role, type, value) {
   if (!mayHaveNotes(value)) return;
-  for (const item of Object.values(value)) guardGetters(role, type, item, log);
+  for (const item of Object.values(value)) guardGetters(role, type, item);
   const { owner, getters = [] } = noteOf(value) ?? {};
   for (const name of getters) {
     if (name in value || name === "then" || name === "toJSON") continue;
@@ -157,11 +157,8 @@ function guardGetters(role, type, value, log) {
       get() {
         const prototype = Object.getPrototypeOf(value) ?? {};
         if (name in prototype) return Reflect.get(prototype, name, this);
-        const message = `${owner}.${name} is read from the ${role} of ${type}, but getters are not `
-          + `sent: ${REMEDY}`;
-        Reflect.deleteProperty(value, name);
-        log(message);
-        return warnProcess(message);
+        throw new TypeError(`${owner}.${name} is read from the ${role} of ${type}, but getters are `
+          + `not sent: ${REMEDY}`);
       },
       set(given) {
         delete value[name];

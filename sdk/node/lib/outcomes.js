@@ -102,6 +102,15 @@ function namesOf({ step_type: type, job, step, attempt }) {
 }
 
 /**
+ * Returns what the process's own log may show of an error. The job's log hides a call's secrets.
+ * @param {any} error
+ * @param {{ has_secrets?: boolean }} [request]
+ */
+function printable(error, request) {
+  return request?.has_secrets ? `${error?.name}; the job has the text, without secrets` : error;
+}
+
+/**
  * @param {unknown} error what a step has thrown
  * @param {object} [request]
  * @returns {Answer}
@@ -110,12 +119,12 @@ function thrown(error, request) {
   const names = request ? ` ${namesOf(request)}` : "";
   if (error instanceof errors.Refused) {
     // A retry cannot help, and the step may have had an effect before this request.
-    console.error(`stepd: a step threw the client's Refused${names}:`, error);
+    console.error(`stepd: a step threw the client's Refused${names}:`, printable(error, request));
     const code = [error.code, error.message].find((word) => ERROR_CODE.test(word)) ?? "refused";
     return thrown(new Failed(code, error.message));
   }
   if (!(error instanceof Outcome)) {
-    console.error(`stepd: a step threw an exception${names}:`, error);
+    console.error(`stepd: a step threw an exception${names}:`, printable(error, request));
     return { outcome: "retry", code: "exception", message: textOfThrown(error) };
   }
   const answer = { code: error.code, message: error.message, details: error.details };
@@ -148,6 +157,6 @@ function returned(phase, result) {
 }
 
 module.exports = {
-  Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, namesOf, returned,
+  Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, namesOf, printable, returned,
   textOfThrown, thrown,
 };

@@ -4,7 +4,7 @@
 const { guardGetters, toSend } = require("./inferred.js");
 const { checkOptions, limitArguments } = require("./options.js");
 const { convertedSchemas, parsedArguments } = require("./standard_schema.js");
-const { JOB_SETTINGS, Step } = require("./workflow/handles.js");
+const { JOB_SETTINGS, Step, settingsOf } = require("./workflow/handles.js");
 
 /** @typedef {import("../types/steps.js").ActiveCall} ActiveCall */
 /** @typedef {import("../types/steps.js").StepDefinition<any, any, ActiveCall>} StepDefinition */
@@ -125,8 +125,8 @@ async function hooked([hook, ...inner], call, run) {
  */
 function invoke({ step, hooks, hasHandle }, args, call, isTyped) {
   const log = (/** @type {string} */ message) => call.log.warn(message);
-  guardGetters("arguments", call.stepType, args, log);
-  guardGetters("result", call.stepType, call.output, log);
+  guardGetters("arguments", call.stepType, args);
+  guardGetters("result", call.stepType, call.output);
   const parsed = parsedArguments(args, step.argsSchema);
   const run = () => step[call.phase]?.(parsed, call);
   // A lazy thenable must start here, where its requests and programs count as the call's.
@@ -278,13 +278,15 @@ function schemaOf({ type, handles }, find) {
 }
 
 /**
- * Returns the documents that a worker's `hello` has for the step, if any.
+ * Returns what the step declares for stepd to apply.
+ * @param {string} type
  * @param {StepDefinition} step
  */
-function definitionsOf(step) {
+function definitionsOf(type, step) {
   const { limit, queue } = { ...step };
-  const ownQueue = (typeof queue === "object" && queue) || undefined;
-  return (limit || ownQueue) && { limit: limit ?? undefined, queue: ownQueue };
+  const settings = settingsOf(type, step);
+  return { limit: limit ?? undefined, queue: (typeof queue === "object" && queue) || undefined,
+    job: settings.length > 0 ? Object.fromEntries(settings) : undefined };
 }
 
 module.exports = {

@@ -7,7 +7,6 @@ const http = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Call } = require("./call.js");
 const { currentCall, runAsCall } = require("./current_call.js");
-const { warnProcess } = require("./inferred.js");
 const { parse, stringify } = require("./json.js");
 const { checkOptions, limitArguments, refuseExtra } = require("./options.js");
 const {
@@ -246,10 +245,8 @@ class Steps extends Registry {
     /** @type {"describe" | "execute" | "compensate" | "probe"} */
     const phase = question?.phase;
     if (phase === "describe") {
-      const steps = Registry.entries(this).map(([name, { step }]) => {
-        if (definitionsOf(step)) warnProcess(`the limit or queue of ${name} needs a Worker`);
-        return [name, described(step)];
-      });
+      const steps = Registry.entries(this).map(([name, { step }]) =>
+        [name, { ...described(step), ...definitionsOf(name, step) }]);
       return { outcome: "succeeded", output: { steps: Object.fromEntries(steps) } };
     }
     if (!FUNCTIONS.includes(phase)) {

@@ -96,11 +96,6 @@ export type Backfilled = {
   submitted: number;
   /** Instants that have a successful or unsettled job. */
   skipped: number;
-  /**
-   * Only if there are any. `new_keys`: a submitted instant precedes a restore or failover, so it
-   * may have run with other idempotency keys.
-   */
-  warnings?: Array<Remark>;
 };
 
 /** Null: no circuit breaker is defined at this level. */
@@ -240,6 +235,11 @@ export type DataErased = {
   unsettled: RecordsLeft;
   /** Records of others that have exchanged data with the selected ones. */
   shared: RecordsLeft;
+  /**
+   * stepd could not put the erasure's mark into these folders with backups. The next backup there
+   * brings it.
+   */
+  unmarked_backups: Array<string>;
   /** False: free space in the store's files may still hold the data. */
   files_wiped: boolean;
   /** What the audit log records. */
@@ -1471,11 +1471,6 @@ export type RerunPlan = {
   same_key?: Array<string>;
   /** Those that run with new keys. */
   new_key?: Array<string>;
-  /**
-   * Only of a resume that has any. `job_id_changes`: kept work and work still to run both read
-   * `job.id`.
-   */
-  warnings?: Array<Remark>;
   /** Cleanups that have run, and need `repeat_cleanups`. */
   cleanups?: Array<string>;
 };
@@ -1636,6 +1631,8 @@ export type Semaphore = {
   applied_at: Time;
   /** Permits in use: jobs of a queue, calls of a limit. */
   running: number;
+  /** Jobs that wait for a retry, and hold only the place of their key. */
+  retrying: number;
   /** Permits that are granted and not yet in use. */
   granted: number;
   /** Requests that wait, overall or for their key. */
@@ -1678,6 +1675,8 @@ export type Semaphore = {
   keys: Array<{
     key: string;
     running: number;
+    /** Always 0, because such a job keeps the place of its key. */
+    retrying: number;
     /** They have the key's permit and have not started; they may wait for the overall one. */
     granted: number;
     waiting: number;
@@ -1696,6 +1695,8 @@ export type SemaphoreLine = {
   applied_at: Time;
   /** Permits in use: jobs of a queue, calls of a limit. */
   running: number;
+  /** Jobs that wait for a retry, and hold only the place of their key. */
+  retrying: number;
   /** Permits that are granted and not yet in use. */
   granted: number;
   /** Requests that wait, overall or for their key. */
@@ -2372,11 +2373,6 @@ export type VerbAnswer = {
    * earlier run had.
    */
   new_keys?: boolean;
-  /**
-   * Only of a resume that has any. `job_id_changes`: kept work and work still to run both read
-   * `job.id`.
-   */
-  warnings?: Array<Remark>;
   /** The new one, of a rerun or an undo. */
   job?: JobId;
 };
@@ -2461,13 +2457,13 @@ export type WhyReason = {
   /**
    * Such as `retrying`, `waiting_for_event` or `parked`. A settled job has `settled`, and also
    * `failed_after_commit` if its application's transaction was committed and the job did not
-   * succeed. `hidden_effect` names an operation that has lost to a timer and may have left an
-   * effect. `condition_false` names a step that was skipped or took an `else`.
-   * `waiting_for_answer`, `request_in_doubt` and `compensated_in_doubt` concern a request that an
-   * undo must not overtake. Each notice is a reason with its own code. `delayed`,
-   * `waiting_for_schedule`, `waiting_for_queue` and `waiting_for_limit` name what keeps a job or a
-   * call from starting. `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on a
-   * shared store.
+   * succeed, or `period_open` if it reads a schedule's `previous_run_at` and has failed.
+   * `hidden_effect` names an operation that has lost to a timer and may have left an effect.
+   * `condition_false` names a step that was skipped or took an `else`. `waiting_for_answer`,
+   * `request_in_doubt` and `compensated_in_doubt` concern a request that an undo must not overtake.
+   * Each notice is a reason with its own code. `delayed`, `waiting_for_schedule`,
+   * `waiting_for_queue` and `waiting_for_limit` name what keeps a job or a call from starting.
+   * `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on a shared store.
    */
   code: string;
   message: string;

@@ -205,13 +205,14 @@ export class Client {
     start: { runAt: Date | string; delay?: never } | { delay: string; runAt?: never },
     options?: ActionOptions): Promise<ActionResult>;
   /**
-   * Runs a settled job again, as the new job `job`. `from` is a step, or such as "order[7]".
+   * Runs a settled job again, as the new job `job`. Where effects stand, a failed job is resumed
+   * and any other refused; `again` repeats them. `from` is a step, or such as "order[7]".
    * `failed` continues the job where it failed. If its `finally` or a deferred step has run, that
    * also needs `repeatCleanups`. With `latest`, it continues on the corrected workflow.
    */
   rerun(id: string, options?: ActionOptions &
-    { from?: string; latest?: boolean; failed?: boolean; repeatCleanups?: boolean }):
-    Promise<ActionResult & { job: string; warnings?: Remark[] }>;
+    { from?: string; latest?: boolean; failed?: boolean; again?: boolean;
+      repeatCleanups?: boolean }): Promise<ActionResult & { job: string }>;
   /** Compensates a job that succeeded, in the new job `job`. */
   undo(id: string, options?: ActionOptions): Promise<ActionResult & { job: string }>;
   /** Deletes a settled job and its journal. */

@@ -103,9 +103,9 @@ export interface ActiveCall<Output = unknown> extends Call<Output> {
    * used before submits nothing.
    */
   save(checkpoint: unknown, options?: { jobs?: Record<string, DetachedJob> }): Promise<void>;
-  /** Publishes a message if and when the call's success is recorded. Needs a worker. */
+  /** Publishes a message with the call's next checkpoint, or with its success. Needs a worker. */
   publish(type: string, body?: object, options?: PublishOptions): void;
-  /** Submits an independent job once, if the call's success is recorded. Needs a worker. */
+  /** Submits an independent job once, like a message. Needs a worker. */
   submit(job: DetachedJob): void;
 }
 
@@ -157,9 +157,9 @@ export interface StepDefinition<Args, Output, Context extends Call = Call> exten
   /** JSON Schema, which stepd checks, or a `StandardSchema`. By default, any object. */
   argsSchema?: object;
   outputSchema?: object;
-  /** For one call; 30000 by default. */
+  /** For one call. By default there is no limit on a worker, and 30000 in a step server. */
   timeoutMs?: number;
-  /** On a worker, the longest time between heartbeats. The step then has no default timeout. */
+  /** On a worker, the longest time between heartbeats. */
   heartbeatMs?: number;
   /** On a worker, a call goes on at most so long without stepd. Less replaces a dead one sooner. */
   outageMs?: number;

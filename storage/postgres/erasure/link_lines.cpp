@@ -26,7 +26,7 @@ std::vector<JobLinks> PostgresReader::job_links(const LinkRange& range) {
 std::vector<MessageLinks> PostgresReader::message_links(const LinkRange& range) {
   constexpr const char* select = R"(
     SELECT page.*, its.* FROM (
-      SELECT number, id, correlation, sender, body <> '' FROM message
+      SELECT number, id, correlation, sender, body <> '', at FROM message
       WHERE (tenant, number) > ($1, $2) AND tenant <= $1 AND number IS NOT NULL
       ORDER BY tenant, number LIMIT $3) AS page
     LEFT JOIN LATERAL (SELECT true, job, state, given_call, awaits FROM letter
@@ -36,24 +36,25 @@ std::vector<MessageLinks> PostgresReader::message_links(const LinkRange& range) 
   for (const postgres::Row& row : source_.query(select, range.tenant, range.after, range.limit)) {
     if (page.empty() || page.back().number != row.get<std::int64_t>(0)) {
       MessageLinks& next = page.emplace_back();
-      row.read(0, next.number, next.id, next.correlation, next.sender, next.has_body);
+      row.read(0, next.number, next.id, next.correlation, next.sender, next.has_body, next.at);
     }
-    if (!row.get<bool>(5)) continue;
+    if (!row.get<bool>(6)) continue;
     LetterLinks& letter = page.back().letters.emplace_back();
-    row.read(6, letter.job, letter.state, letter.given_call, letter.awaits);
+    row.read(7, letter.job, letter.state, letter.given_call, letter.awaits);
   }
   return page;
 }
 
 std::vector<EventLinks> PostgresReader::event_links(const LinkRange& range) {
   constexpr const char* select = R"(
-    SELECT number, id, key, sender, addressee, given_to FROM event
+    SELECT number, id, key, sender, addressee, given_to, at FROM event
     WHERE (tenant, number) > ($1, $2) AND tenant <= $1 AND number IS NOT NULL
     ORDER BY tenant, number LIMIT $3)";
   std::vector<EventLinks> page;
   for (const postgres::Row& row : source_.query(select, range.tenant, range.after, range.limit)) {
     EventLinks& event = page.emplace_back();
-    row.read(0, event.number, event.id, event.key, event.sender, event.addressee, event.given_to);
+    row.read(0, event.number, event.id, event.key, event.sender, event.addressee, event.given_to,
+             event.at);
   }
   return page;
 }

@@ -8,6 +8,7 @@
 #include "storage/postgres/migrations/schema_11.hpp"
 #include "storage/postgres/migrations/schema_12.hpp"
 #include "storage/postgres/migrations/schema_13.hpp"
+#include "storage/postgres/migrations/schema_14.hpp"
 #include "storage/postgres/migrations/schema_3.hpp"
 #include "storage/postgres/migrations/schema_4.hpp"
 #include "storage/postgres/migrations/schema_5.hpp"
@@ -20,11 +21,19 @@
 
 namespace stepd::storage::postgres {
 
-inline constexpr std::array all_migrations{
-    Migration{2, schema_2},   Migration{3, schema_3},   Migration{4, schema_4},
-    Migration{5, schema_5},   Migration{6, schema_6},   Migration{7, schema_7},
-    Migration{8, schema_8},   Migration{9, schema_9},   Migration{10, schema_10},
-    Migration{11, schema_11}, Migration{12, schema_12}, Migration{13, schema_13}};
+inline constexpr std::array all_migrations{Migration{2, schema_2},
+                                           Migration{3, schema_3},
+                                           Migration{4, schema_4},
+                                           Migration{5, schema_5},
+                                           Migration{6, schema_6},
+                                           Migration{7, schema_7},
+                                           Migration{8, schema_8},
+                                           Migration{9, schema_9},
+                                           Migration{10, schema_10},
+                                           Migration{11, schema_11},
+                                           Migration{12, schema_12},
+                                           Migration{13, schema_13},
+                                           Migration{14, schema_14, reverse_14}};
 
 static_assert(std::ranges::all_of(all_migrations,
                                   [](const Migration& each) {

@@ -37,7 +37,7 @@ FROM job LEFT JOIN body_job ON body_job.job = job.id WHERE tenant = ?1 )sql") +
 
 std::vector<MessageLinks> read_message_links(Database& database, const LinkRange& range) {
   Statement messages(database, R"sql(
-SELECT number, id, correlation, by_job, letters IS NULL FROM message INDEXED BY message_tenant
+SELECT number, id, correlation, by_job, letters IS NULL, at FROM message INDEXED BY message_tenant
 WHERE tenant = ? AND number > ? ORDER BY number LIMIT ?)sql");
   Statement letters(database,
                     "SELECT job, state, given_call, awaits FROM letter WHERE message = ?");
@@ -47,7 +47,8 @@ WHERE tenant = ? AND number > ? ORDER BY number LIMIT ?)sql");
                     .id = row.bytes(1),
                     .correlation = row.bytes(2),
                     .sender = {row.integer(3)},
-                    .has_body = row.integer(4) != 0});
+                    .has_body = row.integer(4) != 0,
+                    .at = time_of(row.integer(5))});
     for (Rows letter = letters.query(row.integer(0)); letter.next();) {
       page.back().letters.push_back({.job = {letter.integer(0)},
                                      .state = static_cast<LetterState>(letter.integer(1)),
@@ -60,7 +61,7 @@ WHERE tenant = ? AND number > ? ORDER BY number LIMIT ?)sql");
 
 std::vector<EventLinks> read_event_links(Database& database, const LinkRange& range) {
   Statement events(database, R"sql(
-SELECT number, id, key, by_job, job, given_to FROM event INDEXED BY event_tenant
+SELECT number, id, key, by_job, job, given_to, at FROM event INDEXED BY event_tenant
 WHERE tenant = ? AND number > ? ORDER BY number LIMIT ?)sql");
   std::vector<EventLinks> page;
   for (Rows row = events.query(range.tenant, range.after, range.limit); row.next();) {
@@ -69,7 +70,8 @@ WHERE tenant = ? AND number > ? ORDER BY number LIMIT ?)sql");
                     .key = row.bytes(2),
                     .sender = {row.integer(3)},
                     .addressee = {row.integer(4)},
-                    .given_to = {row.integer(5)}});
+                    .given_to = {row.integer(5)},
+                    .at = time_of(row.integer(6))});
   }
   return page;
 }

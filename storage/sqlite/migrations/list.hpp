@@ -18,6 +18,7 @@
 #include "storage/sqlite/migrations/schema_24.hpp"
 #include "storage/sqlite/migrations/schema_25.hpp"
 #include "storage/sqlite/migrations/schema_26.hpp"
+#include "storage/sqlite/migrations/schema_27.hpp"
 #include "storage/sqlite/migrations/schemas_1_to_12.hpp"
 #include "storage/sqlite/schema.hpp"
 
@@ -32,7 +33,7 @@ inline constexpr std::array all_migrations{
     Migration{16, version_16}, Migration{17, version_17}, Migration{18, version_18},
     Migration{19, version_19}, Migration{20, version_20}, Migration{21, version_21},
     Migration{22, version_22}, Migration{23, version_23}, Migration{24, version_24},
-    Migration{25, version_25}, Migration{26, version_26}};
+    Migration{25, version_25}, Migration{26, version_26}, Migration{27, version_27, reverse_27}};
 
 static_assert(std::ranges::all_of(all_migrations,
                                   [](const Migration& each) {

@@ -61,6 +61,19 @@ json::value act(stepd::Context& context, const Work& work) {
     const json::object child{{"id", "a"}, {"step", "notes.act"}, {"args", {{"what", "child"}}}};
     for (const char* name : {"one", "two"}) context.spawn(name, {{"steps", json::array{child}}});
   }
+  if (work.what == "pages") {
+    for (int page = context.checkpoint<int>().value_or(0); page < 3; ++page) {
+      const std::string name = "page " + std::to_string(page);
+      const json::object child{{"id", "a"}, {"step", "notes.act"}, {"args", {{"what", name}}}};
+      context.spawn(name, {{"steps", json::array{child}}});
+      context.submit({{"steps", json::array{child}}});
+      context.publish(Work{name});
+      context.publish(Work{name}, {.name = name});
+      if (page == 1 && context.attempt() == 1) throw stepd::Retry{"away", "as asked"};
+      context.save_checkpoint(page + 1);
+    }
+    context.wait_for_children();
+  }
   if (work.what == "sender") {
     context.send_event("approved", true);
     context.publish(Work{"named"}, {.name = "once"});

@@ -141,7 +141,8 @@ Answer send(const Client& client, const Asked& asked, const Asked& typed) {
   try {
     if (id == "backfill_schedule" || id == "replay_letters" || id == "reload_config" ||
         id == "discard_letters" || id == "rewind_source" || id == "reinstate_plugin" ||
-        id == "restart_plugin" || id == "erase_data" || asked.text("failed") == "true") {
+        id == "restart_plugin" || id == "erase_data" || id == "rerun_job" ||
+        asked.text("verb") == "rerun") {
       return client.post_patiently(target, body_of(asked));
     }
     if (id == "send_event" || id == "publish_message" || id == "send_to_instance") {

@@ -121,17 +121,30 @@ void print_all(Output& output, std::string_view piece) {
   }
 }
 
+/// A restore of an earlier backup in this folder then repeats the erasures since (D19).
+void keep_marks_beside(const fs::path& backup, const json::array& marks) {
+  const fs::path folder = backup.parent_path() / ".stepd-erasures";
+  for (const json::value& mark : marks) {
+    const fs::path file = folder / fs::path(std::string(mark.as_string())).filename();
+    fs::create_directory(folder);
+    if (!fs::exists(file)) WholeFile(file).finish();
+  }
+}
+
 /// The backup is whole whatever comes of this. Returns the number of its damaged records, or
-/// null if the daemon does not report it.
-json::value confirm(const Session& session, const std::string& hash, std::optional<Span> every) {
+/// null if the daemon does not report it. `file` is empty for a pipe.
+json::value confirm(const Session& session, const std::string& hash, const fs::path& file,
+                    std::optional<Span> every) {
   Asked stored(operations::operation("confirm_backup"));
   stored.set("backup", hash);
+  if (!file.empty()) stored.set("file", file.string());
   if (every) stored.set("every", text::to_text(*every));
   sign(stored);
   try {
     const Answer told = send(session.client, stored);
     if (!told.is_good()) throw std::runtime_error("it answered " + std::to_string(told.status));
     const json::object report = parse_object(told.body).value_or(json::object{});
+    if (!file.empty()) keep_marks_beside(file, list_at(report, "erasures"));
     if (member(report, "damaged_records") == nullptr) return nullptr;
     const std::int64_t damaged = number_at(report, "damaged_records");
     if (damaged != 0) {
@@ -201,7 +214,8 @@ BackupResult write_backup(const Session& session, const WriteBackup& command) {
   if (!answer.is_good()) return {.code = refuse(session, answer)};
   const std::string& hash = check.checked_hash();
   if (file) file->finish();
-  const json::value damaged = confirm(session, hash, command.every);
+  const json::value damaged =
+      confirm(session, hash, file ? fs::absolute(name) : fs::path(), command.every);
   if (!file) return {.file = "/dev/stdout"};
   const bool is_sound = damaged == json::value(0);
   if (command.keep != 0 && is_sound) prune_beside(name, command.keep);

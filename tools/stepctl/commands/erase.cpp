@@ -46,6 +46,11 @@ std::string remains_text(const json::object& result, const Asked& asked) {
         "not searched: messages and events without a link to these records; give their "
         "correlation id or event key to --correlation\n";
   }
+  if (const std::string folders = comma_list(list_at(result, "unmarked_backups"));
+      !folders.empty()) {
+    lines += "stepd cannot write to the backups in " + printable(folders) +
+             ": make a backup there now, so that a restore repeats this erasure\n";
+  }
   if (true_at(result, "files_wiped")) return lines;
   return lines +
          "free space in the store's files may still hold the data: to wipe it, stop stepd and run "

@@ -12,9 +12,6 @@
 namespace stepd::stepctl {
 namespace {
 
-constexpr const char* resume_advice =
-    "to continue a failed job and keep its finished work, use rerun --failed instead\n";
-
 void note_repeats(const Session& session, const json::object& told) {
   const std::string effects = repeated_effects(told);
   if (effects.empty() && told.contains("repeats")) {
@@ -23,15 +20,7 @@ void note_repeats(const Session& session, const json::object& told) {
   }
   session.output.note(
       "the rerun has new idempotency keys, so the steps that run again repeat their effects" +
-      (effects.empty() ? "" : ": " + effects) + "\n" + resume_advice);
-}
-
-/// Names the effects of one job as an example for those of a bulk rerun.
-void note_repeats_of(const Session& session, const std::string& job) {
-  const Answer plan =
-      session.client.get("/v1/jobs/" + encoded(job) + "/rerun-plan?whole=true&with_repeats=true");
-  const std::string effects = repeated_effects(parse_object(plan.body).value_or(json::object()));
-  if (!effects.empty()) session.output.note("for example, of job " + job + ": " + effects + "\n");
+      (effects.empty() ? "" : ": " + effects) + "\n");
 }
 
 /// Shows on stderr which jobs a bulk verb is about to reach (R15).
@@ -93,7 +82,6 @@ ExitCode act_on_one(const Session& session, const ActOnJob& command) {
   const std::optional<json::object> told = parse_object(answer.body);
   const std::string made = told ? text_at(*told, "job") : "";
   if (told && true_at(*told, "new_keys")) note_repeats(session, *told);
-  if (told && told->contains("warnings")) session.output.say(rerun_warnings(*told));
   if (!made.empty()) return tell_new_job(session, command, answer, made);
   const std::string state = told ? text_at(*told, "state") : "";
   if (session.json) {
@@ -142,12 +130,10 @@ ExitCode tell_many(const Session& session, const ActOnJob& command, const Answer
     session.output.print(indented(answer.body));
     return code;
   }
-  std::vector<std::string> with_new_keys;
   for (const json::value& entry : list_at(*told, "jobs")) {
     if (!entry.is_object()) continue;
     const json::object& job = entry.get_object();
     const std::string made = text_at(job, "job");
-    if (true_at(job, "new_keys")) with_new_keys.push_back(text_at(job, "id"));
     if (!true_at(job, "accepted")) {
       session.output.say(error_line(with_commands(text_at(job, "detail")), session.output.err()));
     } else if (!made.empty()) {
@@ -160,11 +146,6 @@ ExitCode tell_many(const Session& session, const ActOnJob& command, const Answer
   if (refused > 0) sum += ", " + counted(refused, "job") + " refused";
   if (left > 0) sum += ", " + counted(left, "job") + " not processed; repeat the command";
   session.output.note(sum + "\n");
-  if (!with_new_keys.empty()) {
-    session.output.note("new idempotency keys repeat the effects of " +
-                        counted(std::ssize(with_new_keys), "job") + "\n");
-    if (command.asked.text("from").empty()) note_repeats_of(session, with_new_keys.front());
-  }
   return code;
 }
 
@@ -206,8 +187,6 @@ ExitCode act_on_many(const Session& session, const ActOnJob& command) {
     return ExitCode::done;
   }
   if (!session.json) note_causes(session, *counted_jobs);
-  if (command.verb() == "rerun" && !command.resumes() && !session.json)
-    session.output.note(std::string("a rerun repeats effects; ") + resume_advice);
   if (matched > 0 && !is_confirmed(session, command, matched)) return ExitCode::refused;
   many.set("expect", std::to_string(matched));
   const Answer answer = send(session.client, many, command.asked);
@@ -220,8 +199,11 @@ ExitCode act_on_many(const Session& session, const ActOnJob& command) {
 ExitCode run(const Session& session, const ActOnJob& command) {
   ActOnJob signed_command = command;
   sign(signed_command.asked);
+  // For several jobs, --yes only confirms their number, unless the command asks for a resume.
+  if (command.yes && (command.resumes() || (command.verb() == "rerun" && !command.is_on_many()))) {
+    signed_command.asked.set("repeat_cleanups", "true");
+  }
   if (command.resumes()) {
-    if (command.yes) signed_command.asked.set("repeat_cleanups", "true");
     auto& states = signed_command.selection.given["state"];
     if (command.is_on_many() && states.empty()) states = {"failed", "compensated"};
     if (command.is_on_many()) signed_command.selection.set("successful_undo", "false");

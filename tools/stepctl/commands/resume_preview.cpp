@@ -25,7 +25,7 @@ std::string resume_plan_text(const json::object& plan) {
   text += "  runs with new keys  " + joined_paths(list_at(plan, "new_key"));
   const json::array& cleanups = list_at(plan, "cleanups");
   if (!cleanups.empty()) text += "  asks first about    " + joined_paths(cleanups);
-  return text + rerun_warnings(plan);
+  return text;
 }
 
 Answer fetch_resume_plan(const Session& session, const ActOnJob& command, const std::string& job) {
@@ -50,15 +50,6 @@ ExitCode print_resume_plan(const Session& session, const Answer& answer) {
 }
 
 }  // namespace
-
-std::string rerun_warnings(const json::object& answer) {
-  std::string text;
-  for (const json::value& warning : list_at(answer, "warnings")) {
-    if (!warning.is_object()) continue;
-    text += "warning: " + printable(text_at(warning.get_object(), "message")) + "\n";
-  }
-  return text;
-}
 
 std::string repeated_effects(const json::object& answer) {
   std::string named = printable(comma_list(list_at(answer, "repeats")));

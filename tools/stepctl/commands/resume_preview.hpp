@@ -8,9 +8,6 @@ namespace stepd::stepctl {
 /// Prints what `job rerun --failed` would do with each job. It is refused if any job would be.
 [[nodiscard]] ExitCode preview_resume(const Session& session, const ActOnJob& command);
 
-/// Returns a line for each warning of a resume or its preview.
-[[nodiscard]] std::string rerun_warnings(const boost::json::object& answer);
-
 /// Joins the `repeats` of a rerun or its plan. The text is empty if no effect stands.
 [[nodiscard]] std::string repeated_effects(const json::object& answer);
 

@@ -41,7 +41,7 @@ std::string reason_text(const std::string& reason) {
       {"chain_limit", "it failed at the limit of 1000 chained messages"},
       {"state_unreadable", "the saga cannot read its saved state"},
       {"workflow_changed", "the function's code no longer fits its history"},
-      {"bad_input", "its arguments fit no deployed build"},
+      {"bad_input", "its arguments are refused"},
       {"record_damaged", "a record that it needs is damaged"},
       {"time_out_failed", "the saga failed to handle a time-out"},
       {"losses", "stepd or its worker stopped too often while it ran"},

@@ -119,7 +119,6 @@ func (c *Call) Ask(ctx context.Context, fields Fields) []byte {
 	}
 	if _, saves := fields["checkpoint"]; saves { // An older one must not overwrite this one.
 		delete(c.beat, "checkpoint")
-		delete(c.beat, "skips")
 	}
 	c.lastAsk++
 	fields["ask"] = c.lastAsk

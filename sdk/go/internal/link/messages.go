@@ -21,6 +21,7 @@ type Request struct {
 	ExecuteKey      string          `json:"execute_key"`
 	Attempt         int             `json:"attempt"`
 	LastAttempt     bool            `json:"last_attempt"`
+	HasSecrets      bool            `json:"has_secrets"`
 	OutcomeUnknown  bool            `json:"outcome_unknown"`
 	FencingToken    int64           `json:"fencing_token"`
 	Output          json.RawMessage `json:"output"`

@@ -225,11 +225,16 @@ class Client {
                         const Request& request = {}) {
     return act(job, "reschedule", request, {{"delay", detail::json_of(delay)}});
   }
-  /// Runs a settled job again, as a new one, which the answer names. With `from`, what comes before
-  /// that step is kept. "order[7]" names operation 7 of the function in the step "order".
+  /// Runs a settled job again, as a new one, which the answer names. Where effects stand, a failed
+  /// job is resumed and any other refused. With `from`, what comes before that step is kept.
+  /// "order[7]" names operation 7 of the function in the step "order".
   VerbAnswer rerun(const std::string& job, const std::string& from = {},
                    const Request& request = {}) {
     return act(job, "rerun", request, with("from", from));
+  }
+  /// Runs all steps of a settled job again, and repeats the effects that stand.
+  VerbAnswer rerun_again(const std::string& job, const Request& request = {}) {
+    return act(job, "rerun", request, {{"again", true}});
   }
   /// Continues a failed job where it failed, as a new one, which the answer names. Without
   /// `repeat_cleanups`, that is refused if its `finally` or a deferred step has run.

@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <stepd/call_facts.hpp>
 #include <stepd/testing/job_files.hpp>
 #include <stepd/testing/rehearsed_message.hpp>
@@ -36,6 +37,7 @@ struct PhaseRecord {
   std::map<std::string, std::string, std::less<>> memos;  // JSON, by key
   std::uint32_t attempts = 0;                             // charged so far
   std::vector<EndedWait> ended_waits;                     // in the order of their ends
+  std::set<std::string> submits{};  // Its checkpoints have committed jobs of these names.
 };
 
 /// A job the step has started.
@@ -131,7 +133,7 @@ struct Observed {
   /// It called its host through a call that had returned, where the rehearsal can tell.
   bool went_on_when_over = false;
   std::vector<std::string> chunks{};     // What it has streamed, as JSON and in order.
-  std::vector<std::string> submitted{};  // The jobs of its successful calls, as JSON.
+  std::vector<std::string> submitted{};  // The jobs that it has submitted, as JSON.
 };
 
 }  // namespace stepd::testing

@@ -11,6 +11,7 @@
 #include <deque>
 #include <exception>
 #include <filesystem>
+#include <functional>
 #include <limits>
 #include <mutex>
 #include <optional>
@@ -228,7 +229,24 @@ class RehearsedCall final : public stepd_context {
     if (bytes.len > stage_.surroundings.text_max) return STEPD_TOO_BIG;
     stage_.record.of(phase_).checkpoint = text_of(bytes);
     checkpoint_.reset();
+    commit_sends();
+    keep_children();
     return STEPD_OK;
+  }
+  /// The sends before a call's first checkpoint are the same in each attempt that repeats them.
+  void commit_sends() {
+    const std::size_t after = sends_;
+    const auto name = [&](std::size_t position, const std::string& content) {
+      ++sends_;
+      const auto cause = after == 0 ? std::hash<std::string>{}(content) : stage_.record.calls;
+      return "sent/" + std::to_string(after + position) + "-" + std::to_string(cause);
+    };
+    std::size_t position = 0;
+    for (std::string& job : std::exchange(submitted_, {})) {
+      if (stage_.record.of(phase_).submits.insert(name(++position, job)).second)
+        stage_.observed.submitted.push_back(std::move(job));
+    }
+    mail_.keep_named(name, key_, stage_.record, stage_.observed);
   }
   [[nodiscard]] stepd_status take_output(stepd_str json) {
     constexpr std::size_t depth_max = 100;  // as a host's
@@ -294,12 +312,23 @@ class RehearsedCall final : public stepd_context {
     return STEPD_OK;
   }
 
+  void keep_children() {
+    for (const StartedJob& job : spawned_) {
+      const auto is_same = [&job](const StartedJob& other) { return other.key == job.key; };
+      auto& children = stage_.record.children;
+      if (std::none_of(children.begin(), children.end(), is_same)) children.push_back(job);
+    }
+  }
   void keep_with_answer() {
-    for (StartedJob& job : spawned_) stage_.record.children.push_back(std::move(job));
+    keep_children();
     for (StartedJob& job : stage_.record.children) {
       if (is_to_undo(job)) job.undo = "asked";
     }
-    if (ending_.outcome == Outcome::succeeded) {
+    const bool succeeds = ending_.outcome == Outcome::succeeded;
+    const bool has_checkpoint =
+        succeeds ? stage_.record.of(phase_).checkpoint.has_value() : checkpoint_.has_value();
+    if (has_checkpoint && !mail_.is_saga()) commit_sends();
+    if (succeeds) {
       for (std::string& job : submitted_) stage_.observed.submitted.push_back(std::move(job));
     }
     if (checkpoint_) stage_.record.of(phase_).checkpoint = *checkpoint_;
@@ -456,6 +485,7 @@ class RehearsedCall final : public stepd_context {
   std::size_t output_bytes_ = 0;
   std::vector<StartedJob> spawned_;
   std::vector<std::string> submitted_;
+  std::size_t sends_ = 0;  // Its checkpoints have committed so many jobs and messages.
   std::vector<std::string> to_undo_;
   std::optional<std::string> checkpoint_;
 

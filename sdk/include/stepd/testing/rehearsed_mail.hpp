@@ -109,6 +109,17 @@ class RehearsedMail {
     if (is_saga_) record.timeouts = suspends ? timeouts_after(record) : Timeouts{};
   }
 
+  /// Publishes the messages. Those without a name get what `name` makes of position and content.
+  template <class Name>
+  void keep_named(const Name& name, std::string_view key, Record& record, Observed& observed) {
+    std::size_t position = 0;
+    for (RehearsedMessage& wish : wishes_) {
+      if (wish.name.empty()) wish.name = name(++position, wish.type + wish.body);
+    }
+    keep(false, key, record, observed);
+    wishes_.clear();
+  }
+
   /// As many messages as a call may publish.
   static constexpr std::size_t published_max = 1000;
   /// Whether that many are reached.

@@ -5,6 +5,7 @@ const { Call } = require("../call.js");
 const { runAsCall } = require("../current_call.js");
 const { Failed, Outcome, Refused, Retry, Suspend, returned } = require("../outcomes.js");
 const { invoke } = require("../registry.js");
+const { encode } = require("../transport.js");
 const { millisecondsOf } = require("../workflow/values.js");
 const { copyOf, exactCopyOf } = require("./replays.js");
 
@@ -129,6 +130,18 @@ class StepRun {
       const { error } = world.submit(job);
       if (error) throw new Error(`${request.step}: call.submit would park: ${error.message}`);
     };
+    let hasSent = false;
+    // What precedes a call's first checkpoint is sent once, though each attempt repeats it.
+    const commitSends = () => {
+      const isNew = (/** @type {unknown} */ each, /** @type {number} */ position) => {
+        const name = `${position} ${encode(each)}`;
+        return hasSent || (!this.#savedJobs.has(name) && this.#savedJobs.add(name));
+      };
+      const count = messages.length + jobs.length;
+      world.report.messages.push(...messages.splice(0).filter(isNew));
+      jobs.splice(0).filter(isNew).forEach(submit);
+      hasSent ||= count > 0;
+    };
     /** @type {(checkpoint: unknown, named?: object) => void} */
     const save = (checkpoint, named = {}) => {
       for (const [name, job] of Object.entries(named)) {
@@ -136,6 +149,7 @@ class StepRun {
         this.#savedJobs.add(name);
       }
       if (checkpoint === undefined) return;
+      commitSends();
       request.checkpoint = copyOf(checkpoint);
       world.checkpoints?.push(request.checkpoint);
     };
@@ -148,12 +162,16 @@ class StepRun {
       publish: (/** @type {object} */ message) => messages.push(copyOf(message)) };
     const isLast = request.attempt >= this.#policy.attempts;
     const call = new Call(exactCopyOf({ last_attempt: isLast, ...request }), running);
-    const result = await runAsCall(call, () => invoke(this.#entry, args, call, this.#body.typed));
-    const { output } = returned(request.phase, result);
-    world.limits.checkOutput(output, request.step);
-    world.report.messages.push(...messages);
-    jobs.forEach(submit);
-    return copyOf(output);
+    try {
+      const result = await runAsCall(call, () => invoke(this.#entry, args, call, this.#body.typed));
+      const { output } = returned(request.phase, result);
+      world.limits.checkOutput(output, request.step);
+      commitSends();
+      return copyOf(output);
+    } catch (error) {
+      if (error instanceof Suspend && error.checkpoint !== undefined) commitSends();
+      throw error;
+    }
   }
 }
 

@@ -53,9 +53,9 @@ function resultOfDeath(call, child, exit) {
  * @param {string} line The call's own result.
  */
 function resultOfSuspect(line) {
-  const { type, call, outcome, checkpoint, skips } = parse(line);
+  const { type, call, outcome, checkpoint, pending } = parse(line);
   if (!CHARGED.includes(outcome)) return line;
-  return stringify({ type, call, outcome: "suspect", checkpoint, skips,
+  return stringify({ type, call, outcome: "suspect", checkpoint, pending,
     message: "the call timed out while its step process was blocked with several calls" });
 }
 
@@ -64,9 +64,9 @@ function resultOfSuspect(line) {
  * @param {string} line The call's own result.
  */
 function sparedAtShutdown(line) {
-  const { type, call, outcome, code, checkpoint, skips } = parse(line);
+  const { type, call, outcome, code, checkpoint, pending } = parse(line);
   if (outcome !== "retry" || code !== "exception") return line;
-  return stringify({ type, call, outcome: "interrupted", checkpoint, skips,
+  return stringify({ type, call, outcome: "interrupted", checkpoint, pending,
     message: "the worker was shut down" });
 }
 

@@ -8,7 +8,7 @@ const { digestOf } = require("../workflow/operations.js");
 function descriptionsOf(entries) {
   return Object.fromEntries(entries.map(([type, { step }]) => [type, {
     ...described(step),
-    ...definitionsOf(step),
+    ...definitionsOf(type, step),
     heartbeat_ms: step.heartbeatMs,
     outage_ms: step.outageMs,
     ...step.workflow && { workflow: true, source: digestOf(step.execute.toString()) },

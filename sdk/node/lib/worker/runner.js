@@ -18,8 +18,9 @@ const { Turns } = require("./turns.js");
 /** @typedef {import("../registry.js").Entry} Entry */
 /** @typedef {{ free: number, waiting: Waiting[], ahead: Waiting[] }} Lane */
 /**
- * `checkpoint` and `jobs` are JSON. With `operations`, the history has only their arguments.
- * @typedef {{ checkpoint?: string, jobs?: string, skips?: boolean, operations?: number[] }} Subject
+ * `checkpoint` is JSON, and `more` has the fields that follow it. With `operations`, the history
+ * has only their arguments.
+ * @typedef {{ checkpoint?: string, more?: string, operations?: number[] }} Subject
  */
 /**
  * @typedef {{ type: "beat", call: number, fields: Record<string, string> }

@@ -3,7 +3,7 @@
 
 const { inspect } = require("node:util");
 const { createJobFolder, shareContents } = require("../job_files.js");
-const { Cancelled, Failed, Outcome, Retry, namesOf, thrown } = require("../outcomes.js");
+const { Cancelled, Failed, Outcome, Retry, namesOf, printable, thrown } = require("../outcomes.js");
 const { encode, messageOf } = require("../transport.js");
 const { OpenRequests } = require("./open_requests.js");
 
@@ -11,6 +11,7 @@ const TEXT_LENGTH_MAX = 8192;
 const LOG_FIELDS_MAX = 64;
 const CHUNK_BYTES_MAX = 64 << 10;
 const JOBS_BYTES_MAX = 16 << 20;
+const PENDING_BYTES_MAX = 14 << 20; // It leaves room in a frame for named jobs and a checkpoint.
 const ROLLBACKS = ["abandon", "cancel", "turned_back"];
 const TIMEOUTS = ["timed_out", "silent"];
 
@@ -73,11 +74,14 @@ class RunningCall {
   #controller;
   /** @type {string | undefined} */
   #checkpoint;
-  /**
-   * A failure drops the jobs and messages, and the next call skips those between two checkpoints.
-   * @type {"no checkpoint" | "checkpoint" | "sent after it" | "skips"}
-   */
-  #paging = "no checkpoint";
+  /** @type {string[]} A checkpoint closes a batch of jobs and messages. These lack confirmation. */
+  #batches = [];
+  #confirmed = 0;
+  #pendingBytes = 0;
+  #sent = 0;
+  /** @type {string | undefined} This checkpoint of a heartbeat waits for the open asks. */
+  #unsaved;
+  #openAsks = 0;
   #isSavingJobs = false;
   /** @type {string[] | undefined} */
   #messages;
@@ -147,27 +151,47 @@ class RunningCall {
     const fields = {};
     if (Number.isFinite(progress)) fields.progress = `${Math.min(Math.max(progress ?? 0, 0), 1)}`;
     if (note !== undefined) fields.note = JSON.stringify(textOf(note));
-    if (checkpoint !== undefined) fields.checkpoint = this.#keep(checkpoint);
-    if (fields.checkpoint && this.#paging === "skips") fields.skips = "true";
+    if (checkpoint !== undefined) this.#unsaved = this.#keep(checkpoint);
+    // A beat gets no confirmation, so it cannot carry jobs or messages.
+    if (this.#unsaved && this.#batches.length === 0) {
+      [fields.checkpoint, this.#unsaved] = [this.#unsaved, undefined];
+    }
+    if (this.#unsaved && this.#openAsks === 0) void this.#ask(this.#unsaved);
     this.#runner.post({ type: "beat", call: this.number, fields });
   }
 
   /** @type {(checkpoint: unknown, jobs?: object) => Promise<void>} */
   async save(checkpoint, jobs) {
-    const answer = !this.#hasEnded
+    const isSaved = !this.#hasEnded
       && await (jobs ? this.#saveJobs(checkpoint, jobs) : this.#ask(this.#keep(checkpoint)));
-    if (answer && JSON.parse(answer).saved === true) return;
+    if (isSaved) return;
     const reason = this.stopReason();
     throw reason ? new Cancelled(reason)
       : new Retry("not_saved", "stepd has not saved the checkpoint; see its log");
   }
 
-  /** @type {(checkpoint: string, jobs?: string) => Promise<string>} */
-  #ask(checkpoint, jobs) {
-    return this.#runner.ask(this.number, { checkpoint, jobs, skips: this.#paging === "skips" });
+  /** @type {(checkpoint: string, jobs?: string) => Promise<boolean>} */
+  async #ask(checkpoint, jobs) {
+    const end = this.#confirmed + this.#batches.length;
+    this.#unsaved = undefined;
+    this.#openAsks++;
+    const more = `${jobs ? `,"jobs":${jobs}` : ""}${this.#pending()}`;
+    const answer = await this.#runner.ask(this.number, { checkpoint, more });
+    this.#openAsks--;
+    if (JSON.parse(answer).saved !== true) return false;
+    for (const batch of this.#batches.splice(0, end - this.#confirmed)) {
+      this.#pendingBytes -= Buffer.byteLength(batch);
+      this.#confirmed++;
+    }
+    if (this.#unsaved && this.#openAsks === 0 && !this.#hasEnded) void this.#ask(this.#unsaved);
+    return true;
   }
 
-  /** @type {(checkpoint: unknown, jobs: object) => Promise<string>} */
+  #pending() {
+    return this.#batches.length > 0 ? `,"pending":[${this.#batches.join(",")}]` : "";
+  }
+
+  /** @type {(checkpoint: unknown, jobs: object) => Promise<boolean>} */
   #saveJobs(checkpoint, jobs) {
     if (this.#isSavingJobs) throw new TypeError("an earlier call.save has jobs: await it first");
     const text = limited("the list of jobs", encode(jobs), JOBS_BYTES_MAX);
@@ -206,14 +230,12 @@ class RunningCall {
   publish(message) {
     if (this.#hasEnded) throw new Error("the call has ended: publish before the step returns");
     (this.#messages ??= []).push(encode(message));
-    if (this.#paging === "checkpoint") this.#paging = "sent after it";
   }
 
   /** @param {object} job */
   submit(job) {
     if (this.#hasEnded) throw new Error("the call has ended: submit before the step returns");
     (this.#jobs ??= []).push(encode(job));
-    if (this.#paging === "checkpoint") this.#paging = "sent after it";
   }
 
   files() {
@@ -233,7 +255,8 @@ class RunningCall {
     if (!reason || error instanceof Outcome) return thrown(error, this.#place.request);
     if (TIMEOUTS.includes(reason)) {
       this.log("warn", "a step has timed out", { stack: error });
-      console.warn(`stepd: a step threw after its timeout ${namesOf(this.#place.request)}:`, error);
+      console.warn(`stepd: a step threw after its timeout ${namesOf(this.#place.request)}:`,
+        printable(error, this.#place.request));
     }
     return { outcome: reason === "interrupted" ? "interrupted" : "cancelled" };
   }
@@ -291,21 +314,33 @@ class RunningCall {
    * @param {number} milliseconds
    */
   #result(fields, milliseconds) {
-    const skips = this.#paging === "skips" ? ',"skips":true' : "";
-    const checkpoint = this.#checkpoint ? `,"checkpoint":${this.#checkpoint}${skips}` : "";
+    const checkpoint = (this.#checkpoint ? `,"checkpoint":${this.#checkpoint}` : "")
+      + this.#pending();
     return limited("the result", `{"type":"result","call":${this.number},${fields}${checkpoint},`
       + `"duration_us":${Math.round(milliseconds * 1000)}}`, this.#runner.limits.frame);
   }
 
   /**
-   * Encodes a checkpoint at once, because the step may go on to change the object.
+   * Encodes a checkpoint at once, because the step may go on to change the object. It also closes
+   * the batch of jobs and messages that the checkpoint commits.
    * @param {unknown} value
    */
   #keep(value) {
-    this.#checkpoint = limited("the checkpoint", encode(value), this.#runner.limits.checkpoint);
-    if (this.#paging === "no checkpoint") this.#paging = "checkpoint";
-    if (this.#paging === "sent after it") this.#paging = "skips";
-    return this.#checkpoint;
+    const text = limited("the checkpoint", encode(value), this.#runner.limits.checkpoint);
+    const [jobs, messages] = [this.#jobs ?? [], this.#messages ?? []];
+    if (jobs.length + messages.length > 0) {
+      const batch = `{"after":${this.#sent},"jobs":[${jobs}],"messages":[${messages}]}`;
+      const bytes = this.#pendingBytes + Buffer.byteLength(batch);
+      if (bytes > PENDING_BYTES_MAX) {
+        throw new Failed("bad_output", "the jobs and messages that are not saved yet exceed "
+          + "14 MiB: use call.save more often");
+      }
+      this.#batches.push(batch);
+      this.#pendingBytes = bytes;
+      this.#sent += jobs.length + messages.length;
+      this.#jobs = this.#messages = undefined;
+    }
+    return this.#checkpoint = text;
   }
 }
 

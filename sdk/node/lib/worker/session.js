@@ -326,14 +326,13 @@ class Session {
   }
 
   /** @param {{ call: number, ask: number } & import("./runner.js").Subject} ask */
-  ask({ call: number, ask, checkpoint, jobs, skips, operations }) {
+  ask({ call: number, ask, checkpoint, more, operations }) {
     const call = this.calls.get(number);
     if (!call) return;
     if (call.disownedUntil < Infinity) return this.#executor.answer(call, ask, "{}");
     delete call.beat?.checkpoint; // The older one must not overwrite this one.
-    delete call.beat?.skips;
     const subject = checkpoint !== undefined
-      ? `"checkpoint":${checkpoint}${jobs ? `,"jobs":${jobs}` : ""}${skips ? ',"skips":true' : ""}`
+      ? `"checkpoint":${checkpoint}${more}`
       : JSON.stringify({ history: true, arguments: operations }).slice(1, -1);
     const line = `{"type":"ask","call":${number},"ask":${ask},${subject}}`;
     this.#asks.set(`${number} ${ask}`, { call, ask, line });

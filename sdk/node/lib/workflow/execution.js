@@ -130,7 +130,7 @@ class Execution {
   constructor(run, args, identity) {
     this.identity = identity;
     this.#memo = new Memo(identity.defaults ?? {});
-    guardGetters("arguments", identity.stepType, args, this.#warn);
+    guardGetters("arguments", identity.stepType, args);
     this.#main = () => run(new Flow(this), args);
   }
 
@@ -427,7 +427,7 @@ class Execution {
       const output = result.output ?? null;
       operation.isTimer = operation.isWait && Object(output).timed_out !== false;
       if (operation.isWait && !operation.isTimer) this.waits.noteEvent(operation);
-      guardGetters("result", operation.type, output, this.#warn);
+      guardGetters("result", operation.type, output);
       operation.value = operation.convert ? operation.convert(output) : output;
       operation.resolve(operation.value);
     } else {

@@ -57,6 +57,18 @@ function literal(args) {
   return /[{,]"\$/.test(encode(args)) ? { $literal: args } : args;
 }
 
+/**
+ * Returns the fields that a step or function declares for its jobs.
+ * @param {string} stepType
+ * @param {import("../registry.js").StepDefinition} definition
+ */
+function settingsOf(stepType, definition) {
+  const { queue, priority, runsOn, tags, expectedErrors, delay } = { ...definition };
+  return Object.entries({ queue: queue && typeof queue === "object" ? stepType : queue,
+    priority, runs_on: runsOn, tags, expected_errors: expectedErrors,
+    delay: durationText(delay ?? undefined) }).filter(([, value]) => value != null);
+}
+
 class Step {
   #registry;
   #schema;
@@ -69,13 +81,10 @@ class Step {
    * @param {import("../registry.js").StepDefinition} definition
    */
   constructor(stepType, registry, definition) {
-    const { queue, priority, runsOn, tags, expectedErrors, delay } = { ...definition };
     this.stepType = stepType;
     this.#registry = registry;
     this.#schema = definition.argsSchema;
-    this.#settings = Object.entries({ queue: queue && typeof queue === "object" ? stepType : queue,
-      priority, runs_on: runsOn, tags, expected_errors: expectedErrors,
-      delay: durationText(delay ?? undefined) }).filter(([, value]) => value != null);
+    this.#settings = settingsOf(stepType, definition);
   }
 
   /** @param {unknown} handle */
@@ -114,7 +123,12 @@ class Step {
       if (job[name] !== undefined || (name === "delay" && job.run_at)) continue;
       job[name] = settings[name] = structuredClone(value);
     }
-    for (const name of NEVER_NULL) if (job[name] === null) delete job[name];
+    for (const name of NEVER_NULL.filter((each) => job[each] === null)) {
+      // Null keeps stepd from adding a declared setting.
+      const isDeclared = this.#settings.some(([each]) => each === name);
+      if (isDeclared && !(name === "delay" && job.run_at)) settings[name] = null;
+      else delete job[name];
+    }
     origins.set(step, { handle: this, settings, ...this.#check(step.args) });
     return job;
   }
@@ -158,5 +172,6 @@ function jobToStart(workflow, args = {}, options = {}) {
 }
 
 module.exports = {
-  JOB_SETTINGS, Step, Workflow, isChecked, jobToStart, originOf, origins, withoutSettings,
+  JOB_SETTINGS, Step, Workflow, isChecked, jobToStart, originOf, origins, settingsOf,
+  withoutSettings,
 };

@@ -39,6 +39,24 @@ class _Channel(Channel):
         self.messages: list[Json] = []
         self.jobs: list[Json] = []
         self._question = question
+        self._has_sent = False
+
+    def commit_sends(self) -> None:
+        """What precedes a call's first checkpoint is sent once, though each attempt repeats it."""
+        caller, is_first = self._caller, not self._has_sent
+        for sends in (self.messages, self.jobs):
+            for position, each in enumerate(sends):
+                self._has_sent = True
+                place = (self._question["idempotency_key"], repr((position, each)))
+                if is_first and place in caller.saved_jobs:
+                    continue
+                if is_first and self._question.get("checkpoint") is not None:
+                    caller.saved_jobs.add(place)
+                if sends is self.jobs:
+                    caller.submit_from_step(self._question, each)
+                else:
+                    caller.messages.append(each)
+        self.messages, self.jobs = [], []
 
     def heartbeat(self, progress: float | None, note: str | None, checkpoint: Any) -> None:
         if checkpoint is not None:
@@ -53,6 +71,7 @@ class _Channel(Channel):
     def save(self, checkpoint: Any, jobs: Mapping[str, Any]) -> Future[None]:
         self._question["checkpoint"] = literal(checkpoint)
         self._caller.checkpoints.append(self._question["checkpoint"])
+        self.commit_sends()
         for name, job in jobs.items():
             if (place := (self._question["idempotency_key"], name)) not in self._caller.saved_jobs:
                 self._caller.saved_jobs.add(place)
@@ -132,10 +151,14 @@ class Caller:
             except Outcome as error:
                 raise WorkflowBug(f"{question['step']}: {error}") from None
             vars(call)["_channel"] = channel = _Channel(question, self)
-            result = self.registry._hooks_of[target].run(call, function, _step_loop)
-            self.messages += channel.messages
-            for job in channel.jobs:
-                self.submit_from_step(question, job)
+            try:
+                result = self.registry._hooks_of[target].run(call, function, _step_loop)
+            except Outcome as error:
+                if "checkpoint" in error._answer:
+                    question["checkpoint"] = literal(error._answer["checkpoint"])
+                    channel.commit_sends()
+                raise
+            channel.commit_sends()
         elif target == SUBMIT:
             result = {"id": f"job-{self._submit(args)}"}
         elif target == SEND:

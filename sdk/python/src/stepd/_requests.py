@@ -1,6 +1,5 @@
 """What the synchronous and the asynchronous client have in common."""
 
-import logging
 import os
 from abc import abstractmethod
 from collections.abc import Mapping
@@ -45,14 +44,6 @@ def hold_of_run(job: Mapping[str, Any], timeout: float | None) -> float:
     if job.get("on_settled") == "rerun_unsuccessful":
         return 0  # repeating an interrupted wait could start another rerun
     return HOLD_SECONDS if timeout is None else min(max(timeout, 0), HOLD_SECONDS)
-
-
-def warn_of_rerun(path: str, answer: Json) -> Json:
-    """Logs the warnings in the response to a rerun, and returns any response as it is."""
-    if path.endswith(":rerun"):
-        for warning in answer.get("warnings") or ():
-            logging.getLogger("stepd").warning("job %s: %s", answer["job"], warning["message"])
-    return answer
 
 
 def search_path(query: Mapping[str, Any]) -> str:
@@ -203,15 +194,17 @@ class Requests(JobSearch[Summaries], Generic[Answer, Summaries]):
 
     def rerun(self, job_id: str, *, from_step: str | None = None, latest: bool | None = None,
               failed: bool | None = None, repeat_cleanups: bool | None = None,
-              **request: str) -> Answer:
+              again: bool | None = None, **request: str) -> Answer:
         """Runs a settled job again. `job` in the result is the new job's id.
 
+        Where effects stand, a failed job is resumed and any other refused. `again` repeats them.
         `from_step` is a step's id, or an operation of a function, such as "order[7]".
         `failed` continues the job where it failed, and with `latest` by its workflow's newest
         version. If its `finally` or a deferred step has run, that also needs `repeat_cleanups`.
         """
         return self._act(job_id, "rerun", {"from": from_step, "latest": latest, "failed": failed,
-                                           "repeat_cleanups": repeat_cleanups, **request})
+                                           "repeat_cleanups": repeat_cleanups, "again": again,
+                                           **request})
 
     def undo(self, job_id: str, **request: str) -> Answer:
         """Compensates a job that succeeded. `job` in the result is the new job's id."""

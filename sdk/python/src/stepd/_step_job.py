@@ -31,6 +31,8 @@ def apply_settings(step: "Step[Any, Any]", **settings: Any) -> None:
     if "delay" in fields:
         fields["delay"] = duration_text(fields["delay"])
     step._job_fields = literal(fields)
+    if fields:
+        step._description["job"] = step._job_fields
 
 
 def job_for(step: "Step[Any, Any]", step_id: str, values: tuple[Any, ...], args: Json) -> Json:
@@ -49,22 +51,26 @@ def _maker_of(step: Any) -> "Step[Any, Any] | None":
     return _makers.get(step_type) if isinstance(step_type, str) else None
 
 
-def default_fields(job: Mapping[str, Any]) -> set[str]:
-    """The names of the fields that are as the definition of the job's step has them."""
+def _declared(job: Mapping[str, Any]) -> Json:
     steps = job.get("steps")
     maker = _maker_of(steps[0]) if isinstance(steps, list) and len(steps) == 1 else None
-    return {name for name, value in (maker._job_fields if maker else {}).items()
-            if job.get(name) == value}
+    return maker._job_fields if maker else {}
+
+
+def default_fields(job: Mapping[str, Any]) -> set[str]:
+    """The names of the fields that are as the job's step declares them, or are turned off."""
+    return {name for name, value in _declared(job).items()
+            if job.get(name) == value or name in _NEVER_NULL and job.get(name) is None}
 
 
 def as_sent(job: Mapping[str, Any], *, has_start_time: bool = False) -> Json:
-    """Removes the settings that None overrides, and a default delay beside a start time."""
+    """Removes a default delay beside a start time, and None unless it turns a setting off."""
     if not isinstance(job, Mapping):
         raise errors.Refused(f"a job is a dict, not a {type(job).__name__}", "not_a_job")
     sent = {name: value for name, value in job.items()
-            if value is not None or name not in _NEVER_NULL}
+            if value is not None or name not in _NEVER_NULL or name in _declared(job)}
     if (has_start_time or "run_at" in sent) and "delay" in default_fields(sent):
-        del sent["delay"]
+        sent.pop("delay", None)
     return sent
 
 

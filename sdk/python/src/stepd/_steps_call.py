@@ -152,7 +152,7 @@ class CallLog:
             text = str(message) % arguments if arguments else str(message)
         except (TypeError, ValueError):  # A mistake in a log line must not fail the step.
             text = f"{message} {arguments}"
-        if _log.isEnabledFor(level):
+        if _log.isEnabledFor(level) and not has_secrets(self._call):
             token = logging_channel.set(None)  # The job gets the line below, with its fields.
             try:
                 _log.log(level, "%s job=%s step=%s%s", text, self._call.job, self._call.step,
@@ -259,15 +259,15 @@ class Call:
 
     def publish(self, type: str, body: Any = None, *, correlation: str | None = None,
                 headers: Mapping[str, str] | None = None, id: str | None = None) -> None:
-        """Publishes a message if this call succeeds, in the commit that records its result."""
+        """Publishes a message in the commit of this call's next checkpoint, or of its success."""
         optional = {"correlation": correlation, "headers": headers and dict(headers), "id": id}
         self._channel.publish({"type": type, "body": body, **{
             name: value for name, value in optional.items() if value is not None}})
 
     def submit(self, job: Mapping[str, Any]) -> None:
-        """Submits an independent job, such as `step.job(...)`, once and only if this call succeeds.
+        """Submits an independent job, such as `step.job(...)`, once.
 
-        The job is stored in the commit that records the call's result.
+        The job is stored in the commit of this call's next checkpoint, or of its success.
         """
         if not isinstance(job, Mapping):
             raise TypeError("call.submit takes a job: pass step.job(...), or a dict")
@@ -285,6 +285,11 @@ def names_of(call: Call) -> str:
     return f"type={call.step_type} job={call.job} step={call.step} attempt={call.attempt}"
 
 
+def has_secrets(call: Call | None) -> bool:
+    """The process's own log then gets no text of the call. stepd hides them in the job's log."""
+    return bool(call and vars(call).get("_has_secrets"))
+
+
 _DEFAULTS = {field.name: field.default for field in fields(Call)}
 
 
@@ -296,6 +301,8 @@ def call_of(request: Mapping[str, Any]) -> Call:
             given[name] = value
     given["outermost_job"] = given["outermost_job"] or given["job"]
     given["first_job"] = given["first_job"] or given["outermost_job"]
+    if "has_secrets" in request:
+        given["_has_secrets"] = True
     if given["output"]:
         given["output"] = without_notes(given["output"])
     call = object.__new__(Call)

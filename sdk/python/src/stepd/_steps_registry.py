@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol
 
 from . import errors
 from ._flow_arguments import Duration
-from ._round_trip import RoundTrip, warn_once
+from ._round_trip import RoundTrip
 from ._step_job import apply_settings, job_for
-from ._steps_call import Call, call_of, names_of
+from ._steps_call import Call, call_of, has_secrets, names_of
 from ._steps_hooks import Hooks
 from ._steps_outcomes import Failed, Outcome, Refused, Retry, TookEffect, TookNoEffect
 from ._steps_schema import (
@@ -228,10 +228,6 @@ class Step(Generic[_P, _R]):
         else:
             description.pop("heartbeat_ms", None)
             description.pop("outage_ms", None)
-            for kind in description.keys() & {"queue", "limit"}:
-                del description[kind]
-                warn_once(f"the {kind} of {self._type} is not in force, because a step server "
-                          "cannot define one: use stepctl apply")
         if not self._has_own_schema and any(trip.is_needed and trip.rivals
                                             for trip in self._trips.values()):
             description["args_schema"] = allowing_notes(description["args_schema"])
@@ -339,24 +335,34 @@ def answer_for_result(phase: str, result: Any) -> dict[str, Any]:
     return {"outcome": "succeeded", "output": None if phase == "compensate" else result}
 
 
-def _outcome_of(error: errors.Refused, names: str) -> Outcome:
+def log_error(fact: str, error: BaseException, call: Call | None) -> None:
+    """Writes to the process's own log."""
+    names = f" {names_of(call)}" if call else ""
+    if call and has_secrets(call):
+        call.log.error(fact, traceback="".join(traceback.format_exception(error)))
+        _log.error("%s%s: %s; the job has the text, without secrets", fact, names,
+                   type(error).__name__)
+    else:
+        _log.error("%s%s", fact, names, exc_info=error)
+
+
+def _outcome_of(error: errors.Refused, call: Call | None) -> Outcome:
     """The step raised the client's Refused, or made a request that will never be accepted."""
     *_, (origin, _) = traceback.walk_tb(error.__traceback__)
     code = next((word for word in (error.code, str(error))
                  if re.fullmatch(r"[a-z][a-z0-9_]{0,63}", str(word))), "refused")
     if origin.f_globals.get("__package__") != __package__:
         return Refused(code, str(error.code or error) if code == str(error) else str(error))
-    _log.error("a step made an invalid request%s", names, exc_info=error)
+    log_error("a step made an invalid request", error, call)
     return Failed(code, str(error))  # the step may have had an effect before that request
 
 
 def answer_for_error(error: BaseException, call: Call | None = None) -> dict[str, Any]:
-    names = f" {names_of(call)}" if call else ""
     if isinstance(error, errors.Refused):
-        error = _outcome_of(error, names)
+        error = _outcome_of(error, call)
     if isinstance(error, Outcome):
         return error._answer
-    _log.error("a step raised an exception%s", names, exc_info=error)
+    log_error("a step raised an exception", error, call)
     return answer_for_exception(error)
 
 
@@ -405,18 +411,19 @@ class Registry:
         """Decorates a function as the step `step_type`, such as "shop.charge".
 
         Its parameters are the step's arguments, and its result is the output. The schemas follow
-        from the annotations unless they are given. `timeout` is in seconds (default 30). `retry`
-        may have attempts_max, initial_ms, max_ms, multiplier and jitter. A `not_repeatable` step
-        without a probe is parked, not called again, when its effect is unknown. A `read_only` step
-        leaves no effect when it fails; {"method": ["GET"]} limits that to values of one argument.
+        from the annotations unless they are given. `timeout` is in seconds. Without it, a call on
+        a worker has no limit, and one in a step server 30 s. `retry` may have attempts_max,
+        initial_ms, max_ms, multiplier and jitter. A `not_repeatable` step without a probe is
+        parked, not called again, when its effect is unknown. A `read_only` step leaves no effect
+        when it fails; {"method": ["GET"]} limits that to values of one argument.
 
-        In a worker, a call is stopped after `heartbeat` seconds without `call.heartbeat()`, and
-        such a step has no default timeout. A call goes on for at most `outage` seconds without
-        stepd, so a shorter time replaces a dead worker sooner. A step server ignores both options.
+        In a worker, a call is stopped after `heartbeat` seconds without `call.heartbeat()`. A call
+        goes on for at most `outage` seconds without stepd, so a shorter time replaces a dead worker
+        sooner. A step server ignores both options.
 
         Each job of the step gets `queue`, `priority`, `runs_on`, `tags`, `expected_errors` and
         `delay`. `limit` has the fields of a limit on its calls, and `queue` may have those of a
-        queue; a worker defines both under the step's type. `runs_on` also applies to operations.
+        queue; stepd defines both under the step's type. `runs_on` also applies to operations.
 
         `injected` names the parameters that another decorator supplies. They are not arguments.
         """

@@ -9,8 +9,6 @@ Notes pass between a function and its own operations, and are in no digest. A jo
 have only `class`.
 """
 
-import copy
-import logging
 from collections.abc import Callable
 from typing import Any
 
@@ -63,7 +61,7 @@ def without_notes(data: Any) -> Any:
 
 
 def without_losses(data: Any) -> Any:
-    """The withheld fields then arrive as their defaults without a warning."""
+    """The withheld fields then arrive as their defaults."""
     if isinstance(data, dict):
         return {key: item | {"lost": []} if key == NOTE and "lost" in _split(data)[1]
                 else without_losses(item) for key, item in data.items()}
@@ -79,11 +77,8 @@ class _LostField:
     def __get__(self, model: object, kind: type) -> Any:
         if model is None:
             raise AttributeError(self._name)
-        logging.getLogger("stepd").warning(
-            "%s.%s is read as its default, because the sender's value was excluded: send the "
-            "field, or make a cache a private attribute", kind.__name__, self._name)
-        default = copy.deepcopy(fields_of(kind)[self._name].default)
-        return vars(model).setdefault(self._name, default)
+        raise ValueError(f"{kind.__name__}.{self._name} has no value, because the sender's was "
+                         "excluded: send the field, or make a cache a private attribute")
 
 
 def _lose(model: Any, name: str) -> None:

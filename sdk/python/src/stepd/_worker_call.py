@@ -42,6 +42,7 @@ _TEXT_CHARACTERS_MAX = 8000
 _HELD_LOG_BYTES_MAX = 64 << 10
 _CHUNK_BYTES_MAX = 64 << 10
 _SAVED_JOBS_BYTES_MAX = 16 << 20
+_PENDING_BYTES_MAX = 14 << 20  # It leaves room in a frame for named jobs and a checkpoint.
 _CANCELLATIONS = (Cancelled, asyncio.CancelledError, concurrent.futures.CancelledError)
 _log = logging.getLogger("stepd.worker")
 
@@ -84,8 +85,11 @@ class WorkerCall(Channel):
 
     # Most calls never change these, so they are not set for each one.
     has_slot = has_begun = has_ended = False
-    #: A checkpoint skips work if a job or message has come between it and an earlier one.
-    _has_checkpoint = _has_sent_after_checkpoint = False
+    #: A checkpoint closes a batch of the jobs and messages before it. These have no confirmation.
+    _batches: list[bytes] | None = None
+    _sent = _confirmed = _pending_bytes = 0  # They count sends, batches and bytes.
+    _unsaved = b""  # This checkpoint of a heartbeat waits for `_saving`.
+    _saving: Future[None] | None = None
     _saving_jobs: Future[None] | None = None
     background: BackgroundWork | None = None
     asks: dict[int, bytes] | None = None  # These are the lines of its unanswered asks.
@@ -168,8 +172,9 @@ class WorkerCall(Channel):
 
     def end(self, fields: bytes) -> None:
         """Queues the result, with a checkpoint that was held back. It needs the lock."""
-        if self._beat and b"checkpoint" in self._beat:
-            fields += b',"checkpoint":' + self._beat[b"checkpoint"]
+        if checkpoint := self._unsaved or self._beat and self._beat.get(b"checkpoint"):
+            fields += b',"checkpoint":' + checkpoint
+        fields += self._pending()
         if self._held_log:
             self._send_held_log()
         if self._last_gap:
@@ -225,9 +230,13 @@ class WorkerCall(Channel):
             beat[b"progress"] = b"%.6g" % min(1, max(0, progress))
         if note is not None:
             beat[b"note"] = encode(_text(note), "the note")
-        if checkpoint is not None:
-            beat[b"checkpoint"] = self._encode_checkpoint(checkpoint)
         with link.lock:
+            if checkpoint is not None:
+                self._unsaved = self._encode_checkpoint(checkpoint)
+            if self._batches:
+                self._save_in_background()
+            elif self._unsaved:
+                beat[b"checkpoint"], self._unsaved = self._unsaved, b""
             is_planned = self._beat is not None
             self._beat = (self._beat or {}) | beat
             delay = self._next_beat - now()
@@ -246,14 +255,37 @@ class WorkerCall(Channel):
 
     def save(self, checkpoint: Any, jobs: Mapping[str, Any]) -> Future[None]:
         if not jobs:
-            return self._ask(b'"checkpoint":' + self._encode_checkpoint(checkpoint))
-        field = b'"jobs":' + encode(jobs, "the jobs of call.save", _SAVED_JOBS_BYTES_MAX)
-        field += b',"checkpoint":' + self._encode_checkpoint(checkpoint)
+            return self._save(self._encode_checkpoint(checkpoint))
+        field = b',"jobs":' + encode(jobs, "the jobs of call.save", _SAVED_JOBS_BYTES_MAX)
+        text = self._encode_checkpoint(checkpoint)
         with self._link.lock:
             if self._saving_jobs and not self._saving_jobs.done():
                 raise RuntimeError("another call.save with jobs has not returned: wait for it")
-            saved = self._saving_jobs = self._ask(field)
+            saved = self._saving_jobs = self._save(text + field)
         return saved
+
+    def _save(self, checkpoint: bytes) -> Future[None]:
+        def confirm(saved: Future[None]) -> None:
+            if saved.exception():
+                return
+            if self._batches and end > self._confirmed:
+                del self._batches[:end - self._confirmed]
+                self._confirmed, self._pending_bytes = end, sum(map(len, self._batches))
+            self._save_in_background()
+
+        with self._link.lock:
+            end = self._confirmed + len(self._batches or ())
+            self._saving = saved = self._ask(b'"checkpoint":' + checkpoint + self._pending())
+            saved.add_done_callback(confirm)
+        return saved
+
+    def _save_in_background(self) -> None:
+        """A beat gets no confirmation, so it cannot carry jobs or messages. It needs the lock."""
+        if self._unsaved and not self.has_ended and (not self._saving or self._saving.done()):
+            self._save(self._unsaved)
+
+    def _pending(self) -> bytes:
+        return b',"pending":[%b]' % b",".join(self._batches) if self._batches else b""
 
     def _ask(self, field: bytes) -> Future[None]:
         if self._link.is_forked:
@@ -275,7 +307,9 @@ class WorkerCall(Channel):
         return saved
 
     def publish(self, message: Mapping[str, Any]) -> None:
-        self._messages.append(self._for_result("publish", "message", message))
+        text = self._for_result("publish", "message", message)
+        with self._link.lock:
+            self._messages.append(text)
 
     def submit(self, job: Mapping[str, Any]) -> None:
         text = self._for_result("submit", "job", job)
@@ -292,7 +326,6 @@ class WorkerCall(Channel):
             raise RuntimeError(f"a forked child cannot {verb} a {noun}: return it to the step")
         if self.has_ended:
             raise RuntimeError(f"the call of {self} has ended: {verb} before the step returns")
-        self._has_sent_after_checkpoint = self._has_checkpoint
         return encode(value, f"the {noun}")
 
     def log(self, level: str, message: str, values: Mapping[str, Any]) -> None:
@@ -479,7 +512,8 @@ class WorkerCall(Channel):
         if self.stop_reason is None or isinstance(error, (Outcome, errors.Refused)):
             return answer_for_error(error, call_of(self.request))
         if not isinstance(error, _CANCELLATIONS):
-            _log.warning("a call of %s raised an exception as it stopped", self, exc_info=error)
+            _log.warning("a call of %s raised an exception as it stopped", self,
+                         exc_info=None if "has_secrets" in self.request else error)
         return {"outcome": INTERRUPTED if self.stop_reason == INTERRUPTED else "cancelled"}
 
     def _fields(self, answer: Json, began: float) -> bytes:
@@ -507,7 +541,7 @@ class WorkerCall(Channel):
                 fields += b',"messages":[%b]' % b",".join(self._messages)
             if self._jobs:
                 fields += b',"jobs":[%b]' % b",".join(self._jobs)
-            if len(fields) > bytes_max:
+            if len(fields) + self._pending_bytes > bytes_max:
                 raise ValueError(f"the step's output, jobs and messages exceed {bytes_max} bytes")
             return fields
         if self.is_turn and answer["outcome"] == "suspended":
@@ -515,20 +549,32 @@ class WorkerCall(Channel):
                 answer["workflow"], "the function's answer", bytes_max)
         if "checkpoint" in answer:
             self._encode_checkpoint(answer["checkpoint"])
-            answer = answer | {"skips": True} if self._has_sent_after_checkpoint else answer
             with link.lock:
                 self._drop_held_checkpoint()
         texts = {name: _text(answer[name]) for name in ("code", "message") if name in answer}
         return encode(answer | texts, "the step's result", bytes_max)[1:-1]
 
     def _encode_checkpoint(self, checkpoint: Any) -> bytes:
-        """The field `skips` follows the value, so that the two are always sent together."""
+        """It also closes the batch of jobs and messages that the checkpoint commits."""
         text = encode(checkpoint, "the checkpoint", self._link.checkpoint_bytes_max)
-        self._has_checkpoint = True
-        return text + b',"skips":true' if self._has_sent_after_checkpoint else text
+        with self._link.lock:
+            if self._jobs or self._messages:
+                jobs = self._jobs or []
+                batch = b'{"after":%d,"jobs":[%b],"messages":[%b]}' % (
+                    self._sent, b",".join(jobs), b",".join(self._messages))
+                if len(batch) + self._pending_bytes > _PENDING_BYTES_MAX:
+                    raise ValueError("the jobs and messages that are not saved yet exceed 14 MiB: "
+                                     "use call.save more often")
+                self._sent += len(jobs) + len(self._messages)
+                self._pending_bytes += len(batch)
+                self._batches = self._batches or []
+                self._batches.append(batch)
+                self._jobs, self._messages = None, []
+        return text
 
     def _drop_held_checkpoint(self) -> None:
         """It would overwrite a newer one."""
+        self._unsaved = b""
         if self._beat:
             self._beat.pop(b"checkpoint", None)
 

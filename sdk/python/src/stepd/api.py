@@ -53,9 +53,6 @@ class VerbAnswer(TypedDict):
     # Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that the
     # earlier run had.
     new_keys: NotRequired[bool]
-    # Only of a resume that has any. `job_id_changes`: kept work and work still to run both read
-    # `job.id`.
-    warnings: NotRequired[list[Remark]]
     # The new one, of a rerun or an undo.
     job: NotRequired[JobId]
 
@@ -986,13 +983,13 @@ class WhyReason(TypedDict):
     step: str | None
     # Such as `retrying`, `waiting_for_event` or `parked`. A settled job has `settled`, and also
     # `failed_after_commit` if its application's transaction was committed and the job did not
-    # succeed. `hidden_effect` names an operation that has lost to a timer and may have left an
-    # effect. `condition_false` names a step that was skipped or took an `else`.
-    # `waiting_for_answer`, `request_in_doubt` and `compensated_in_doubt` concern a request that an
-    # undo must not overtake. Each notice is a reason with its own code. `delayed`,
-    # `waiting_for_schedule`, `waiting_for_queue` and `waiting_for_limit` name what keeps a job or a
-    # call from starting. `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on a
-    # shared store.
+    # succeed, or `period_open` if it reads a schedule's `previous_run_at` and has failed.
+    # `hidden_effect` names an operation that has lost to a timer and may have left an effect.
+    # `condition_false` names a step that was skipped or took an `else`. `waiting_for_answer`,
+    # `request_in_doubt` and `compensated_in_doubt` concern a request that an undo must not
+    # overtake. Each notice is a reason with its own code. `delayed`, `waiting_for_schedule`,
+    # `waiting_for_queue` and `waiting_for_limit` name what keeps a job or a call from starting.
+    # `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on a shared store.
     code: str
     message: str
     # Only if the reason is about a job inside the step's bodies: that job.
@@ -1050,9 +1047,6 @@ class RerunPlan(TypedDict):
     same_key: NotRequired[list[str]]
     # Those that run with new keys.
     new_key: NotRequired[list[str]]
-    # Only of a resume that has any. `job_id_changes`: kept work and work still to run both read
-    # `job.id`.
-    warnings: NotRequired[list[Remark]]
     # Cleanups that have run, and need `repeat_cleanups`.
     cleanups: NotRequired[list[str]]
 
@@ -1703,6 +1697,8 @@ class SemaphoreLine(TypedDict):
     applied_at: Time
     # Permits in use: jobs of a queue, calls of a limit.
     running: int
+    # Jobs that wait for a retry, and hold only the place of their key.
+    retrying: int
     # Permits that are granted and not yet in use.
     granted: int
     # Requests that wait, overall or for their key.
@@ -1747,6 +1743,8 @@ class Semaphore_blocked(TypedDict):
 class Semaphore_keys(TypedDict):
     key: str
     running: int
+    # Always 0, because such a job keeps the place of its key.
+    retrying: int
     # They have the key's permit and have not started; they may wait for the overall one.
     granted: int
     waiting: int
@@ -1762,6 +1760,8 @@ class Semaphore(TypedDict):
     applied_at: Time
     # Permits in use: jobs of a queue, calls of a limit.
     running: int
+    # Jobs that wait for a retry, and hold only the place of their key.
+    retrying: int
     # Permits that are granted and not yet in use.
     granted: int
     # Requests that wait, overall or for their key.
@@ -1888,9 +1888,6 @@ class Backfilled(TypedDict):
     submitted: int
     # Instants that have a successful or unsettled job.
     skipped: int
-    # Only if there are any. `new_keys`: a submitted instant precedes a restore or failover, so it
-    # may have run with other idempotency keys.
-    warnings: NotRequired[list[Remark]]
 
 
 Webhook_deliveries = TypedDict("Webhook_deliveries", {
@@ -2506,6 +2503,9 @@ class DataErased(TypedDict):
     unsettled: RecordsLeft
     # Records of others that have exchanged data with the selected ones.
     shared: RecordsLeft
+    # stepd could not put the erasure's mark into these folders with backups. The next backup there
+    # brings it.
+    unmarked_backups: list[str]
     # False: free space in the store's files may still hold the data.
     files_wiped: bool
     # What the audit log records.

@@ -13,7 +13,7 @@ from ._async_databases import AsyncpgPool, async_database_of
 from ._async_transport import AsyncTransport
 from ._bridge import bridged, wait_for
 from ._flow_arguments import Duration
-from ._requests import Requests, hold_of_run, schedule_path, search_path, warn_of_rerun
+from ._requests import Requests, hold_of_run, schedule_path, search_path
 from ._start import job_of, keyed_job_of, typed_start
 from ._step_job import encode_job
 from ._transport import Json, duration, job_path
@@ -200,7 +200,7 @@ class AsyncClient(Requests[Coroutine[Any, Any, Json], AsyncIterator[Json]]):
             lambda: PreparedJob(_BridgedTransport(self._streams), database, job)))
 
     async def _call(self, method: str, path: str, body: Any, key: str | None) -> Json:
-        return warn_of_rerun(path, await self._streams.call(method, path, body, key=key))
+        return await self._streams.call(method, path, body, key=key)
 
     async def _pages(self, query: Json) -> AsyncIterator[Json]:
         while True:

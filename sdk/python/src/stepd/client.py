@@ -7,7 +7,7 @@ from typing import Any, Literal, Self, TypeVar, overload
 
 from . import _batch, _watch, errors
 from ._flow_arguments import Duration
-from ._requests import Requests, hold_of_run, schedule_path, search_path, warn_of_rerun
+from ._requests import Requests, hold_of_run, schedule_path, search_path
 from ._start import keyed_job_of, typed_start
 from ._step_job import encode_job
 from ._transport import Json, duration, job_path
@@ -176,7 +176,7 @@ class Client(Requests[Json, Iterator[Json]]):
         return PreparedJob(self._transport, database, job)
 
     def _call(self, method: str, path: str, body: Any, key: str | None) -> Json:
-        return warn_of_rerun(path, self._transport.call(method, path, body, key=key))
+        return self._transport.call(method, path, body, key=key)
 
     def _pages(self, query: Json) -> Iterator[Json]:
         while True:

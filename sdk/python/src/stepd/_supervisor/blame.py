@@ -57,7 +57,7 @@ def spared_at_shutdown(line: bytes) -> bytes:
 
 
 def _with_outcome(result: Json, outcome: str, message: str) -> bytes:
-    kept = {name: result[name] for name in ("type", "call", "checkpoint", "skips")
+    kept = {name: result[name] for name in ("type", "call", "checkpoint", "pending")
             if name in result}
     return encode(kept | {"outcome": outcome, "message": message}, "the result")
 
