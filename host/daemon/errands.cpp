@@ -222,6 +222,10 @@ void restore(const Config& config, const fs::path& backup, TakeOver how) {
   std::cout << "The backup of " << text::to_text(made_at) << " is in " << folder.string()
             << ". Its tokens are " << (how.keeps_tokens ? "kept" : "revoked")
             << ".\nErasures that stepd knows, and repeats when it starts: " << marks.all().size()
+            << (fs::is_regular_file(file, is_pipe)
+                    ? ""
+                    : ". A pipe brings none, so copy .stepd-erasures from beside the backup into "
+                      "this folder")
             << ".\nIts unsettled jobs will continue from that time, and repeat their later steps.\n"
                "Make sure that the original store never runs again, and then run:\n"
                "  stepd --moved --state-dir "

@@ -32,7 +32,7 @@ class QueueCheck {
         {std::string(unknown_queue_code), pointer,
          "names the queue " + text::in_quotes(name) +
              ", which this tenant does not have; apply it first, or start the worker "
-             "that defines it (see: GET /v1/queues)"});
+             "that defines it for this tenant (see: GET /v1/queues)"});
     return nullptr;
   }
 

@@ -126,6 +126,12 @@ bool has_type_settings(const JobDefinition& job, const Catalogue& catalogue) {
   return !settings_for(job, catalogue).empty();
 }
 
+bool has_declared_queue(const JobDefinition& job, const Catalogue& catalogue) {
+  const text::JsonText settings = settings_for(job, catalogue);
+  return !settings.empty() &&
+         text::child(settings.view(), "queue") == text::in_quotes(job.admission->queue);
+}
+
 void add_type_settings(JobDefinition& job, const Catalogue& catalogue,
                        std::bitset<setting_names.size()> stated) {
   const text::JsonText settings = settings_for(job, catalogue);

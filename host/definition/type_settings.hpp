@@ -28,6 +28,8 @@ void declare_settings(StepType& type, const boost::json::value& settings);
 
 /// Says whether the job has only one step, and that step's type has fields for its jobs.
 [[nodiscard]] bool has_type_settings(const JobDefinition& job, const Catalogue& catalogue);
+/// Says whether the job's queue is the one that its only step declares. It needs an admission.
+[[nodiscard]] bool has_declared_queue(const JobDefinition& job, const Catalogue& catalogue);
 
 /// Gives such a job the fields that it does not state. They are no part of its content (J3).
 void add_type_settings(JobDefinition& job, const Catalogue& catalogue,

@@ -100,7 +100,14 @@ Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
         .error();
   }
   const SemaphoreDefinition* queue = semaphores.queue(definition.tenant, admission.queue);
-  if (queue == nullptr) return Admitted{};  // it has been deleted (Q7)
+  if (queue == nullptr) {
+    // The queue has been deleted (Q7), unless nothing has checked it: a message's job (U19).
+    if (job.backward || !definition.message || !has_declared_queue(definition, *catalogue))
+      return Admitted{};
+    return Error{"unknown_queue", "its step declares the queue " + admission.queue +
+                                      ", which this tenant does not have; apply it or add the "
+                                      "tenant to its tenants, and replay the message"};
+  }
   HeldQueue wanted{admission.queue};
   std::vector<std::string> spellings;
   if (queue->key) {

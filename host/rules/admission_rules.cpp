@@ -80,7 +80,8 @@ bool waits_for_retry(const JobState& job) {
   const auto waits = [&job](StepIndex step) {
     const auto& condition = job.steps[step].condition;
     const auto* retrying = std::get_if<Retrying>(&condition);
-    return (retrying != nullptr && retrying->due.span != Duration::zero()) ||
+    const bool has_failed = job.steps[step].lost_in_row == 0;  // A lost call may still be running.
+    return (retrying != nullptr && retrying->due.span != Duration::zero() && has_failed) ||
            std::holds_alternative<Parked>(condition);
   };
   const auto& active = job.progress.active;

@@ -50,7 +50,8 @@ class JobText {
 
   std::string of(std::string_view job) {
     for (const auto& [field, why] : refused_job_fields) {
-      if (text::child(job, field).empty()) continue;
+      const std::string_view stated = text::child(job, field);
+      if (stated.empty() || stated == "null") continue;
       problems.push_back({"not_allowed", text::pointer_to("", field),
                           std::string("must be left out: ").append(why)});
     }

@@ -214,7 +214,7 @@ const tests = {
 
     const { job } = await client.rerun(failed.id, { from: "agent[1]" });
 
-    assert.deepEqual((await settled(job)).output, [...said, job]);
+    assert.deepEqual((await settled(job)).output, [...said, failed.id]);
   },
 };
 

@@ -1,7 +1,6 @@
 // Checks the settings, schemas and deploys of tasks against the daemon of node_task_test.py.
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { z } from "zod";
 import { Client, Refused as RequestRefused } from "../../sdk/node/lib/index.js";
@@ -71,9 +70,8 @@ async function correctedResume() {
   const { id } = await client.run({ workflow: "print" });
   await apply("typo");
 
-  const [[warning], resumed] = await Promise.all(
-    [once(process, "warning"), client.rerun(id, { failed: true, latest: true })]);
-  assert.match(warning.message, /job\.id/);
+  const resumed = await client.rerun(id, { failed: true, latest: true });
+
   assert.ok((await client.wait(resumed.job)).succeeded);
   await worker.stop();
 }

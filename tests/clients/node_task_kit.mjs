@@ -75,7 +75,8 @@ const checks = {
     assert.deepEqual(fieldsOf({ priority: 0, queue: undefined, run_at: "2040-01-01T00:00:00Z" }), {
       name: 0, steps: 0, queue: "docs.thumbnail", priority: 0, runs_on: "gpu",
       tags: { team: "docs" }, expected_errors: ["blank"], run_at: "2040-01-01T00:00:00Z" });
-    assert.deepEqual(fieldsOf({ ...none, runs_on: null }), { name: 0, steps: 0, runs_on: null });
+    assert.deepEqual(fieldsOf({ ...none, runs_on: null }),
+      { name: 0, steps: 0, runs_on: null, ...none });
   },
 
   "the methods of a step's class are no settings"() {

@@ -28,10 +28,10 @@ worker.define("mail.digest", async (_, call) => {
   await call.save(2, { jobs: jobsFor("bob", "cy") });
   return call.checkpoint;
 });
-worker.define("mail.lossy", async (_, call) => {
+worker.define("mail.failing", async (_, call) => {
   if (call.checkpoint) return;
   call.heartbeat({ checkpoint: 1 });
-  call.submit(send.job({ to: "lost" }));
+  call.submit(send.job({ to: "di" }));
   call.heartbeat({ checkpoint: 2 });
   throw new Error("down");
 });
@@ -91,9 +91,8 @@ def _(daemon):
         require(wait_for_state(daemon, digest, "succeeded")["output"] == 1, "no checkpoint")
         project.noted("cy", "sent")
         require(len(daemon.get("/v1/jobs?name=mail.one")["jobs"]) == 3, "a name was used twice")
-        lossy = submit_task(daemon, "mail.lossy")
-        wait_for_state(daemon, lossy, "succeeded")
-        require_in("dropped", daemon.stepctl("job", "why", lossy, check=False).stdout)
+        wait_for_state(daemon, submit_task(daemon, "mail.failing"), "succeeded")
+        project.noted("di", "sent")
 
 
 @case("H6: replay in Node lists the pending steps and schedules that a deploy would strand", ())

@@ -152,5 +152,5 @@ with worker:
     check_settings()
     check_resume()
     check_resume_of_latest()
-    check_notice_of_dropped_jobs()
+    check_jobs_before_a_checkpoint()
     check_new_argument()

@@ -97,7 +97,7 @@ def check_a_cancel_returns_later_events_but_not_the_one_on_which_the_function_th
         client.cancel(job)
         client.wait(job, timeout=PATIENCE)
         client.send_event("verdict", {"ok": True})
-        assert output_of(client.rerun(job)["job"]) == [True, "unseen"]
+        assert output_of(client.rerun(job, again=True)["job"]) == [True, "unseen"]
 
 
 def check_a_job_is_compensated_if_only_an_open_operation_was():

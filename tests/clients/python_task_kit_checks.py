@@ -69,7 +69,7 @@ def test_a_task_returns_its_output_and_enqueues(kit):
     task, = kit.enqueued
     assert (task.step_type, task.args) == ("shop.mail", {"to": "ada"})
     assert (task.job["tags"], task.job["delay"]) == ({"kind": "mail"}, "90000ms")
-    assert "queue" not in task.job
+    assert task.job["queue"] is None
     assert kit.messages == [{"type": "shop.billed", "body": {"price": "1.5"}}]
     assert kit.run_enqueued() == [task] and not kit.enqueued
     assert sent == [("ada", None, "shop.mail")] and stepd.current_call() is None

@@ -139,7 +139,7 @@ def actions(daemon, app):
     app.ask("act", verb="resolve", id=job)
     wait_for_state(daemon, job, "succeeded")
     job = app.ask("run", job={"steps": [step("it", "demo.undoable", {"note": "n"})]})["id"]
-    app.fails("Refused", None, "act", "has taken effect", verb="rerun", id=job)
+    app.fails("WrongState", None, "act", "has taken effect", verb="rerun", id=job)
     again = app.ask("act", verb="rerun_again", id=job)
     require(wait_for_state(daemon, again, "succeeded")["origin"]["job"] == job, "it is no rerun")
     wait_for_state(daemon, app.ask("act", verb="undo", id=again), "compensated")

@@ -82,6 +82,10 @@ def _(daemon):
         wait_for("two wait for the first", lambda kind=kind: daemon.get(
             f"/v1/queues/{kind}")["waiting"] == 2)
         require(settings(submit(daemon, job | {"queue": None, "priority": 1})) == [None, 1], kind)
+        daemon.stepctl("--tenant", "acme", "subscription", "add", kind, "--step", kind)
+        daemon.stepctl("--tenant", "acme", "message", "publish", kind, '{"account": "ada"}')
+        wait_for("a tenant without the queue gets a dead letter", lambda kind=kind: (
+            f"declares the queue {kind}" in daemon.ask("GET", "/v1/dead-letters", tenant="acme")[1]))
 
 
 @case("X35: a worker's own log has no secret of a call", (),

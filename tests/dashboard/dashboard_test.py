@@ -284,6 +284,10 @@ def _(daemon):
         for verb, kind in (("Run again", "rerun"), ("Undo", "undo")):
             page.open(at(daemon, f"/jobs/{parked}"))
             page.click("#verbs button", verb)
+            if kind == "rerun":
+                page.click("dialog .confirm")
+                page.wait_for_text("dialog", "has taken effect")
+                page.click("dialog #field-again")
             confirm(page)
             page.wait(f"location.pathname !== '/jobs/{parked}'")
             made = [each for each in shown(daemon, parked)["derived"] if each["kind"] == kind]

@@ -231,7 +231,7 @@ def _(daemon):
     moved = submit(daemon, {**book, "queue": "other"})
     daemon.stepctl("job", "cancel", moved)
     wait_for_state(daemon, moved, "cancelled")
-    again = daemon.stepctl("-q", "job", "rerun", moved, "--latest").stdout.strip()
+    again = daemon.stepctl("-q", "job", "rerun", moved, "--latest", "--again").stdout.strip()
     require(shown(daemon, again)["queue"] == "other", "the rerun has lost the queue of its submit")
 
     shop = sqlite3.connect(daemon.place / "shop.db", isolation_level=None)

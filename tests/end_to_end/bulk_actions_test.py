@@ -19,7 +19,7 @@ def require_counts(answer, matched, bodies=0, already_rerun=0):
 
 
 def rerun(daemon, job, state):
-    made = daemon.stepctl("-q", "job", "rerun", job).stdout.strip()
+    made = daemon.stepctl("-q", "job", "rerun", "--again", job).stdout.strip()
     wait_for_state(daemon, made, state)
     return made
 
@@ -114,7 +114,7 @@ def _(daemon):
 def _(daemon):
     daemon.start()
     submit(daemon, {"key": "order-7", "steps": [step("it", "demo.noop")]}, "--wait")
-    by_key = ("rerun", "--key", "order-7")
+    by_key = ("rerun", "--again", "--key", "order-7")
     wait_for_state(daemon, act(daemon, *by_key)["jobs"][0]["job"], "succeeded")
 
     require_counts(act(daemon, *by_key), 0, already_rerun=2)

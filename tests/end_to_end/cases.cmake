@@ -143,8 +143,9 @@ set(core_cases
 
 # An eighth of the other cases, chosen by a hash of their names, run under the address sanitizer,
 # and the rest on the release build. The sanitizer also gets all cases of these files, whose input
-# is bad, old or foreign.
-set(whole_in_dev "(assertions|bad_input|connections|dtm_grpc|frozen_abi|tls|upgrade)_test\\.py$")
+# is bad, old or foreign, or which need `stepd-planted`.
+set(whole_in_dev
+  "(assertions|bad_input|connections|dtm_grpc|frozen_abi|lasting_trouble|tls|upgrade)_test\\.py$")
 set(hashes_in_dev "^[01]")
 # These run under the thread sanitizer too. They may load only the plugins of `threaded_tests`.
 set(with_thread_sanitizer

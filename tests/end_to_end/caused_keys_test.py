@@ -38,7 +38,7 @@ def _(daemon):
     after = set(keys(daemon, "child", 4)[2:] + keys(daemon, "consumer", 2)[1:])
     require(len(before) == 3 and after == before, (before, after))
     wait_for_state(daemon, parent, "succeeded")
-    daemon.stepctl("job", "rerun", parent)
+    daemon.stepctl("job", "rerun", "--again", parent)
     daemon.stepctl("event", "send", "go")
     require(not before & set(keys(daemon, "child", 6)[4:]), "a rerun's children have the old keys")
 
@@ -120,8 +120,8 @@ def _(daemon):
     publish(daemon, "notes.work", "refuse")
     job = dead_letters(daemon, 1)[0]["job"]
 
-    for count in (2, 3):
-        daemon.stepctl("job", "rerun", job)
+    for count, flags in ((2, ()), (3, ("--again",))):
+        daemon.stepctl("job", "rerun", job, *flags)
         noted(daemon, "refuse", count)
 
     first, replay, later = keys(daemon, "refuse", 3)

@@ -81,7 +81,7 @@ def _(daemon):
             require(wait_for_state(daemon, third, "succeeded")["first_id"] == first, "another id")
         service.require_effects(f"ask-{first} note end-{first}")
 
-        again = daemon.stepctl("-q", "job", "rerun", third).stdout.strip()
+        again = daemon.stepctl("-q", "job", "rerun", "--again", third).stdout.strip()
         wait_for("a whole rerun has its own id", lambda: service.sent(f"ask-{again}"))
 
         service.statuses = {"note": REFUSES}
@@ -89,10 +89,10 @@ def _(daemon):
             service.post("ask", "${job.id}"), service.post("note"),
             service.post("end", "${job.id}")]})
         wait_for_state(daemon, job, "failed")
-        for flags in ["--dry-run"], []:
-            answer = daemon.stepctl("job", "rerun", job, "--failed", *flags)
-            require_in(['"ask" used the old one', '"end" will read', "job.first_id"],
-                       answer.stdout + answer.stderr)
+        service.statuses = {}
+        resumed = daemon.stepctl("-q", "job", "rerun", job).stdout.strip()
+        wait_for_state(daemon, resumed, "succeeded")
+        require(len(service.sent(job)) == 2 and not service.sent(resumed), "job.id has changed")
 
 
 @case("J18: a resume with the corrected workflow repeats nothing that stands", ("http",))

@@ -66,6 +66,11 @@ def _(daemon):
     open_dump(daemon, 13)
 
 
+@case("D7: a dump of PostgreSQL schema 14 opens whole after --moved and goes on", **WITH)
+def _(daemon):
+    open_dump(daemon, 14)
+
+
 # These cases keep each release's plugin binary, and upgrade_test.py replaces it with today's.
 @case("H2: functions that release 1.0.0 began on PostgreSQL end with their keys",
       functions.PLUGINS, flows.CONFIG)

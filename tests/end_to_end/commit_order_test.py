@@ -147,7 +147,7 @@ def _(daemon):
         require(not replay["new_keys"] and not anew["new_keys"], [replay, anew])
         post(daemon, f"queues/{overlap}:resume")
         service.wait_for_active("v3")
-        again = daemon.stepctl("job", "rerun", first["job"])
+        again = daemon.stepctl("job", "rerun", "--again", first["job"])
         require_in("new idempotency keys", again.stderr)
         require_dropped(daemon, again.stdout.strip())
         service.release()
@@ -169,8 +169,8 @@ def _(daemon):
 
 @case("Q16: a bulk resume or rerun sends the oldest job to its queue first", PLUGINS)
 def _(daemon):
-    def act(verb):
-        return post(daemon, "jobs:act", {"verb": verb, "filter": {}, "expect": 4})["jobs"]
+    def act(verb, **more):
+        return post(daemon, "jobs:act", {"verb": verb, "filter": {}, "expect": 4, **more})["jobs"]
 
     service = start_with_service(daemon)
     pause_queues(daemon, "queue_all")
@@ -180,7 +180,7 @@ def _(daemon):
 
     act("resume")
     wait_for_all(daemon, jobs.values())
-    reruns = act("rerun")
+    reruns = act("rerun", again=True)
     wait_for_all(daemon, [each["job"] for each in reruns])
 
     require("".join(service.names()) == "abcdabcd", service.names())

@@ -232,10 +232,10 @@ def _(daemon):
     apply(daemon, greet("new").replace("steps:", "steps:\n  - {id: a, step: demo.noop}") + tagged)
 
     def rerun(*flags):
-        return daemon.stepctl("-q", "job", "rerun", job, *flags).stdout.strip()
+        return daemon.stepctl("-q", "job", "rerun", "--again", job, *flags).stdout.strip()
 
     status, answer = post(daemon, "/v1/jobs:act", {
-        "verb": "rerun", "latest": True, "filter": {"name": "mine"}, "expect": 1})
+        "verb": "rerun", "latest": True, "again": True, "filter": {"name": "mine"}, "expect": 1})
     require(status == 200 and said(daemon, answer["jobs"][0]["job"]) == "hello new Ada", answer)
     require(said(daemon, rerun()) == "hello old Ada", "the copy was not kept")
     latest = rerun("--latest")

@@ -70,8 +70,8 @@ def _(daemon):
         require_in("wait until its lease ends", refusal(daemon))
         stores.edit_store(daemon, "UPDATE host SET beat_at = beat_at - 2 * lease")
 
-    for _ in range(2):
-        require_in("Install and start stepd 1.4", downgrade(daemon))
+    require_in("Install and start stepd 1.4", downgrade(daemon))
+    require_in("Install and start stepd 1.4", run_stepd(daemon, "--downgrade").stdout)
 
     require_released_schema(daemon)
     if stores.on_postgres():
@@ -154,7 +154,7 @@ def _(daemon):
     wait_for_state(daemon, loop, "waiting")
     wait_for_state(daemon, settled, "succeeded")
     daemon.stop()
-    downgrade(daemon)
+    downgrade(daemon, "--dry-run")
 
     # A record without a checksum is valid, and its first byte is its format.
     stores.edit_store(

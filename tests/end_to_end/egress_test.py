@@ -152,6 +152,18 @@ def start_tls_server(daemon, calls):
     return server, port
 
 
+@case("X55: by default no request goes to a link-local address", ("http",))
+def _(daemon):
+    # Every request goes to the case's own proxy, so a failure of the rule reaches nothing else.
+    proxy = Participant()
+    with mock.patch.dict(os.environ, http_proxy=proxy.at(""), no_proxy=""):
+        start_with(daemon, 'environment = ["http_proxy", "no_proxy"]\n')
+
+    output_of(daemon, "http.request", {"url": "http://192.0.2.7/"})
+    for host in ("169.254.77.7", "[fe80::77]"):
+        require_refused(daemon, "http.request", {"url": f"http://{host}/"}, DENIED, "link-local")
+
+
 @case("X55: each plugin obeys its lists and a proxy is no way around them",
       ("http", "remote", "dtm"))
 def _(daemon):

@@ -149,13 +149,13 @@ def _(daemon: Daemon) -> None:
         output = shown(daemon, third)["output"]
         require(output == [call["data"] for call in made], (output, made))
         require([each.split()[-2:] for each in output]
-                == [[job, "False"] for job in (first, first, second, third)], output)
+                == [[first, "False"]] * 4, output)
         require_in(("6 kept", "it[7]", second), daemon.stepctl("job", "show", third).stdout)
 
         earlier = made_by(daemon, "rerun", third, "--from", "it[3]")
         for old, new in zip(made, ends(daemon, earlier, "succeeded", "a b c d notice")):
             require(old["key"] != new["key"] and old["data"][:36] != new["data"][:36], (old, new))
-        ends(daemon, made_by(daemon, "rerun", third), "succeeded", "think a b c d notice")
+        ends(daemon, made_by(daemon, "rerun", "--again", third), "succeeded", "think a b c d notice")
 
         daemon.stepctl("job", "delete", first)
         turn = json.loads(daemon.stepctl("job", "operations", third).stdout)["workflow"]
@@ -214,7 +214,7 @@ def _(daemon: Daemon) -> None:
         before = pay("ann", "bob")
         require(not daemon.get("/v1/status")["warnings"], "nothing was restored yet")
     daemon.stop()
-    require_in("gets new idempotency keys when you submit it again", restore(daemon, backup))
+    restore(daemon, backup)
     with running(daemon):
         require(pay("bob", "ann") == before, "the keys have changed")
         for command in "status", "doctor":

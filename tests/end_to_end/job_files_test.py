@@ -110,7 +110,7 @@ def _(daemon: Daemon) -> None:
     wait_for_state(daemon, job, "succeeded")
     wait_for_state(daemon, derive(daemon, "undo", job), "compensated")
     require((folders / job / "undone").exists(), "the undo has another folder")
-    again = wait_for_state(daemon, derive(daemon, "rerun", job), "succeeded")["id"]
+    again = wait_for_state(daemon, derive(daemon, "rerun", job, "--again"), "succeeded")["id"]
     require((folders / again / "note").exists(), "a whole rerun has no folder of its own")
 
 

@@ -35,7 +35,7 @@ def _(daemon):
     same([done["args"], done["steps"][1]["args"]["body"],
           daemon.get("/v1/events")["events"][0]["data"]], [MANNER] * 3)
     require("(hidden)" not in daemon.stepctl("job", "export").stdout, "the export hides a value")
-    rerun = daemon.stepctl("-q", "job", "rerun", job).stdout.strip()
+    rerun = daemon.stepctl("-q", "job", "rerun", "--again", job).stdout.strip()
     wait_for_state(daemon, rerun, "waiting")
     daemon.stepctl("job", "cancel", rerun)
     wait_for_state(daemon, rerun, "cancelled")

@@ -80,7 +80,7 @@ def _(daemon):
     require(second != first, "the rerun has not taken the delivery over")
     partner.status = 200
 
-    daemon.stepctl("job", "rerun", first, "--wait")
+    daemon.stepctl("job", "rerun", first, "--again", "--wait")
 
     require(daemon.get("/v1/dead-letters")["letters"] == [], "a replay would post it again")
     require(daemon.get("/v1/status")["dead_letters"] == 0, "it still counts as dead")

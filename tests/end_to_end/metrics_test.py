@@ -179,7 +179,9 @@ def _(daemon):
     wait_for("a dropped firing and its cause are shown",
              lambda: skipping.search(said(daemon, "schedule", "show", "busy")), interval=0.5)
     wait_for("a firing is refused", lambda: "stepd_schedules_failing 1\n" in metrics(daemon))
-    missed = re.findall(r'stepd_schedule_missed_total{schedule="(.*)"} [1-9]', metrics(daemon))
+    # The refused instant stays due, and is missed once a later one takes its place.
+    missed = wait_for("an instant is missed", lambda: "broken" in (names := re.findall(
+        r'stepd_schedule_missed_total{schedule="(.*)"} [1-9]', metrics(daemon))) and names)
     has_stalled = daemon.get("/v1/schedules/busy")["missed"] > 0
     require(missed == ["broken"] or (has_stalled and sorted(missed) == ["broken", "busy"]), missed)
     require_in(["the last firing of 1 schedule was refused",

@@ -39,8 +39,9 @@ def _(daemon):
     wait_for_state(daemon, failed, "failed")
     daemon.stepctl("event", "send", "ship")
 
-    resumed = rerun(daemon, failed)
+    resumed = rerun(daemon, failed, "--request-id", "r-1")
 
+    require(rerun(daemon, failed, "--request-id", "r-1") == resumed, "the repeat has another job")
     done = wait_for_state(daemon, resumed, "succeeded")
     require(done["steps"][0]["kept_from"] == failed and len(charges(daemon)) == 1, done)
     require_in(resumed, refusal(daemon, failed))

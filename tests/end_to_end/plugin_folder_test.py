@@ -219,8 +219,9 @@ def _(daemon):
                         "--prefix", prefix], check=True, capture_output=True)
         return {file.stem for file in prefix.glob("lib/stepd/plugins/*.so")}
 
-    require(plugins_of("examples") == {"demo", "orders"}, "the examples are not demo and orders")
-    require(plugins_of("stepd") & {"demo", "orders", "http"} == {"http"}, "stepd has an example")
+    require(plugins_of("examples") == {"demo", "hash", "orders"}, "the examples differ")
+    require(plugins_of("stepd") & {"demo", "hash", "orders", "http"} == {"http"},
+            "stepd has an example")
 
 
 @case("an installed stepd finds the plugins that were installed with it", plugins=())

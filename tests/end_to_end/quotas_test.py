@@ -171,7 +171,7 @@ def _(daemon):
 
     daemon.stepctl("message", "publish", "shop.noise")
     daemon.stepctl("schedule", "run", "yearly")
-    daemon.stepctl("job", "rerun", settled)
+    daemon.stepctl("job", "rerun", "--again", settled)
     submit(daemon, {"priority": 10, "steps": [call("calm")]}, *CALM)
     service.release()
     wait_until_all_settled(daemon)

@@ -80,7 +80,7 @@ def bank_job(daemon: Daemon) -> None:
     require(job_states(daemon) == {"transfer": "succeeded"}, f"the jobs are {job_states(daemon)}")
 
 
-@case("the jobs of the start page print what it shows", ("bank", "hash", "wait"), BANK)
+@case("the jobs of the start page print what it shows", ("bank", "factor", "wait"), BANK)
 def start_jobs(daemon: Daemon) -> None:
     daemon.start()
     for title in ("Run a job", "Roll back a job"):

@@ -12,6 +12,8 @@ sys.path.insert(0, str(TREE / "tests/released"))
 from names import names_of  # noqa: E402
 
 REMOVED_NAMES = {
+    *(f"api components schemas {name} properties warnings"
+      for name in ("Backfilled", "RerunPlan", "VerbAnswer")),
     "api components schemas Job properties defaults",
     "api components schemas StepType properties defaults",
     "api components schemas StepTypes properties step_types items properties defaults",

@@ -16,18 +16,24 @@ from applications import NODE_MODULES, require_node_modules  # noqa: E402
 from go_programs import go_environment  # noqa: E402
 
 # These reports are expected, and each is named by its first word. The daemon no longer returns
-# `defaults`, and the release's manual does not show `with_key`, which has lost that parameter.
+# `defaults`, nor the optional `warnings` of verbs and backfills. The release's manual does not show
+# `with_key`, which has lost a parameter.
 REMOVED = {
     "python_signatures.py": {
         *(f"stepd.api.{name}.defaults"
           for name in ("Job", "StepType", "StepTypes_step_types", "Submitted")),
+        *(f"stepd.api.{name}.warnings" for name in ("Backfilled", "RerunPlan", "VerbAnswer")),
         "stepd.steps.Steps.wsgi",  # It is a property now, whose value is called in the same way.
         "stepd.transactions.with_key"},
     "node_names.mjs": set(),
     "node_types.mjs": {
-        f"{client}.{answer}.defaults"
+        f"{client}.{field}"
         for client in ("stepd.Client()", "stepd/testing.startDaemon().client")
-        for answer in ("run()", "job()", "wait()", "follow().data")},
+        for field in (
+            *(f"{answer}.defaults" for answer in ("run()", "job()", "wait()", "follow().data")),
+            *(f"{verb}().warnings" for verb in (
+                "cancel", "pause", "resume", "retry", "abandon", "skip", "resolve", "setPriority",
+                "reschedule", "rerun", "undo")))},
 }
 # Each break is a released file, a text in it, its replacement, and what the check must report.
 PYTHON_BREAKS = (

@@ -285,5 +285,10 @@ def _(daemon):
     open_whole(daemon, 26)
 
 
+@case("a state folder of schema version 27 opens whole and what was open goes on", **WITH)
+def _(daemon):
+    open_whole(daemon, 27)
+
+
 if __name__ == "__main__":
     sys.exit(main())

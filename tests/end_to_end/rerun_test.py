@@ -52,7 +52,7 @@ def _(daemon):
     old = trip(daemon)
     before = shown(daemon, old)
 
-    again = made(daemon, "rerun", old, "--wait", "--reason", "once more").split()[0]
+    again = made(daemon, "rerun", old, "--again", "--wait", "--reason", "once more").split()[0]
 
     require(deeds_of(daemon, again) == ["did hotel", "did flight"], f"it did {deeds(daemon)}")
     new = shown(daemon, again)
@@ -90,7 +90,7 @@ def _(daemon):
     require_in(["undone, or being undone, by job", undone, "rerun the whole job"], said)
     require_in(["has no step \"nowhere\""], refused(daemon, "job", "rerun", old, "--from",
                                                     "nowhere"))
-    made(daemon, "rerun", again, "--wait")
+    made(daemon, "rerun", again, "--again", "--wait")
 
 
 @case("J5: a job is not undone while a rerun keeps what it did", config=DEEDS)
@@ -140,7 +140,7 @@ def _(daemon):
     answers = []
 
     def ask():
-        answers.append(made(daemon, "rerun", old, "--request-id", "r-1"))
+        answers.append(made(daemon, "rerun", old, "--again", "--request-id", "r-1"))
 
     askers = [threading.Thread(target=ask) for _ in range(8)]
     for asker in askers:
@@ -149,7 +149,7 @@ def _(daemon):
         asker.join()
     daemon.kill()
     daemon.start()
-    answers.append(made(daemon, "rerun", old, "--request-id", "r-1"))
+    answers.append(made(daemon, "rerun", old, "--again", "--request-id", "r-1"))
 
     require(len(answers) == 9 and len(set(answers)) == 1, f"answered {answers}")
     wait_for_state(daemon, answers[0], "succeeded")
@@ -235,7 +235,7 @@ def _(daemon):
     require(made(daemon, "rerun", old, "--request-id", "r-2", "--from", "flight") == again,
             "it ran twice")
     require_in(["used for rerun before", "with other content"],
-               refused(daemon, "job", "rerun", old, "--request-id", "r-2"))
+               refused(daemon, "job", "rerun", old, "--again", "--request-id", "r-2"))
 
 
 @case("O1: a rerun on a filter under one request id has its effect once", config=DEEDS)
@@ -243,7 +243,7 @@ def _(daemon):
     daemon.start()
     for _ in range(3):
         trip(daemon)
-    rerun = ("-q", "job", "rerun", "--name", "trip", "--request-id", "r-1", "--yes")
+    rerun = ("-q", "job", "rerun", "--again", "--name", "trip", "--request-id", "r-1", "--yes")
     first = daemon.stepctl(*rerun).stdout.split()
     require(len(set(first)) == 3, f"made {first}")
     for job in first:
@@ -255,10 +255,10 @@ def _(daemon):
 
     require(again == first, f"made {again}, and {first} before")
     require(len(daemon.get("/v1/jobs")["jobs"]) == 6, "there are more jobs than six")
-    said = refused(daemon, "job", "rerun", first[0], "--request-id", "r-1")
+    said = refused(daemon, "job", "rerun", first[0], "--again", "--request-id", "r-1")
     require_in([f"has made job {first[0]} itself"], said)
     other = daemon.stepctl("-q", "job", "rerun", "--name", "trip", "--request-id", "r-2", "--yes",
-                           "--even-if-rerun")
+                           "--again", "--even-if-rerun")
     require(len(other.stdout.split()) == 6, "another request does not find all of them")
 
 
@@ -271,7 +271,7 @@ def _(daemon):
     require_in(["has not settled"], refused(daemon, "job", "rerun", old))
     daemon.stepctl("job", "cancel", old)
     wait_for_state(daemon, old, "cancelled")
-    again = made(daemon, "rerun", old)
+    again = made(daemon, "rerun", old, "--again")
     wait_for_step(daemon, again, "it", "suspended")
 
     require_in([again, "has not settled"], refused(daemon, "job", "delete", old))
@@ -325,7 +325,8 @@ def _(daemon):
         wait_for_state(daemon, job, "cancelled")
     require(shown(daemon, other)["state"] in ("waiting", "running"), "the other one was hit")
 
-    again = daemon.stepctl("-q", "job", "rerun", "--name", "many", "--yes").stdout.split()
+    again = daemon.stepctl("-q", "job", "rerun", "--again", "--name", "many",
+                           "--yes").stdout.split()
     require(len(set(again) - set(waiting)) == 5, f"made {again}")
     for job in again:
         wait_for_step(daemon, job, "it", "suspended")

@@ -175,11 +175,13 @@ def _(daemon):
     wait_for("the refusal is logged", lambda: "firing refused" in daemon.log.read_text())
     listed = {each["name"]: each for each in daemon.get("/v1/schedules")["schedules"]}
     missed = {name: each["missed"] for name, each in listed.items()}
-    require(missed == {"latest": 4, "none": 5, "all": 2, "ahead": 0, "picky": 5}, missed)
-    require({seconds(each["next_at"]) for each in listed.values()} == {last + HOUR}, listed)
+    require(missed == {"latest": 4, "none": 5, "all": 2, "ahead": 0, "picky": 4}, missed)
+    require({name: seconds(each["next_at"]) for name, each in listed.items()}
+            == dict.fromkeys(listed, last + HOUR) | {"picky": last}, listed)
     require([name for name, each in listed.items() if each["attention"]] == ["picky"], listed)
     require_in("/job/args/n", daemon.stepctl("schedule", "show", "picky").stdout)
     apply(daemon, picky=hourly)
+    require(instants(daemon, "picky", 1) == [last], "the refused firing is lost")
     require(not schedule(daemon, "picky")["attention"], "a corrected schedule asks for attention")
 
     counts = backfill(daemon, "all", rfc3339(last - 4 * HOUR), rfc3339(last))
@@ -245,25 +247,14 @@ def _(daemon):
     require(fire_two(4) == keys * 2 and keys[0] != keys[1], keys)
 
     rerun = wait_for_state(daemon, jobs(daemon, "notes")[0]["id"], "succeeded")
-    daemon.stepctl("job", "rerun", rerun["id"])
+    daemon.stepctl("job", "rerun", "--again", rerun["id"])
     require(noted(daemon, "fired", 5)[4]["key"] not in keys, "a rerun has repeated a key")
 
-
-@case("A11 K4: a backfill warns of its new keys after a restore")
-def _(daemon):
-    daemon.start()
-    first = rfc3339(time.time() - HOUR / 2)
-    apply(daemon, hourly={"every": "1h", "start": first})
-    backup = back_up(daemon)
-    require("warnings" not in backfill(daemon, "hourly", first, first), "nothing was restored")
     daemon.stop()
     restore(daemon, backup)
     daemon.start()
-
-    answer = daemon.stepctl("schedule", "backfill", "hourly", "--from", first, "--to", first)
-
-    require_in(["warning", "restore", "new idempotency keys"], answer.stderr)
-    require("warnings" not in backfill(daemon, "hourly", first, first), "nothing was submitted")
+    backfill(daemon, "notes", hourly["start"], rfc3339(time.time()))
+    require([note["key"] for note in noted(daemon, "fired", 7)[5:]] == keys, "a backfill's are new")
 
 
 def refuses_ballast(daemon, size):

@@ -108,18 +108,16 @@ def _(daemon):
     require(sent == [NAMED, NAMED, SECRET], sent)
 
 
-@case("X33: where no secret is configured what looks like one is data", plugins=("http",))
+@case("X33: a reference to a secret is refused also if none is configured", plugins=("http",))
 def _(daemon):
     partner = Recorder()
     daemon.start()
 
-    told = daemon.stepctl("job", "submit", "-", "--wait",
-                          given=json.dumps({"steps": [posting(partner, json=NAMED)]}))
-
-    require_in("the step gets this object as it is", told.stderr)
-    require(json.loads(partner.taken[0][2]) == NAMED, partner.taken)
     require_in("unknown_secret", daemon.ask("POST", "/v1/jobs", json.dumps(
-        {"steps": [posting(partner, body=NAMED)]}))[1])
+        {"steps": [posting(partner, json=NAMED)]}))[1])
+
+    submit(daemon, {"steps": [posting(partner, json={"$literal": NAMED})]}, "--wait")
+    require([json.loads(each[2]) for each in partner.taken] == [NAMED], partner.taken)
 
 
 @case("X34: a step waits for its secret without a charge and gets the one of its moment", **WITH)

@@ -87,12 +87,12 @@ def unit_variables(text: str) -> dict[str, str]:
     return dict(pair.split("=", 1) for line in lines for pair in shlex.split(line))
 
 
-@case("X40: the backup unit states an interval only with the manual's option", ())
+@case("X40: the backup unit states a day's interval or the manual's", ())
 def _(daemon: Daemon) -> None:
     require_sqlite("SQLite backups")
     manual = unit_variables((UNITS.parents[1] / "docs/operating/backup.md").read_text())
     daemon.start()
-    for variables, intervals in (({}, []), (manual, ["1h"])):
+    for variables, intervals in (({}, ["1d"]), (manual, ["1h", "1d"])):
         daemon.stepctl(*backup_unit_words(**variables | {"BACKUP_FOLDER": str(daemon.place)}))
         audit = json.dumps(daemon.get("/v1/audit"))
         require(re.findall(r"every=(\w+)", audit) == intervals, audit)

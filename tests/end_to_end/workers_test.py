@@ -125,7 +125,7 @@ def _(daemon):
                            "shop.costly": {}})
 
     for kind, reason, left in (("shop.slow", "timed_out", 100), ("shop.quiet", "silent", None),
-                               ("shop.costly", "timed_out", 30_000)):
+                               ("shop.costly", "timed_out", None)):
         call = called(daemon, worker, kind, retry={"attempts_max": 1})
         require_fields(call, time_left_ms=left)
         require_fields(worker.take("stop"), call=call["call"], reason=reason)

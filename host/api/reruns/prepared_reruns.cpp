@@ -141,7 +141,7 @@ Prepared prepare_plain_rerun(const Scope& scope, const engine::LoadedJob& loaded
       lasting.empty() ? "job " + engine::to_text(newest) + " has taken over its key or message"
                       : "its step " + text::in_quotes(lasting) + " has taken effect, or may have";
   return Refused{.message = "job " + id + " is not rerun, because " + fact +
-                            "; to repeat the effects, rerun it with again",
+                            "; rerun it from a step, or with again to repeat all effects",
                  .hints = {{"rerun_job", id, {"again"}}}};
 }
 

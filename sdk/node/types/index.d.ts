@@ -10,6 +10,8 @@ import type * as api from "./api.js";
 import type { Received } from "./values.js";
 import type { ArgsAnd, Overrides, StartOptions, Startable, TypedJob, Workflow } from "./workflow.js";
 
+type AnyJob = Overrides<JobToSubmit>;
+
 export * from "./jobs.js";
 export { currentCall } from "./steps.js";
 export type { Received };
@@ -115,15 +117,15 @@ export class Client {
    * Submits the job and resolves once it has settled, also if it did not succeed. A step of an
    * unknown type waits, which is reported as a process warning.
    */
-  run<Output = unknown>(job: TypedJob<Output>, options?: WaitOptions):
+  run<Output = unknown>(job: Overrides<TypedJob<Output>>, options?: WaitOptions):
     Promise<ClientJob<Received<Output>>>;
   /** Resolves once the job is on disk. A job without a key gets a random one. */
-  submit(job: JobToSubmit): Promise<Submitted>;
+  submit(job: AnyJob): Promise<Submitted>;
   /**
    * Submits the jobs in portions, and resolves to an answer for each, in order. A job that stepd
    * refuses does not stop the others, and the first refusal is thrown at the end, with `results`.
    */
-  submitMany(jobs: Iterable<JobToSubmit> | AsyncIterable<JobToSubmit>): Promise<Submitted[]>;
+  submitMany(jobs: Iterable<AnyJob> | AsyncIterable<AnyJob>): Promise<Submitted[]>;
   /** Submits a job that runs the step or workflow function, also while no worker is connected. */
   start<Args>(target: Startable<Args>, ...rest: ArgsAnd<Args, Overrides<StartOptions>>):
     Promise<Submitted>;
@@ -133,7 +135,7 @@ export class Client {
    * Creates or updates a schedule, and resolves to stepd's response. `when` is a cron expression,
    * or a period in milliseconds. It needs the role `operate`.
    */
-  schedule(name: string, when: string | number, job: JobToSubmit, options?: ScheduleOptions):
+  schedule(name: string, when: string | number, job: AnyJob, options?: ScheduleOptions):
     Promise<Record<string, unknown>>;
   /** Deletes the schedule, if it exists. */
   unschedule(name: string): Promise<void>;
@@ -227,12 +229,12 @@ export class Client {
    * transaction is rolled back. It is not called if a run with the same job key has committed.
    * A pool's connection is taken after stepd has stored the job, and returned before the submit.
    */
-  transaction<C>(source: Pool<C> | MongoConnection<C>, database: string, job: JobToSubmit,
+  transaction<C>(source: Pool<C> | MongoConnection<C>, database: string, job: AnyJob,
     callback: (connection: C) => unknown): Promise<Transacted>;
-  transaction<C extends SqlConnection>(connection: C, database: string, job: JobToSubmit,
+  transaction<C extends SqlConnection>(connection: C, database: string, job: AnyJob,
     callback: (connection: C) => unknown): Promise<Transacted>;
   /** Stores a job for a transaction that you begin and commit yourself. */
-  prepare(database: string, job: JobToSubmit): Promise<PreparedJob>;
+  prepare(database: string, job: AnyJob): Promise<PreparedJob>;
 
   /**
    * Calls any route of the HTTP API that answers with a JSON object. If the response to a change is

@@ -218,7 +218,7 @@ void Parser::add_flags_of(CLI::App* app, SubmitJobs& submit) {
   add_options(app, submit.workflow,
               "Run this stored workflow, NAME or NAME@VERSION, or this workflow function");
   app->add_option("--step", submit.step_type,
-                  "Run this task or step type, in the queue of its name if there is one")
+                  "Run this task or step type, with the settings that it declares")
       ->type_name("STEP_TYPE");
   add_options(app, submit.wait, "Wait until the jobs settle; exit 0 only if all succeeded");
   app->add_option(
@@ -226,9 +226,9 @@ void Parser::add_flags_of(CLI::App* app, SubmitJobs& submit) {
          "Idempotency key: resubmitting returns the same job, even if it failed (see: "
          "stepctl job rerun --failed; or \"on_settled\": \"rerun_unsuccessful\" in the job)")
       ->type_name("KEY");
-  app->add_option("--idempotency", submit.idempotency,
-                  "With key, the steps keep their idempotency keys if the job is submitted again "
-                  "after a restore")
+  app->add_option(
+         "--idempotency", submit.idempotency,
+         "With key, the idempotency keys depend on the job's key alone, and not on its content")
       ->type_name("key");
   app->add_option("--priority", priority, "-100 to 100, higher runs sooner")->type_name("N");
   add_options(app, submit.start);

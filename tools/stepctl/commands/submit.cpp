@@ -39,7 +39,7 @@ void note_existing(const Session& session, const std::string& id, const std::str
 void note_ways_on(const Session& session, const std::string& rerun) {
   session.output.note("  to continue where it failed: " + rerun + " --failed\n" +
                       "  to repeat all its effects: " + rerun +
-                      R"(, or submit it with "on_settled": "rerun_unsuccessful")" + "\n");
+                      R"( --again, or submit it with "on_settled": "rerun_unsuccessful")" + "\n");
 }
 
 Answer post_one(const Session& session, const SubmitJobs& command, const std::string& text) {

@@ -108,8 +108,7 @@ Table facts_of(const Answered& answered) {
   add_line(table, "applied", moment(semaphore, "applied_at", now));
   add_line(table, "running", count_cell(number_at(semaphore, "running")).text);
   if (const std::int64_t jobs = number_at(semaphore, "retrying"); jobs > 0) {
-    add_line(table, "retrying",
-             counted(jobs, "job") + ", which hold only the places of their keys");
+    add_line(table, "retrying", counted(jobs, "job") + ", counted only at the key");
   }
   if (const std::int64_t granted = number_at(semaphore, "granted"); granted > 0) {
     add_line(table, "starting", count_cell(granted).text);

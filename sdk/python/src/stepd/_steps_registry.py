@@ -15,7 +15,7 @@ from . import errors
 from ._flow_arguments import Duration
 from ._round_trip import RoundTrip
 from ._step_job import apply_settings, job_for
-from ._steps_call import Call, call_of, has_secrets, names_of
+from ._steps_call import Call, call_of, has_secrets, logging_channel, names_of
 from ._steps_hooks import Hooks
 from ._steps_outcomes import Failed, Outcome, Refused, Retry, TookEffect, TookNoEffect
 from ._steps_schema import (
@@ -23,6 +23,7 @@ from ._steps_schema import (
 )
 from ._steps_types import Forms, is_basic
 from ._value_notes import allowing_notes, has_notes, without_notes
+from ._worker_logging import traceback_of
 from ._values import classes_in, literal
 
 if TYPE_CHECKING:
@@ -339,9 +340,11 @@ def log_error(fact: str, error: BaseException, call: Call | None) -> None:
     """Writes to the process's own log."""
     names = f" {names_of(call)}" if call else ""
     if call and has_secrets(call):
-        call.log.error(fact, traceback="".join(traceback.format_exception(error)))
-        _log.error("%s%s: %s; the job has the text, without secrets", fact, names,
-                   type(error).__name__)
+        if channel := logging_channel.get():
+            channel.log("error", fact + names, {"traceback": traceback_of(error)})
+        # This logger's lines do not reach the job.
+        logging.getLogger("stepd.worker").error("%s%s: %s; the job has the text, without secrets",
+                                                fact, names, type(error).__name__)
     else:
         _log.error("%s%s", fact, names, exc_info=error)
 
