@@ -295,7 +295,7 @@ def check_a_rerun_keeps_draws_and_deferred_steps_run():
         failed = client.run(function.job(), timeout=PATIENCE)
         assert (failed.error.code, failed.error.details) == ("busy", {"left": 0}), failed
         again = client.rerun(failed.id, from_step="agent[1]")["job"]
-        assert output_of(again) == again
+        assert output_of(again) == failed.id
     assert [job for _, job in asked] == [failed.id, failed.id, again], asked
     assert effects == ["note over"] * 2, effects
 

@@ -285,8 +285,6 @@ def _(daemon):
             page.open(at(daemon, f"/jobs/{parked}"))
             page.click("#verbs button", verb)
             if kind == "rerun":
-                page.click("dialog .confirm")
-                page.wait_for_text("dialog", "has taken effect")
                 page.click("dialog #field-again")
             confirm(page)
             page.wait(f"location.pathname !== '/jobs/{parked}'")

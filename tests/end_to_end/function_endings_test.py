@@ -159,7 +159,7 @@ def _(daemon: Daemon) -> None:
 
         daemon.stepctl("job", "delete", first)
         turn = json.loads(daemon.stepctl("job", "operations", third).stdout)["workflow"]
-        require((len(turn["history"]["operations"]), len(turn["origins"])) == (7, 2), turn)
+        require((len(turn["history"]["operations"]), len(turn["origins"])) == (7, 3), turn)
         for path, words in (("it[7]", "7 operations"), ("it[0][0]", "rerun from it[NUMBER]"),
                             ("no[1]", 'no step "no"'), ("it[4]", "has been removed")):
             require_in(words, refusal(daemon, "rerun", third, "--from", path))

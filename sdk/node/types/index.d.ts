@@ -254,7 +254,7 @@ export class Outbox {
   /** If several tenants share the database, `tenant` names the owner. Default: the first. */
   constructor(connection: Connection, options?: { tenant?: string });
   /** Resolves to the id of the message that carries the job. */
-  submit(job: Omit<JobToSubmit, "key" | "on_settled" | "transaction">): Promise<string>;
+  submit(job: Omit<AnyJob, "key" | "on_settled" | "transaction">): Promise<string>;
   /** Like `Client.start`, but resolves like `submit`. */
   start<Args>(target: Startable<Args>, ...rest: ArgsAnd<Args, Overrides<OutboxOptions>>):
     Promise<string>;
