@@ -12,7 +12,7 @@ import { askAboutDefinition, verbButton } from "./verb_dialog.js";
 /**
  * @typedef {{open: boolean, failures: number, retry_at: ?string}} Breaker
  * @typedef {{running: number, granted: number, waiting: number, breaker: ?Breaker,
- *   next_at?: ?string}} Usage
+ *   retrying: number, next_at?: ?string}} Usage
  * @typedef {import("./definitions.js").Definition & Usage & {open_breakers: number,
  *   holders: {job: string, step?: string, key?: string}[], keys: (Usage & {key: string})[],
  *   more_keys: boolean, failed_calls?: Call[], blocked?: Call[]}} Semaphore

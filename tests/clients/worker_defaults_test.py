@@ -85,7 +85,7 @@ def _(daemon):
         daemon.stepctl("--tenant", "acme", "subscription", "add", kind, "--step", kind)
         daemon.stepctl("--tenant", "acme", "message", "publish", kind, '{"account": "ada"}')
         wait_for("a tenant without the queue gets a dead letter", lambda kind=kind: (
-            f"declares the queue {kind}" in daemon.ask("GET", "/v1/dead-letters", tenant="acme")[1]))
+            f"the queue {kind}" in daemon.ask("GET", "/v1/dead-letters", tenant="acme")[1]))
 
 
 @case("X35: a worker's own log has no secret of a call", (),

@@ -155,7 +155,8 @@ def _(daemon: Daemon) -> None:
         earlier = made_by(daemon, "rerun", third, "--from", "it[3]")
         for old, new in zip(made, ends(daemon, earlier, "succeeded", "a b c d notice")):
             require(old["key"] != new["key"] and old["data"][:36] != new["data"][:36], (old, new))
-        ends(daemon, made_by(daemon, "rerun", "--again", third), "succeeded", "think a b c d notice")
+        ends(daemon, made_by(daemon, "rerun", "--again", third), "succeeded",
+             "think a b c d notice")
 
         daemon.stepctl("job", "delete", first)
         turn = json.loads(daemon.stepctl("job", "operations", third).stdout)["workflow"]

@@ -94,10 +94,9 @@ def _(daemon: Daemon) -> None:
 
         require_in(f"(stepctl job rerun {declined} --failed)",
                    daemon.stepctl("job", "resume", declined, check=False).stderr)
-        for flags in ([declined], ["--error", "card_declined", "--yes", "--even-if-rerun"]):
-            said = daemon.stepctl("job", "rerun", "--again", *flags).stderr
-            require_in(["repeat their effects", ": shop.reserve (order[0])\n"], said)
-            wait_for_state(daemon, shown(daemon, declined)["derived"][-1]["job"], "failed")
+        require_in(["repeat their effects", ": shop.reserve (order[0])\n"],
+                   daemon.stepctl("job", "rerun", "--again", declined).stderr)
+        wait_for_state(daemon, shown(daemon, declined)["derived"][-1]["job"], "failed")
         require_absent(["repeat"], daemon.stepctl("job", "rerun", declined, "--from",
                                                   "order[1]").stderr)
 

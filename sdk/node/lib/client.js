@@ -285,7 +285,7 @@ class Client {
   /**
    * @param {unknown} connection
    * @param {string} database
-   * @param {import("../types/index.js").JobToSubmit} job
+   * @param {import("../types/index.js").AnyJob} job
    * @param {(connection: any) => unknown} callback
    */
   transaction(connection, database, job, callback) {

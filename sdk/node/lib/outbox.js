@@ -10,7 +10,7 @@ const { encodeAcceptable, isObject } = require("./transactions.js");
 const { Transport } = require("./transport.js");
 const { jobToStart, originOf } = require("./workflow/handles.js");
 
-/** @typedef {import("../types/index.js").JobToSubmit} JobToSubmit */
+/** @typedef {import("../types/index.js").AnyJob} JobToSubmit */
 
 const OUTBOX_BYTES_MAX = 512 * 1024;
 

@@ -17,7 +17,7 @@ const handles = require("./workflow/handles.js");
 /**
  * @typedef {import("./databases.js").Database} Database
  * @typedef {import("./transport.js").Transport} Transport
- * @typedef {import("../types/index.js").JobToSubmit} JobToSubmit
+ * @typedef {import("../types/index.js").AnyJob} JobToSubmit
  * @typedef {import("../types/index.js").Transacted} Transacted
  * @typedef {(connection: any) => unknown} Callback
  */

@@ -10,7 +10,8 @@ import type * as api from "./api.js";
 import type { Received } from "./values.js";
 import type { ArgsAnd, Overrides, StartOptions, Startable, TypedJob, Workflow } from "./workflow.js";
 
-type AnyJob = Overrides<JobToSubmit>;
+/** A job in which null may turn a setting of its step off. */
+export type AnyJob = Overrides<JobToSubmit>;
 
 export * from "./jobs.js";
 export { currentCall } from "./steps.js";
