@@ -207,8 +207,7 @@ class StepReason {
             : std::string(whose) + "attempt " + std::to_string(state_.attempts) + of + " failed";
     std::string message = what + (state_.ran_on ? " on worker " + state_.ran_on->last : "") + " (" +
                           in_words(state_.last_error) + "); a retry is scheduled";
-    if (state_.attention && !type.is_function)
-      message += ". It keeps failing, so it asks for attention";
+    message += state_.attention && !type.is_function ? ". It asks for attention" : "";
     message += advice_on_fixed_build(job_, index_, catalogue_, state_.last_error);
     message += advice_on_timeout(job_, index_, catalogue_);
     if (type.is_function && !mistyped_event(state_).empty()) {

@@ -143,7 +143,11 @@ void Judge::check_resting_job(const Job& job) const {
   const JobState& state = job.state;
   const std::string name = "job " + state.definition->name + " (" + to_text(state.id) + ")";
   for (const Permit& permit : job.permits) {
-    if (permit.state == PermitState::granted || permit.state == PermitState::dropped) {
+    const bool awaits_next_limit =  // The last permit of the call must then be waiting (L1).
+        is_of_call(permit.slot) &&
+        std::ranges::contains(job.permits, permit.slot + next_limit_slot, &Permit::slot);
+    if ((permit.state == PermitState::granted && !awaits_next_limit) ||
+        permit.state == PermitState::dropped) {
       throw Breach("Q3: " + name + " sleeps although its request has been answered");
     }
     if (permit.slot == vacancy_slot && !waits_for_retry(state) &&

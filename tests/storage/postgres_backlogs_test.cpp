@@ -118,7 +118,7 @@ TEST_CASE("U3: the migration to PostgreSQL schema 5 puts waiting jobs into backl
   connection.query("ALTER TABLE job DROP has_log");
   connection.query("DROP TABLE job_log, job_log_link");
   connection.query("ALTER TABLE permit DROP place, DROP caller");
-  connection.query("ALTER TABLE semaphore DROP failed_by");
+  connection.query("ALTER TABLE semaphore DROP failed_by, DROP vacant");
   connection.query("ALTER TABLE host DROP listeners");
   connection.query("DROP INDEX event_addressed");
   connection.query("UPDATE store SET schema_version = 4");
