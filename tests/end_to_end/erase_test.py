@@ -376,6 +376,28 @@ def _(daemon: Daemon) -> None:
         require(not routes_with(one, HERS, ids), "the first host shows the marker")
         require(join(one, "C-17", HERS) == [True, True] and not jobs(one), jobs(one))
         submit(one, ("demo.noop",), "--wait")
+        one.stop()
+        one.start()
+        marks = [[mark.name for mark in host.state.glob(".stepd-erasures/*-tag-*")]
+                 for host in (one, other)]
+        require(len(marks[0]) == 1 and marks[0] == marks[1], f"the hosts have the marks {marks}")
+
+
+@case("D19: a folder of backups that has missed a mark gets it with its next backup", PLUGINS)
+def _(daemon):
+    require_sqlite("stepctl backup")
+    daemon.start()
+    folder = daemon.place / "backups"
+    folder.mkdir()
+    daemon.stepctl("backup", folder / "one")
+    wait_for_state(daemon, submit(daemon, tagged("C-17", step("it", "demo.noop"))), "succeeded")
+    away = folder.rename(daemon.place / "unmounted")
+
+    require(erase(daemon, "--tag", "customer=C-17")["unmarked_backups"] == [str(folder)], "no word")
+
+    away.rename(folder)
+    daemon.stepctl("backup", folder / "two")
+    require(len(list(folder.glob(".stepd-erasures/*-tag-*"))) == 1, list(folder.rglob("*")))
 
 
 @case("D19: a restore repeats the erasures that its backup lacks", PLUGINS)

@@ -29,6 +29,11 @@ hook = {"$secret" = "deploy"}
 url = "smtp://127.0.0.1:1"
 from = "shop@example.com"
 password = "made-up-password"
+[plugin.sms.gateways.office]
+url = "http://127.0.0.1:1/send"
+query = {to = "{{to}}", text = "{{text}}"}
+[plugin.grpc.servers.office]
+address = "http://127.0.0.1:1"
 """
 
 
@@ -87,11 +92,14 @@ def _(daemon):
     require_in(["definition_not_granted", "release", "acme"], daemon.ask("GET", "/v1/doctor")[1])
 
 
-@case("X36: a mail server and a signing key serve only their tenants", ("mail", "http"), SERVERS)
+@case("X36: servers and gateways and signing keys serve only their tenants",
+      ("mail", "http", "sms", "grpc"), SERVERS)
 def _(daemon):
     start(daemon)
     mail = {"to": ["ada@example.com"], "subject": "Hello", "text": "Hello"}
     for kind, args in (("mail.send", mail), ("mail.send", mail | {"server": "office"}),
+                       ("sms.send", {"to": "+491701234567", "text": "Hello"}),
+                       ("grpc.call", {"server": "office", "method": "shop.Orders/Place"}),
                        ("http.request", {"url": "http://127.0.0.1:1/", "method": "POST",
                                          "body": "{}", "sign": "hook"})):
         job = {"delay": "1h", "steps": [step("it", kind, args)]}
