@@ -15,10 +15,7 @@ namespace fs = std::filesystem;
 void write_durably(const fs::path& file, const std::string& content) {
   if (fs::create_directory(file.parent_path()))
     system::sync_to_disk(file.parent_path().parent_path());
-  if (!(std::ofstream(file) << content << std::flush))
-    throw std::system_error(errno, std::generic_category(), file.string() + " cannot be written");
-  system::sync_to_disk(file);
-  system::sync_to_disk(file.parent_path());
+  system::replace_file(file, content);
 }
 
 /// The name of a mark begins with its time.
@@ -61,8 +58,7 @@ void ErasureMarks::note_backup(const fs::path& file) {
   for (const fs::path& earlier : backups() | std::views::take(folders_max - 1)) {
     if (earlier.parent_path() != file.parent_path()) lines += earlier.string() + '\n';
   }
-  write_durably(folder_ / "backups.new", lines);
-  fs::rename(folder_ / "backups.new", folder_ / "backups");
+  write_durably(folder_ / "backups", lines);
 }
 
 void ErasureMarks::take_over(const fs::path& file) {
