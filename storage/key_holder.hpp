@@ -69,11 +69,12 @@ struct ExpiredKeys {
   return digest_of_id(tenant, "\x1fkey:" + std::string(key));  // A UUID may name a customer.
 }
 
-/// Decides about a new job with a key. `uses` returns the count of a digest.
+/// Decides whether a new job repeats another. `uses` returns the count of a digest.
 template <class Uses>
 [[nodiscard]] std::optional<Duplicate> answer_to_key(const std::optional<KeyHolder>& holder,
                                                      const engine::NewJob& job, const Uses& uses) {
-  const engine::SubmitKey& key = job.key.value();
+  if (!job.key) return std::nullopt;
+  const engine::SubmitKey& key = *job.key;
   if (holder && !gives_way(*holder, key, job.at)) return holder->job;
   if (!key.generation) return std::nullopt;
   engine::KeyReused reused;

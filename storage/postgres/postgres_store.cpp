@@ -50,12 +50,12 @@ Epoch PostgresStore::acquire(engine::StoreName name) {
 Membership PostgresStore::join(const HostIdentity& identity, engine::StoreName name) {
   Membership membership;
   log_.limit_silence(identity.lease / 2);
-  std::optional<postgres::Rows> restore;  // A host needs this before it serves (D19).
+  postgres::Rows restore;  // A host needs this before it serves (D19).
   log_.write_as_nobody([&](LogTransaction& transaction) {
     membership = postgres::add_host(transaction, identity, name);
     restore = postgres::note_failover(connection_);
   });
-  log_.take_restore(restore.value());
+  log_.take_restore(restore);
   begin_epoch(membership);
   return membership;
 }

@@ -11,6 +11,7 @@
 #include "host/flow/functions/rerun_plan.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/flow.hpp"
 #include "host/rules/derived_job.hpp"
 
 /// Shows what a resume or a rerun from a step would do, including the refusals of its commit.

@@ -2,6 +2,7 @@
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/terminal/confirmation.hpp"
 #include "tools/stepctl/terminal/screen.hpp"
+#include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
 namespace {
