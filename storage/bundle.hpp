@@ -25,7 +25,8 @@ struct Bundle {
 
 /// What becomes of it depends on nothing in the record, so it is the same a moment later.
 [[nodiscard]] inline bool fits_bundle(const engine::Delivery& to) {
-  const bool starts_at_once = to.job && to.job->head.word == engine::JobWord::queued;
+  const bool starts_at_once =
+      to.job && to.job->head.word == engine::JobWord::queued && !to.job->permits;
   return starts_at_once && !to.to_instance && !to.once && to.hears.observed_in.empty();
 }
 

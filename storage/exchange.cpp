@@ -171,9 +171,9 @@ EventResult Exchange::record(const engine::AdmissionsDue& due) {
   return Committed{};
 }
 
-bool Exchange::make(const NewJob& job) {
+bool Exchange::make(const NewJob& job, engine::EventNumber message) {
   const bool is_made = rows_.make(job);
-  if (is_made) accepted(job);
+  if (is_made) accepted(job, message);
   return is_made;
 }
 

@@ -132,8 +132,8 @@ class Exchange {
       : rows_(rows), letters_(letters), permits_(rows.permits()) {}
 
   /// Of a job that was just inserted.
-  void accepted(const NewJob& job) {
-    if (job.permits) permits_.apply(job.id, *job.permits);
+  void accepted(const NewJob& job, engine::EventNumber message = {}) {
+    if (job.permits) permits_.apply(job.id, *job.permits, message);
     if (job.failure) record_of_call(*job.failure);
     if (job.derivation && !job.derivation->instance.empty())
       take_over_instance(job, *job.derivation);
@@ -153,7 +153,7 @@ class Exchange {
   [[nodiscard]] EventResult record(const SentEvent& sent);
   [[nodiscard]] EventResult record(const engine::AdmissionsDue& due);
   /// False: the job is a duplicate, or must not come from its origin.
-  [[nodiscard]] bool make(const NewJob& job);
+  [[nodiscard]] bool make(const NewJob& job, engine::EventNumber message = {});
   void count_skipped(const engine::SemaphoreOwner& schedule, std::uint64_t firings);
   void tell_of_permits(BatchResult& result);
   void listen_for_event(const Change& change, const engine::StepWait& said);

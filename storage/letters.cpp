@@ -104,6 +104,14 @@ void Exchange::record_of_call(const SentMessage& sent) {
     static_cast<void>(record(engine::event_in(sent)));  // A repeated id does nothing (E10).
     return;
   }
+  if (sent.type == engine::position_message_type) {
+    return letters_.write(
+        engine::StoredDefinition{.key = engine::position_key(sent.tenant, sent.id),
+                                 .content = sent.body,
+                                 .applied = false,
+                                 .at = sent.at},
+        letters_.definitions_revision());
+  }
   const EventResult result = record(sent);
   const auto* repeated = std::get_if<MessageRepeated>(&result);
   if (!repeated || sent.spare_id.empty()) return;
@@ -264,8 +272,12 @@ bool Exchange::deliver(LetterRow& letter, const Delivery& to, const Address& add
     if (const auto& fault = to.bad_arguments->fault) static_cast<void>(record(*fault));
   } else if (!to.job) {
     bury(letter, DeadReason::no_subscriber, address.now);
+    if (to.subscriber.empty()) {
+      letter.error = {std::string(engine::unheard_code),
+                      "stepd delivers it as soon as its type has a subscription"};
+    }
   } else {
-    made_jobs_ = make(*to.job) || made_jobs_;
+    made_jobs_ = make(*to.job, letter.message) || made_jobs_;
     if (to.child) start(*to.child);
     queue(letter, to.job->id);
     letter.state = LetterState::taken;

@@ -63,6 +63,7 @@ void assert_may_use(const PermitCounts& counts, const SemaphoreLevel& level, con
 engine::SemaphorePolicy policy_in_force(PermitReader& reader, const engine::SemaphoreOwner& owner) {
   engine::SemaphorePolicy policy = reader.policy(owner).value_or(engine::SemaphorePolicy{});
   if (is_schedule(owner)) policy.overall.concurrency = 1;
+  if (owner.kind == engine::DefinitionKind::subscription) policy.per_key.concurrency = 1;
   return policy;
 }
 
@@ -119,13 +120,19 @@ void Permits::send_back(const Permit& permit, std::int64_t round) {
   if (permit.key) open({permit.owner, permit.key}).new_ranks.push_back(rank_of(waiter));
 }
 
-void Permits::apply(engine::JobId job, const engine::PermitChanges& changes) {
+void Permits::apply(engine::JobId job, const engine::PermitChanges& changes,
+                    engine::EventNumber message) {
   advance(changes.now);
   for (const PermitUpdate& wish : changes.updates) {
     const auto permit = find({job, wish.slot});
     if (permit && permit->ticket == wish.ticket) update(*permit, wish, changes.now);
   }
-  for (const engine::PermitRequest& asked : changes.requests) request(asked);
+  for (engine::PermitRequest asked : changes.requests) {
+    if (asked.permit.slot == engine::order_slot) {
+      asked.permit.round = static_cast<std::int64_t>(message.value);
+    }
+    request(std::move(asked));
+  }
   if (changes.skipped) ++skipped_[*changes.skipped];
 }
 

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "host/model/wait.hpp"
 #include "storage/semaphore.hpp"
 
 namespace stepd::storage {
@@ -32,7 +33,10 @@ class Permits {
   /// commit (Q18). One that a pause, a breaker or lower numbers no longer allow goes back to
   /// waiting, and that stands although the change does not.
   [[nodiscard]] bool allows(engine::JobId job, const engine::PermitChanges& changes);
-  void apply(engine::JobId job, const engine::PermitChanges& changes);
+  /// A job that is made for a stored `message` waits in the order of that number, whatever the
+  /// hosts' clocks say. A rerun has none, and so goes before the waiting deliveries (M34).
+  void apply(engine::JobId job, const engine::PermitChanges& changes,
+             engine::EventNumber message = {});
   /// The job's head has replaced its due time: what it has not acted on is told again (E9).
   void remind(engine::JobId job, const engine::PermitChanges& changes);
   void record(const engine::PolicyEdit& edit);

@@ -101,7 +101,8 @@ class PermitReader {
   [[nodiscard]] virtual std::optional<engine::TimePoint> next_admission() = 0;
 };
 
-/// The stored policy, with the fixed concurrency of a schedule. A deleted owner limits nothing.
+/// The stored policy, with the fixed concurrency of a schedule or of ordered deliveries. A deleted
+/// owner limits nothing.
 [[nodiscard]] engine::SemaphorePolicy policy_in_force(PermitReader& reader,
                                                       const engine::SemaphoreOwner& owner);
 

@@ -103,6 +103,12 @@ inline constexpr std::size_t ends_examined_max = 100;
 
 using JobsByTenant = std::map<std::string, std::size_t, std::less<>>;
 
+/// A store has these names for other systems. Backups and moves keep them (M37).
+struct Installation {
+  std::string id{};      // An outbox records who reads it by this.
+  std::string client{};  // Brokers know the store by this, unless the configuration states a name.
+};
+
 /// Reads that only operators need: for figures, and for lists with filters that have no index.
 /// Committed data only, any thread.
 class Survey {
@@ -140,6 +146,8 @@ class Survey {
   /// Counts the unsettled jobs, children and bodies included. The work is proportional to their
   /// number. A tenant without any is left out.
   [[nodiscard]] virtual JobsByTenant unsettled_jobs() = 0;
+
+  [[nodiscard]] virtual Installation installation() { return {}; }
 };
 
 }  // namespace stepd::storage

@@ -18,6 +18,7 @@
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
+#include "host/runtime/postings/letter_replay.hpp"
 #include "host/runtime/stored_workflows.hpp"
 #include "host/text/span.hpp"
 #include "storage/survey.hpp"
@@ -62,22 +63,8 @@ engine::JobId rerun(const Scope& scope, engine::JobId job, const engine::Verb& v
   return std::get<engine::Accepted>(verdict).job;
 }
 
-engine::LetterAsked asked_of(const storage::LetterLine& letter, const std::string& tenant) {
-  const storage::MessageLine& message = letter.message;
-  return {.tenant = tenant,
-          .letter = letter.number,
-          .subscriber = letter.subscriber,
-          .message = {.id = message.id,
-                      .type = message.type,
-                      .correlation = message.correlation,
-                      .body = message.body,
-                      .headers = message.headers},
-          .keys_spent = letter.keys_spent,
-          .published_at = message.at};
-}
-
 engine::LetterAsked discard_of(const storage::LetterLine& letter, const std::string& tenant) {
-  engine::LetterAsked asked = asked_of(letter, tenant);
+  engine::LetterAsked asked = runtime::replay_of(letter, tenant);
   asked.forget = true;
   return asked;
 }
@@ -158,7 +145,7 @@ engine::LetterAsked redelivery_of(const Scope& scope, const std::string& tenant,
                " was removed after its retention period; discard the letter, or publish the "
                "message again");
   }
-  engine::LetterAsked asked = asked_of(letter, tenant);
+  engine::LetterAsked asked = runtime::replay_of(letter, tenant);
   asked.keys_spent = are_keys_spent(scope, letter);
   // A send has no subscription that could route it again (I1).
   if (letter.message.to == letter.subscriber && letter.reason == storage::DeadReason::ended &&

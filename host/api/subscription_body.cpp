@@ -212,6 +212,10 @@ void take_function(SubscriptionWanted& wanted, const Scope& scope, const Instanc
     invalid(code, route.pointer,
             (route.pointer.empty() ? "the send names " : "names ") + name + fact);
   };
+  if (!wanted.subscription.ordered) {
+    invalid("not_allowed", "/ordered",
+            "must be left out: an instance always takes its messages in order");
+  }
   if (!text::pointer_tokens(route.named_by)) {
     invalid("wrong_value", "/correlate_by",
             "must be a JSON pointer into the message's body, such as /order_id");
@@ -277,6 +281,7 @@ SubscriptionWanted subscription_in(const Scope& scope, const JsonBody& body,
   subscription.tenant = tenant;
   subscription.hears.type = body.needed_name("type");
   subscription.once = body.member("once") == "true";
+  subscription.ordered = body.member("ordered") != "false";
   require_message_type(subscription.hears.type);
   const auto lookup = [&](const engine::WorkflowName& name) {
     return runtime::find_workflow(scope.host.reader(), tenant, name);

@@ -53,6 +53,7 @@ void write_subscription(JsonWriter& json, const Subscription& subscription) {
   json.member("kind", subscription.saga || subscription.workflow.empty() ? plain : "workflow");
   if (subscription.is_of_function()) json.member("starts", subscription.hears.starts);
   json.member("once", subscription.once);
+  json.member("ordered", subscription.ordered);
   json.member("by_plugin", subscription.by_plugin);
   write_steps(json, subscription.saga ? "" : subscription.workflow);
   json.end_object();

@@ -13,7 +13,8 @@ target_sources(stepd_daemon PRIVATE
   files/file_plugins.cpp files/files_groups.cpp files/job_folders.cpp files/shared_folder.cpp
   functions/function_registry.cpp functions/hello_gate.cpp sources/source_router.cpp
   downgrade/downgrade.cpp downgrade/newer_records.cpp
-  sources/subscription_wait.cpp
+  downgrade/hand_back.cpp sources/outbox_claims.cpp sources/subscription_wait.cpp
+  sources/unheard_messages.cpp
   integrity/copy_check.cpp integrity/job_scan.cpp integrity/ungranted_definitions.cpp
   integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp
   monitoring/backup_schedule.cpp monitoring/host_reports.cpp monitoring/problems.cpp

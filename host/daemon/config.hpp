@@ -38,9 +38,9 @@ struct DatabaseConfig {
   std::string password_file;  // read at each connect; empty: none, likewise below
   std::string password_env;
   std::vector<std::string> tenants{};
-  bool sql_steps = false;  // jobs may run SQL there
-  bool outbox = false;     // jobs and messages that lie there are fetched
-  bool read_only = false;  // Jobs only query it.
+  bool sql_steps = false;        // jobs may run SQL there
+  std::optional<bool> outbox{};  // If this is absent, an outbox that nobody reads is read (P19).
+  bool read_only = false;        // Jobs only query it.
 };
 
 /// How a source's messages become stepd's (M23). Each field is a text with placeholders, or empty.
@@ -56,7 +56,7 @@ struct SourceOptions {
   std::string condition{};  // A message for which this expression is false is ignored (M30).
   std::string format{};
   std::string start{};
-  bool waits_for_subscription = false;
+  std::optional<bool> waits_for_subscription{};
   friend bool operator==(const SourceOptions&, const SourceOptions&) = default;
 };
 
@@ -67,7 +67,7 @@ struct BrokerConfig {
   std::string url;
   std::string password_file;  // read at each connect; empty: none, likewise below
   std::string password_env;
-  std::string client = "stepd";  // what it knows stepd by
+  std::string client{};  // The broker knows stepd by this name, or else by the store's (M37).
   std::vector<std::string> tenants{"default"};
   std::map<std::string, std::string> receive{};  // the type of the messages, by their source
   std::map<std::string, SourceRoute> routes{};   // These sources have `unrouted_type` in `receive`.

@@ -29,6 +29,7 @@ struct Endpoint {
   std::string driver;
   std::string step_type;
   bool has_only_outbox = false;
+  std::string client{};  // A broker knows stepd by this name.
 
   [[nodiscard]] http::Finding finding(const FindingText& text, FindingValues values = {}) const {
     values.insert({{"name", name},
@@ -39,7 +40,7 @@ struct Endpoint {
   }
 };
 
-std::vector<Endpoint> endpoints_of(const Config& config) {
+std::vector<Endpoint> endpoints_of(const Config& config, const std::string& client) {
   std::vector<Endpoint> endpoints;
   for (const DatabaseConfig& database : config.databases) {
     if (is_left_to_workers(database)) continue;
@@ -51,7 +52,7 @@ std::vector<Endpoint> endpoints_of(const Config& config) {
                            .driver = database.driver,
                            .step_type = database.driver + ".inspect",
                            // MongoDB's outbox needs stepd_once too.
-                           .has_only_outbox = database.outbox && !database.sql_steps &&
+                           .has_only_outbox = database.outbox == true && !database.sql_steps &&
                                               database.driver != "mongodb"});
       const bool is_shared = endpoints.back().name == database.name &&
                              database.url.find(engine::tenant_mark) == std::string::npos &&
@@ -65,7 +66,8 @@ std::vector<Endpoint> endpoints_of(const Config& config) {
                          .table = broker.name,
                          .tenant = broker.tenants.front(),
                          .driver = broker.driver,
-                         .step_type = broker.driver + ".check"});
+                         .step_type = broker.driver + ".check",
+                         .client = broker.client.empty() ? client : broker.client});
   }
   return endpoints;
 }
@@ -111,7 +113,7 @@ http::Finding finding_from(const Endpoint& endpoint,
   const std::string problem = text_in_output(*outcome, "problem");
   if (problem.empty()) {
     const std::string server = text_in_output(*outcome, "server");
-    if (server.empty()) return endpoint.finding(found::broker_ready);
+    if (server.empty()) return endpoint.finding(found::broker_ready, {{"client", endpoint.client}});
     const bool has_tables = text_in_output(*outcome, "table") != "not_needed";
     return endpoint.finding(has_tables ? found::database_ready : found::database_read_only,
                             {{"server", server}});
@@ -139,7 +141,7 @@ std::vector<http::Finding> ConnectionCheck::findings(const Config& config) {
   }
   std::vector<Endpoint> called;
   std::vector<engine::CallRequest> requests;
-  for (Endpoint& endpoint : endpoints_of(config)) {
+  for (Endpoint& endpoint : endpoints_of(config, client_)) {
     const engine::StepType* type = catalogue->find(endpoint.step_type);
     if (type != nullptr && type->elsewhere) {
       findings.push_back(endpoint.finding(found::driver_elsewhere));

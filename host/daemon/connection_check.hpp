@@ -9,6 +9,8 @@
 #include <mutex>
 #include <optional>
 #include <stop_token>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "host/api/upkeep.hpp"
@@ -23,13 +25,16 @@ namespace stepd::daemon {
 /// thread.
 class ConnectionCheck {
  public:
-  /// Both are borrowed and outlive it.
-  ConnectionCheck(runtime::Host& host, runtime::StepCaller& caller)
-      : host_(host), caller_(caller) {}
+  /// The references are borrowed and outlive it. `client` is the store's name for brokers (M37).
+  ConnectionCheck(runtime::Host& host, runtime::StepCaller& caller, std::string client)
+      : host_(host), caller_(caller), client_(std::move(client)) {}
 
   /// Returns within ten seconds. A call that takes longer is left to its own time-outs, because
   /// stopping it by force would interrupt the other calls in its plugin's process.
   [[nodiscard]] std::vector<http::Finding> findings(const Config& config);
+  /// One outcome for each request that could be started; none where the call has not returned.
+  [[nodiscard]] std::vector<std::optional<engine::Outcome>> call_all(
+      std::vector<engine::CallRequest> requests);
 
   /// Starts no more calls, and asks those under way to stop.
   void stop();
@@ -39,13 +44,11 @@ class ConnectionCheck {
  private:
   using Deadline = std::chrono::steady_clock::time_point;
 
-  /// One outcome for each request that could be started; none where the call has not returned.
-  [[nodiscard]] std::vector<std::optional<engine::Outcome>> call_all(
-      std::vector<engine::CallRequest> requests);
   [[nodiscard]] engine::Outcome call(const engine::CallRequest& request, Deadline deadline);
 
   runtime::Host& host_;
   runtime::StepCaller& caller_;
+  const std::string client_;
   std::stop_source stop_;
   std::mutex mutex_;  // guards what is below
   std::condition_variable_any call_ended_;

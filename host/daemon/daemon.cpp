@@ -132,7 +132,8 @@ class Daemon {
             storage.member_for(host_, retention_, [this] { plugins_.look_at_refused_plugins(); })),
         modules_(plugins_.registry(), config.limits),
         caller_(modules_, *secrets_),
-        sources_(caller_, reader_, config),
+        outboxes_(caller_, current_config_, host_, storage.installation().id),
+        sources_(outboxes_, host_, storage.survey(), config),
         quotas_(config.quotas, storage.survey(), clock_,
                 std::bind_front(&runtime::LiveHost::quotas_changed, &host_)),
         flows_(sources_, reader_, clock_, config.limits,
@@ -156,9 +157,9 @@ class Daemon {
                   .job_logs = job_logs_,
                   .log = log_line}),
         tested_(caller_, {.store = runtime::random_store_name()}),
-        connections_(host_, caller_),
+        connections_(host_, caller_, storage.installation().client),
         step_servers_(host_, modules_, std::bind_front(&PluginService::on_description, &plugins_)),
-        standing_jobs_(current_config_, host_),
+        standing_jobs_(current_config_, host_, outboxes_, connections_),
         scheduler_(host_, scheduler_settings(config)),
         figures_(storage.survey(), clock_, log_summary_failure),
         webhooks_(host_, secrets_->places(),
@@ -168,7 +169,7 @@ class Daemon {
                    step_servers_, standing_jobs_, webhooks_.webhooks(), quotas_, access_,
                    job_folders_}),
         problems_({current_config_, host_, storage.survey(), storage.access(), webhooks_.webhooks(),
-                   workers_, runner_, [this] { return are_all_hosts_draining(); }}),
+                   workers_, runner_, outboxes_, [this] { return are_all_hosts_draining(); }}),
         reports_({member_.get(), host_, progress_, webhooks_.webhooks(), job_logs_.signals(),
                   workers_, plugins_}),
         upkeep_({current_config_, reloader_, host_, retention_, storage.access(), spans_,
@@ -228,6 +229,7 @@ class Daemon {
   const std::unique_ptr<cluster::Member> member_;  // null on SQLite
   runtime::ModuleCaller modules_;
   runtime::SecretCaller caller_;
+  OutboxClaims outboxes_;
   SourceRouter sources_;
   http::TenantQuotas quotas_;
   runtime::FlowCaller flows_;

@@ -178,7 +178,7 @@ inline constexpr FindingText step_type_incompatible{
 inline constexpr FindingText connections_unchecked{
     "connections_unchecked", ok, "not checked: only a running stepd connects to them"};
 inline constexpr FindingText broker_ready{"broker_ready", ok,
-                                          "{name} (tenant {tenant}): connected"};
+                                          "{name} (tenant {tenant}): connected as {client}"};
 inline constexpr FindingText database_ready{"database_ready", ok,
                                             "{name} (tenant {tenant}): {server}, tables ready"};
 inline constexpr FindingText database_read_only{"database_read_only", ok,
@@ -222,6 +222,10 @@ inline constexpr FindingText reading_job_fails{
     "reading_job_fails", fault,
     "{name} (tenant {tenant}): job {job}, which reads {source}, fails: {error}",
     "fix the cause, then see: stepctl --tenant {tenant} job why {job}"};
+inline constexpr FindingText outbox_unread{
+    "outbox_unread", warning,
+    "{name} (tenant {tenant}): the rows of its outbox lie unread: {error}",
+    "start the stepd that is to read them, or state outbox = true in this one's configuration"};
 inline constexpr FindingText source_waits{
     "source_waits", warning,
     "{name} (tenant {tenant}): {source} is not read until something subscribes to {type}",

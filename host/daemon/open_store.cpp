@@ -43,6 +43,7 @@ void log_line(const cluster::LogLine& line) {
 OpenStore::OpenStore(const Config& config, const TokenFreeListeners& listeners)
     : cluster_listeners_(config.state_dir) {
   config.store.url.empty() ? open_sqlite(config) : open_postgres(with_current_login(config));
+  installation_ = survey_->installation();
   identity_.listeners = cluster_listeners_.announcement(listeners);
   find_damaged_definitions(*reader_, [](const engine::DamagedRecord& damage) {
     log::error("record damaged" + log::field("reason", damage.what()));

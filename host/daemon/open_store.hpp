@@ -51,6 +51,7 @@ class OpenStore {
       runtime::LiveHost& host, StoreRetention& retention, std::function<void()> on_others_changed);
   /// Records the stated retention in a SQLite store. A host of a shared store does so as it joins.
   [[nodiscard]] storage::RetentionChange adopt_retention(const storage::RetentionPeriods& stated);
+  [[nodiscard]] const storage::Installation& installation() const { return installation_; }
   /// See HostIdentity.
   [[nodiscard]] const std::string& place() const { return identity_.place; }
 
@@ -81,6 +82,7 @@ class OpenStore {
   std::unique_ptr<storage::Reader> committer_reader_;
   std::unique_ptr<storage::Hosts> hosts_;
   storage::HostIdentity identity_;
+  storage::Installation installation_;
   ClusterListeners cluster_listeners_;
   std::vector<std::string> single_host_types_;
 };

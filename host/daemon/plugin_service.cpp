@@ -9,6 +9,7 @@
 #include "host/daemon/other_hosts.hpp"
 #include "host/daemon/settings.hpp"
 #include "host/daemon/step_server_watch.hpp"
+#include "host/daemon/tables/database_config.hpp"
 #include "host/model/codec.hpp"
 
 namespace stepd::daemon {
@@ -61,6 +62,7 @@ PluginService::PluginService(Parts parts)
 
 plugin::RegistrySettings PluginService::registry_settings() {
   auto settings = daemon::registry_settings(at_.config, containment_, at_.secrets);
+  settings.configuration = plugin_tables(at_.config, at_.storage.installation().client);
   settings.oldest_job = oldest_job(at_.storage.reader());
   settings.oldest_job_now = [this]() -> std::optional<engine::TimePoint> {
     try {
@@ -194,7 +196,7 @@ std::vector<ConfigProblem> PluginService::reconfigure(const Config& config,
   runtime::CallSecrets& secrets = *at_.secrets;
   plugin::RegistrySettings settings = daemon::registry_settings(config, containment_, at_.secrets);
   const plugin::PluginRegistry::Reconfiguration change{
-      .configuration = std::move(settings.configuration),
+      .configuration = plugin_tables(config, at_.storage.installation().client),
       .secrets = secrets.watched(config.secrets),
       .databases = std::move(settings.databases),
       .plugins = std::move(changed),

@@ -1,5 +1,6 @@
 #include "host/daemon/standing_jobs.hpp"
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -7,6 +8,8 @@
 
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/log.hpp"
+#include "host/daemon/tables/broker_config.hpp"
+#include "host/daemon/tables/database_config.hpp"
 #include "host/definition/validate.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
@@ -34,6 +37,7 @@ struct StandingJob {
   std::string check;
   std::string server;
   std::string source;
+  bool needs_claim = false;  // It reads an outbox that the configuration does not state (P19).
 };
 
 StandingJob fetching_from(const DatabaseConfig& database, const std::string& tenant) {
@@ -46,14 +50,14 @@ StandingJob fetching_from(const DatabaseConfig& database, const std::string& ten
           .args = "\"database\":" + text::in_quotes(name),
           .check = "databases",
           .server = name,
-          .source = "stepd_outbox"};
+          .source = "stepd_outbox",
+          .needs_claim = !database.outbox.has_value()};
 }
 
-StandingJob receiving_from(const BrokerConfig& broker, const std::string& source,
-                           const std::string& tenant) {
-  const std::string place = engine::for_tenant(source, tenant);
+StandingJob receiving_from(const BrokerConfig& broker, const TenantSource& source) {
+  const std::string& place = source.name;
   return {.name = "inbox",
-          .tenant = tenant,
+          .tenant = source.tenant,
           .key = "inbox/" + broker.driver + "/" + broker.name + "/" + place,
           .step_id = "receive",
           .type = broker.driver + ".receive",
@@ -67,20 +71,14 @@ StandingJob receiving_from(const BrokerConfig& broker, const std::string& source
 std::vector<StandingJob> standing_jobs(const Config& config) {
   std::vector<StandingJob> jobs;
   for (const DatabaseConfig& database : config.databases) {
-    if (!database.outbox) continue;
+    if (!may_have_outbox(database)) continue;
     for (const std::string& tenant : database.tenants) {
       jobs.push_back(fetching_from(database, tenant));
     }
   }
   for (const BrokerConfig& broker : config.brokers) {
-    for (const auto& [source, type] : broker.receive) {
-      // What a source that names no tenant has is the first one's.
-      const bool is_of_each = source.find(engine::tenant_mark) != std::string::npos;
-      for (const std::string& tenant : broker.tenants) {
-        if (is_of_each || tenant == broker.tenants.front()) {
-          jobs.push_back(receiving_from(broker, source, tenant));
-        }
-      }
+    for (const TenantSource& source : sources_of(broker)) {
+      jobs.push_back(receiving_from(broker, source));
     }
   }
   return jobs;
@@ -123,6 +121,50 @@ std::optional<storage::JobLine> job_of_today(const StandingJob& standing, storag
   return std::move(lines.front());
 }
 
+/// Finds the unsettled jobs of sources and outboxes that have one of some words, whatever their
+/// day.
+class OpenJobs {
+ public:
+  OpenJobs(storage::Reader& reader, std::vector<engine::JobWord> words)
+      : reader_(reader), words_(std::move(words)) {}
+
+  std::optional<storage::JobLine> of(const StandingJob& standing) {
+    const auto [lines, is_new] = lines_.try_emplace({standing.tenant, standing.name});
+    if (is_new) {
+      constexpr std::size_t lines_max = 10'000;
+      storage::JobFilter filter;
+      filter.tenant = standing.tenant;
+      filter.words = words_;
+      filter.name = standing.name;
+      for (storage::JobLine& line : reader_.page(filter, {}, lines_max)) {
+        lines->second.emplace(line.key.substr(0, line.key.rfind('/')), line);
+      }
+    }
+    const auto found = lines->second.find(standing.key);
+    return found == lines->second.end() ? std::nullopt : std::optional(found->second);
+  }
+
+ private:
+  storage::Reader& reader_;
+  std::vector<engine::JobWord> words_;
+  std::map<std::pair<std::string, std::string>, std::map<std::string, storage::JobLine>> lines_;
+};
+
+/// The jobs of two days overlap, and a pause of one must stop the other too (P20).
+void cancel_beside(const storage::JobLine& paused, const StandingJob& standing,
+                   runtime::Host& host) {
+  for (const engine::TimePoint day : {host.now().wall, host.now().wall - days(1)}) {
+    const auto line = job_of_today(standing, host.reader(), day);
+    if (!line || engine::is_settled(line->head.word) || line->head.word == engine::JobWord::paused)
+      continue;
+    host.tell(line->id,
+              {.kind = engine::Verb::Kind::cancel,
+               .actor = "stepd",
+               .reason = "job " + engine::to_text(paused.id) + " reads the same, and is paused"},
+              standing.tenant);
+  }
+}
+
 void submit_standing_jobs(const std::vector<StandingJob>& jobs, const Config& config,
                           runtime::Host& host) {
   if (jobs.empty()) return;
@@ -139,14 +181,6 @@ void submit_standing_jobs(const std::vector<StandingJob>& jobs, const Config& co
     log::warn("nothing fetched, the key is that of another job job=" + engine::to_text(taken->id) +
               log::field("tenant", jobs[at].tenant));
   }
-}
-
-std::vector<StandingJob> missing_or_cancelled(std::vector<StandingJob> jobs, runtime::Host& host) {
-  std::erase_if(jobs, [&host](const StandingJob& standing) {
-    const auto line = job_of_today(standing, host.reader(), host.now().wall);
-    return line && line->head.word != engine::JobWord::cancelled;
-  });
-  return jobs;
 }
 
 /// Empty if the step works, or only waits for its turn on a connection.
@@ -190,6 +224,25 @@ void StandingJobs::start() {
   changed_.wait_for(lock, std::chrono::seconds(2), [this] { return has_submitted_; });
 }
 
+void StandingJobs::renew(bool submits_all) try {
+  const auto config = config_.snapshot();
+  std::vector<StandingJob> jobs = standing_jobs(*config);
+  OpenJobs paused(host_.reader(), {engine::JobWord::paused});
+  std::erase_if(jobs, [&](const StandingJob& standing) {
+    if (const auto line = paused.of(standing)) {
+      cancel_beside(*line, standing, host_);
+      return true;
+    }
+    if (standing.needs_claim && !outboxes_.is_ours(standing.tenant, standing.server)) return true;
+    const auto line =
+        submits_all ? std::nullopt : job_of_today(standing, host_.reader(), host_.now().wall);
+    return line && line->head.word != engine::JobWord::cancelled;
+  });
+  submit_standing_jobs(jobs, *config, host_);
+} catch (const std::runtime_error& error) {
+  log::warn("outbox and broker jobs not renewed" + log::field("reason", error.what()));
+}
+
 void StandingJobs::run(const std::stop_token& stop) {
   constexpr std::chrono::seconds look_every{5};
   constexpr std::chrono::minutes submit_all_every{10};
@@ -200,26 +253,35 @@ void StandingJobs::run(const std::stop_token& stop) {
         std::exchange(has_new_config_, false) || std::chrono::steady_clock::now() >= submit_all_at;
     lock.unlock();
     if (submits_all) submit_all_at = std::chrono::steady_clock::now() + submit_all_every;
-    const auto config = config_.snapshot();
-    const std::vector<StandingJob> all = standing_jobs(*config);
-    try {
-      submit_standing_jobs(submits_all ? all : missing_or_cancelled(all, host_), *config, host_);
-    } catch (const std::runtime_error& error) {
-      log::warn("outbox and broker jobs not renewed" + log::field("reason", error.what()));
-    }
+    renew(submits_all);
     lock.lock();
     has_submitted_ = !has_new_config_;
     changed_.notify_all();
+    lock.unlock();
+    if (outboxes_.look(connections_)) renew(true);
+    lock.lock();
     changed_.wait_for(lock, stop, look_every, [this] { return has_new_config_; });
   }
+}
+
+std::set<std::string> claimed_outboxes(const Config& config, storage::Reader& reader) {
+  using enum engine::JobWord;
+  OpenJobs open(reader, {queued, running, waiting, paused});
+  std::set<std::string> names;
+  for (const StandingJob& standing : standing_jobs(config)) {
+    if (standing.needs_claim && open.of(standing)) names.insert(standing.server);
+  }
+  return names;
 }
 
 std::vector<http::Finding> stalled_standing_jobs(const Config& config, storage::Reader& reader,
                                                  engine::TimePoint now,
                                                  std::uint32_t failures_min) {
   std::vector<http::Finding> findings;
+  OpenJobs paused(reader, {engine::JobWord::paused});
   for (const StandingJob& standing : standing_jobs(config)) {
-    const auto line = job_of_today(standing, reader, now);
+    const auto line =
+        paused.of(standing).or_else([&] { return job_of_today(standing, reader, now); });
     if (!line || line->head.word == engine::JobWord::cancelled) continue;
     const auto job = engine::unless_damaged(reader.find(line->id));
     if (!job) continue;

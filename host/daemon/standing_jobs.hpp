@@ -2,23 +2,28 @@
 
 #include <condition_variable>
 #include <mutex>
+#include <set>
+#include <string>
 #include <thread>
 #include <vector>
 
 #include "host/api/upkeep.hpp"
 #include "host/daemon/reload/current_config.hpp"
+#include "host/daemon/sources/outbox_claims.hpp"
 #include "host/runtime/host.hpp"
 
 namespace stepd::daemon {
 
 /// Keeps one job running for each outbox and each source of a broker. Each day has a new one, since
 /// nothing that an unsettled job needs is removed. A cancelled job is replaced within seconds, a
-/// failed one within ten minutes. It has a thread of its own, because on a full disk a submit may
-/// wait until there is room. One thread at a time calls it.
+/// failed one within ten minutes, and a paused one not at all (P20). It has a thread of its own,
+/// because on a full disk a submit may wait until there is room. One thread at a time calls it.
 class StandingJobs {
  public:
-  /// Both are borrowed and outlive it.
-  StandingJobs(const CurrentConfig& config, runtime::Host& host) : config_(config), host_(host) {}
+  /// All are borrowed and outlive it.
+  StandingJobs(const CurrentConfig& config, runtime::Host& host, OutboxClaims& outboxes,
+               ConnectionCheck& connections)
+      : config_(config), host_(host), outboxes_(outboxes), connections_(connections) {}
 
   /// Returns once the first jobs are submitted, or after two seconds. It is called again after a
   /// reload of the configuration.
@@ -28,9 +33,12 @@ class StandingJobs {
 
  private:
   void run(const std::stop_token& stop);
+  void renew(bool submits_all);
 
   const CurrentConfig& config_;
   runtime::Host& host_;
+  OutboxClaims& outboxes_;
+  ConnectionCheck& connections_;
   std::mutex mutex_;  // guards the two flags
   std::condition_variable_any changed_;
   bool has_new_config_ = false;
@@ -38,11 +46,15 @@ class StandingJobs {
   std::jthread thread_;
 };
 
-/// Reports today's jobs that are paused or parked, or have failed `failures_min` times in a row.
+/// Reports the jobs that are paused or parked, or have failed `failures_min` times in a row.
 /// Any thread. Throws StoreError.
 [[nodiscard]] std::vector<http::Finding> stalled_standing_jobs(const Config& config,
                                                                storage::Reader& reader,
                                                                engine::TimePoint now,
                                                                std::uint32_t failures_min);
+
+/// Names the databases whose outbox has had a job although `outbox` is not stated. Throws
+/// StoreError.
+[[nodiscard]] std::set<std::string> claimed_outboxes(const Config& config, storage::Reader& reader);
 
 }  // namespace stepd::daemon

@@ -11,7 +11,7 @@ import { ask, verbButton } from "./verb_dialog.js";
 
 /**
  * @typedef {{type: string, subscriber: string, kind: string, once: boolean, by_plugin: boolean,
- *   steps?: object[]}} Subscription
+ *   ordered: boolean, steps?: object[]}} Subscription
  */
 
 const FIELDS = [{ name: "type" }, { name: "subscriber" }];
@@ -33,9 +33,10 @@ function byType(one, other) {
 }
 
 /** @param {Subscription} subscription */
-function kindOf({ kind, once, by_plugin: byPlugin, steps }) {
+function kindOf({ kind, once, ordered, by_plugin: byPlugin, steps }) {
   return [[say(`subscription.${kind}`), byPlugin && say("subscription.by_plugin"),
-    once && say("subscription.once")].filter(Boolean).join(" · "),
+    once && say("subscription.once"),
+    !ordered && say("subscription.unordered")].filter(Boolean).join(" · "),
   kind === "workflow" && valueBlock(say("job.steps", { n: steps?.length }), steps)];
 }
 

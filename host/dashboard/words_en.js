@@ -399,7 +399,7 @@ export default {
   "subscription.none": "No such subscriptions. Add one with stepctl subscription add.",
   "subscription.consumer": "consumer", "subscription.saga": "saga",
   "subscription.workflow": "workflow", "subscription.by_plugin": "from a plugin",
-  "subscription.once": "ends after one message",
+  "subscription.once": "ends after one message", "subscription.unordered": "unordered",
   "subscription.delete_does": "The subscriber receives no more messages of type {type} in this " +
     "tenant. Those published later are not kept for it.",
 

@@ -307,6 +307,7 @@ export default {
   "subscription.none": "没有符合条件的订阅。请用 stepctl subscription add 添加。",
   "subscription.consumer": "消费者", "subscription.saga": "Saga", "subscription.workflow": "工作流",
   "subscription.by_plugin": "来自插件", "subscription.once": "收到一条消息后结束",
+  "subscription.unordered": "不保证顺序",
   "subscription.delete_does": "该订阅者在此租户中不再接收 {type} 类型的消息，之后发布的消息也不会为其保留。",
 
   "check.running": "正在检查…", "doctor.run": "运行检查", "doctor.remedy": "处理办法：",

@@ -96,7 +96,7 @@ export default {
     "已加载的构建无法运行这些任务：请安装兼容的构建，或取消它们；示例：stepctl --tenant {tenant} job why {job}",
 
   "finding.connections_unchecked": "未检查：只有运行中的 stepd 才会连接它们",
-  "finding.broker_ready": "{name}（租户 {tenant}）：已连接",
+  "finding.broker_ready": "{name}（租户 {tenant}）：已作为 {client} 连接",
   "finding.database_ready": "{name}（租户 {tenant}）：{server}，表已就绪",
   "finding.database_read_only": "{name}（租户 {tenant}）：{server}，只读",
   "finding.database_without_tenants": "{name}（租户 {tenant}）：未检查，因为它没有列出租户",
@@ -119,6 +119,8 @@ export default {
   "finding.reading_job_paused": "{name}（租户 {tenant}）：读取 {source} 的任务 {job} 已暂停",
   "finding.reading_job_fails": "{name}（租户 {tenant}）：读取 {source} 的任务 {job} 失败：{error}",
   "remedy.reading_job_fails": "排除原因后查看：stepctl --tenant {tenant} job why {job}",
+  "finding.outbox_unread": "{name}（租户 {tenant}）：发件箱中的行无人读取：{error}",
+  "remedy.outbox_unread": "请启动应当读取它们的 stepd，或在本 stepd 的配置中写明 outbox = true",
   "finding.source_waits": "{name}（租户 {tenant}）：在 {type} 有订阅之前，不会读取 {source}",
   "remedy.source_waits": "请应用其订阅，或查看：stepctl --tenant {tenant} subscription list",
   "finding.records_lost": "{name}（租户 {tenant}）：{source} 的记录在 stepd 读取之前已丢失",

@@ -303,6 +303,10 @@ void Engine::State::submit_unclaimed(JobId id, Acceptance accepted) {
   if (is_to_wait) return window.note_due(due, now);
   if (!due) return note_backlogs(submits.back().head);
   if (hold_at_gate(submits.back(), *definition)) return;
+  if (const auto& link = definition->message; link && link->correlation != link->id) {
+    const auto to = subscribers.of(link->type, definition->tenant, link->subscriber);
+    if (!to.empty() && hold_in_order(submits.back(), *definition, to.front()->as)) return;
+  }
   if (!waits_for_quota(*definition)) return window.note_backlog(definition->tenant);
   hold_for_quota(submits.back(), *definition);
 }

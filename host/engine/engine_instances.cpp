@@ -41,7 +41,7 @@ NewJob Engine::State::function_instance(JobDefinition definition, const std::str
       MessageLink{.correlation = name, .subscriber = step.type, .is_function_instance = true};
   definition.key_root = cause_digest(
       {"instance", std::to_string(settings.lineage.value), definition.tenant, step.type, name});
-  return job_made(std::move(definition));
+  return job_made(definition);
 }
 
 /// Only a success has a successor, or a cancel would start the instance again.
@@ -57,7 +57,7 @@ InstanceEnd Engine::State::end_of_function_instance(const JobState& job, const M
   } else {
     JobDefinition next = continuation_of(job, link, args);
     renew(next, *catalogue);
-    end.next = job_made(std::move(next));
+    end.next = job_made(next);
   }
   return end;
 }

@@ -233,12 +233,13 @@ SentMessage Engine::State::message_of(Publish wish, const Publisher& from,
                       .chain = from.chain,
                       .by = from.job,
                       .headers = std::move(wish.headers)};
+  message.states_correlation = !message.correlation.empty();
   if (message.id.empty()) message.id = to_text(ids.next(now.wall));
   if (message.correlation.empty()) message.correlation = from.correlation;
   if (message.correlation.empty()) message.correlation = message.id;
   if (recipient != nullptr) {
     message.deliveries.push_back(delivery_of(message, subscriber_of(*recipient)));
-  } else {
+  } else if (!wish.is_unheard) {
     for (const Subscriber* to : subscribers.of(message.type, message.tenant, message.to)) {
       message.deliveries.push_back(delivery_of(message, *to));
     }
@@ -296,7 +297,8 @@ Delivery Engine::State::delivery_of(const SentMessage& message, const Subscriber
     const TimePoint published = std::chrono::floor<std::chrono::milliseconds>(replay->published_at);
     definition.admission->place = JobId{first_id_from(published).value - 1};
   }
-  delivery.job = job_made(std::move(definition), to.workflow ? "" : std::string_view(message.type));
+  delivery.job = job_made(definition, to.workflow ? "" : std::string_view(message.type));
+  if (message.states_correlation) hold_in_order(*delivery.job, definition, to.as);
   return delivery;
 }
 
@@ -331,7 +333,7 @@ JobDefinition Engine::State::job_for(const SentMessage& message, const Subscribe
 }
 
 /// As the step types are today, and not when somebody subscribed (J2).
-NewJob Engine::State::job_made(JobDefinition definition, std::string_view message_type) {
+NewJob Engine::State::job_made(JobDefinition& definition, std::string_view message_type) {
   renew_snapshots(definition, *catalogue, settings.defaults);
   if (catalogue->has_other_hosts && !message_type.empty())
     prefer_subscriber(definition, message_type);
@@ -372,7 +374,6 @@ void Engine::State::publish(ActiveJob& active, StepIndex step, const Outcome& ou
     const bool has_given_id = !wish.id.empty();
     if (!has_given_id) wish.id = own_id;
     const bool is_received = is_source(job) || wish.name == rerouted_name;
-    const bool inherits_correlation = wish.correlation.empty();
     const bool holds_job = outcome.flow && outcome.flow->outbox_jobs.contains(wish.name);
     const Spawn* checked = holds_job ? &outcome.flow->outbox_jobs.at(wish.name) : nullptr;
     SentMessage& sent = active.draft().messages.emplace_back(message_of(std::move(wish), from));
@@ -380,7 +381,7 @@ void Engine::State::publish(ActiveJob& active, StepIndex step, const Outcome& ou
     // The broker forgets the message, so a dead letter without a subscriber keeps it (M3).
     if (sent.deliveries.empty() && is_received) sent.deliveries.emplace_back();
     sent.may_repeat = comes_again;
-    sent.inherits_correlation = inherits_correlation;
+    sent.inherits_correlation = !sent.states_correlation;
     if (has_given_id) sent.spare_id = own_id;
   }
 }
@@ -472,7 +473,7 @@ void Engine::State::end_for_message(ActiveJob& active) {
     JobDefinition next = *job.definition;
     next.origin.reset();
     next.steps.front().snapshot.reset();
-    end.next = job_made(std::move(next));
+    end.next = job_made(next);
   }
   active.draft().instance_end = std::move(end);
 }

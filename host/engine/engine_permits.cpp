@@ -9,6 +9,7 @@
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/failure_message.hpp"
 #include "host/rules/rules.hpp"
 #include "host/text/json_cursor.hpp"
 
@@ -55,6 +56,10 @@ bool has_start_time(const JobDefinition& job) {
 TimePoint at_gate_since(const JobState& job) {
   return has_start_time(*job.definition) ? job.begun_at
                                          : job.submitted_at.value_or(job.accepted_at);
+}
+
+std::optional<Due> deadline_from(TimePoint start, const JobDefinition& job) {
+  return job.deadline ? std::optional(Due{start + *job.deadline, *job.deadline}) : std::nullopt;
 }
 
 bool is_outside_limits(const JobState& job, StepIndex step) {
@@ -156,8 +161,36 @@ bool Engine::State::hold_at_gate(NewJob& made, const JobDefinition& definition) 
     auto* request = std::get_if<PermitRequest>(&answer);
     if (request == nullptr) return false;
     made.permits = PermitChanges{.now = now.wall, .requests = {std::move(*request)}};
-    if (definition.deadline) due = Due{now.wall + *definition.deadline, *definition.deadline};
+    due = deadline_from(now.wall, definition);
   }
+  wait_on_disk(made, due, job.backward ? JobWord::compensating : JobWord::waiting);
+  return true;
+}
+
+/// A queue alone orders its jobs. The correlation id of a fault is only inherited.
+bool Engine::State::hold_in_order(NewJob& made, const JobDefinition& definition,
+                                  const Subscription& subscription) {
+  if (!definition.message || !subscription.ordered || subscription.saga) return false;
+  const MessageLink& link = *definition.message;
+  const bool has_queue = definition.admission && !definition.admission->queue.empty();
+  if (is_fault(link.type) || link.type == job_failed_type || has_queue || definition.is_own ||
+      undone_job(definition)) {
+    return false;
+  }
+  const std::string& target = definition.workflow ? definition.workflow->name : link.subscriber;
+  Permit permit{.job = made.id,
+                .slot = order_slot,
+                .ticket = ids.next(now.wall).value,
+                .owner = {definition.tenant, DefinitionKind::subscription, target},
+                .key = link.correlation,
+                .since = now.wall,
+                .turn = turn_of(now.wall, 0)};
+  made.permits = PermitChanges{.now = now.wall, .requests = {{std::move(permit)}}};
+  wait_on_disk(made, deadline_from(now.wall, definition), JobWord::waiting);
+  return true;
+}
+
+void Engine::State::wait_on_disk(NewJob& made, std::optional<Due> due, JobWord word) {
   // A job that is due stays `queued`, and so stays due if the clock is set back. So does one whose
   // wait the store is about to move by a leap that came before it (T1).
   const bool is_loaded_first =
@@ -165,12 +198,11 @@ bool Engine::State::hold_at_gate(NewJob& made, const JobDefinition& definition) 
   if (is_loaded_first) {
     due = Due{now.wall, Duration::zero()};
   } else {
-    made.head.word = job.backward ? JobWord::compensating : JobWord::waiting;
+    made.head.word = word;
   }
   made.head.due = due ? std::optional(std::max(due->at, now.wall)) : std::nullopt;
   made.head.wait = due ? due->span : Duration::zero();
   window.note_due(made.head.due, now);
-  return true;
 }
 
 /// The job's second row uses the permit, and is committed together with its first (Q18). If the
@@ -229,7 +261,7 @@ bool Engine::State::obtain_call_permit(ActiveJob& active, StepIndex step) {
   const JobDefinition& definition = *job.definition;
   const std::string& type = definition.steps[step].type;
   JobPermits& permits = active.permits;
-  if (permits.is_vacant()) return false;
+  if (permits.is_vacant() || permits.awaits_predecessor()) return false;
   const bool has_asked = permits.find(step) != nullptr;
   if (has_asked && !permits.is_granted(step)) return false;
   if (is_outside_limits(job, step)) return true;
@@ -310,6 +342,7 @@ void Engine::State::park_at_damaged_limits(ActiveJob& active) {
 bool Engine::State::needs(const JobState& job, const Permit& permit) const {
   if (job.settled || permit.state == PermitState::dropped) return false;
   const bool is_used = permit.state == PermitState::used;
+  if (permit.slot == order_slot) return is_used || !job.backward;
   if (permit.slot == return_slot) return !waits_for_retry(job) && (permit.first || !job.backward);
   if (!is_of_call(permit.slot)) {
     return is_used || (step_at_gate(job) && permit.first == job.backward);
@@ -336,7 +369,7 @@ void Engine::State::return_permits(ActiveJob& active) {
         is_waiting(active.permits.all().at(slot - next_limit_slot).permit.state);
     if (is_out_of_order || !needs(job, known.permit)) {
       unneeded.push_back(slot);
-    } else if (known.permit.turn != turn && is_waiting(known.permit.state)) {
+    } else if (known.permit.turn != turn && is_waiting(known.permit.state) && slot != order_slot) {
       active.permits.reorder(slot, priority_of(job));
     }
   }

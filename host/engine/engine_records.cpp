@@ -181,7 +181,10 @@ void Engine::State::follow_up(ActiveJob& active) {
   const JobDefinition& definition = *active.state().definition;
   if (definition.deadline) fire(missed_deadline(active, now, leaps));
   if (definition.admission) fire(needless_request_waits(active.state(), semaphores));
-  if (!active.permits.empty()) return_permits(active);
+  if (!active.permits.empty()) {
+    return_permits(active);
+    if (active.permits.is_granted(order_slot)) active.permits.use(order_slot);
+  }
   if (active.state().gate) pass_gates(active);
   if (definition.admission) vacate_or_return(active);
   if (!foreign_targets.empty() || active.hand_over) plan_hand_over(active);

@@ -149,7 +149,8 @@ struct Engine::State {
                                      const LetterAsked* replay = nullptr);
   [[nodiscard]] JobDefinition job_for(const SentMessage& message, const Subscriber& to,
                                       const std::string& name) const;
-  [[nodiscard]] NewJob job_made(JobDefinition definition, std::string_view message_type = {});
+  /// Completes the definition, and makes its job.
+  [[nodiscard]] NewJob job_made(JobDefinition& definition, std::string_view message_type = {});
   void publish(ActiveJob& active, StepIndex step, const Outcome& outcome);
   void note_observed(ActiveJob& active, const std::string& state);
   void give_up(ActiveJob& active, const Letter& letter, const Error& error);
@@ -170,6 +171,10 @@ struct Engine::State {
   /// Lets a new job that stays on disk wait for its start time or ask for its first permit. False:
   /// it is left as it was.
   bool hold_at_gate(NewJob& made, const JobDefinition& definition);
+  /// Likewise lets a message's job wait for the earlier ones of its correlation id (M34).
+  bool hold_in_order(NewJob& made, const JobDefinition& definition,
+                     const Subscription& subscription);
+  void wait_on_disk(NewJob& made, std::optional<Due> due, JobWord word);
   /// Lets a new job go on in this turn as if its queue had granted the permit that it asks for.
   void start_in_free_queue(NewJob& made, std::shared_ptr<const JobDefinition> definition);
   void pass_gates(ActiveJob& active);

@@ -32,9 +32,15 @@ class JobPermits {
     return later != nullptr ? later : &found->second;
   }
   [[nodiscard]] bool is_vacant() const { return known_.contains(vacancy_slot); }
+  /// An earlier message with the job's correlation id is not handled yet (M34).
+  [[nodiscard]] bool awaits_predecessor() const {
+    const Known* known = find(order_slot);
+    return known != nullptr && is_waiting(known->permit.state);
+  }
   /// The store has said that the step has to wait, for its own request or for its job's place.
   [[nodiscard]] bool waits(PermitSlot step) const {
     if (known_.empty()) return false;
+    if (awaits_predecessor()) return true;
     const Known* known = find(is_vacant() ? return_slot : step);
     return known != nullptr && known->is_answered && is_waiting(known->permit.state);
   }

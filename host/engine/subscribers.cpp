@@ -6,6 +6,7 @@
 #include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/shared_catalogue.hpp"
+#include "host/text/json_cursor.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -91,6 +92,8 @@ std::vector<SubscriptionEdit> Subscribers::edits_for(const Catalogue& catalogue)
       Subscription wanted{
           .subscriber = name, .hears = hears, .saga = type.message_saga, .by_plugin = true};
       wanted.hears.body = {};
+      wanted.ordered =
+          !type.declared || text::child(type.declared->settings.view(), "ordered") != "false";
       const Subscriber* known = find(wanted);
       if (!known || known->as != wanted) edits.push_back({std::move(wanted)});
     }

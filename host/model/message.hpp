@@ -84,6 +84,7 @@ struct Subscription {
   bool once = false;       // ends with its first letter
   bool by_plugin = false;  // made when the plugin was loaded, and not by an operator
   bool silenced = false;  // an operator has ended, for this tenant, what a plugin has for every one
+  bool ordered = true;    // Its jobs for one stated correlation id run one after the other (M34).
   friend bool operator==(const Subscription&, const Subscription&) = default;
 
   /// The messages go to the instances of a workflow function (I1).
@@ -123,6 +124,7 @@ struct Publish {
   std::string to{};           // the only subscriber to get it; empty: all
   text::JsonText body{};      // an object
   text::JsonText headers{};   // an object; empty: none (M19)
+  bool is_unheard = false;    // It is stored behind older ones that await a subscription (M35).
   friend bool operator==(const Publish&, const Publish&) = default;
 };
 

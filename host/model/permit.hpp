@@ -15,7 +15,8 @@
 /// Permits of queues, limits and schedules, as the engine and the store exchange them (L1, Q1–Q7).
 namespace stepd::engine {
 
-/// The queue, limit or schedule that a permit belongs to. The tenant of a limit is empty.
+/// The queue, limit, schedule or target of subscriptions that a permit belongs to. The tenant of a
+/// limit is empty.
 struct SemaphoreOwner {
   std::string tenant{};
   DefinitionKind kind = DefinitionKind::queue;
@@ -53,10 +54,12 @@ inline constexpr PermitSlot schedule_slot = queue_slot - 1;
 /// A holder of a key has left its overall place to others, and then asks to have it back (Q19).
 inline constexpr PermitSlot vacancy_slot = queue_slot - 2;
 inline constexpr PermitSlot return_slot = queue_slot - 3;
+/// The job handles a message after the earlier ones of its correlation id (M34).
+inline constexpr PermitSlot order_slot = queue_slot - 4;
 /// Each further limit of a call adds this to the slot (L1).
 inline constexpr PermitSlot next_limit_slot = PermitSlot{1} << 24U;
 
-[[nodiscard]] constexpr bool is_of_call(PermitSlot slot) { return slot < return_slot; }
+[[nodiscard]] constexpr bool is_of_call(PermitSlot slot) { return slot < order_slot; }
 [[nodiscard]] constexpr std::uint32_t step_of_slot(PermitSlot slot) {
   return slot % next_limit_slot;
 }
@@ -86,6 +89,7 @@ struct Permit {
   bool cancelled = false;  // it is used, and a newer job asks its holder to cancel (Q6)
   /// The round in which its key has a turn at the overall semaphore (Q9). The store sets it. It is
   /// 0 without a key and before the key is passed, and -1 after a grant was taken back (Q7).
+  /// A delivery waits at its key in the round of its message's number (M34).
   std::int64_t round = 0;
   TimePoint passed_at{};       // when it joined that round; the earliest goes first within it
   std::uint32_t attempts = 0;  // the attempts that its step has been charged so far (Q5)

@@ -306,6 +306,7 @@ struct SentMessage {
   std::string spare_id{};
   bool inherits_correlation = false;  // then that is no part of its content (M2)
   std::uint32_t generation = 0;       // The store sets this; see `Letter`.
+  bool states_correlation = false;    // Its deliveries then keep their order (M34).
 };
 
 /// A message does not yield valid arguments for a subscribed workflow: the letter is dead (V6).

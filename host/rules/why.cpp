@@ -94,6 +94,12 @@ class StepReason {
   Reason operator()(const Ready&) const {
     const std::string& type = job_.definition->steps[index_].type;
     const Obstacle found = obstacle(job_, index_, catalogue_);
+    if (awaited_ != nullptr && awaited_->slot == order_slot && found != Obstacle::paused) {
+      return reason("waiting_for_predecessor",
+                    "waiting until " + awaited_->owner.name +
+                        " has handled the earlier messages with the correlation id " +
+                        text::in_quotes(awaited_->key.value_or("")));
+    }
     if (auto about_workers = of_workers(found)) return *std::move(about_workers);
     switch (found) {
       case Obstacle::paused:
@@ -591,8 +597,9 @@ const Permit* awaited_permit(const JobState& job, StepIndex step, std::span<cons
   const PermitSlot of_job = job.gate == Gate::schedule ? schedule_slot : queue_slot;
   const auto found = std::ranges::find_if(permits, [&](const Permit& permit) {
     const bool is_of_step = is_of_call(permit.slot) && step_of_slot(permit.slot) == step;
+    const bool is_of_all_steps = permit.slot == return_slot || permit.slot == order_slot;
     return is_waiting(permit.state) &&
-           (job.gate ? permit.slot == of_job : is_of_step || permit.slot == return_slot);
+           (job.gate ? permit.slot == of_job : is_of_step || is_of_all_steps);
   });
   return found != permits.end() ? &*found : nullptr;
 }

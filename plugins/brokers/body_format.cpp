@@ -20,6 +20,31 @@ constexpr std::size_t frame_bytes = 5;
          !has_schema_header(message);
 }
 
+/// Protobuf's frame goes on with the path of the message's type in its schema: a count and so many
+/// indexes, as zigzag varints. A count of zero stands for [0]. Takes it off `bytes`.
+[[nodiscard]] std::optional<boost::json::array> take_indexes(std::string_view& bytes) {
+  const auto take_number = [&bytes]() -> std::optional<std::uint64_t> {
+    std::uint64_t number = 0;
+    for (unsigned shift = 0; shift < 35 && !bytes.empty(); shift += 7) {
+      const auto byte = static_cast<unsigned char>(bytes.front());
+      bytes.remove_prefix(1);
+      number |= std::uint64_t{byte & 0x7fU} << shift;
+      if (byte < 0x80U) return number % 2 == 0 ? std::optional{number / 2} : std::nullopt;
+    }
+    return std::nullopt;
+  };
+  const auto count = take_number();
+  if (!count) return std::nullopt;
+  boost::json::array indexes;
+  while (indexes.size() < *count) {
+    const auto index = take_number();
+    if (!index) return std::nullopt;
+    indexes.emplace_back(*index);
+  }
+  if (indexes.empty()) indexes.emplace_back(0);
+  return indexes;
+}
+
 /// Removes a byte order mark and leading blanks.
 [[nodiscard]] std::string_view json_start(std::string_view bytes) {
   if (bytes.starts_with("\xef\xbb\xbf")) bytes.remove_prefix(3);
@@ -72,28 +97,39 @@ bool publish_in_format(const Incoming& message, Format format, const TryBody& tr
     case Format::bytes:
       return as_bytes(bytes, try_body);
     case Format::confluent:
+    case Format::confluent_protobuf:
       break;
   }
   if (is_framed(message)) {
     bytes.remove_prefix(frame_bytes);
+    if (format == Format::confluent_protobuf && !take_indexes(bytes)) return false;
   } else if (!has_schema_header(message)) {
     return false;
   }
-  return as_object(bytes, try_body) || as_bytes(bytes, try_body);
+  // Avro's bytes may well look like a JSON number or string, but hardly like a whole list.
+  const bool may_be_json =
+      format == Format::confluent && json_start(bytes).find_first_of("{[") == 0;
+  return (may_be_json && as_json(bytes, try_body)) || as_bytes(bytes, try_body);
 }
 
-void add_schema_id(Incoming& message) {
-  if (!is_framed(message)) return;
+void add_registry_headers(Incoming& message, Format format) {
+  const bool is_protobuf = format == Format::confluent_protobuf;
+  if ((format != Format::confluent && !is_protobuf) || !is_framed(message)) return;
   std::int64_t id = 0;
   for (const char byte : std::string_view{message.body}.substr(1, frame_bytes - 1)) {
     id = id * 256 + static_cast<unsigned char>(byte);
   }
   message.metadata.facts["schema_id"] = id;
+  std::string_view rest = std::string_view{message.body}.substr(frame_bytes);
+  if (auto indexes = is_protobuf ? take_indexes(rest) : std::nullopt) {
+    message.metadata.facts["message_indexes"] = *std::move(indexes);
+  }
 }
 
 std::string_view expected_by(Format format) {
   if (format == Format::json) return "JSON, or has a repeated name or an integer beyond 64 bits";
   if (format == Format::text) return "UTF-8 text";
+  if (format == Format::confluent_protobuf) return "in Confluent's framing for Protobuf";
   return format == Format::confluent ? "in Confluent's framing" : "";
 }
 

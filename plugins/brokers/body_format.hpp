@@ -16,8 +16,8 @@ using TryBody = std::function<bool(std::string_view json)>;
 [[nodiscard]] bool publish_in_format(const Incoming& message, Format format,
                                      const TryBody& try_body);
 
-/// Adds the header `schema_id` to a message in Confluent's framing.
-void add_schema_id(Incoming& message);
+/// Adds the headers `schema_id` and `message_indexes` to a message in Confluent's framing.
+void add_registry_headers(Incoming& message, Format format);
 
 /// Names what a stated format expects, such as "UTF-8 text". It is empty if any bytes fit.
 [[nodiscard]] std::string_view expected_by(Format format);

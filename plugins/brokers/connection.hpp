@@ -39,13 +39,26 @@ class BrokerError : public std::runtime_error {
   Trouble trouble_;
 };
 
+/// stepd stores this with a source's messages, where the broker may keep no position (M36).
+struct StoredPosition {
+  /// Reading starts at this Unix time unless more is known. Zero stands for the oldest message.
+  std::int64_t since = 0;
+  std::optional<std::uint64_t> next{};  // This is the next offset of a RabbitMQ stream.
+  /// The offset and the digest of a stream's oldest message show whether it was created again.
+  std::uint64_t oldest = 0;
+  std::string oldest_digest{};
+  friend bool operator==(const StoredPosition&, const StoredPosition&) = default;
+};
+BOOST_DESCRIBE_STRUCT(StoredPosition, (), (since, next, oldest, oldest_digest))
+
 /// How long one waits for a broker.
 struct Patience {
   std::chrono::milliseconds connect{5'000};
   std::chrono::milliseconds answer{10'000};   // for that to all that was sent together
   std::chrono::milliseconds message{10'000};  // for the next one to come
   int stop = -1;  // A driver may give up opening a receiver once this descriptor is readable.
-  std::chrono::sys_seconds opened_at{};  // A receiver without a saved place reads from this time.
+  std::chrono::sys_seconds opened_at{};  // A receiver without a stored position starts here.
+  std::optional<StoredPosition> position{};
   SourceOptions source{};
   /// A driver that can rewind ends its wait for a message once this, if it is set, returns true.
   std::function<bool()> is_rewind_waiting{};
@@ -127,9 +140,7 @@ struct Incoming {
   /// has such a thing.
   std::string mark{};
   std::string correlation{};
-  std::string body{};        // whole, or as much as stepd could keep
-  std::size_t bytes = 0;     // of the whole body
-  std::string left_where{};  // of what is too large: what becomes of it at the broker
+  std::string body{};
   Metadata metadata{};
   /// If not empty, published instead of `body`. The message's id is still made of `body`, as in
   /// earlier releases.
@@ -137,8 +148,12 @@ struct Incoming {
   Order order = Order::kept;
   /// If not empty, this is no message but the report of lost ones, and becomes a dead letter.
   std::string problem{};
-  std::string warning{};  // If not empty, this is logged with the message's id.
-  [[nodiscard]] bool is_too_large() const { return bytes > body_bytes_max; }
+  /// Dead letters hold so many parts of a message that cannot be published, under this id.
+  std::size_t parts_stored = 0;
+  std::string id{};
+
+  [[nodiscard]] std::string_view content() const { return json.empty() ? body : json; }
+  [[nodiscard]] bool is_too_large() const { return content().size() > body_bytes_max; }
 };
 
 /// An operator's request to read a source again (M32).
@@ -176,6 +191,10 @@ class Receiver {
   /// During a pause, says whether another host waits for this receiver to end.
   [[nodiscard]] virtual bool has_successor() { return false; }
   [[nodiscard]] virtual std::optional<ReadPosition> position() const { return std::nullopt; }
+  /// Returns what is to be stored with the messages that were taken so far.
+  [[nodiscard]] virtual std::optional<StoredPosition> position_to_store() const { return {}; }
+  /// Saves the stored position where the previous release reads it.
+  virtual void hand_back_position() {}
   /// Moves the saved place back, and returns how many messages will come again. Unless it only
   /// counts, it is the last use of the receiver.
   [[nodiscard]] virtual std::int64_t rewind(const Rewind& /*rewind*/, int /*stop*/) {

@@ -93,13 +93,10 @@ std::size_t read_headers(const rd_kafka_message_t& record, Metadata& metadata) {
   const std::string_view key = bytes_at(record.key, record.key_len);
   const bool is_tombstone = record.payload == nullptr;
   // The timestamp distinguishes the records of a topic that was deleted and created again.
-  Incoming message{
-      .mark = position_of(record) + " at " + std::to_string(timestamp),
-      .correlation = correlation_of(key),
-      .body = std::string{bytes_at(record.payload, std::min(record.len, body_bytes_max))},
-      .bytes = record.len,
-      .left_where = "it stays in the topic, at " + position_of(record),
-      .json = is_tombstone ? "{}" : ""};
+  Incoming message{.mark = position_of(record) + " at " + std::to_string(timestamp),
+                   .correlation = correlation_of(key),
+                   .body = std::string{bytes_at(record.payload, record.len)},
+                   .json = is_tombstone ? "{}" : ""};
   message.metadata.facts = {
       {"topic", topic},
       {"partition", record.partition},
@@ -131,7 +128,10 @@ class KafkaReceiver final : public Receiver {
     Offsets offsets = all;
     // The partitions after the last committed one were added while stepd did not read.
     while (!offsets.empty() && offsets.rbegin()->second < 0) offsets.erase(offsets.rbegin()->first);
-    start(offsets.empty() ? first_offsets(all, patience.source) : offsets);
+    start(offsets.empty() ? first_offsets(all, patience) : offsets);
+    if (!patience.source.starts_at_end) return;
+    start_ = patience.position.value_or(
+        StoredPosition{.since = patience.opened_at.time_since_epoch().count()});
   }
 
   std::vector<Incoming> take(std::chrono::milliseconds wait, int stop) override {
@@ -163,6 +163,8 @@ class KafkaReceiver final : public Receiver {
     for (const auto& entry : next_) position.offsets_sum += entry.second;
     return position;
   }
+
+  [[nodiscard]] std::optional<StoredPosition> position_to_store() const override { return start_; }
 
   std::int64_t rewind(const Rewind& rewind, int stop) override {
     stop_ = stop;
@@ -295,10 +297,11 @@ class KafkaReceiver final : public Receiver {
   }
 
   /// Returns where a group without any committed offset starts (M31).
-  [[nodiscard]] Offsets first_offsets(const Offsets& partitions,
-                                      const SourceOptions& stated) const {
-    return stated.starts_at_end ? ends_of(partitions, RD_KAFKA_OFFSET_END)
-                                : offsets_at(partitions, stated.start_unix_ms);
+  [[nodiscard]] Offsets first_offsets(const Offsets& partitions, const Patience& patience) const {
+    if (!patience.source.starts_at_end)
+      return offsets_at(partitions, patience.source.start_unix_ms);
+    return patience.position ? offsets_at(partitions, patience.position->since * 1000)
+                             : ends_of(partitions, RD_KAFKA_OFFSET_END);
   }
 
   void require(rd_kafka_error_t* error) const {
@@ -423,6 +426,7 @@ class KafkaReceiver final : public Receiver {
   KafkaOwned<rd_kafka_queue_t> records_;
   Offsets next_;  // Everything before these offsets has been handed out.
   Offsets committed_;
+  std::optional<StoredPosition> start_;  // With `latest`, a group without offsets starts here.
   std::map<std::int32_t, RewoundRange> rewound_;
   Offsets added_;  // These partitions start once `next_` has passed `barrier_`.
   Offsets barrier_;

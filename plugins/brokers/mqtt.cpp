@@ -208,17 +208,12 @@ class MqttReceiver final : public Receiver {
   }
 
   [[nodiscard]] Incoming message_in(Packet& packet) {
-    const std::size_t whole = packet.bytes;
     const std::string topic = packet.take_text();
     if (packet.quality() != 0) numbers_.push_back(packet.take_number());
     std::vector<MqttProperty> properties;
     if (connection_.terms().is_version_5) properties = packet.take_properties();
-    const bool is_cut_by_properties =
-        packet.body.size() < packet.bytes && packet.bytes <= body_bytes_max;
     Incoming message{.correlation = wildcard_part(filter_, topic, '/'),
                      .body = std::move(packet.body),
-                     .bytes = is_cut_by_properties ? whole : packet.bytes,
-                     .left_where = "the broker has let go of it",
                      .metadata = mqtt_metadata(topic, packet.is_retained(), properties)};
     // The broker sends it to each new session, whether it is new or not.
     if (packet.is_retained()) message.mark = "retained/" + topic;

@@ -6,9 +6,6 @@
 namespace brokers {
 namespace {
 
-/// A topic, a number, a body that is just too large, and as much again for properties.
-constexpr std::size_t kept_max = 2 * body_bytes_max + 65'535 + 5;
-
 [[noreturn]] void throw_disorder() { throw BrokerError{Trouble::lost, "it does not speak MQTT"}; }
 
 /// Reads the data types of MQTT 5.0, section 1.5.
@@ -76,7 +73,6 @@ unsigned Packet::take_byte() {
   if (body.empty()) throw_disorder();
   const unsigned byte = static_cast<unsigned char>(body.front());
   body.erase(0, 1);
-  --bytes;
   return byte;
 }
 
@@ -84,14 +80,11 @@ std::vector<MqttProperty> Packet::take_properties() {
   PropertyReader reader{body};
   const std::size_t length = reader.variable_number();
   const std::size_t end = body.size() - reader.left() + length;
-  if (end > bytes) throw_disorder();
+  if (end > body.size()) throw_disorder();
   std::vector<MqttProperty> properties;
-  if (end <= body.size()) {
-    PropertyReader list{std::string_view{body}.substr(end - length, length)};
-    while (list.left() != 0) properties.push_back(list.property());
-  }
+  PropertyReader list{std::string_view{body}.substr(end - length, length)};
+  while (list.left() != 0) properties.push_back(list.property());
   body.erase(0, end);
-  bytes -= end;
   return properties;
 }
 
@@ -100,7 +93,6 @@ std::uint16_t Packet::take_number() {
   const auto number = static_cast<std::uint16_t>((static_cast<unsigned char>(body[0]) << 8U) |
                                                  static_cast<unsigned char>(body[1]));
   body.erase(0, 2);
-  bytes -= 2;
   return number;
 }
 
@@ -109,7 +101,6 @@ std::string Packet::take_text() {
   if (body.size() < length) throw_disorder();
   std::string text = body.substr(0, length);
   body.erase(0, length);
-  bytes -= length;
   return text;
 }
 
@@ -130,22 +121,16 @@ std::optional<Packet> PacketReader::next(const Line& line, Line::Clock::time_poi
   const unsigned first = byte_at(0);
   Packet packet{.type = static_cast<PacketType>(first >> 4U), .flags = first & 0xfU};
   std::size_t head = 1;
+  std::size_t length = 0;
   for (unsigned shift = 0, digit = 0x80U; (digit & 0x80U) != 0; shift += 7) {
     if (shift > 21) throw_disorder();
     digit = byte_at(head++);
-    packet.bytes |= std::size_t{digit & 0x7fU} << shift;
+    length |= std::size_t{digit & 0x7fU} << shift;
   }
   bytes_.erase(0, head);
-  const std::size_t kept = std::min(packet.bytes, kept_max);
-  while (bytes_.size() < kept) bytes_ += read_more();
-  packet.body = bytes_.substr(0, kept);
-  // What is too large is read to its end and not kept.
-  std::size_t left = packet.bytes;
-  while (bytes_.size() < left) {
-    left -= bytes_.size();
-    bytes_ = read_more();
-  }
-  bytes_.erase(0, left);
+  while (bytes_.size() < length) bytes_ += read_more();
+  packet.body = std::exchange(bytes_, bytes_.substr(length));
+  packet.body.resize(length);
   return packet;
 }
 

@@ -82,14 +82,13 @@ class PacketWriter {
 struct Packet {
   PacketType type{};
   unsigned flags = 0;
-  std::string body;       // its beginning, where it is larger than any message of stepd's
-  std::size_t bytes = 0;  // of the whole body
+  std::string body;
 
   /// Each takes its part off the body. Throws BrokerError when there is none.
   [[nodiscard]] unsigned take_byte();
   [[nodiscard]] std::uint16_t take_number();
   [[nodiscard]] std::string take_text();
-  /// MQTT 5 only. If they are too large to have been kept whole, returns none and empties `body`.
+  /// Only MQTT 5 has properties.
   [[nodiscard]] std::vector<MqttProperty> take_properties();
 
   [[nodiscard]] unsigned quality() const { return (flags >> 1U) & 3U; }  // of a message: QoS

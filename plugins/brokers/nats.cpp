@@ -431,8 +431,6 @@ class NatsReceiver final : public Receiver {
                            ? *correlation
                            : wildcard_part(subject_, natsMsg_GetSubject(&got), '.'),
         .body = {natsMsg_GetData(&got), bytes},
-        .bytes = bytes,
-        .left_where = "it is number " + number + " in the stream " + facts->Stream,
         .metadata = std::move(metadata)};
   }
 

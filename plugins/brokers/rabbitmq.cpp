@@ -192,21 +192,25 @@ class RabbitmqReceiver final : public Receiver {
       : connection_{broker, patience, 60},
         readers_{connection_, "stepd.readers." + fingerprint({broker.client, broker.name, queue})},
         queue_{queue},
-        first_time_{patience.opened_at} {
+        patience_{patience} {
     limit_prefetch();
   }
 
   std::vector<Incoming> take(milliseconds wait, int stop) override {
     if (!has_turn_ && !wait_for_turn(wait, stop)) return {};
-    if (consumer_.empty()) consume();
     std::vector<Incoming> messages;
     std::size_t bytes = 0;
     const auto until = Clock::now() + wait;
     while (messages.size() < received_max && bytes < received_bytes_max) {
+      if (stream_ && stream_->is_misplaced()) pause();
+      if (consumer_.empty()) consume();
       const auto frame = connection_.frame(messages.empty() ? slice(until) : milliseconds{0});
       if (frame) {
-        messages.push_back(message_after(*frame));
-        bytes += messages.back().body.size();
+        auto message = message_after(*frame);
+        if (const std::string loss = stream_ ? stream_->take_loss() : ""; !loss.empty()) {
+          messages.push_back({.mark = loss, .problem = loss});
+        }
+        if (message) bytes += messages.emplace_back(*std::move(message)).body.size();
       } else if (!messages.empty() || Clock::now() >= until || is_asked_to_stop(stop)) {
         break;
       }
@@ -221,7 +225,6 @@ class RabbitmqReceiver final : public Receiver {
     if (const std::uint64_t last = std::exchange(last_, 0); last != 0) {
       AmqpConnection::expect_ok(amqp_basic_ack(connection_.get(), channel, last, 1));
     }
-    if (stream_) stream_->save();
   }
 
   /// The broker answers the end of the channel after all that was sent on it. The marker queue's
@@ -257,6 +260,17 @@ class RabbitmqReceiver final : public Receiver {
 
   [[nodiscard]] bool has_successor() override { return readers_.has_others(); }
 
+  [[nodiscard]] std::optional<StoredPosition> position_to_store() const override {
+    return stream_ ? std::optional{stream_->position()} : std::nullopt;
+  }
+
+  void hand_back_position() override {
+    consume();
+    if (!stream_) return;
+    pause();
+    hand_back_offset(connection_, offset_queue(), stream_->position());
+  }
+
  private:
   /// The broker ends a connection's subscriptions one by one, so a pause follows the last reader's
   /// end.
@@ -278,6 +292,8 @@ class RabbitmqReceiver final : public Receiver {
     return has_turn_;
   }
 
+  [[nodiscard]] std::string offset_queue() const { return readers_.marker() + ".offset"; }
+
   void limit_prefetch() {
     amqp_basic_qos(connection_.get(), channel, 0, prefetched, 0);
     connection_.expect_answer("limit what it sends ahead");
@@ -289,13 +305,16 @@ class RabbitmqReceiver final : public Receiver {
     try {
       return subscribe({amqp_cstring_bytes("x-priority"), {AMQP_FIELD_KIND_I32, {.i32 = 0}}});
     } catch (const BrokerError& error) {
-      if (!std::string_view{error.what()}.ends_with("rabbit_stream_queue")) throw;
+      const std::string_view reason = error.what();
+      if (reason.contains("NOT_FOUND - no queue"))
+        throw BrokerError{Trouble::missing, error.what()};
+      if (!reason.ends_with("rabbit_stream_queue")) throw;
     }
     connection_.confirm_close(channel);
     amqp_channel_open(connection_.get(), channel);
     connection_.expect_answer("open a channel");
     limit_prefetch();
-    subscribe(stream_.emplace(connection_, readers_.marker() + ".offset", first_time_).argument());
+    subscribe(stream_.emplace(connection_, offset_queue(), patience_).argument());
   }
 
   void subscribe(amqp_table_entry_t argument) {
@@ -303,17 +322,6 @@ class RabbitmqReceiver final : public Receiver {
                                             amqp_empty_bytes, 0, 0, 0, {1, &argument});
     if (answer != nullptr) consumer_ = text_of(answer->consumer_tag);
     connection_.expect_answer("let stepd read the queue");
-  }
-
-  /// The offset tells a message without an id from all others.
-  void take_from_stream(AmqpStreamOffset& stream, Incoming& message, const amqp_frame_t& head) {
-    const std::uint64_t offset = stream.note_taken(
-        *static_cast<const amqp_basic_properties_t*>(head.payload.properties.decoded));
-    if (message.mark.empty()) message.mark = "offset " + std::to_string(offset);
-    if (!stream.is_refused() || std::exchange(has_warned_, true)) return;
-    message.warning =
-        "the stream's offset is not saved, so messages that come during a restart are skipped; let "
-        "stepd configure, write and read stepd.readers.*";
   }
 
   void skip_until(amqp_method_number_t answer, Clock::time_point until) {
@@ -348,8 +356,8 @@ class RabbitmqReceiver final : public Receiver {
                       milliseconds{200});
   }
 
-  /// A body that is too large is read to its end and not kept.
-  [[nodiscard]] Incoming message_after(const amqp_frame_t& frame) {
+  /// Returns nothing for a message of a stream that was taken before.
+  [[nodiscard]] std::optional<Incoming> message_after(const amqp_frame_t& frame) {
     const bool is_method = frame.frame_type == AMQP_FRAME_METHOD;
     if (is_method && frame.payload.method.id == AMQP_BASIC_CANCEL_METHOD) {
       throw BrokerError{Trouble::lost, "the queue has been deleted"};
@@ -361,20 +369,20 @@ class RabbitmqReceiver final : public Receiver {
     const std::uint64_t tag = delivery.delivery_tag;
     const amqp_frame_t head = connection_.next_frame(AMQP_FRAME_HEADER);
     Incoming message = message_in(delivery, head);
-    if (stream_) take_from_stream(*stream_, message, head);
+    const auto size = static_cast<std::size_t>(head.payload.properties.body_size);
+    const std::uint64_t offset = stream_ ? stream_offset_in(properties_in(head)) : 0;
+    // The offset tells a message without an id from all others.
+    if (stream_ && message.mark.empty()) message.mark = "offset " + std::to_string(offset);
     if (readers_.is_refused() && delivery.redelivered != 0) message.order = next_redelivery_;
     next_redelivery_ = delivery.redelivered == 0 ? Order::overtaken : Order::kept;
-    for (std::size_t read = 0; read < message.bytes;) {
-      const amqp_bytes_t part = connection_.next_frame(AMQP_FRAME_BODY).payload.body_fragment;
-      read += part.len;
-      if (message.body.size() < body_bytes_max) message.body += text_of(part);
+    while (message.body.size() < size) {
+      message.body += text_of(connection_.next_frame(AMQP_FRAME_BODY).payload.body_fragment);
       connection_.release();
     }
     connection_.release();
+    if (stream_ && !stream_->take(offset, message)) return std::nullopt;
     message.mark = routes_.mark_of(message);
-    if (stream_) message.left_where = "it stays in its stream";
     if (message.is_too_large() && !stream_) {
-      message.left_where = "it is in the dead letter exchange of its queue, if that has one";
       too_large_.push_back(tag);
     } else {
       last_ = tag;
@@ -382,30 +390,31 @@ class RabbitmqReceiver final : public Receiver {
     return message;
   }
 
+  [[nodiscard]] static const amqp_basic_properties_t& properties_in(const amqp_frame_t& head) {
+    return *static_cast<const amqp_basic_properties_t*>(head.payload.properties.decoded);
+  }
+
   [[nodiscard]] static Incoming message_in(const amqp_basic_deliver_t& delivery,
                                            const amqp_frame_t& head) {
-    const auto& properties =
-        *static_cast<const amqp_basic_properties_t*>(head.payload.properties.decoded);
+    const auto& properties = properties_in(head);
     const auto said = [&](amqp_flags_t flag, amqp_bytes_t text) {
       return (properties._flags & flag) != 0 ? text_of(text) : std::string{};
     };
     return {.mark = said(AMQP_BASIC_MESSAGE_ID_FLAG, properties.message_id),
             .correlation = said(AMQP_BASIC_CORRELATION_ID_FLAG, properties.correlation_id),
-            .bytes = static_cast<std::size_t>(head.payload.properties.body_size),
             .metadata = metadata_of(delivery, properties)};
   }
 
   AmqpConnection connection_;
   AmqpReaders readers_;
   std::string queue_;
-  std::chrono::sys_seconds first_time_;
+  Patience patience_;
   Clock::time_point opened_ = Clock::now();
   bool has_waited_ = false;
   bool has_turn_ = false;
   Order next_redelivery_ = Order::in_doubt;  // Only the first of a series is reported.
   std::string consumer_;  // This is the tag of the subscription, and empty during a pause.
   std::optional<AmqpStreamOffset> stream_;
-  bool has_warned_ = false;
   RecentRoutes routes_;
   std::uint64_t last_ = 0;  // of what is to be confirmed; 0: nothing
   std::vector<std::uint64_t> too_large_;

@@ -40,9 +40,13 @@ struct Unreadable {
   std::string broker;
   std::string source;
   std::string problem;
-  std::string content;            // its beginning, in base64
+  std::string content;            // in base64
   std::optional<bool> is_lost{};  // The broker cannot deliver the messages any more.
-  BOOST_DESCRIBE_CLASS(Unreadable, (), (broker, source, problem, content, is_lost), (), ())
+  /// The content is one of several parts, which are numbered from 1.
+  std::optional<std::int64_t> part{};
+  std::optional<std::int64_t> parts{};
+  BOOST_DESCRIBE_CLASS(Unreadable, (), (broker, source, problem, content, is_lost, part, parts), (),
+                       ())
 };
 
 template <Kind kind>
@@ -53,10 +57,8 @@ constexpr std::string_view stepd_message_type(std::type_identity<Unreadable<kind
   return types.at(static_cast<std::size_t>(kind));
 }
 
-/// Of what could not be published; more would not fit into a message either.
-constexpr std::size_t content_max = 65'536;
-/// A message in the wrong format is kept as far as it fits, because its broker may forget it.
-constexpr std::size_t misformatted_content_max = 750'000;
+/// So much fits into one dead letter. Three bytes make four in base64, so the parts can be joined.
+constexpr std::size_t part_bytes = 750'000;
 
 /// A call publishes no further message beyond this. A host refuses more than 16 MiB from one call,
 /// and Redis and NATS hand out messages by count, whatever their size.
@@ -69,18 +71,32 @@ class Publisher {
             std::string plugin)
       : context_{context}, asked_{asked}, source_{source}, plugin_{std::move(plugin)} {}
 
-  /// `name` is the message's own where the broker has none for it.
-  void publish(Incoming message, const std::string& name) {
-    if (source_.options.format == Format::confluent) add_schema_id(message);
-    const std::string id =
-        plugin_ + "-" +
-        fingerprint({asked_.broker, asked_.source, message.mark.empty() ? name : message.mark,
-                     message.correlation, message.body});
+  /// `name` is the message's own where the broker has none for it. Returns false if further parts
+  /// of the message are left for the next call.
+  [[nodiscard]] bool publish(Incoming& message, const std::string& name) {
+    if (message.parts_stored == 0) {
+      add_registry_headers(message, source_.options.format);
+      message.id =
+          plugin_ + "-" +
+          fingerprint({asked_.broker, asked_.source, message.mark.empty() ? name : message.mark,
+                       message.correlation, message.body});
+      if (is_published(message)) return true;
+    }
+    while (!keep_next_part(message)) {
+      if (is_full()) return false;
+    }
+    return true;
+  }
+
+  [[nodiscard]] bool is_full() const { return bytes_ > call_bytes_max; }
+
+ private:
+  [[nodiscard]] bool is_published(const Incoming& message) {
+    const std::string& id = message.id;
     stepd::PublishOptions options{.name = id,
                                   .correlation = message.correlation,
                                   .id = id,
                                   .headers = headers_of(message.metadata)};
-    bytes_ += stepd::detail::text_of_value(options.headers).size();
     if (options.headers.contains("omitted")) {
       warn("broker message has headers that are too large or malformed; they are omitted", id);
     }
@@ -89,23 +105,17 @@ class Publisher {
     } else if (message.order == Order::in_doubt) {
       warn("broker messages from this one on may be out of order; " + order_remedy(), id);
     }
-    if (!message.warning.empty()) warn(message.warning, id);
-    if (!message.problem.empty()) {
-      warn("broker messages are lost: " + message.problem, id);
-      return tell_of(message, options);
-    }
-    if (!message.is_too_large() && is_published_in_some_form(message, options)) return;
+    if (!message.problem.empty()) warn("broker messages are lost: " + message.problem, id);
+    if (!message.problem.empty() || message.is_too_large()) return false;
+    bytes_ += stepd::detail::text_of_value(options.headers).size();
+    if (is_published_in_some_form(message, options)) return true;
     // A correlation id that stepd cannot keep is worth less than the message.
     options.correlation.clear();
-    if (message.is_too_large() || !is_published_in_some_form(message, options)) {
-      return tell_of(message, options);
-    }
+    if (!is_published_in_some_form(message, options)) return false;
     warn("broker message has a correlation id that is too long or not UTF-8; it is not used", id);
+    return true;
   }
 
-  [[nodiscard]] bool is_full() const { return bytes_ > call_bytes_max; }
-
- private:
   [[nodiscard]] std::string order_remedy() const {
     return plugin_ == "nats"
                ? "to keep the order, give the consumer an ack_wait of at most two minutes, no "
@@ -149,21 +159,35 @@ class Publisher {
              std::string{expected_by(source_.options.format)} +
              ", or its body would exceed 1 MiB: correct its sender, or the source's format";
     }
-    return "a message from " + source + " has " + std::to_string(message.bytes) +
-           " bytes, which is more than stepd keeps: " + message.left_where;
+    return "a message from " + source + " has " + std::to_string(message.content().size()) +
+           " bytes, which is too large for a body of 1 MiB: send a reference to the data instead";
   }
 
-  /// In a message that nobody can handle: so it is among the dead letters, and holds up no other.
-  void tell_of(const Incoming& message, const stepd::PublishOptions& options) {
-    const std::size_t kept = is_misformatted(message) ? misformatted_content_max : content_max;
-    const Unreadable<Kind::rabbitmq> told{
-        // they differ in their types alone
-
+  /// Publishes a message that nobody can handle, which is then among the dead letters and holds up
+  /// no other. Returns whether the part was the last one.
+  bool keep_next_part(Incoming& message) {
+    const std::string_view content = message.content();
+    const std::size_t parts =
+        std::max<std::size_t>((content.size() + part_bytes - 1) / part_bytes, 1);
+    const std::size_t part = ++message.parts_stored;
+    // The plugins' reports differ in their types alone.
+    Unreadable<Kind::rabbitmq> told{
         asked_.broker, asked_.source, problem_of(message),
-        stepd::detail::base64_of(std::string_view{message.body}.substr(0, kept)),
+        stepd::detail::base64_of(content.substr((part - 1) * part_bytes, part_bytes)),
         message.problem.empty() ? std::nullopt : std::optional{true}};
+    std::string id = message.id;
+    if (parts > 1) {
+      told.part = static_cast<std::int64_t>(part);
+      told.parts = static_cast<std::int64_t>(parts);
+      told.problem +=
+          "; this dead letter keeps part " + std::to_string(part) + " of " + std::to_string(parts);
+      id += "-" + std::to_string(part);
+    }
+    const stepd::PublishOptions options{
+        .name = id, .id = id, .headers = headers_of(message.metadata)};
     context_.publish_as(plugin_ + ".unreadable", told, options);
-    bytes_ += stepd::json_text(told).size();
+    bytes_ += told.content.size() + stepd::detail::text_of_value(options.headers).size();
+    return part == parts;
   }
 
   stepd::Context& context_;
@@ -196,6 +220,12 @@ class ReceiveCall {
         asked_{asked},
         source_{find_source(brokers.settings, asked.broker, asked.source,
                             std::string{context.facts().tenant()})} {}
+
+  void hand_back() try {
+    open_source(brokers_, context_, source_, asked_.source, asked_.position)->hand_back_position();
+  } catch (const BrokerError& error) {
+    throw stepd::Refused{"not_handed_back", error.what()};
+  }
 
   void run() {
     const Places::Claim claim{.source = place_of(asked_.broker, asked_.source),
@@ -267,14 +297,30 @@ class ReceiveCall {
         .offsets_sum = position ? std::optional{position->offsets_sum} : std::nullopt};
     Publisher publisher{context_, asked_, source_, std::string{brokers_.driver.plugin}};
     for (std::size_t at = 0; at < messages.size(); ++at) {
-      if (publisher.is_full()) {
+      if (publisher.is_full() ||
+          !publisher.publish(messages[at], received.batch + std::to_string(at))) {
         reception.rest.push_back(std::move(messages[at]));
-      } else {
-        publisher.publish(std::move(messages[at]), received.batch + std::to_string(at));
       }
     }
+    if (reception.rest.empty()) store(reception.receiver->position_to_store());
     context_.checkpoint_with_answer(received);
     context_.suspend_for(milliseconds{received.pause_ms});
+  }
+
+  /// The host stores the position in the commit of the call's messages.
+  void store(const std::optional<StoredPosition>& position) {
+    if (!position || position == asked_.position) return;
+    context_.publish_as("stepd.position", *position, {.name = "position"});
+  }
+
+  /// A source that starts at its end must not skip what comes before it can first be read (M36).
+  void store_start_after(const BrokerError& error) {
+    const bool starts_at_end =
+        source_.options.starts_at_end || brokers_.driver.kind == Kind::rabbitmq;
+    if (!starts_at_end || asked_.position) return;
+    const bool is_missing = error.trouble() == Trouble::missing;
+    store(StoredPosition{.since = is_missing ? 0 : began_.time_since_epoch().count()});
+    context_.suspend_for(pause_min);
   }
 
   /// Tools such as kafka-consumer-groups can set the offsets back, but that runs nothing again.
@@ -293,7 +339,8 @@ class ReceiveCall {
     has_waited_ = waiting.is_free();
     try {
       if (!reception.receiver) {
-        reception.receiver = open_source(brokers_, context_, source_, asked_.source);
+        reception.receiver =
+            open_source(brokers_, context_, source_, asked_.source, asked_.position);
         warn_of_reset(*reception.receiver, before);
       }
       auto messages = reception.receiver->take(has_waited_ ? brokers_.patience.message : 0ms,
@@ -306,6 +353,7 @@ class ReceiveCall {
     } catch (const BrokerError& error) {
       reception = {};
       if (context_.stop_requested()) throw stepd::Cancelled{};
+      store_start_after(error);
       throw stepd::Retry{"cannot_receive", "nothing comes from " + asked_.source +
                                                " of the broker " + asked_.broker + ": " +
                                                error.what()};
@@ -316,6 +364,7 @@ class ReceiveCall {
   stepd::Context& context_;
   const Receiving& asked_;
   const Source source_;
+  const std::chrono::sys_seconds began_ = std::chrono::floor<std::chrono::seconds>(context_.now());
   bool has_waited_ = false;
 };
 
@@ -327,14 +376,16 @@ void refuse(stepd::Context&, const Unreadable<kind>& told) {
 template <Kind kind>
 void describe_unreadable(stepd::Plugin& plugin, const std::string& type) {
   plugin.consumer<Unreadable<kind>>(type, &refuse<kind>)
-      .title("Keep word of a message that could not be taken over, among the dead letters");
+      .title("Keep a message that could not be taken over, among the dead letters");
 }
 
 }  // namespace
 
 std::unique_ptr<Receiver> open_source(Brokers& brokers, stepd::Context& context,
-                                      const Source& source, const std::string& name) {
+                                      const Source& source, const std::string& name,
+                                      const std::optional<StoredPosition>& position) {
   Patience patience = brokers.patience;
+  patience.position = position;
   patience.stop = context.stop_fd();
   patience.opened_at = std::chrono::floor<std::chrono::seconds>(context.now());
   patience.source = source.options;
@@ -348,6 +399,7 @@ std::unique_ptr<Receiver> open_source(Brokers& brokers, stepd::Context& context,
 }
 
 void Receive::execute(stepd::Context& context, const Receiving& asked) {
+  if (asked.hands_back.value_or(false)) return ReceiveCall{*brokers_, context, asked}.hand_back();
   // Only RabbitMQ goes on assigning messages to a connection that another one has replaced.
   if (brokers_->driver.kind == Kind::rabbitmq) brokers_->places.pause_when_unused();
   ReceiveCall{*brokers_, context, asked}.run();

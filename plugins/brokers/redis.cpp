@@ -5,6 +5,7 @@
 #include <limits>
 #include <map>
 #include <memory>
+#include <span>
 #include <utility>
 
 #include "plugins/brokers/line.hpp"
@@ -29,9 +30,10 @@ using Reply = std::unique_ptr<redisReply, Free>;
 [[nodiscard]] std::string text_of(const redisReply& reply) {
   return reply.str == nullptr ? std::string{} : std::string{reply.str, reply.len};
 }
-/// Where a string should be: how much of it the sieve has kept back.
-[[nodiscard]] std::size_t dropped_of(const redisReply& reply) {
-  return reply.type == REDIS_REPLY_INTEGER ? static_cast<std::size_t>(reply.integer) : 0;
+/// The sieve has left a number in the place of one of these strings.
+[[nodiscard]] bool is_sieved(const redisReply& strings) {
+  return std::ranges::contains(std::span{strings.element, strings.elements}, REDIS_REPLY_INTEGER,
+                               &redisReply::type);
 }
 [[nodiscard]] bool is_error(const redisReply& reply) { return reply.type == REDIS_REPLY_ERROR; }
 
@@ -85,6 +87,8 @@ class RedisConnection {
     return reply(Clock::now() + answer_);
   }
   [[nodiscard]] bool is_quiet() const { return line_.is_quiet(); }
+  /// Longer strings of the next answers are not kept.
+  void limit_strings(std::size_t bytes_max) { sieve_ = RedisSieve{bytes_max}; }
 
  private:
   void log_in(const Words& words) {
@@ -187,12 +191,17 @@ class RedisReceiver final : public Receiver {
       const bool is_waiting = !is_behind_ && wait.count() > 0;
       if (is_waiting) words.insert(words.end(), {"BLOCK", std::to_string(wait.count())});
       words.insert(words.end(), {"STREAMS", stream_, is_behind_ ? "0" : ">"});
+      connection_.limit_strings(count_ == 1 ? any_length : body_bytes_max);
       connection_.add(words);
       connection_.send();
       const Reply reply = connection_.reply(Clock::now() + wait + answer_, stop);
       if (!reply) return {};
       if (is_error(*reply)) throw BrokerError{Trouble::refused, text_of(*reply)};
       auto messages = messages_in(*reply);
+      if (std::exchange(is_cut_, false) && messages.empty()) {
+        confirm();
+        continue;
+      }
       if (!messages.empty() || (ids_.empty() && !is_behind_)) return messages;
       is_behind_ = is_behind_ && !ids_.empty();
       confirm();  // of entries that have been deleted there is nothing but the id
@@ -217,10 +226,16 @@ class RedisReceiver final : public Receiver {
     std::size_t bytes = 0;
     for (std::size_t at = 0; at < entries.elements; ++at) {
       const redisReply& entry = *entries.element[at];
+      if (is_sieved(*entry.element[1])) {
+        // The entry is read again alone, so that only one of its size is in memory.
+        is_cut_ = is_behind_ = true;
+        count_ = 1;
+        return messages;
+      }
       ids_.push_back(text_of(*entry.element[0]));
       if (entry.element[1]->type != REDIS_REPLY_ARRAY) continue;
       messages.push_back(message_in(ids_.back(), *entry.element[1]));
-      bytes += messages.back().bytes;
+      bytes += messages.back().content().size();
     }
     // Redis cannot say how large they are before it sends them.
     count_ = bytes > received_bytes_max ? 1 : std::min(count_ * 8, received_max);
@@ -228,7 +243,7 @@ class RedisReceiver final : public Receiver {
   }
 
   [[nodiscard]] Incoming message_in(const std::string& id, const redisReply& fields) const {
-    Incoming message{.mark = id, .left_where = "it stays in the stream, with the id " + id};
+    Incoming message{.mark = id};
     message.metadata.facts = {{"stream", stream_}, {"entry_id", id}};
     const redisReply* body = nullptr;
     for (std::size_t at = 0; at + 1 < fields.elements; at += 2) {
@@ -237,28 +252,18 @@ class RedisReceiver final : public Receiver {
       if (name == "body") body = fields.element[at + 1];
     }
     Metadata others;
-    std::size_t dropped = 0;
     for (std::size_t at = 0; at + 1 < fields.elements; at += 2) {
-      const redisReply& name = *fields.element[at];
       const redisReply& value = *fields.element[at + 1];
       if (&value == body) continue;
-      if (const std::size_t bytes = dropped_of(name) + dropped_of(value); bytes != 0) {
-        dropped += bytes;
-        ++others.omitted;
-      } else {
-        others.fields.emplace_back(text_of(name), text_or_base64(text_of(value)));
-      }
+      others.fields.emplace_back(text_of(*fields.element[at]), text_or_base64(text_of(value)));
     }
     if (body == nullptr) {
       message.body = raw_object_of(fields);
       message.json = stepd::detail::text_of_value(object_of(others.fields));
-      message.bytes = message.json.size() + dropped;
       return message;
     }
     message.body = text_of(*body);
-    message.bytes = message.body.size() + dropped_of(*body);
     message.metadata.fields = std::move(others.fields);
-    message.metadata.omitted = others.omitted;
     return message;
   }
 
@@ -277,6 +282,7 @@ class RedisReceiver final : public Receiver {
   std::string group_;
   milliseconds answer_;
   bool is_behind_ = true;         // there may be some that an earlier connection was given
+  bool is_cut_ = false;           // The last answer was only used up to a large entry.
   std::size_t count_ = 1;         // to be read next
   std::vector<std::string> ids_;  // to be confirmed
 };

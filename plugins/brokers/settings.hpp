@@ -10,8 +10,8 @@
 namespace brokers {
 
 /// How the bytes of a source's messages become their bodies (M29).
-enum class Format : std::uint8_t { guessed, json, text, bytes, confluent };
-BOOST_DESCRIBE_ENUM(Format, guessed, json, text, bytes, confluent)
+enum class Format : std::uint8_t { guessed, json, text, bytes, confluent, confluent_protobuf };
+BOOST_DESCRIBE_ENUM(Format, guessed, json, text, bytes, confluent, confluent_protobuf)
 
 /// What the configuration states about a source, besides its type.
 struct SourceOptions {

@@ -82,6 +82,8 @@ class Backend {
                                                   const TidyBatch& batch) const = 0;
   /// Skips outbox rows that are already gone.
   virtual void remove_rows(Session& session, const std::vector<RowName>& rows) const = 0;
+  /// Whether the outbox exists. Asking leaves no error in the server's log.
+  [[nodiscard]] virtual bool has_outbox(Session& session) const = 0;
   /// Throws SqlError if outbox rows could not be fetched and removed.
   virtual void require_outbox(Session& session) const = 0;
 };

@@ -8,6 +8,7 @@
 #include <type_traits>
 
 #include "plugins/databases/answers.hpp"
+#include "plugins/databases/outbox_claim.hpp"
 #include "plugins/databases/outbox_rows.hpp"
 #include "plugins/databases/refused_job.hpp"
 
@@ -132,10 +133,12 @@ class ListeningPlace {
 /// One call of the step.
 class FetchCall {
  public:
-  FetchCall(Databases& databases, stepd::Context& context, Address address)
+  FetchCall(Databases& databases, stepd::Context& context, Address address,
+            std::string installation)
       : databases_{databases},
         context_{context},
         address_{std::move(address)},
+        installation_{std::move(installation)},
         tenant_{context.facts().tenant()} {}
 
   [[noreturn]] void run() {
@@ -147,6 +150,7 @@ class FetchCall {
       if (!noticed) fetched.pause_ms = longer_than(before.pause_ms);
       rows = std::move(noticed).value_or(std::vector<OutboxRow>{});
     }
+    if (!rows.empty() && !address_.outbox) require_claim();
     Publisher publisher{context_, databases_.pool.driver(), address_.name};
     for (const OutboxRow& row : rows) {
       publisher.publish(row);
@@ -159,6 +163,13 @@ class FetchCall {
  private:
   [[nodiscard]] static std::int64_t longer_than(std::int64_t pause_ms) {
     return std::clamp(pause_ms * 2, pause_min.count(), pause_max.count());
+  }
+
+  void require_claim() const {
+    Session session = databases_.pool.session(address_);
+    if (has_claimed(*databases_.backend, session, installation_)) return;
+    throw Complaint{"outbox_taken", "another stepd has claimed the outbox of the database " +
+                                        address_.name + "; to read it too, state outbox = true"};
   }
 
   [[nodiscard]] std::vector<OutboxRow> remove_and_look(const std::vector<RowName>& published) {
@@ -192,6 +203,7 @@ class FetchCall {
   Databases& databases_;
   stepd::Context& context_;
   Address address_;
+  std::string installation_;
   std::string tenant_;
 };
 
@@ -213,11 +225,11 @@ void Fetch::execute(stepd::Context& context, const Fetching& asked) {
   if (asked.until_unix_ms && now >= *asked.until_unix_ms) return;
   try {
     const Address address = address_of(databases_->settings, context, asked.database);
-    if (!address.outbox) {
+    if (!address.outbox && !asked.installation) {
       throw Complaint{"no_outbox", "the configuration says of the database " + asked.database +
                                        " that it has no outbox"};
     }
-    FetchCall{*databases_, context, address}.run();
+    FetchCall{*databases_, context, address, asked.installation.value_or("")}.run();
   } catch (const SqlError& error) {
     const Complaint complaint = outbox_complaint(error, asked.database);
     throw stepd::Retry{complaint.code, complaint.message};
@@ -231,10 +243,11 @@ void describe_outbox(stepd::Plugin& plugin, const SharedDatabases& databases) {
   const std::string prefix{driver.plugin};
   plugin.step<Fetch>(prefix + ".fetch", databases)
       .title("Publish what applications have written into an outbox")
-      .description("stepd starts one each day where the configuration says outbox.")
+      .description("stepd starts one each day for each outbox that it reads.")
       .retry({.initial = 1s, .max = 10s})
       .timeout(2min);
   describe_mend(plugin, prefix);
+  describe_claim(plugin, databases);
   constexpr std::array starts{&describe_start<0>, &describe_start<1>, &describe_start<2>,
                               &describe_start<3>};
   const auto type = std::ranges::find(job_types, prefix + ".job") - job_types.begin();

@@ -117,8 +117,7 @@ SELECT *, current_setting('synchronous_standby_names') <> ''
 }  // namespace
 
 std::string SqlBackend::definition(const Address& address) const {
-  return stepd::once_table(driver_.dialect, address.name) +
-         (address.outbox ? stepd::outbox_table(driver_.dialect) : "");
+  return stepd::once_table(driver_.dialect, address.name) + stepd::outbox_table(driver_.dialect);
 }
 
 void SqlBackend::check_statement(const std::string& statement, const std::string& where) const {
@@ -258,6 +257,21 @@ void SqlBackend::remove_rows(Session& session, const std::vector<RowName>& rows)
                              : session->run(by_number, {row.number}));
   }
   session->commit();
+}
+
+bool SqlBackend::has_outbox(Session& session) const {
+  std::string sql = "SELECT 1 FROM sqlite_master WHERE name = 'stepd_outbox'";
+  if (driver_.dialect == stepd::SqlDialect::postgres) {
+    sql = "SELECT 1 WHERE to_regclass('stepd_outbox') IS NOT NULL";
+  } else if (driver_.dialect == stepd::SqlDialect::mariadb) {
+    sql =
+        "SELECT 1 FROM information_schema.tables "
+        "WHERE table_schema = DATABASE() AND table_name = 'stepd_outbox'";
+  }
+  session.begin_reading();
+  const bool exists = !session->run(sql).rows.empty();
+  session->roll_back();
+  return exists;
 }
 
 void SqlBackend::require_outbox(Session& session) const {

@@ -26,6 +26,7 @@ class SqlBackend final : public Backend {
                                           const std::string& after) const override;
   std::int64_t delete_batch(Session& session, const TidyBatch& batch) const override;
   void remove_rows(Session& session, const std::vector<RowName>& rows) const override;
+  [[nodiscard]] bool has_outbox(Session& session) const override;
   void require_outbox(Session& session) const override;
 
  private:

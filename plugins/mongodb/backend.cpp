@@ -89,8 +89,12 @@ bool set_on_done(Session& session, const std::string& key, const object& fields)
   return standing_of(name_document(*session), session.address()) == Standing::ready;
 }
 
+[[nodiscard]] bool has_outbox_flag(Connection& connection) {
+  return text_in(name_document(connection), "outbox") == "true";
+}
+
 void require_outbox_flag(Connection& connection) {
-  if (text_in(name_document(connection), "outbox") == "true") return;
+  if (has_outbox_flag(connection)) return;
   throw SqlError{Trouble::no_table, "stepd_outbox is not set up"};
 }
 
@@ -186,8 +190,7 @@ class MongoBackend final : public databases::Backend {
     const object name = field("_id", "database");
     const object first =
         field("$setOnInsert", object{{"name", address.name}, {"version", version}});
-    std::string script = line(update_command(name, first, true));
-    if (!address.outbox) return script;
+    const std::string script = line(update_command(name, first, true));
     const object index{{"name", "stepd_order"}, {"key", object{{"tenant", 1}, {"number", 1}}}};
     return script + line({{"createIndexes", "stepd_outbox"}, {"indexes", list(index)}}) +
            line({{"collMod", "stepd_outbox"}, {"validator", outbox_validator()}}) +
@@ -307,6 +310,8 @@ class MongoBackend final : public databases::Backend {
     for (const auto& row : rows) deletes.emplace_back(object{{"q", filter_of(row)}, {"limit", 1}});
     run(*session, with_majority({{"delete", "stepd_outbox"}, {"deletes", deletes}}));
   }
+
+  bool has_outbox(Session& session) const override { return has_outbox_flag(*session); }
 
   void require_outbox(Session& session) const override {
     require_outbox_flag(*session);

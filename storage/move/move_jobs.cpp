@@ -9,6 +9,7 @@
 #include "storage/sqlite/journal_writer.hpp"
 #include "storage/sqlite/move_mark.hpp"
 #include "storage/sqlite/schema.hpp"
+#include "storage/sqlite/sqlite_reader.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 
 /// The folder's mark says what the database may hold:
@@ -144,6 +145,8 @@ void copy_and_compare(const fs::path& folder, const MoveMark& mark,
   const auto lineage = static_cast<std::uint64_t>(jobs.number("SELECT lineage FROM host"));
   postgres::create_schema(connection, {lineage}, mark.id);
   connection.send("UPDATE store SET restored_at = $1", jobs.number("SELECT restored_at FROM host"));
+  const Installation names = SqliteReader(folder, 1).installation();
+  connection.send("UPDATE store SET installation = $1, client = $2", names.id, names.client);
   const postgres::Totals totals = move::copy_store(folder, connection);
   postgres::write_first_log_row(connection, jobs.number("SELECT epoch FROM host") + 1, totals);
   connection.query("ANALYZE job, journal, child, event, message, letter, permit, audit");

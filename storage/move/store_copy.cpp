@@ -84,9 +84,9 @@ constexpr std::array<TableSource, 26> table_sources{{
      "SELECT job, tenant, saga, type, value FROM observed"},
     {"subscription",
      "number tenant$ subscriber$ type$ starts? joins? restarts? only_there? named_by$ observed_in$ "
-     "workflow$ saga? once? by_plugin? silenced?",
+     "workflow$ saga? once? by_plugin? silenced? ordered?",
      R"(SELECT number, tenant, subscriber, type, starts, joins, restarts, only_there, named_by,
-          observed_in, workflow, saga, once, by_plugin, silenced FROM subscription)"},
+          observed_in, workflow, saga, once, by_plugin, silenced, ordered FROM subscription)"},
     {"definition",
      "tenant$ kind name$ version content$ applied? at deleted_at paused? writes due last_at "
      "last_job unbroken_since missed error$ skipped retimed? checksum",
@@ -230,8 +230,8 @@ postgres::Totals copy_store(const std::filesystem::path& folder, Connection& con
   postgres::Totals totals{
       .last_number = static_cast<std::uint64_t>(source.number(select_highest_number)),
       .highest_id = {source.number(select_highest_job)},
-      .definitions_revision =
-          static_cast<std::uint64_t>(source.number("SELECT max(revision) FROM definition"))};
+      .definitions_revision = static_cast<std::uint64_t>(
+          source.number("SELECT max(revision) FROM definition WHERE kind <> 'position'"))};
   copy_job_rows(source, connection, totals);
   for (const TableSource& table : table_sources) copy_table(source, connection, table);
   copy_access(folder, connection);

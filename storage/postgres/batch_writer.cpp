@@ -273,6 +273,7 @@ void BatchWriter::want(const SentEvent& event) {
 
 void BatchWriter::want(const SentMessage& message) {
   if (message.type == engine::event_message_type) return want(engine::event_in(message));
+  if (message.type == engine::position_message_type) return;
   letters_.want_message(message.tenant, message.id);
   for (const engine::Delivery& to : message.deliveries) {
     want(message.tenant, to);

@@ -54,7 +54,7 @@ engine::Subscription read_subscription_line(const Row& row, int first) {
   engine::Hears& hears = line.hears;
   row.read(first, line.tenant, line.subscriber, hears.type, hears.starts, hears.joins,
            hears.restarts, hears.only_there, hears.named_by, hears.observed_in, line.workflow,
-           line.saga, line.once, line.by_plugin, line.silenced);
+           line.saga, line.once, line.by_plugin, line.silenced, line.ordered);
   engine::unseal(line.workflow);
   return line;
 }
@@ -227,7 +227,7 @@ std::optional<LetterLine> PostgresReader::letter_of_job(JobId job) {
 std::vector<engine::Subscription> PostgresReader::subscriptions() {
   return read_all(source_.query(R"(
     SELECT tenant, subscriber, type, starts, joins, restarts, only_there, named_by, observed_in,
-      workflow, saga, once, by_plugin, silenced
+      workflow, saga, once, by_plugin, silenced, ordered
     FROM subscription ORDER BY number)"),
                   postgres::read_subscription_line);
 }

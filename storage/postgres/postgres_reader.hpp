@@ -108,6 +108,7 @@ class PostgresReader final : public Reader, public Survey, public JobLogReader, 
                                                          std::size_t limit) override;
   [[nodiscard]] std::optional<LetterLine> letter_of_job(JobId job) override;
   [[nodiscard]] std::vector<BacklogLine> backlogs() override;
+  [[nodiscard]] Installation installation() override;
   [[nodiscard]] std::optional<TimePoint> earliest_due(std::span<const JobId> held) override;
   [[nodiscard]] std::vector<std::vector<JobEnd>> latest_ends(const std::vector<TenantTag>& tags,
                                                              std::size_t limit) override;

@@ -13,7 +13,7 @@ constexpr std::string_view delete_subscription_sql = R"(
 
 constexpr std::string_view insert_subscription_sql = R"(
   INSERT INTO subscription (tenant, subscriber, type, number, starts, joins, restarts, only_there,
-    named_by, observed_in, workflow, saga, once, by_plugin, silenced)
+    named_by, observed_in, workflow, saga, once, by_plugin, silenced, ordered)
   SELECT * FROM unnest($*))";
 
 constexpr std::string_view write_definition_sql = R"(
@@ -73,7 +73,7 @@ std::optional<engine::StoredDefinition> SettingRows::definition(const engine::De
 
 void SettingRows::write(const engine::StoredDefinition& definition, std::uint64_t revision) {
   definitions_.put(name_of(definition.key), definition);
-  buffer_.totals().definitions_revision = revision;
+  if (std::exchange(buffer_.totals().definitions_revision, revision) == revision) return;
   ++buffer_.totals().settings_revision;
 }
 
@@ -88,10 +88,10 @@ void SettingRows::write_subscription(const SubscriptionName& name,
   if (!made) return;
   const engine::Subscription& subscription = made->subscription;
   const engine::Hears& hears = subscription.hears;
-  insert_subscription_.add(name, made->number, hears.starts, hears.joins, hears.restarts,
-                           hears.only_there, hears.named_by, hears.observed_in,
-                           engine::sealed(subscription.workflow), subscription.saga,
-                           subscription.once, subscription.by_plugin, subscription.silenced);
+  insert_subscription_.add(
+      name, made->number, hears.starts, hears.joins, hears.restarts, hears.only_there,
+      hears.named_by, hears.observed_in, engine::sealed(subscription.workflow), subscription.saga,
+      subscription.once, subscription.by_plugin, subscription.silenced, subscription.ordered);
 }
 
 void SettingRows::write_definition(const DefinitionName& name,

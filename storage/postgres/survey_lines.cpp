@@ -115,6 +115,12 @@ std::vector<engine::EventNumber> PostgresReader::dead_letter_numbers(
   return numbers;
 }
 
+Installation PostgresReader::installation() {
+  Installation names;
+  source_.query("SELECT installation, client FROM store").front().read(0, names.id, names.client);
+  return names;
+}
+
 std::vector<BacklogLine> PostgresReader::backlogs() {
   std::vector<BacklogLine> lines;
   for (const postgres::Row& row :

@@ -1,5 +1,7 @@
 #include "storage/sqlite/definition_rows.hpp"
 
+#include <algorithm>
+
 #include "storage/checksums.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
@@ -8,7 +10,9 @@ namespace {
 
 using engine::StoredDefinition;
 
-constexpr std::string_view select_revision = "SELECT coalesce(max(revision), 0) FROM definition";
+// A source's position is no edit, and may be stored before the first one.
+constexpr std::string_view select_revision =
+    "SELECT coalesce(max(revision), 0) FROM definition WHERE kind <> 'position'";
 
 /// The columns that `definition_in` reads, and the rest of the statement.
 std::string select_definition(std::string_view content, std::string_view rest) {
@@ -134,9 +138,10 @@ std::optional<StoredDefinition> DefinitionRows::find(const engine::DefinitionKey
 void DefinitionRows::write(const StoredDefinition& definition, std::uint64_t revision) {
   const engine::DefinitionKey& key = definition.key;
   write_.run(key.tenant, kind_name(key.kind), key.name, std::int64_t{key.version},
-             static_cast<std::int64_t>(revision), std::int64_t{definition.applied},
-             sqlite::column(definition.at), sqlite::column(definition.deleted_at),
-             definition.content.view(), std::int64_t{definition.paused}, checksum_of(definition));
+             std::max<std::int64_t>(static_cast<std::int64_t>(revision), 1),
+             std::int64_t{definition.applied}, sqlite::column(definition.at),
+             sqlite::column(definition.deleted_at), definition.content.view(),
+             std::int64_t{definition.paused}, checksum_of(definition));
   if (key.kind == engine::DefinitionKind::schedule) write(key, definition.progress);
 }
 

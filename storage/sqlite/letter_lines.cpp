@@ -65,7 +65,7 @@ WHERE tenant = ? AND saga = ? AND correlation = ?)sql";
 
 constexpr std::string_view select_subscriptions = R"sql(
 SELECT type, subscriber, tenant, starts, joins, restarts, only_there, saga, once, by_plugin,
-  silenced, workflow, named_by, observed_in
+  silenced, workflow, named_by, observed_in, ordered
 FROM subscription ORDER BY number)sql";
 
 const std::string heard_columns = R"sql(
@@ -185,7 +185,8 @@ Subscription subscription_in(const Rows& found) {
           .saga = flag(7),
           .once = flag(8),
           .by_plugin = flag(9),
-          .silenced = flag(10)};
+          .silenced = flag(10),
+          .ordered = flag(14)};
 }
 
 }  // namespace

@@ -100,8 +100,8 @@ SELECT job FROM observed WHERE saga = ? AND type = ? AND value = ? AND tenant = 
 
 constexpr std::string_view write_subscription = R"sql(
 REPLACE INTO subscription (type, subscriber, tenant, starts, joins, restarts, only_there, named_by,
-  observed_in, saga, once, by_plugin, silenced, workflow)
-VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, nullif(?, x'')))sql";
+  observed_in, saga, once, by_plugin, silenced, ordered, workflow)
+VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, nullif(?, x'')))sql";
 
 constexpr std::string_view delete_subscription =
     "DELETE FROM subscription WHERE type = ? AND subscriber = ? AND tenant = ?";
@@ -302,12 +302,13 @@ class Written final : public LetterRows {
 
   void write(const Subscription& subscription) override {
     const engine::Hears& hears = subscription.hears;
-    write_subscription_.run(
-        hears.type, subscription.subscriber, subscription.tenant, std::int64_t{hears.starts},
-        std::int64_t{hears.joins}, std::int64_t{hears.restarts}, std::int64_t{hears.only_there},
-        hears.named_by, hears.observed_in, std::int64_t{subscription.saga},
-        std::int64_t{subscription.once}, std::int64_t{subscription.by_plugin},
-        std::int64_t{subscription.silenced}, Bytes{engine::sealed(subscription.workflow)});
+    write_subscription_.run(hears.type, subscription.subscriber, subscription.tenant,
+                            std::int64_t{hears.starts}, std::int64_t{hears.joins},
+                            std::int64_t{hears.restarts}, std::int64_t{hears.only_there},
+                            hears.named_by, hears.observed_in, std::int64_t{subscription.saga},
+                            std::int64_t{subscription.once}, std::int64_t{subscription.by_plugin},
+                            std::int64_t{subscription.silenced}, std::int64_t{subscription.ordered},
+                            Bytes{engine::sealed(subscription.workflow)});
   }
 
   bool remove(const Subscription& subscription) override {

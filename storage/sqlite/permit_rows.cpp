@@ -12,7 +12,8 @@ using engine::Permit;
 using engine::PermitState;
 using engine::SemaphoreOwner;
 
-static_assert(static_cast<int>(engine::DefinitionKind::queue) == 2 &&
+static_assert(static_cast<int>(engine::DefinitionKind::subscription) == 1 &&
+              static_cast<int>(engine::DefinitionKind::queue) == 2 &&
               static_cast<int>(engine::DefinitionKind::schedule) == 4 &&
               static_cast<int>(PermitState::granted) == 2 &&
               static_cast<int>(PermitState::dropped) == 4);

@@ -416,6 +416,10 @@ std::vector<BacklogLine> SqliteReader::backlogs() {
   return Borrowed { *this } -> survey.backlogs();
 }
 
+Installation SqliteReader::installation() {
+  return Borrowed { *this } -> survey.installation();
+}
+
 std::optional<TimePoint> SqliteReader::earliest_due(std::span<const JobId> held) {
   return Borrowed { *this } -> survey.earliest_due(held);
 }

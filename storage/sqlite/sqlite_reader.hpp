@@ -109,6 +109,7 @@ class SqliteReader final : public Reader, public Survey, public JobLogReader, pu
                                                          std::size_t limit) override;
   [[nodiscard]] std::optional<LetterLine> letter_of_job(JobId job) override;
   [[nodiscard]] std::vector<BacklogLine> backlogs() override;
+  [[nodiscard]] Installation installation() override;
   [[nodiscard]] std::optional<TimePoint> earliest_due(std::span<const JobId> held) override;
   [[nodiscard]] std::vector<std::vector<JobEnd>> latest_ends(const std::vector<TenantTag>& tags,
                                                              std::size_t limit) override;

@@ -190,6 +190,12 @@ std::vector<BacklogLine> SurveyLines::backlogs() {
   return lines;
 }
 
+Installation SurveyLines::installation() {
+  Statement select(database_, "SELECT installation, client FROM host");
+  Rows found = select.query();
+  return found.next() ? Installation{found.bytes(0), found.bytes(1)} : Installation{};
+}
+
 /// It costs a few seeks for each tenant and priority, and one row for each held job.
 std::optional<TimePoint> SurveyLines::earliest_due(std::span<const JobId> held) {
   const ClaimedJobs none{};

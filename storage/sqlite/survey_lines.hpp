@@ -22,6 +22,7 @@ class SurveyLines {
   [[nodiscard]] std::vector<engine::EventNumber> dead_letter_numbers(
       const DeadLetterFilter& filter, std::optional<engine::EventNumber> before, std::size_t limit);
   [[nodiscard]] std::vector<BacklogLine> backlogs();
+  [[nodiscard]] Installation installation();
   [[nodiscard]] std::optional<TimePoint> earliest_due(std::span<const JobId> held);
   [[nodiscard]] std::vector<std::vector<JobEnd>> latest_ends(const std::vector<TenantTag>& tags,
                                                              std::size_t limit);

@@ -2,6 +2,8 @@
 
 #include <catch2/catch.hpp>
 #include <set>
+#include <span>
+#include <stepd/once.hpp>
 
 #include "tests/brokers/office.hpp"
 
@@ -52,9 +54,11 @@ TEST_CASE("a RabbitMQ stream is read from its end and then without a gap or a ne
   Server& server = rabbitmq_server();
   make_rabbitmq_stream("log");
   const Office office{server, "log"};
+  std::optional<brokers::StoredPosition> stored;
   const auto connect = [&] {
     const auto now = std::chrono::floor<std::chrono::seconds>(std::chrono::system_clock::now());
-    return server.driver().open_receiver(office.entry, "log", {.opened_at = now});
+    return server.driver().open_receiver(office.entry, "log",
+                                         {.opened_at = now, .position = stored});
   };
   const auto next = [](brokers::Receiver& receiver) {
     const std::vector<brokers::Incoming> taken = receiver.take(20s, -1);
@@ -67,17 +71,19 @@ TEST_CASE("a RabbitMQ stream is read from its end and then without a gap or a ne
   };
   auto receiver = connect();
   CHECK(receiver->take(100ms, -1).empty());
+  stored = receiver->position_to_store();
 
   restart(receiver);
   server.send("log", "during a restart");
   CHECK(next(*receiver) == "during a restart at offset 0");
   server.send("log", "before a pause");
   receiver->pause();
+  stored = receiver->position_to_store();
   receiver->confirm();
   CHECK(next(*receiver) == "before a pause at offset 1");
   restart(receiver);
   CHECK(next(*receiver) == "before a pause at offset 1");
-  receiver->confirm();
+  stored = receiver->position_to_store();
   restart(receiver);
   server.send("log", "last");
   CHECK(next(*receiver) == "last at offset 2");
@@ -152,7 +158,7 @@ TEST_CASE("a body that is no JSON object is a member of one") {
                          R"({"text":""})"});
 }
 
-TEST_CASE("what is larger than a message can be is a dead letter and holds up none") {
+TEST_CASE("what is larger than a message can be is kept whole in dead letters and holds up none") {
   Server& server = GENERATE(from_range(every_server()))();
   CAPTURE(server.driver().plugin);
   server.make("orders");
@@ -160,19 +166,26 @@ TEST_CASE("what is larger than a message can be is a dead letter and holds up no
   static_cast<void>(office.receive());
   // What NATS takes at most is text that base64 makes too large.
   const bool is_nats = &server == &nats_server();
-  server.send("orders", std::string(is_nats ? 1'048'000 : 5'000'000, '\xff'));
+  const std::string large = std::string(is_nats ? 1'047'997 : 4'999'997, '\xff') + "end";
+  const std::size_t parts = is_nats ? 2 : 7;
+  server.send("orders", large);
   server.send("orders", R"({"order":2})");
 
   std::vector<stepd::testing::RehearsedMessage> published;
-  for (int tries = 0; tries < 200 && published.size() < 2; ++tries) {
+  for (int tries = 0; tries < 200 && published.size() <= parts; ++tries) {
     static_cast<void>(office.receive());
     const auto& more = office.receiving.observed.published;
     published.insert(published.end(), more.begin(), more.end());
   }
 
-  REQUIRE(published.size() == 2);
-  CHECK(published[0].type == std::string{server.driver().plugin} + ".unreadable");
-  CHECK(published[1].body == R"({"order":2})");
+  REQUIRE(published.size() == parts + 1);
+  std::string content;
+  for (const auto& part : std::span(published).first(parts)) {
+    CHECK(part.type == std::string{server.driver().plugin} + ".unreadable");
+    content += stepd::JsonText{part.body}.value().at("content").as_string();
+  }
+  CHECK((stepd::once_output(content) == large));
+  CHECK(published.back().body == R"({"order":2})");
   const Ending told = office.rehearse("unreadable").handle(published[0]);
   CHECK(told.outcome == Outcome::refused);
   CHECK(told.message.find(is_nats ? "1048000" : "5000000") != std::string::npos);

@@ -38,7 +38,7 @@ def add_entries(redis, entries):
             require(line.readline().startswith(b"$") and line.readline(), "Redis refuses an entry")
 
 
-@case("M3: a broker's message without a subscription is replayed to all later ones",
+@case("M3: a broker's message without a subscription goes to the later ones",
       ("redis", "message"))
 def _(daemon):
     with Redis(daemon.place) as redis:
@@ -51,10 +51,10 @@ def _(daemon):
     require_in("nothing subscribes to in.come",
                daemon.stepctl("message", "replay", newest, check=False).stderr)
 
-    for name in ("bill", "ship"):
-        daemon.stepctl("subscription", "add", "in.come", "--workflow", "-", given=json.dumps(
-            {"name": name, "steps": [step("it", "message.publish", {"type": "a.b"})]}))
-    daemon.stepctl("message", "replay-all", "--expect", "3")
+    daemon.stepctl("apply", "-", given=json.dumps([
+        {"kind": "subscription", "name": name, "type": "in.come",
+         "job": {"steps": [step("it", "message.publish", {"type": "a.b"})]}}
+        for name in ("bill", "ship")]))
 
     wait_for("all are handled", lambda: len(daemon.get("/v1/messages?type=a.b")["messages"]) == 6)
     for message in messages:

@@ -11,7 +11,7 @@ from case import (case, main, require, require_in, run_stepd, step, submit, wait
 def configure(daemon, route):
     (daemon.place / "stepd.toml").write_text(
         f'[broker.b]\nurl = "redis://localhost?socket={daemon.place}/redis/socket"\n'
-        f'driver = "redis"\n[broker.b.receive]\n{route}\n')
+        f'driver = "redis"\nclient = "stepd"\n[broker.b.receive]\n{route}\n')
 
 
 def add(redis, stream, *bodies, fields=""):
@@ -61,17 +61,17 @@ def _(daemon):
         require([(each["id"], each["correlation"]) for each in found] == [
             ("b/in:1", "42"), ("b/in:5", "theirs"), ("b/other:1", "b/other:1")], found)
         require_in(["not_routed", "from in of the broker b", "type cannot be evaluated",
-                    "is not lower case words", "more than stepd keeps"], dead_letters(daemon, 5))
+                    "is not lower case words", "keeps part 2 of 2"], dead_letters(daemon, 6))
         require_in("Order-Paid", daemon.stepctl("message", "show", "b/in:1").stdout)
 
         daemon.stop()
         configure(daemon, 'in = {type = "shop.${body.sort}", id = "${body.id}"}')
         daemon.start()
-        daemon.stepctl("message", "replay-all", "--expect", "5")
+        daemon.stepctl("message", "replay-all", "--expect", "6")
 
         replayed = messages(daemon, "shop.order_paid", 4)[-1]
         messages(daemon, "shop.unheard", 1)
-        require_in("no_subscriber", dead_letters(daemon, 4))
+        require_in("no_subscriber", dead_letters(daemon, 5))
     whole = json.loads(daemon.stepctl("--output", "json", "message", "show", "b/in:2").stdout)
     require(replayed["correlation"] == "b/in:2" and whole["headers"]["stream"] == "in"
             and whole["body"]["a"] == {"$ref": "/b"}, whole)

@@ -13,6 +13,8 @@ from case import Skip, require, shown, step, submit, wait_for, wait_for_state
 from ports import reserved_port
 
 RETRY = {"initial": "200ms", "max": "1s"}
+# Most cases look at a source's messages, and subscribe nothing to them.
+IN_COME = 'type = "in.come", wait_for_subscription = false'
 _reservations = contextlib.ExitStack()
 
 
@@ -33,9 +35,9 @@ def running(*command, **options):
 
 def start_with(daemon, driver, url, source=None, config: str = ""):
     """Starts the daemon with the broker `b`, whose source gives messages of the type `in.come`."""
-    receive = f'[broker.b.receive]\n"{source}" = "in.come"\n' if source else ""
+    receive = f'[broker.b.receive]\n"{source}" = {{{IN_COME}}}\n' if source else ""
     (daemon.place / "stepd.toml").write_text(
-        f'[broker.b]\ndriver = "{driver}"\nurl = "{url}"\n{receive}{config}')
+        f'[broker.b]\ndriver = "{driver}"\nurl = "{url}"\nclient = "stepd"\n{receive}{config}')
     daemon.start()
 
 

@@ -11,7 +11,7 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 
-from broker_servers import (AmqpPeer, NatsClient, Redis, amqp_frame, amqp_method, ask_jetstream,
+from broker_servers import (IN_COME, AmqpPeer, NatsClient, Redis, amqp_method, ask_jetstream,
                             free_ports, mosquitto, mqtt_send, nats_server, publish, received,
                             require_outcome, sized, start_with)
 from case import case, main, require, require_in, require_sqlite, submit, wait_for, wait_for_state
@@ -191,7 +191,7 @@ def _(daemon: Daemon) -> None:
 def _(daemon: Daemon) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         start_with(daemon, "rabbitmq", f"amqp://127.0.0.1:{server.getsockname()[1]}", config="""
-            receive.in = {type = "in.come", wait_for_subscription = true, format = "text"}""")
+            receive.in = {type = "in.come", format = "text"}""")
         peer = AmqpPeer(server)
         peer.serve_until(*CONSUME)
         peer.socket.sendall(amqp_delivery(1))
@@ -212,36 +212,13 @@ def _(daemon: Daemon) -> None:
         require(received(daemon, 1)[0]["body"] == {"text": "{}"}, received(daemon, 1))
 
 
-@case("a RabbitMQ stream is read from its end if its offset may not be saved", ("rabbitmq",))
-def _(daemon: Daemon) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        start_with(daemon, "rabbitmq", f"amqp://127.0.0.1:{server.getsockname()[1]}", "in")
-        peer = AmqpPeer(server)
-        peer.readers = 0
-        peer.serve_until(60, 10)
-        peer.ANSWERS = {}
-        require(b"x-priority" in peer.serve_until(*CONSUME), "a stream would accept this")
-        peer.close(1, 406, "PRECONDITION_FAILED - invalid arg 'x-priority' for queue 'in' in vhost "
-                           "'/' of queue type rabbit_stream_queue")
-        peer.ANSWERS = AmqpPeer.ANSWERS
-
-        require(b"x-stream-offsetS" + sized(b"next", ">I") in peer.serve_until(*CONSUME), "offset")
-        headers = sized(sized(b"x-stream-offset", ">B") + b"l" + struct.pack(">q", 7), ">I")
-        peer.socket.sendall(amqp_method(1, 60, 60, b"\1c" + struct.pack(">QB", 1, 0) + b"\0\2in")
-                            + amqp_frame(2, 1, struct.pack(">HHQH", 60, 0, 2, 0x2000) + headers)
-                            + amqp_frame(3, 1, b"{}"))
-
-        received(daemon, 1)
-        wait_for("it warns", lambda: "offset is not saved" in daemon.log.read_text())
-
-
 @case("M26: more sources than call slots all listen, and leave the slots free", ("redis", "demo"))
 def _(daemon: Daemon) -> None:
     with Redis(daemon.place) as redis:
         (daemon.place / "stepd.toml").write_text(
             f'workers = 2\n[broker.b]\ndriver = "redis"\n'
             f'url = "redis://localhost?socket={redis.socket}"\n[broker.b.receive]\n'
-            + "".join(f'in{number} = "in.come"\n' for number in range(12)))
+            + "".join(f"in{number} = {{{IN_COME}}}\n" for number in range(12)))
         daemon.start()
         wait_for("all listen", lambda: "blocked_clients:12" in redis.ask("INFO", "clients"))
 
@@ -257,7 +234,7 @@ def _(daemon: Daemon) -> None:
                 for path in (daemon.place / "none", one.socket, two.socket)]
         (daemon.place / "stepd.toml").write_text(
             f'[broker.b]\ndriver = "redis"\nurl = {json.dumps(urls)}\n'
-            '[broker.b.receive]\nin = "in.come"\n')
+            f"receive.in = {{{IN_COME}}}\n")
         daemon.start()
         require_outcome(daemon, publish(daemon, "redis", stream="in"), "succeeded")
         received(daemon, 1)

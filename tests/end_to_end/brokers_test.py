@@ -12,6 +12,7 @@ REDIS = """
 [broker.events]
 driver = "redis"
 url = "redis://localhost?socket=PLACE/redis/socket"
+client = "stepd"
 [broker.events.receive]
 orders = "shop.ordered"
 """

@@ -75,6 +75,12 @@ set(quick_on_postgres
   "M22: one subscription"
   "M3: a broker's message"
   "M24: a source's replies"
+  "M30 M37"
+  "M34: subscriptions of one workflow"
+  "M34: a dead letter"
+  "M35"
+  "M36: a RabbitMQ stream"
+  "P20"
   "R3: an export is imported"
   "R4 R6: figures of yesterday"
   "R7 M21: an operator follows messages"
@@ -212,7 +218,7 @@ foreach(script IN LISTS scripts)
         PROPERTIES TIMEOUT 1200)
       continue()
     endif()
-    if((subject STREQUAL "kafka_server" AND name MATCHES "20000")
+    if((subject MATCHES "^(kafka_server|message_order)$" AND name MATCHES "20000")
        OR name MATCHES "^(O5: silent calls|the C[+][+] track)")
       stepd_add_system_test("long/${name}" ${script} "${name}" LABELS long release
         PROPERTIES TIMEOUT 1200)

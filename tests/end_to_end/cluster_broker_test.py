@@ -4,7 +4,7 @@
 import socket
 import sys
 
-from broker_servers import AmqpPeer, Redis, amqp_method, received
+from broker_servers import IN_COME, AmqpPeer, Redis, amqp_method, received
 from case import case, main, require, wait_for
 from postgres import Cluster
 
@@ -19,7 +19,7 @@ def receiving_host(host):
 def _(daemon):
     with Redis(daemon.place) as redis, Cluster(daemon) as cluster:
         config = (f'[broker.b]\ndriver = "redis"\nurl = "redis://localhost?socket={redis.socket}"\n'
-                  '[broker.b.receive]\n"in" = "in.come"\n')
+                  f"receive.in = {{{IN_COME}}}\n")
         for _ in range(2):
             cluster.add(config=config)
         first, second = cluster.start()
@@ -42,7 +42,7 @@ def _(daemon):
         for _ in range(2):
             cluster.add(config='[broker.b]\ndriver = "rabbitmq"\n'
                                f'url = "amqp://127.0.0.1:{broker.getsockname()[1]}"\n'
-                               '[broker.b.receive]\nin = "in.come"\n')
+                               f"receive.in = {{{IN_COME}}}\n")
         first, second = cluster.hosts
         first.start()
         old = AmqpPeer(broker)

@@ -192,7 +192,7 @@ def _(daemon):
     with socket.create_server(("127.0.0.1", 0)) as broker, Cluster(daemon) as cluster:
         host = cluster.add(config='[broker.b]\ndriver = "rabbitmq"\n'
                                   f'url = "amqp://127.0.0.1:{broker.getsockname()[1]}"\n'
-                                  '[broker.b.receive]\nin = "in.come"\n')
+                                  'receive.in = {type = "in.come", wait_for_subscription = false}\n')
         host.start()
         peer = AmqpPeer(broker)
         peer.serve_until(60, 20)  # consume

@@ -33,7 +33,7 @@ def _(daemon):
                   "mutual": f"kafkas://localhost:{kafka.tls_port}?{trust}"
                             f"&ssl_cert={kafka.folder}/cert&ssl_key={kafka.folder}/key"}
         login = 'password_file = "password"\n'
-        config = '[broker.b.receive]\norders = "in.come"\n' + "".join(
+        config = 'receive.orders = {type = "in.come", wait_for_subscription = false}\n' + "".join(
             f'[broker.{name}]\ndriver = "kafka"\nurl = "{url}"\n{login * ("@" in url)}'
             for name, url in others.items())
         start_with(daemon, "kafka", f"{sasl}?{trust}&sasl=SCRAM-SHA-512", config=login + config)
@@ -153,9 +153,7 @@ def _(daemon):
         kafka.create("orders", 2)
         start_with(daemon, "kafka", f"kafka://{kafka.servers}", "orders")
         daemon.stepctl("apply", "-", given=json.dumps([
-            {"kind": "queue", "name": "keys",
-             "per_key": {"key": "args.correlation", "concurrency": 1}},
-            {"kind": "workflow", "name": "work", "queue": "keys", "steps": [step(
+            {"kind": "workflow", "name": "work", "steps": [step(
                 "it", "message.publish", {"type": "in.done", "body": {"$ref": "/args/body"}})]},
             {"kind": "subscription", "name": "work", "type": "in.come",
              "job": {"workflow": "work"}}]))

@@ -182,8 +182,8 @@ def _(daemon):
             kafka.send(topic, [(b"k", None)])
 
         start_with(daemon, "kafka", f"kafka://{kafka.servers}", config="""
-            receive.plain = {type = "in.come", id = "${body.id}"}
-            receive.tested = {type = "in.come", id = "${has(body.id) ? body.id : ''}"}""")
+            receive.plain = {type = "in.${'come'}", id = "${body.id}"}
+            receive.tested = {type = "in.${'come'}", id = "${has(body.id) ? body.id : ''}"}""")
 
         wait_for_dead_letter(daemon, "not_routed", "plain")
         require_equal(received(daemon, 1)[0]["headers"]["topic"], "tested")

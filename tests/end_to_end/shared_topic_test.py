@@ -6,18 +6,19 @@ import json
 import sys
 
 sys.dont_write_bytecode = True
-from broker_servers import (RETRY, publish, received, require_outcome, start_with,  # noqa: E402
-                            wait_for_retry)
+from broker_servers import (IN_COME, RETRY, publish, received, require_outcome,  # noqa: E402
+                            start_with, wait_for_retry)
 from case import (case, main, require, require_in, run_stepd, shown, step, submit,  # noqa: E402
                   wait_for)
 from kafka_servers import MockCluster, commit, wait_for_commits  # noqa: E402
-from kafka_test import PRODUCE, require_equal, wait_for_dead_letter  # noqa: E402
+from kafka_test import (PRODUCE, UNKNOWN_TOPIC, require_equal, wait_for_dead_letter,  # noqa: E402
+                        wait_for_source_error)
 from postgres import Cluster  # noqa: E402
 
 
 def start_source(daemon, servers: str, options: str) -> None:
     start_with(daemon, "kafka", f"kafka://{servers}",
-               config=f'receive.orders = {{type = "in.come", {options}}}\n')
+               config=f"receive.orders = {{{IN_COME}, {options}}}\n")
 
 
 def numbered(*numbers: int) -> list:
@@ -41,9 +42,9 @@ def _(daemon):
     with MockCluster(orders=1, tagged=1) as kafka:
         kafka.send("orders", [*numbered(1, 2, 3, 4), (b"k", b"{}")])
         kafka.send("tagged", [(b"other", b"\xff"), (b"other", b"x" * 1_100_000), (b"ours", b"?")])
-        start_with(daemon, "kafka", f"kafka://{kafka.servers}", config="""
-            receive.orders = {type = "in.come", if = "body.n % 2 == 0"}
-            receive.tagged = {type = "in.come", if = "headers.key == 'ours'", format = "json"}""")
+        start_with(daemon, "kafka", f"kafka://{kafka.servers}", config=f"""
+            receive.orders = {{{IN_COME}, if = "body.n % 2 == 0"}}
+            receive.tagged = {{{IN_COME}, if = "headers.key == 'ours'", format = "json"}}""")
 
         require_equal(numbers_received(daemon, 2), [2, 4])
         wait_for_commits(kafka.servers, "orders", [5])
@@ -69,9 +70,9 @@ def _(daemon):
         kafka.send("orders", numbered(1, 2), partition=0)
         kafka.send("grown", numbered(7), partition=1)
         commit(kafka.servers, "grown", 0, 0)
-        start_with(daemon, "kafka", f"kafka://{kafka.servers}", config="""
-            receive.orders = {type = "in.come", start = "latest"}
-            receive.grown = {type = "in.come", start = "latest"}""")
+        start_with(daemon, "kafka", f"kafka://{kafka.servers}", config=f"""
+            receive.orders = {{{IN_COME}, start = "latest"}}
+            receive.grown = {{{IN_COME}, start = "latest"}}""")
         wait_for_commits(kafka.servers, "orders", [2, 0])
         require_equal(numbers_received(daemon, 1), [7])
 
@@ -80,6 +81,20 @@ def _(daemon):
         daemon.start()
 
         require_equal(numbers_received(daemon, 2), [7, 3])
+
+
+@case("M31 M36: a source that starts at the end reads a later topic whole", ("kafka",))
+def _(daemon):
+    with MockCluster(orders=1) as kafka:
+        kafka.send("orders", numbered(1, 2))
+        kafka.mock("topic_set_error", "orders", UNKNOWN_TOPIC)
+        start_source(daemon, kafka.servers, 'start = "latest"')
+        wait_for_source_error(daemon, "the topic orders does not exist")
+        daemon.kill()
+        kafka.mock("topic_set_error", "orders", 0)
+        daemon.start()
+
+        require_equal(numbers_received(daemon, 2), [1, 2])
 
 
 @case("M30, O5: a source waits for its subscription, and the status says so", ("kafka", "wait"))
@@ -105,7 +120,8 @@ def _(daemon):
 
     with MockCluster(orders=1) as kafka:
         kafka.send("orders", numbered(0))
-        start_source(daemon, kafka.servers, 'wait_for_subscription = true, start = "latest"')
+        start_with(daemon, "kafka", f"kafka://{kafka.servers}",
+                   config='receive.orders = {type = "in.come", start = "latest"}\n')
         wait_for_commits(kafka.servers, "orders", [1])
         require_wait(numbered(1), stored=0)
         require_in("until something subscribes to in.come", daemon.stepctl("status").stdout)
@@ -161,7 +177,8 @@ def _(daemon):
             cluster.add(config=f"""[broker.b]
                 driver = "kafka"
                 url = "kafka://{kafka.servers}"
-                receive.orders = "in.come"\n""")
+                client = "stepd"
+                receive.orders = {{{IN_COME}}}\n""")
         _, second = cluster.start()
         wait_for_commits(kafka.servers, "orders", [2])
 
@@ -209,11 +226,15 @@ def _(daemon):
     taken = {"json": [(b'{"a": 1}', {"a": 1}), (b" [1]", {"value": [1]}), (None, {})],
              "text": [(b'{"a": 1}', {"text": '{"a": 1}'})],
              "bytes": [(b"abc", {"base64": "YWJj"}), (b"", {"base64": ""})],
-             "confluent": [(frame + b'{"a": 1}', {"a": 1}), (frame + b"abc", {"base64": "YWJj"})]}
-    refused = {"json": b'1, "a": 2', "text": b"\xff", "confluent": b'{"a": 1}'}
+             "confluent": [(frame + b'{"a": 1}', {"a": 1}), (frame + b"abc", {"base64": "YWJj"}),
+                           (frame + b"[1]", {"value": [1]}), (frame + b"7", {"base64": "Nw=="})],
+             "confluent_protobuf": [(frame + b"\0abc", {"base64": "YWJj"}),
+                                    (frame + b"\4\2\x80\1abc", {"base64": "YWJj"})]}
+    refused = {"json": b'1, "a": 2', "text": b"\xff", "confluent": b'{"a": 1}',
+               "confluent_protobuf": frame + b"\4\2"}
     with MockCluster(**dict.fromkeys(taken, 1)) as kafka:
         start_with(daemon, "kafka", f"kafka://{kafka.servers}", config="".join(
-            f'receive.{name} = {{type = "in.come", format = "{name}"}}\n' for name in taken))
+            f'receive.{name} = {{{IN_COME}, format = "{name}"}}\n' for name in taken))
         for name, records in taken.items():
             kafka.send(name, [(b"k", refused[name])] if name in refused else [])
             for value, _ in records:
@@ -224,12 +245,14 @@ def _(daemon):
         kafka.send("confluent", [(b"7", b'{"a": 2}', (b"__value_schema_id", b"\1" * 17))])
         taken["confluent"].append((None, {"a": 2}))
 
-        found = received(daemon, 9)
+        found = received(daemon, 13)
         for name, records in taken.items():
             require_equal([one["body"] for one in found if one["headers"]["topic"] == name],
                           [body for _, body in records])
         require_equal({one["correlation"] for one in found}, {"7"})
         require_equal({one["headers"].get("schema_id") for one in found}, {None, 100_001})
+        require_equal([one["headers"]["message_indexes"] for one in found
+                       if one["headers"]["topic"] == "confluent_protobuf"], [[0], [1, 64]])
         for text in ("is not JSON", "is not UTF-8 text", "is not in Confluent's framing"):
             wait_for_dead_letter(daemon, text)
         for body in ("not base64", 1234):

@@ -17,9 +17,11 @@ from postgres import Postgres, postgres_program
 #: These scripts give a SQLite and a PostgreSQL store the schema of release 1.1.
 UNDO_LAST_MIGRATION = (
     "DROP TABLE retention; DROP INDEX event_addressed; ALTER TABLE semaphore DROP vacant; "
-    "PRAGMA user_version = 24",
+    "ALTER TABLE subscription DROP ordered; ALTER TABLE host DROP installation; "
+    "ALTER TABLE host DROP client; PRAGMA user_version = 24",
     "DROP TABLE retention, stated_retention; DROP INDEX event_addressed; "
-    "ALTER TABLE semaphore DROP vacant; UPDATE store SET schema_version = 10")
+    "ALTER TABLE semaphore DROP vacant; ALTER TABLE subscription DROP ordered; "
+    "ALTER TABLE store DROP installation, DROP client; UPDATE store SET schema_version = 10")
 
 _server = None
 

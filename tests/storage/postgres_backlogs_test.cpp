@@ -119,6 +119,8 @@ TEST_CASE("U3: the migration to PostgreSQL schema 5 puts waiting jobs into backl
   connection.query("DROP TABLE job_log, job_log_link");
   connection.query("ALTER TABLE permit DROP place, DROP caller");
   connection.query("ALTER TABLE semaphore DROP failed_by, DROP vacant");
+  connection.query("ALTER TABLE subscription DROP ordered");
+  connection.query("ALTER TABLE store DROP installation, DROP client");
   connection.query("ALTER TABLE host DROP listeners");
   connection.query("DROP INDEX event_addressed");
   connection.query("UPDATE store SET schema_version = 4");

@@ -148,6 +148,8 @@ TEST_CASE("N10: a store is migrated only when no older host runs", "[postgres]")
   run_at(url, "CREATE INDEX job_needs ON job (id)");
   run_at(url, "ALTER TABLE permit DROP place, DROP caller");
   run_at(url, "ALTER TABLE semaphore DROP failed_by, DROP vacant");
+  run_at(url, "ALTER TABLE subscription DROP ordered");
+  run_at(url, "ALTER TABLE store DROP installation, DROP client");
   run_at(url, "DROP INDEX event_addressed");
   run_at(url, "UPDATE store SET schema_version = 1");
 

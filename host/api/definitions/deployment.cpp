@@ -320,6 +320,7 @@ void Deployment::check(Wanted& wanted) {
     case DefinitionKind::function:
     case DefinitionKind::worker:
     case DefinitionKind::settings:
+    case DefinitionKind::position:
       return;
     case DefinitionKind::schedule:
       return check_schedule_job(wanted);

@@ -66,21 +66,24 @@ Snapshots step_types_of(const std::string& encoded) {
 }
 
 std::vector<text::Problem> subscription_form_problems(std::string_view document) {
-  constexpr std::array<std::string_view, 8> fields{"kind", "name",  "description", "type",
-                                                   "job",  "start", "join",        "correlate_by"};
+  constexpr std::array<std::string_view, 9> fields{"kind",  "name", "description",  "type",   "job",
+                                                   "start", "join", "correlate_by", "ordered"};
   std::vector<text::Problem> problems;
   const text::Place root;
   text::JsonCursor cursor(document);
   cursor.open();
   while (cursor.more() && problems.size() < text::problems_max) {
     const std::string name = text::unquoted(cursor.key());
-    const bool is_string = cursor.take().starts_with('"');
+    const std::string_view value = cursor.take();
     const std::string pointer = root.at(std::string_view(name)).pointer();
     if (std::ranges::find(fields, name) == fields.end()) {
       problems.push_back(
           {"unknown_member", pointer,
            "is not a field of a subscription; its fields are " + text::listed(fields)});
-    } else if (name != "job" && !is_string) {
+    } else if (name == "ordered") {
+      if (value == "true" || value == "false") continue;
+      problems.push_back({"wrong_type", pointer, "must be true or false"});
+    } else if (name != "job" && !value.starts_with('"')) {
       problems.push_back({"wrong_type", pointer, "must be a string"});
     }
   }
@@ -116,10 +119,10 @@ void Deployment::end_subscription(Row row) {
 }
 
 void Deployment::add_posted(const Subscription& subscription, std::string_view job) {
-  std::string content = R"({"kind":"subscription","name":)" +
-                        text::in_quotes(subscription.subscriber) + R"(,"type":)" +
-                        text::in_quotes(subscription.hears.type) + R"(,"job":)" +
-                        text::without_blanks(job) + "}";
+  std::string content =
+      R"({"kind":"subscription","name":)" + text::in_quotes(subscription.subscriber) +
+      R"(,"type":)" + text::in_quotes(subscription.hears.type) + R"(,"job":)" +
+      text::without_blanks(job) + (subscription.ordered ? "}" : R"(,"ordered":false})");
   want({.row = {.key = {tenant_, DefinitionKind::subscription, posted_name(subscription), 1},
                 .content = text::JsonText(std::move(content)),
                 .applied = false,
@@ -160,6 +163,7 @@ void Deployment::check_subscription(Wanted& wanted) {
   wanted.problems = subscription_form_problems(document);
   if (!wanted.problems.empty()) return;
   SubscriptionWanted made{.subscription = identity_of(wanted.row)};
+  made.subscription.ordered = text::child(document, "ordered") != "false";
   Subscription of_plugin = made.subscription;
   of_plugin.tenant.clear();
   if (wanted.row.applied && find_active(active_, of_plugin) != nullptr) {

@@ -88,15 +88,11 @@ class Comparison {
   }
 };
 
-/// Users apply every kind but `function` and `worker`, whose rows only a host stores.
+/// Users apply these kinds. Only a host stores rows of the others.
 constexpr auto kind_names = [] {
   using enum engine::DefinitionKind;
-  const auto& all = engine::enumerators<engine::DefinitionKind>;
-  std::array<std::string_view, engine::enumerators<engine::DefinitionKind>.size() - 2> names{};
-  std::ranges::remove_copy_if(all, names.begin(), [](std::string_view name) {
-    return name == kind_name(function) || name == kind_name(worker);
-  });
-  return names;
+  return std::array{kind_name(workflow), kind_name(subscription), kind_name(queue),
+                    kind_name(limit),    kind_name(schedule),     kind_name(webhook)};
 }();
 
 text::Problem kind_problem(const std::string& kind) {

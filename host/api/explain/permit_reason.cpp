@@ -7,6 +7,7 @@
 #include "host/api/definitions/documents.hpp"
 #include "host/api/semaphores/failed_calls.hpp"
 #include "host/http/text.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/names.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/span.hpp"
@@ -180,13 +181,29 @@ engine::Hints hints_for(const engine::SemaphoreOwner& owner, const PermitFacts& 
   return {{is_paused ? "resume_limit" : "show_limit", owner.name}};
 }
 
+/// Names the job that handles the correlation id's oldest open message (M34).
+engine::Reason with_predecessor(engine::Reason reason, const engine::Permit& permit,
+                                storage::Reader& reader) {
+  const std::vector<engine::Permit> holders = reader.holders({permit.owner, permit.key}, 1);
+  if (holders.empty() || holders.front().job == permit.job) return reason;
+  const std::string id = engine::to_text(holders.front().job);
+  reason.message += ": job " + id + " goes first";
+  const auto job = engine::unless_damaged(reader.find(holders.front().job));
+  if (job &&
+      (job->head.word == engine::JobWord::parked || job->head.word == engine::JobWord::paused)) {
+    reason.message.append(", and is ").append(engine::name_of(job->head.word));
+  }
+  reason.hints = {{"show_why", id}};
+  return reason;
+}
+
 }  // namespace
 
 std::optional<engine::Permit> permit_of(const engine::Reason& reason, const engine::JobState& job,
                                         std::span<const engine::Permit> permits) {
-  const bool is_of_permit = reason.code == "waiting_for_limit" ||
-                            reason.code == "waiting_for_queue" ||
-                            reason.code == "waiting_for_schedule";
+  const bool is_of_permit =
+      reason.code == "waiting_for_limit" || reason.code == "waiting_for_queue" ||
+      reason.code == "waiting_for_schedule" || reason.code == "waiting_for_predecessor";
   const auto step = is_of_permit ? engine::find_step(*job.definition, reason.step) : std::nullopt;
   const engine::Permit* permit = step ? engine::awaited_permit(job, *step, permits) : nullptr;
   return permit != nullptr ? std::optional(*permit) : std::nullopt;
@@ -194,6 +211,9 @@ std::optional<engine::Permit> permit_of(const engine::Reason& reason, const engi
 
 engine::Reason with_semaphore(engine::Reason reason, const engine::Permit& permit,
                               const Scope& scope, const std::string& tenant) {
+  if (permit.slot == engine::order_slot) {
+    return with_predecessor(std::move(reason), permit, scope.host.reader());
+  }
   const PermitFacts facts(permit, scope, tenant);
   reason.message += facts.text;
   reason.until = facts.until;

@@ -3,6 +3,7 @@
 #include <iostream>
 #include <ranges>
 
+#include "host/daemon/downgrade/hand_back.hpp"
 #include "host/daemon/downgrade/newer_records.hpp"
 #include "host/daemon/integrity/job_scan.hpp"
 #include "host/daemon/remembered_store.hpp"
@@ -83,8 +84,9 @@ void print_definition(const engine::DefinitionKey& key, std::string_view fact) {
                            " lacks, and was not changed. " + remedy + " Then try again");
 }
 
-/// Throws unless the previous release can read all records.
-void require_old_records(storage::Reader&& reader, const Config& config) {
+/// Throws unless the previous release can read all records, and go on with sources and outboxes.
+template <class Reader>
+void prepare_downgrade(Reader reader, const Config& config, bool is_dry_run) {
   const NewerRecords found = [&] {
     ProgressBar progress(counted_jobs(reader));
     return find_newer_records(reader, config.limits, [&progress] { progress.advance(); });
@@ -92,6 +94,8 @@ void require_old_records(storage::Reader&& reader, const Config& config) {
   if (!found.empty()) refuse_newer(found);
   std::cout << previous_stepd() << " can read all definitions and jobs (" << found.jobs_read
             << ").\n";
+  require_stated_sources(config, reader, reader.installation());
+  if (!is_dry_run) hand_back_positions(config, reader);
 }
 
 void print_reverted(const Schemas& schemas, bool is_dry_run) {
@@ -110,7 +114,7 @@ void downgrade_sqlite(const Config& config, bool is_dry_run) {
                         .newest = storage::sqlite::migrations().back().version,
                         .previous = previous::sqlite_schema};
   if (!has_newest_schema(storage::sqlite_file(folder).string(), schemas)) return;
-  require_old_records(storage::SqliteReader(folder, 1), config);
+  prepare_downgrade(storage::SqliteReader(folder, 1), config, is_dry_run);
   if (!is_dry_run) storage::revert_schema(folder, previous::sqlite_schema);
   print_reverted(schemas, is_dry_run);
 }
@@ -129,7 +133,7 @@ void downgrade_postgres(const Config& config, bool is_dry_run) {
                         .previous = previous::postgres_schema};
   if (!has_newest_schema(place, schemas)) return;
   const std::int64_t last_commit = is_dry_run ? 0 : postgres::require_stopped_hosts(connection);
-  require_old_records(storage::PostgresReader(config.store.url), config);
+  prepare_downgrade(storage::PostgresReader(config.store.url), config, is_dry_run);
   if (!is_dry_run) postgres::hand_back(connection, last_commit, previous::postgres_schema);
   print_reverted(schemas, is_dry_run);
 }

@@ -90,6 +90,11 @@ std::vector<NewerDefinition> newer_definitions(storage::Reader& reader,
       note(row.key, newer_in_document(reader, row, limits));
     }
   }
+  for (const engine::StoredDefinition& row : reader.definitions_of_kind(subscription)) {
+    if (!row.damaged && !text::child(row.content.view(), "ordered").empty()) {
+      note(row.key, "the field ordered");
+    }
+  }
   for (const engine::Subscription& each : reader.subscriptions()) {
     note({each.tenant, subscription, each.subscriber}, newer_in_definition(each.workflow));
   }

@@ -118,6 +118,7 @@ std::vector<http::Finding> Problems::list(Report report) {
   add(awaited_workers());
   add(stalled_standing_jobs(*at_.config.snapshot(), at_.host.reader(), at_.host.now().wall,
                             report == Report::at_once ? 1 : 3));
+  add(at_.outboxes.findings());
   add(waiting_sources(*at_.config.snapshot(), at_.host.reader()));
   add(lost_records(*at_.config.snapshot(), at_.survey, at_.host.reader()));
   add(refusing_webhooks());

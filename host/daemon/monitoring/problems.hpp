@@ -14,6 +14,7 @@
 #include "host/api/webhooks/webhooks.hpp"
 #include "host/cluster/periodic_thread.hpp"
 #include "host/daemon/reload/current_config.hpp"
+#include "host/daemon/sources/outbox_claims.hpp"
 #include "host/runtime/call_runner.hpp"
 #include "host/runtime/host.hpp"
 #include "host/workers/workers.hpp"
@@ -43,6 +44,7 @@ class Problems {
     http::Webhooks& webhooks;
     workers::Workers& workers;
     runtime::CallRunner& runner;
+    const OutboxClaims& outboxes;
     std::function<bool()> are_all_hosts_draining;  // It must not block.
   };
   explicit Problems(Parts parts) : at_(std::move(parts)) {}

@@ -3,7 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "host/daemon/sources/subscription_wait.hpp"
+#include "host/daemon/call_arguments.hpp"
+#include "host/daemon/sources/source_position.hpp"
 #include "host/daemon/tables/broker_config.hpp"
 #include "host/definition/message_check.hpp"
 #include "host/model/cause_digest.hpp"
@@ -55,12 +56,18 @@ bool has_connected(storage::Reader& reader, const engine::CallRequest& request) 
   return true;  // A later call looks again.
 }
 
-/// A last call takes nothing new, confirms what is stored, and gives back the rest (M25).
-engine::CallRequest as_last_call(engine::CallRequest request) {
-  if (text::child(request.args.view(), "is_last").empty()) {
-    request.args = text::JsonText(R"({"is_last":true,)" + request.args.text().substr(1));
+/// The messages go back to the broker, so only a source's first position is stored, as its start.
+engine::Outcome without_batch(const engine::Outcome& outcome, bool has_position,
+                              engine::TimePoint now) {
+  engine::Outcome dropped = waiting_outcome(now);
+  dropped.checkpoint = "{}";  // It names no batch, so the next call confirms none.
+  if (const engine::Publish& last = outcome.messages.back();
+      last.type == plugin_position_type && !has_position) {
+    dropped.messages.push_back(last);
+    dropped.messages.back().body =
+        text::JsonText(R"({"since":)" + std::string(text::child(last.body.view(), "since")) + "}");
   }
-  return request;
+  return dropped;
 }
 
 /// Returns an empty string unless the object has such a string.
@@ -100,41 +107,37 @@ std::string routing_problem(const std::string& broker, const std::string& source
 
 }  // namespace
 
-SourceRouter::SourceRouter(runtime::StepCaller& caller, storage::Reader& reader,
-                           const Config& config)
-    : caller_(caller), reader_(reader), limits_(config.limits) {
+SourceRouter::SourceRouter(runtime::StepCaller& caller, runtime::Host& host,
+                           storage::Survey& survey, const Config& config)
+    : caller_(caller), reader_(host.reader()), unheard_(host, survey), limits_(config.limits) {
   for (const BrokerConfig& broker : config.brokers) {
-    // A source with a fixed type may have dead letters from a time when it had a route.
-    for (const auto& [source, type] : broker.receive) add_routes(broker, source);
+    for (const TenantSource& source : sources_of(broker)) add_route(broker, source);
     step_types_.insert(broker.driver + ".unreadable");
-    if (!broker.routes.empty()) step_types_.insert(broker.driver + ".receive");
+    step_types_.insert(broker.driver + ".receive");
   }
 }
 
-void SourceRouter::add_routes(const BrokerConfig& broker, const std::string& source) {
-  const SourceRoute given = broker.routes.contains(source)
-                                ? broker.routes.at(source)
-                                : SourceRoute{.type = broker.receive.at(source)};
-  const SourceOptions options =
-      broker.options.contains(source) ? broker.options.at(source) : SourceOptions{};
-  auto* const ignored = options.condition.empty() ? nullptr : &ignored_[{broker.name, source}];
-  for (const std::string& tenant : broker.tenants) {
-    const std::string place = engine::for_tenant(source, tenant);
-    routes_.emplace(TenantBrokerSource{tenant, broker.name, place},
-                    Route{.broker = broker.name,
-                          .source = place,
-                          .unreadable_type = broker.driver + ".unreadable",
-                          .sends_events = !given.key.empty(),
-                          .type = parsed_pattern(given.type),
-                          .id = parsed_pattern(given.id),
-                          .correlation = parsed_pattern(given.correlation),
-                          .key = parsed_pattern(given.key),
-                          .condition = parsed_condition(options.condition),
-                          .ignored = ignored,
-                          .awaited_type = options.waits_for_subscription ? given.type : ""});
-    // A source that names no tenant belongs to the first one.
-    if (source.find(engine::tenant_mark) == std::string::npos) return;
-  }
+/// A source with a fixed type may have dead letters from a time when it had a route.
+void SourceRouter::add_route(const BrokerConfig& broker, const TenantSource& source) {
+  const std::string& key = source.configured;
+  const SourceRoute given = broker.routes.contains(key)
+                                ? broker.routes.at(key)
+                                : SourceRoute{.type = broker.receive.at(key)};
+  const std::string condition =
+      broker.options.contains(key) ? broker.options.at(key).condition : "";
+  routes_.emplace(TenantBrokerSource{source.tenant, broker.name, source.name},
+                  Route{.broker = broker.name,
+                        .source = source.name,
+                        .unreadable_type = broker.driver + ".unreadable",
+                        .sends_events = !given.key.empty(),
+                        .type = parsed_pattern(given.type),
+                        .id = parsed_pattern(given.id),
+                        .correlation = parsed_pattern(given.correlation),
+                        .key = parsed_pattern(given.key),
+                        .condition = parsed_condition(condition),
+                        .ignored = condition.empty() ? nullptr : &ignored_[{broker.name, key}],
+                        .awaited_type = awaited_type(broker, key),
+                        .position_name = position_name(broker.name, source.name)});
 }
 
 const SourceRouter::Route* SourceRouter::route_of(const engine::CallRequest& request) const {
@@ -154,42 +157,68 @@ engine::Outcome SourceRouter::run(const engine::CallRequest& request, plugin::Ca
   if (route == nullptr || request.type == route->unreadable_type) {
     return caller_.run(request, ports, std::move(stop));
   }
-  return receive(*route, request, ports, std::move(stop));
+  return receive(*route, request, ports, stop);
 }
 
 bool SourceRouter::must_wait(const Route& route, const engine::CallRequest& request) const try {
   return !route.awaited_type.empty() &&
-         !has_subscription(reader_, request.tenant, route.awaited_type);
+         !subscribed_types(reader_, request.tenant).contains(route.awaited_type);
 } catch (const storage::StoreError&) {
   return true;  // No message could be stored either.
 }
 
 engine::Outcome SourceRouter::receive(const Route& route, const engine::CallRequest& request,
-                                      plugin::CallPorts& ports, std::stop_token stop) {
-  // Each job connects once even while it waits. That fixes a start at the end, and makes the broker
-  // keep the source's session or offsets.
-  const bool waits = must_wait(route, request) && has_connected(reader_, request);
-  engine::Outcome outcome = waits ? caller_.run(as_last_call(request), ports, std::move(stop))
-                                  : caller_.run(request, ports, std::move(stop));
-  if (!outcome.messages.empty() && must_wait(route, request)) {
-    // This checkpoint names no batch, so the next call gives the messages back to the broker.
-    engine::Outcome dropped = waiting_outcome(ports.now().wall);
-    dropped.checkpoint = "{}";
-    return dropped;
-  }
-  if (waits && outcome.messages.empty() && outcome.kind == engine::OutcomeKind::suspended) {
+                                      plugin::CallPorts& ports, const std::stop_token& stop) {
+  text::JsonText position;
+  try {
+    position = stored_position(reader_, request.tenant, route.position_name);
+  } catch (const storage::StoreError&) {
     return waiting_outcome(ports.now().wall);
   }
-  const std::size_t taken = outcome.messages.size();
-  for (engine::Publish& message : std::exchange(outcome.messages, {})) {
-    if (message.type != unrouted_type) {
-      if (!ignores_unreadable(route, message)) outcome.messages.push_back(std::move(message));
-    } else if (auto kept = routed_or_kept(route, std::move(message))) {
-      outcome.messages.push_back(*std::move(kept));
+  // Each job connects once even while it waits. That fixes a start at the end, and makes the broker
+  // keep the source's session or offsets. Its other calls are last calls (M25).
+  const bool waits = must_wait(route, request) && has_connected(reader_, request);
+  const bool is_ending = !text::child(request.args.view(), "is_last").empty();
+  engine::CallRequest call = request;
+  if (waits) add_argument(call, "is_last", "true");
+  if (!position.empty()) add_argument(call, "position", position.view());
+  engine::Outcome outcome = caller_.run(call, ports, stop);
+  if (outcome.kind != engine::OutcomeKind::suspended) return outcome;
+  if (waits && outcome.messages.empty()) return waiting_outcome(ports.now().wall);
+  const bool has_batch =
+      !outcome.messages.empty() && outcome.messages.front().type != plugin_position_type;
+  if (has_batch && must_wait(route, request)) {
+    outcome = without_batch(outcome, !position.empty(), ports.now().wall);
+  }
+  outcome.messages = route_all(route, std::move(outcome.messages));
+  if (route.sends_events || (is_ending && !has_batch)) return outcome;
+  const MessageTypes heard = unheard_.deliver(request.tenant, stop);
+  for (engine::Publish& message : outcome.messages) {
+    message.is_unheard = !heard.contains(message.type) && message.type != route.unreadable_type;
+  }
+  return outcome;
+}
+
+std::vector<engine::Publish> SourceRouter::route_all(const Route& route,
+                                                     std::vector<engine::Publish> received) const {
+  std::vector<engine::Publish> messages;
+  for (engine::Publish& message : received) {
+    if (message.type == plugin_position_type) {
+      message.type = engine::position_message_type;
+      message.id = route.position_name;
+      messages.push_back(std::move(message));
+    } else if (message.type == unrouted_type) {
+      auto kept = routed_or_kept(route, std::move(message));
+      if (kept) messages.push_back(*std::move(kept));
+      if (!kept) ++*route.ignored;
+    } else if (!ignores_unreadable(route, message)) {
+      messages.push_back(std::move(message));
+    } else if (text::child(message.body.view(), "part") ==
+               text::child(message.body.view(), "parts")) {
+      ++*route.ignored;
     }
   }
-  if (route.ignored != nullptr) *route.ignored += taken - outcome.messages.size();
-  return outcome;
+  return messages;
 }
 
 http::IgnoredMessages SourceRouter::ignored_messages() const {

@@ -8,22 +8,25 @@
 #include <string>
 #include <tuple>
 #include <utility>
+#include <vector>
 
 #include "host/api/upkeep.hpp"
 #include "host/daemon/config.hpp"
+#include "host/daemon/sources/unheard_messages.hpp"
+#include "host/daemon/tables/broker_config.hpp"
 #include "host/definition/computed_value.hpp"
 #include "host/runtime/step_caller.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::daemon {
 
-/// Applies the routes of the brokers' sources to what their plugins publish (M23, M24, M30), and
-/// has another caller run the calls. Any thread may call it.
+/// Applies the routes of the brokers' sources to what their plugins publish (M23, M24, M30, M35),
+/// and has another caller run the calls. Any thread may call it.
 class SourceRouter final : public runtime::StepCaller {
  public:
-  /// `caller` and `reader` are borrowed and outlive the router. The routes in `config` have been
-  /// checked.
-  SourceRouter(runtime::StepCaller& caller, storage::Reader& reader, const Config& config);
+  /// All but `config` are borrowed and outlive the router. The routes have been checked.
+  SourceRouter(runtime::StepCaller& caller, runtime::Host& host, storage::Survey& survey,
+               const Config& config);
 
   [[nodiscard]] engine::Outcome run(const engine::CallRequest& request, plugin::CallPorts& ports,
                                     std::stop_token stop) override;
@@ -52,14 +55,18 @@ class SourceRouter final : public runtime::StepCaller {
     std::optional<expression::Expression> condition;
     std::atomic<std::uint64_t>* ignored = nullptr;  // With a condition, it points into `ignored_`.
     std::string awaited_type;  // The source is read only while this type has a subscription.
+    std::string position_name;
   };
   using TenantBrokerSource = std::tuple<std::string, std::string, std::string>;
 
-  void add_routes(const BrokerConfig& broker, const std::string& source);
+  void add_route(const BrokerConfig& broker, const TenantSource& source);
   [[nodiscard]] const Route* route_of(const engine::CallRequest& request) const;
   [[nodiscard]] bool must_wait(const Route& route, const engine::CallRequest& request) const;
+  /// Returns the messages to store, from those that the source's plugin has published.
+  [[nodiscard]] std::vector<engine::Publish> route_all(const Route& route,
+                                                       std::vector<engine::Publish> received) const;
   [[nodiscard]] engine::Outcome receive(const Route& route, const engine::CallRequest& request,
-                                        plugin::CallPorts& ports, std::stop_token stop);
+                                        plugin::CallPorts& ports, const std::stop_token& stop);
   /// Returns nothing for a message that the route ignores. Throws BadComputedValue.
   [[nodiscard]] std::optional<engine::Publish> routed(const Route& route,
                                                       const engine::Publish& received) const;
@@ -71,6 +78,7 @@ class SourceRouter final : public runtime::StepCaller {
 
   runtime::StepCaller& caller_;
   storage::Reader& reader_;
+  UnheardMessages unheard_;
   const engine::Limits limits_;
   std::set<std::string> step_types_;  // The router looks at the calls of these types.
   std::map<TenantBrokerSource, Route> routes_;

@@ -1,37 +1,29 @@
 #include "host/daemon/sources/subscription_wait.hpp"
 
-#include <algorithm>
+#include <map>
 
 #include "host/daemon/finding_texts.hpp"
-#include "host/model/database.hpp"
-#include "host/runtime/tenant_subscriptions.hpp"
+#include "host/daemon/sources/unheard_messages.hpp"
+#include "host/daemon/tables/broker_config.hpp"
 #include "host/text/json_cursor.hpp"
 
 namespace stepd::daemon {
 
-bool has_subscription(storage::Reader& reader, const std::string& tenant, const std::string& type) {
-  return std::ranges::any_of(runtime::subscriptions_of(reader, tenant),
-                             [&type](const auto& each) { return each.hears.type == type; });
-}
-
 std::vector<http::Finding> waiting_sources(const Config& config, storage::Reader& reader) {
   std::vector<http::Finding> findings;
+  std::map<std::string, MessageTypes> subscribed;
   for (const BrokerConfig& broker : config.brokers) {
-    for (const auto& [source, options] : broker.options) {
-      if (!options.waits_for_subscription) continue;
-      const std::string& type = broker.routes.at(source).type;
-      for (const std::string& tenant : broker.tenants) {
-        if (!has_subscription(reader, tenant, type)) {
-          findings.push_back(
-              finding_of("brokers", found::source_waits,
-                         {{"name", broker.name},
-                          {"tenant", tenant},
-                          {"source", text::in_quotes(engine::for_tenant(source, tenant))},
-                          {"type", type}}));
-        }
-        // A source that names no tenant belongs to the first one.
-        if (source.find(engine::tenant_mark) == std::string::npos) break;
-      }
+    for (const TenantSource& source : sources_of(broker)) {
+      const std::string type = awaited_type(broker, source.configured);
+      if (type.empty()) continue;
+      const auto [types, is_new] = subscribed.try_emplace(source.tenant);
+      if (is_new) types->second = subscribed_types(reader, source.tenant);
+      if (types->second.contains(type)) continue;
+      findings.push_back(finding_of("brokers", found::source_waits,
+                                    {{"name", broker.name},
+                                     {"tenant", source.tenant},
+                                     {"source", text::in_quotes(source.name)},
+                                     {"type", type}}));
     }
   }
   return findings;

@@ -7,6 +7,7 @@
 #include "host/daemon/toml_reader.hpp"
 #include "host/definition/message_check.hpp"
 #include "host/expression/expression.hpp"
+#include "host/model/database.hpp"
 
 namespace stepd::daemon {
 namespace {
@@ -78,8 +79,8 @@ std::string read_condition(TomlReader& at) {
 std::string read_format(TomlReader& at) {
   const auto format = at.text("format");
   if (format && format != "json" && format != "text" && format != "bytes" &&
-      format != "confluent") {
-    at.note("format", R"(must be "json", "text", "bytes" or "confluent")");
+      format != "confluent" && format != "confluent_protobuf") {
+    at.note("format", R"(must be "json", "text", "bytes", "confluent" or "confluent_protobuf")");
   }
   return format.value_or("");
 }
@@ -99,12 +100,12 @@ std::string read_start(TomlReader& at, const std::string& driver) {
 }
 
 SourceOptions read_options(TomlReader& at, const SourceRoute& route, const std::string& driver) {
-  SourceOptions options{
-      .condition = read_condition(at),
-      .format = read_format(at),
-      .start = read_start(at, driver),
-      .waits_for_subscription = at.truth("wait_for_subscription").value_or(false)};
-  if (options.waits_for_subscription && (!route.key.empty() || has_placeholder(route.type))) {
+  SourceOptions options{.condition = read_condition(at),
+                        .format = read_format(at),
+                        .start = read_start(at, driver),
+                        .waits_for_subscription = at.truth("wait_for_subscription")};
+  if (options.waits_for_subscription == true &&
+      (!route.key.empty() || has_placeholder(route.type))) {
     at.note("wait_for_subscription", "needs a fixed type, whose subscription it waits for");
   }
   return options;
@@ -142,7 +143,7 @@ void add_options(boost::json::object& table, const SourceOptions& options) {
   if (!options.condition.empty()) table["if"] = options.condition;
   if (!options.format.empty()) table["format"] = options.format;
   if (!options.start.empty()) table["start"] = options.start;
-  if (options.waits_for_subscription) table["wait_for_subscription"] = true;
+  if (const auto waits = options.waits_for_subscription) table["wait_for_subscription"] = *waits;
 }
 
 /// The plugin gets several addresses as lines of one text.
@@ -200,7 +201,7 @@ boost::json::object broker_table(const BrokerConfig& broker) {
   boost::json::object table{{"driver", broker.driver}, {"url", addresses_of(broker)}};
   if (!broker.password_file.empty()) table["password_file"] = broker.password_file;
   if (!broker.password_env.empty()) table["password_env"] = broker.password_env;
-  table["client"] = broker.client;
+  if (!broker.client.empty()) table["client"] = broker.client;
   table["tenants"] = boost::json::array(broker.tenants.begin(), broker.tenants.end());
   boost::json::object receive;
   for (const auto& [source, type] : broker.receive) receive[source] = type;
@@ -210,6 +211,29 @@ boost::json::object broker_table(const BrokerConfig& broker) {
   }
   table["receive"] = std::move(receive);
   return table;
+}
+
+/// An MQTT broker drops what it has to keep for long, so its messages wait in the store.
+std::string awaited_type(const BrokerConfig& broker, const std::string& source) {
+  const auto route = broker.routes.find(source);
+  const std::string& type =
+      route == broker.routes.end() ? broker.receive.at(source) : route->second.type;
+  const auto options = broker.options.find(source);
+  const auto stated =
+      options == broker.options.end() ? std::nullopt : options->second.waits_for_subscription;
+  return stated.value_or(broker.driver != "mqtt") && !has_placeholder(type) ? type : "";
+}
+
+std::vector<TenantSource> sources_of(const BrokerConfig& broker) {
+  std::vector<TenantSource> all;
+  for (const auto& [source, type] : broker.receive) {
+    for (const std::string& tenant : broker.tenants) {
+      all.push_back({tenant, source, engine::for_tenant(source, tenant)});
+      // A source that names no tenant belongs to the first one.
+      if (!source.contains(engine::tenant_mark)) break;
+    }
+  }
+  return all;
 }
 
 boost::json::object options_for_plugin(const BrokerConfig& broker) {

@@ -2,7 +2,9 @@
 
 #include <boost/json/object.hpp>
 #include <filesystem>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "host/daemon/config.hpp"
 
@@ -23,6 +25,16 @@ void read_brokers(TomlReader& at, Config& config, const std::filesystem::path& b
 
 /// Returns what stands in the table.
 [[nodiscard]] boost::json::object broker_table(const BrokerConfig& broker);
+
+/// Returns the type without whose subscription the source is not read, or an empty text (M30).
+[[nodiscard]] std::string awaited_type(const BrokerConfig& broker, const std::string& source);
+
+struct TenantSource {
+  std::string tenant;
+  std::string configured;  // This is the key in `receive`.
+  std::string name;        // The tenant stands here in the place of `{tenant}`.
+};
+[[nodiscard]] std::vector<TenantSource> sources_of(const BrokerConfig& broker);
 
 /// Returns `format` and `start` of the sources that state them, as the broker's plugin reads them.
 [[nodiscard]] boost::json::object options_for_plugin(const BrokerConfig& broker);

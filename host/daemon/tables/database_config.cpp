@@ -21,7 +21,7 @@ namespace json = boost::json;
 /// Without an address, a worker's step DRIVER.committed answers the check-backs (P18).
 bool may_lack_address(const DatabaseConfig& database) {
   constexpr std::array bundled{"sqlite", "postgres", "mariadb", "mongodb"};
-  return !database.driver.empty() && !database.outbox && !database.sql_steps &&
+  return !database.driver.empty() && database.outbox != true && !database.sql_steps &&
          std::ranges::find(bundled, database.driver) == bundled.end();
 }
 
@@ -38,14 +38,14 @@ DatabaseConfig read_database(TomlReader& at, std::string name, const std::filesy
                           .password_env = at.text("password_env").value_or("")};
   database.sql_steps = at.truth("sql_steps").value_or(false);
   const bool is_of_each = database.name.find(engine::tenant_mark) != std::string::npos;
-  database.outbox = at.truth("outbox").value_or(false);
+  database.outbox = at.truth("outbox");
   const std::vector<std::string> whose{"default"};
   database.tenants = at.texts("tenants").value_or(is_of_each ? std::vector<std::string>{} : whose);
-  if (database.outbox && database.tenants.empty()) {
+  if (database.outbox == true && database.tenants.empty()) {
     at.note("outbox", "needs to know in whose databases to look: name them, tenants = [\"acme\"]");
   }
   database.read_only = at.truth("read_only").value_or(false);
-  if (database.read_only && (database.outbox || database.driver == "mongodb")) {
+  if (database.read_only && (database.outbox == true || database.driver == "mongodb")) {
     at.note("read_only", "is only for an SQL database without an outbox: remove it");
   }
   if (database.driver.empty()) {
@@ -66,8 +66,9 @@ DatabaseConfig read_database(TomlReader& at, std::string name, const std::filesy
 }
 
 json::object as_json(const DatabaseConfig& database) {
-  json::object object{
-      {"name", database.name}, {"sql_steps", database.sql_steps}, {"outbox", database.outbox}};
+  json::object object{{"name", database.name},
+                      {"sql_steps", database.sql_steps},
+                      {"outbox", database.outbox == true}};
   const auto put = [&object](std::string_view key, const std::string& value) {
     if (!value.empty()) object[key] = value;
   };
@@ -97,6 +98,10 @@ bool is_left_to_workers(const DatabaseConfig& database) {
   return database.file.empty() && database.url.empty();
 }
 
+bool may_have_outbox(const DatabaseConfig& database) {
+  return database.outbox.value_or(!database.read_only && !is_left_to_workers(database));
+}
+
 void check_passwords(LoadedConfig& loaded) {
   const auto& seen = loaded.config.environment;
   const auto check = [&](const std::string& kind, const auto& all) {
@@ -121,7 +126,8 @@ std::vector<engine::Database> known_databases(const Config& config) {
   return databases;
 }
 
-std::map<std::string, json::object, std::less<>> plugin_tables(const Config& config) {
+std::map<std::string, json::object, std::less<>> plugin_tables(const Config& config,
+                                                               const std::string& client) {
   auto tables = config.plugin;
   for (const FilePlugin& each : file_plugins) {
     if (!config.files.empty()) tables[std::string(each.id)].emplace("files", config.files.string());
@@ -136,6 +142,7 @@ std::map<std::string, json::object, std::less<>> plugin_tables(const Config& con
     json::object broker = broker_table(each);
     broker.erase("driver");
     broker["name"] = each.name;
+    broker.emplace("client", client);
     broker["url"] = each.url;  // Several addresses stay lines of one text.
     broker["receive"] = json::value_from(each.receive);  // The host applies the routes.
     if (json::object options = options_for_plugin(each); !options.empty()) {
@@ -177,7 +184,7 @@ std::string database_tables(const Config& config) {
       text += "]\n";
     }
     text += std::string("sql_steps = ") + (each.sql_steps ? "true" : "false") + "\n";
-    text += std::string("outbox = ") + (each.outbox ? "true" : "false") + "\n";
+    if (each.outbox) text += *each.outbox ? "outbox = true\n" : "outbox = false\n";
     if (each.read_only) text += "read_only = true\n";
   }
   return text;

@@ -20,6 +20,8 @@ void read_databases(TomlReader& at, Config& config, const std::filesystem::path&
 /// Whether the database has no address, so that a worker answers its check-backs (P18).
 [[nodiscard]] bool is_left_to_workers(const DatabaseConfig& database);
 
+[[nodiscard]] bool may_have_outbox(const DatabaseConfig& database);
+
 /// Notes passwords that no plugin could see, those of brokers as well.
 void check_passwords(LoadedConfig& loaded);
 
@@ -27,9 +29,9 @@ void check_passwords(LoadedConfig& loaded);
 [[nodiscard]] std::vector<engine::Database> known_databases(const Config& config);
 
 /// What plugins are configured with, by their ids: their own tables, and the databases,
-/// brokers and connections they drive.
+/// brokers and connections they drive. A broker that states no `client` gets this one.
 [[nodiscard]] std::map<std::string, boost::json::object, std::less<>> plugin_tables(
-    const Config& config);
+    const Config& config, const std::string& client = "stepd");
 
 /// As a file would say it that could be read again.
 [[nodiscard]] std::string database_tables(const Config& config);

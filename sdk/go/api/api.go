@@ -564,9 +564,10 @@ type WhyReason struct {
 	// `hidden_effect` names an operation that has lost to a timer and may have left an effect.
 	// `condition_false` names a step that was skipped or took an `else`. `waiting_for_answer`,
 	// `request_in_doubt` and `compensated_in_doubt` concern a request that an undo must not
-	// overtake. Each notice is a reason with its own code. `delayed`, `waiting_for_schedule`,
-	// `waiting_for_queue` and `waiting_for_limit` name what keeps a job or a call from starting.
-	// `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on a shared store.
+	// overtake. Each notice is a reason with its own code. `delayed`, `waiting_for_predecessor`,
+	// `waiting_for_schedule`, `waiting_for_queue` and `waiting_for_limit` name what keeps a job or
+	// a call from starting. `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on
+	// a shared store.
 	Code    string `json:"code"`
 	Message string `json:"message"`
 	// Only if the reason is about a job inside the step's bodies: that job.

@@ -292,6 +292,10 @@ class StepDefinition {
   StepDefinition& runs_on(std::string_view label) {
     return set("runs_on", boost::json::string(label));
   }
+  /// With false, a consumer handles messages with the same correlation id in parallel.
+  StepDefinition& ordered(bool is_ordered) {
+    return set("ordered", boost::json::value(is_ordered));
+  }
 
   /// How compensate is tried again.
   StepDefinition& compensate_retry(const RetryPolicy& policy) {

@@ -2241,6 +2241,11 @@ export type Subscriptions = {
     starts?: boolean;
     /** The subscription ends after its first delivery. */
     once: boolean;
+    /**
+     * Messages with the same stated correlation id are handled one after the other, unless their
+     * jobs have a queue.
+     */
+    ordered: boolean;
     /** It was made when the plugin was loaded, for all tenants. */
     by_plugin: boolean;
     /** Of a workflow. */
@@ -2461,9 +2466,10 @@ export type WhyReason = {
    * `hidden_effect` names an operation that has lost to a timer and may have left an effect.
    * `condition_false` names a step that was skipped or took an `else`. `waiting_for_answer`,
    * `request_in_doubt` and `compensated_in_doubt` concern a request that an undo must not overtake.
-   * Each notice is a reason with its own code. `delayed`, `waiting_for_schedule`,
-   * `waiting_for_queue` and `waiting_for_limit` name what keeps a job or a call from starting.
-   * `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on a shared store.
+   * Each notice is a reason with its own code. `delayed`, `waiting_for_predecessor`,
+   * `waiting_for_schedule`, `waiting_for_queue` and `waiting_for_limit` name what keeps a job or a
+   * call from starting. `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on a
+   * shared store.
    */
   code: string;
   message: string;

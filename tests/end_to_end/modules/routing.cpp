@@ -25,5 +25,5 @@ Tour tour(stepd::Flow& flow, const Tour& planned) {
 STEPD_PLUGIN("routing", "1.0.0", plugin) {
   plugin.step<where>("routing.where");
   plugin.workflow<tour>("routing.tour");
-  plugin.consumer<Tour>("routing.listener", [](stepd::Context&, const Tour&) {});
+  plugin.consumer<Tour>("routing.listener", [](stepd::Context&, const Tour&) {}).ordered(false);
 }

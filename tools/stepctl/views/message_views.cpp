@@ -84,7 +84,9 @@ std::string why_dead(const json::object& letter) {
   };
   const std::string reason = text_at(letter, "reason");
   if (reason == "no_subscriber" && text_at(letter, "subscriber").empty()) {
-    return "nothing subscribed to its type: add a subscription, then replay it";
+    const bool is_awaited = !error_text(letter).empty();
+    return std::string("nothing subscribed to its type: add a subscription") +
+           (is_awaited ? ", and it is delivered" : ", then replay it");
   }
   const auto found = told.find(reason);
   const std::string text = found == told.end() ? spoken(reason) : found->second;

@@ -20,7 +20,9 @@ std::string steps_text(const json::object& subscription) {
 }
 
 std::string kind_text(const json::object& subscription) {
-  if (!subscription.contains("starts")) return text_at(subscription, "kind");
+  if (!subscription.contains("starts")) {
+    return text_at(subscription, "kind") + (true_at(subscription, "ordered") ? "" : ", unordered");
+  }
   return true_at(subscription, "starts") ? "function: start" : "function: join";
 }
 

@@ -220,8 +220,8 @@ inline std::int64_t MongoDb::insert_into_outbox(const stepd::detail::OutboxRow& 
   read_name_document(found);
   if (found.number("cursor.firstBatch.0.outbox") == 0) {
     fail("table_missing", "the MongoDB database " + database_ +
-                              " has no collection stepd_outbox: set outbox = true in stepd's "
-                              "configuration, and run the output of stepctl database table there");
+                              " has no collection stepd_outbox: run the output of stepctl "
+                              "database table there");
   }
   // The server replaces an empty timestamp with an ascending one.
   return insert_into("stepd_outbox",

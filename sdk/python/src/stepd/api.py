@@ -987,9 +987,10 @@ class WhyReason(TypedDict):
     # `hidden_effect` names an operation that has lost to a timer and may have left an effect.
     # `condition_false` names a step that was skipped or took an `else`. `waiting_for_answer`,
     # `request_in_doubt` and `compensated_in_doubt` concern a request that an undo must not
-    # overtake. Each notice is a reason with its own code. `delayed`, `waiting_for_schedule`,
-    # `waiting_for_queue` and `waiting_for_limit` name what keeps a job or a call from starting.
-    # `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on a shared store.
+    # overtake. Each notice is a reason with its own code. `delayed`, `waiting_for_predecessor`,
+    # `waiting_for_schedule`, `waiting_for_queue` and `waiting_for_limit` name what keeps a job or a
+    # call from starting. `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on a
+    # shared store.
     code: str
     message: str
     # Only if the reason is about a job inside the step's bodies: that job.
@@ -1589,6 +1590,9 @@ class Subscriptions_subscriptions(TypedDict):
     starts: NotRequired[bool]
     # The subscription ends after its first delivery.
     once: bool
+    # Messages with the same stated correlation id are handled one after the other, unless their
+    # jobs have a queue.
+    ordered: bool
     # It was made when the plugin was loaded, for all tenants.
     by_plugin: bool
     # Of a workflow.

@@ -31,8 +31,7 @@ def enqueue(job: Mapping[str, Any], *, using: str = DEFAULT_DB_ALIAS,
             tenant: str | None = None, id: uuid.UUID | None = None) -> str:
     """Starts the job if the enclosing `atomic` blocks commit, or at once if there are none.
 
-    It writes one row and sends no request, so stepd may be down; see `Outbox.submit`. stepd's
-    configuration of the database needs `outbox = true`.
+    It writes one row and sends no request, so stepd may be down; see `Outbox.submit`.
     """
     return Outbox(_AnyMode(connections[using]), tenant=tenant).submit(job, id=id)
 

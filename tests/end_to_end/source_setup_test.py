@@ -1,0 +1,251 @@
+#!/usr/bin/env python3
+"""Sources, outboxes and subscriptions are set up in any order, and by more than one stepd."""
+
+import base64
+import contextlib
+import json
+import re
+import sqlite3
+import sys
+import time
+
+from broker_servers import Redis, free_ports, mosquitto, mqtt_send, received
+from case import (Daemon, case, main, require, require_in, require_sqlite, run_stepd, step, submit,
+                  wait_for, wait_for_state)
+from rabbitmq_server import RabbitMq
+from stores import edit_store
+
+REDIS = """
+[broker.b]
+driver = "redis"
+url = "redis://localhost?socket=PLACE/redis/socket"
+receive.in = "in.come"
+"""
+SHOP = '[database.shop]\ndriver = "sqlite"\nfile = "PLACE/shop.db"\n'
+
+
+def configure(daemon, text):
+    (daemon.place / "stepd.toml").write_text(text)
+
+
+def subscribe(daemon, message_type="in.come"):
+    daemon.stepctl("apply", "-", given=json.dumps({
+        "kind": "subscription", "name": message_type, "type": message_type,
+        "job": {"steps": [{"id": "it", "output": 1}]}}))
+
+
+def wait_for_jobs(daemon, count, name="in.come"):
+    wait_for(f"{count} jobs have succeeded",
+             lambda: daemon.get(f"/v1/jobs:count?name={name}")["states"]["succeeded"] == count)
+
+
+def problems(daemon):
+    return [each["kind"] for each in daemon.get("/v1/status")["problems"]]
+
+
+def add(redis, *numbers, fields=""):
+    redis.ask(given="".join(f"XADD in * {fields} body '{{\"n\": {n}}}'\n" for n in numbers))
+
+
+def numbers_received(daemon, count):
+    return [each["body"]["n"] for each in received(daemon, count)]
+
+
+@contextlib.contextmanager
+def second_installation(daemon, more=""):
+    """Yields a daemon with the same configuration and plugins, and a SQLite store of its own."""
+    place = daemon.place / "second"
+    place.mkdir(exist_ok=True)
+    (place / "stepd.toml").write_text((daemon.place / "stepd.toml").read_text() + more)
+    second = Daemon(daemon.build, place, ["--config", place / "stepd.toml"], daemon.place / "plugins")
+    try:
+        second.start()
+        yield second
+    finally:
+        second.kill()
+
+
+@case("M30 M37: a backlog waits for its subscription and each installation gets all of it",
+      ("redis",), REDIS)
+def _(daemon):
+    def groups():
+        return {group["name"] for group in json.loads(redis.ask("XINFO", "GROUPS", "in"))}
+
+    with Redis(daemon.place) as redis:
+        add(redis, 1, 2, 3)
+        daemon.start()
+        own, = wait_for("it has connected", groups)
+        require(problems(daemon) == ["source_waits"] and re.fullmatch("stepd-[0-9a-f]{8}", own), own)
+        with second_installation(daemon) as second:
+            for each in (daemon, second):
+                subscribe(each)
+            add(redis, *range(4, 11))
+            for each in (daemon, second):
+                wait_for_jobs(each, 10)
+                require(numbers_received(each, 10) == [*range(1, 11)], "they are out of order")
+                require(each.get("/v1/status")["dead_letters"] == 0, "there are dead letters")
+        daemon.stop()
+        require_in(f'[broker.b] client = "{own}"', run_stepd(daemon, "--downgrade").stderr)
+
+        configure(daemon, REDIS.replace("PLACE", str(daemon.place)) + f'client = "{own}"')
+        require(run_stepd(daemon, "--downgrade").returncode == 0, "the downgrade is refused")
+        configure(daemon, REDIS.replace("PLACE", str(daemon.place)))
+        daemon.start()
+        wait_for("an upgraded store has the name of earlier releases", lambda: "stepd" in groups())
+
+
+@case("M35: unheard messages are delivered with their subscription and older dead letters are not",
+      ("redis",), REDIS.replace('"in.come"', '"in.${headers.fields.kind}"'))
+def _(daemon):
+    def dead_letters(count):
+        wait_for(f"{count} are dead", lambda: daemon.get("/v1/status")["dead_letters"] == count)
+
+    with Redis(daemon.place) as redis:
+        add(redis, 0, fields="kind come")
+        daemon.start()
+        dead_letters(1)
+        daemon.stop()
+        edit_store(daemon, "UPDATE letter SET error_code = '', error_message = ''")
+        daemon.start()
+        subscribe(daemon, "in.known")
+        for kind in ("come", "never", "come", "known"):
+            add(redis, 1, fields=f"kind {kind}")
+        wait_for_jobs(daemon, 1, "in.known")
+        dead_letters(4)
+        require_in(["and it is delivered", "then replay it"], daemon.stepctl("message", "dead").stdout)
+
+        subscribe(daemon)
+        add(redis, 2, fields="kind come")
+
+        wait_for_jobs(daemon, 3)
+        dead_letters(2)
+
+
+@case("M38: dead letters keep an oversized MQTT message whole", ("mqtt",))
+def _(daemon):
+    port, = free_ports(1)
+    large = bytes(range(256)) * 20_000
+    configure(daemon, f'[broker.b]\ndriver = "mqtt"\nurl = "mqtt://127.0.0.1:{port}"\n'
+                      'receive.in = "in.come"')
+    with mosquitto(daemon, port) as (_, log):
+        daemon.start()
+        wait_for("stepd has subscribed", lambda: "SUBACK" in log())
+        mqtt_send(port, "in", [large, b"{}"])
+        received(daemon, 1)
+        subscribe(daemon)
+        mqtt_send(port, "in", [b"{}"])
+        wait_for_jobs(daemon, 2)
+    wait_for("the parts are dead", lambda: daemon.get("/v1/status")["dead_letters"] == 7)
+
+    newest = daemon.get("/v1/messages?type=mqtt.unreadable")["messages"][0]["id"]
+    parts = [daemon.get(f"/v1/messages/{newest.removesuffix('-7')}-{part}")["body"]
+             for part in range(1, 8)]
+    require([(each["part"], each["parts"]) for each in parts] == [(n, 7) for n in range(1, 8)],
+            "the parts are numbered otherwise")
+    require(base64.b64decode("".join(each["content"] for each in parts)) == large, "it differs")
+
+
+@case("M36: a RabbitMQ stream is read whole whatever the policies and rights", ("rabbitmq",))
+def _(daemon):
+    def require_numbers(*numbers):
+        require(numbers_received(daemon, len(numbers)) == [*numbers], "other messages have come")
+
+    with RabbitMq(daemon.place) as rabbit:
+        configure(daemon, f'[broker.b]\ndriver = "rabbitmq"\nurl = "{rabbit.url}"\n'
+                          'client = "stepd"\nreceive.in = "in.come"')
+        daemon.start()
+        subscribe(daemon)
+        wait_for("the stream is missed", lambda: "NOT_FOUND" in daemon.stepctl(
+            "doctor", check=False).stdout, interval=0.5)
+        daemon.kill()
+        rabbit.create_stream("in")
+        rabbit.send("in", 1, 2)
+        daemon.start()
+        require_numbers(1, 2)
+
+        daemon.stop()
+        require_in("will find the position of in", run_stepd(daemon, "--downgrade").stdout)
+        rabbit.send("in", 3)
+        daemon.start()
+        require_numbers(1, 2, 3)
+
+        # The stream has other messages at the offsets that were read, and stepd may only read it.
+        daemon.kill()
+        with rabbit.channel() as channel:
+            channel.queue_delete("in")
+        rabbit.create_stream("in")
+        rabbit.control("set_permissions", "guest", "^$", "^amq.default$", "^in$")
+        rabbit.send("in", 4)
+        daemon.start()
+        require_numbers(1, 2, 3, 4)
+        daemon.stepctl("job", "cancel", daemon.get("/v1/jobs?name=inbox")["jobs"][0]["id"])
+        daemon.kill()
+        rabbit.send("in", 5, 6)
+        daemon.start()
+        require_numbers(1, 2, 3, 4, 5, 6)
+        daemon.stop()
+        require_in("cannot be saved there", run_stepd(daemon, "--downgrade").stderr)
+
+
+def open_shop(daemon):
+    shop = sqlite3.connect(daemon.place / "shop.db", timeout=60, isolation_level=None)
+    shop.executescript(daemon.stepctl("database", "table", "shop").stdout)
+    return shop
+
+
+def add_row(shop, number):
+    shop.execute("INSERT INTO stepd_outbox (id, kind, type, content) "
+                 "VALUES (?, 'message', 'in.come', ?)", (f"row-{number}", f'{{"n": {number}}}'))
+
+
+@case("P19: an outbox is read once its table exists and only by one installation", ("sqlite",), SHOP)
+def _(daemon):
+    require_sqlite("the application's database")
+    daemon.start()
+    shop = open_shop(daemon)
+    add_row(shop, 1)
+    received(daemon, 1)
+    wait_for("the row is removed", lambda: not shop.execute("SELECT 1 FROM stepd_outbox").fetchall())
+    daemon.stop()
+    require_in("[database.shop] outbox = true", run_stepd(daemon, "--downgrade").stderr)
+
+    add_row(shop, 2)
+    with second_installation(daemon) as second:
+        wait_for("it reports the rows", lambda: problems(second) == ["outbox_unread"])
+        require(second.get("/v1/jobs")["jobs"] == [], "the second installation has a job")
+    daemon.start()
+    require(numbers_received(daemon, 2) == [1, 2], "other rows have come")
+
+    daemon.stop()
+    with second_installation(daemon, "outbox = true"):
+        wait_for("it has claimed the outbox", lambda: shop.execute(
+            "SELECT 1 FROM stepd_once WHERE execute_key = 'outbox/2'").fetchall())
+    add_row(shop, 3)
+    daemon.start()
+    wait_for("it gives way", lambda: "outbox_taken" in daemon.stepctl("doctor", check=False).stdout,
+             interval=0.5)
+    received(daemon, 2)
+
+
+@case("P20: the pause of an earlier day's job stops an outbox until it ends", ("sqlite", "wait"),
+      SHOP + "outbox = true\n")
+def _(daemon):
+    daemon.start()
+    shop = open_shop(daemon)
+    today = daemon.get("/v1/jobs?name=outbox")["jobs"][0]["id"]
+    earlier = submit(daemon, {"name": "outbox", "key": f"outbox/sqlite/shop/{time.time() // 86400 - 3:.0f}",
+                              "steps": [step("it", "wait.event", {"key": "end"})]})
+    daemon.stepctl("job", "pause", earlier)
+    wait_for_state(daemon, today, "cancelled")
+    add_row(shop, 1)
+    daemon.stop()
+    daemon.start()
+
+    require_in(f"job {earlier}, which reads stepd_outbox, is paused", daemon.stepctl("status").stdout)
+    require(len(daemon.get("/v1/jobs?name=outbox")["jobs"]) == 2, "another job reads the outbox")
+    daemon.stepctl("job", "resume", earlier)
+    received(daemon, 1)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
