@@ -192,7 +192,8 @@ def _(daemon):
     with socket.create_server(("127.0.0.1", 0)) as broker, Cluster(daemon) as cluster:
         host = cluster.add(config='[broker.b]\ndriver = "rabbitmq"\n'
                                   f'url = "amqp://127.0.0.1:{broker.getsockname()[1]}"\n'
-                                  'receive.in = {type = "in.come", wait_for_subscription = false}\n')
+                                  '[broker.b.receive.in]\ntype = "in.come"\n'
+                                  "wait_for_subscription = false\n")
         host.start()
         peer = AmqpPeer(broker)
         peer.serve_until(60, 20)  # consume

@@ -41,7 +41,8 @@ def reason(daemon, job):
 
 def wait_until_called(daemon, *jobs):
     for job in jobs:
-        wait_for(f"{job} has begun", lambda job=job: reason(daemon, job)["code"] == "waiting_for_event")
+        wait_for(f"{job} has begun",
+                 lambda job=job: reason(daemon, job)["code"] == "waiting_for_event")
 
 
 def require_behind(daemon, first, *jobs):
@@ -165,7 +166,8 @@ def require_order_through_kills(redis, hosts, count, orders):
     redis.ask(given="".join(
         f"XADD in * correlation order-{n % orders} kind {'created' if n < orders else 'changed'} "
         f"body '{{\"n\": {n}}}'\n" for n in range(count)))
-    send = step("it", "redis.publish", {"broker": "b", "stream": "out", "body": {"$ref": "/args/body"}})
+    send = step("it", "redis.publish",
+                {"broker": "b", "stream": "out", "body": {"$ref": "/args/body"}})
     apply(hosts[0], workflow(steps=[send]), subscription("order.created"),
           subscription("order.changed"))
     for part, host in enumerate((hosts[0], hosts[-1]), 1):

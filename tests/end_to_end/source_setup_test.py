@@ -57,7 +57,8 @@ def second_installation(daemon, more=""):
     place = daemon.place / "second"
     place.mkdir(exist_ok=True)
     (place / "stepd.toml").write_text((daemon.place / "stepd.toml").read_text() + more)
-    second = Daemon(daemon.build, place, ["--config", place / "stepd.toml"], daemon.place / "plugins")
+    second = Daemon(daemon.build, place, ["--config", place / "stepd.toml"],
+                    daemon.place / "plugins")
     try:
         second.start()
         yield second
@@ -75,7 +76,9 @@ def _(daemon):
         add(redis, 1, 2, 3)
         daemon.start()
         own, = wait_for("it has connected", groups)
-        require(problems(daemon) == ["source_waits"] and re.fullmatch("stepd-[0-9a-f]{8}", own), own)
+        require(re.fullmatch("stepd-[0-9a-f]{8}", own), own)
+        require(problems(daemon) == ["source_waits"], problems(daemon))
+        require_in(f"connected as {own}", daemon.stepctl("doctor", check=False).stdout)
         with second_installation(daemon) as second:
             for each in (daemon, second):
                 subscribe(each)
@@ -112,7 +115,8 @@ def _(daemon):
             add(redis, 1, fields=f"kind {kind}")
         wait_for_jobs(daemon, 1, "in.known")
         dead_letters(4)
-        require_in(["and it is delivered", "then replay it"], daemon.stepctl("message", "dead").stdout)
+        require_in(["and it is delivered", "then replay it"],
+                   daemon.stepctl("message", "dead").stdout)
 
         subscribe(daemon)
         add(redis, 2, fields="kind come")
@@ -198,14 +202,16 @@ def add_row(shop, number):
                  "VALUES (?, 'message', 'in.come', ?)", (f"row-{number}", f'{{"n": {number}}}'))
 
 
-@case("P19: an outbox is read once its table exists and only by one installation", ("sqlite",), SHOP)
+@case("P19: an outbox is read once its table exists and only by one installation",
+      ("sqlite",), SHOP)
 def _(daemon):
     require_sqlite("the application's database")
     daemon.start()
     shop = open_shop(daemon)
     add_row(shop, 1)
     received(daemon, 1)
-    wait_for("the row is removed", lambda: not shop.execute("SELECT 1 FROM stepd_outbox").fetchall())
+    wait_for("the row is removed",
+             lambda: not shop.execute("SELECT 1 FROM stepd_outbox").fetchall())
     daemon.stop()
     require_in("[database.shop] outbox = true", run_stepd(daemon, "--downgrade").stderr)
 
@@ -233,7 +239,8 @@ def _(daemon):
     daemon.start()
     shop = open_shop(daemon)
     today = daemon.get("/v1/jobs?name=outbox")["jobs"][0]["id"]
-    earlier = submit(daemon, {"name": "outbox", "key": f"outbox/sqlite/shop/{time.time() // 86400 - 3:.0f}",
+    day = int(time.time() // 86400) - 3
+    earlier = submit(daemon, {"name": "outbox", "key": f"outbox/sqlite/shop/{day}",
                               "steps": [step("it", "wait.event", {"key": "end"})]})
     daemon.stepctl("job", "pause", earlier)
     wait_for_state(daemon, today, "cancelled")
@@ -241,7 +248,8 @@ def _(daemon):
     daemon.stop()
     daemon.start()
 
-    require_in(f"job {earlier}, which reads stepd_outbox, is paused", daemon.stepctl("status").stdout)
+    require_in(f"job {earlier}, which reads stepd_outbox, is paused",
+               daemon.stepctl("status").stdout)
     require(len(daemon.get("/v1/jobs?name=outbox")["jobs"]) == 2, "another job reads the outbox")
     daemon.stepctl("job", "resume", earlier)
     received(daemon, 1)
