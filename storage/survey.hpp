@@ -74,6 +74,7 @@ struct DeadLetterFilter {
   std::string error{};               // This is the error's code; empty selects all.
   std::optional<TimePoint> since{};  // The letter died at or after this time.
   std::optional<TimePoint> until{};  // The letter died before this time.
+  engine::EventNumber after{};       // The letter has a higher number.
 };
 
 /// A tenant's jobs that wait on disk for a step type or for one of its workers (J8, U3).

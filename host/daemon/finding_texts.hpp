@@ -225,7 +225,8 @@ inline constexpr FindingText reading_job_fails{
 inline constexpr FindingText outbox_unread{
     "outbox_unread", warning,
     "{name} (tenant {tenant}): the rows of its outbox lie unread: {error}",
-    "start the stepd that is to read them, or state outbox = true in this one's configuration"};
+    "start the stepd that is to read them; state outbox = true only if this one is to take its "
+    "place"};
 inline constexpr FindingText source_waits{
     "source_waits", warning,
     "{name} (tenant {tenant}): {source} is not read until something subscribes to {type}",

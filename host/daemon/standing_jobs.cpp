@@ -150,19 +150,26 @@ class OpenJobs {
   std::map<std::pair<std::string, std::string>, std::map<std::string, storage::JobLine>> lines_;
 };
 
-/// The jobs of two days overlap, and a pause of one must stop the other too (P20).
-void cancel_beside(const storage::JobLine& paused, const StandingJob& standing,
+/// Returns whether the pause holds. The jobs of two days overlap, and a pause of one stops the
+/// other too. If a job runs beside it after that time, the previous release has passed it (P20).
+bool enforce_pause(const storage::JobLine& paused, const StandingJob& standing,
                    runtime::Host& host) {
-  for (const engine::TimePoint day : {host.now().wall, host.now().wall - days(1)}) {
-    const auto line = job_of_today(standing, host.reader(), day);
-    if (!line || engine::is_settled(line->head.word) || line->head.word == engine::JobWord::paused)
-      continue;
-    host.tell(line->id,
+  const engine::TimePoint now = host.now().wall;
+  const bool may_overlap = paused.key == key_for_today(standing, now) ||
+                           paused.key == key_for_today(standing, now - 2 * overlap);
+  for (const engine::TimePoint day : {now, now - days(1)}) {
+    const auto other = job_of_today(standing, host.reader(), day);
+    if (!other || engine::is_settled(other->head.word)) continue;
+    if (other->head.word == engine::JobWord::paused) continue;
+    host.tell(may_overlap ? other->id : paused.id,
               {.kind = engine::Verb::Kind::cancel,
                .actor = "stepd",
-               .reason = "job " + engine::to_text(paused.id) + " reads the same, and is paused"},
+               .reason = may_overlap ? "job " + engine::to_text(paused.id) + " is paused"
+                                     : "job " + engine::to_text(other->id) + " has replaced it"},
               standing.tenant);
+    return may_overlap;
   }
+  return true;
 }
 
 void submit_standing_jobs(const std::vector<StandingJob>& jobs, const Config& config,
@@ -229,8 +236,7 @@ void StandingJobs::renew(bool submits_all) try {
   std::vector<StandingJob> jobs = standing_jobs(*config);
   OpenJobs paused(host_.reader(), {engine::JobWord::paused});
   std::erase_if(jobs, [&](const StandingJob& standing) {
-    if (const auto line = paused.of(standing)) {
-      cancel_beside(*line, standing, host_);
+    if (const auto line = paused.of(standing); line && enforce_pause(*line, standing, host_)) {
       return true;
     }
     if (standing.needs_claim && !outboxes_.is_ours(standing.tenant, standing.server)) return true;

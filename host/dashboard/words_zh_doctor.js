@@ -120,7 +120,7 @@ export default {
   "finding.reading_job_fails": "{name}（租户 {tenant}）：读取 {source} 的任务 {job} 失败：{error}",
   "remedy.reading_job_fails": "排除原因后查看：stepctl --tenant {tenant} job why {job}",
   "finding.outbox_unread": "{name}（租户 {tenant}）：发件箱中的行无人读取：{error}",
-  "remedy.outbox_unread": "请启动应当读取它们的 stepd，或在本 stepd 的配置中写明 outbox = true",
+  "remedy.outbox_unread": "请启动应当读取它们的 stepd；仅当本 stepd 要取代它时才写明 outbox = true",
   "finding.source_waits": "{name}（租户 {tenant}）：在 {type} 有订阅之前，不会读取 {source}",
   "remedy.source_waits": "请应用其订阅，或查看：stepctl --tenant {tenant} subscription list",
   "finding.records_lost": "{name}（租户 {tenant}）：{source} 的记录在 stepd 读取之前已丢失",

@@ -95,6 +95,19 @@ class AmqpConnection {
     expect_ok(amqp_send_method(get(), closed, AMQP_CHANNEL_CLOSE_OK_METHOD, &answer));
   }
 
+  /// Returns the reply code with which the broker has closed the channel over the last request, or
+  /// zero if that has succeeded.
+  [[nodiscard]] int refusal_on(amqp_channel_t asked) const {
+    const amqp_rpc_reply_t reply = amqp_get_rpc_reply(get());
+    if (reply.reply_type != AMQP_RESPONSE_SERVER_EXCEPTION ||
+        reply.reply.id != AMQP_CHANNEL_CLOSE_METHOD) {
+      expect_answer("let stepd use the queues stepd.readers.*");
+      return 0;
+    }
+    confirm_close(asked);
+    return static_cast<const amqp_channel_close_t*>(reply.reply.decoded)->reply_code;
+  }
+
   /// Whether it is there and says nothing, as one does that nobody has asked.
   [[nodiscard]] bool is_quiet() const {
     pollfd end{amqp_get_sockfd(get()), POLLIN, 0};

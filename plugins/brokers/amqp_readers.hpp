@@ -48,13 +48,7 @@ class AmqpReaders {
     return answer != nullptr ? std::optional(answer->consumer_count) : std::nullopt;
   }
 
-  void note_answer() {
-    const amqp_rpc_reply_t reply = amqp_get_rpc_reply(connection_.get());
-    is_refused_ = reply.reply_type == AMQP_RESPONSE_SERVER_EXCEPTION &&
-                  reply.reply.id == AMQP_CHANNEL_CLOSE_METHOD;
-    if (!is_refused_) return connection_.expect_answer("let stepd use the queue " + marker_);
-    connection_.confirm_close(own_channel);
-  }
+  void note_answer() { is_refused_ = connection_.refusal_on(own_channel) != 0; }
 
   const AmqpConnection& connection_;
   std::string marker_;

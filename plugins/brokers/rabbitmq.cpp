@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "plugins/brokers/amqp_claim.hpp"
 #include "plugins/brokers/amqp_confirmations.hpp"
 #include "plugins/brokers/amqp_connection.hpp"
 #include "plugins/brokers/amqp_metadata.hpp"
@@ -190,6 +191,7 @@ class RabbitmqReceiver final : public Receiver {
  public:
   RabbitmqReceiver(const Broker& broker, const std::string& queue, const Patience& patience)
       : connection_{broker, patience, 60},
+        claim_{connection_, broker.client, queue},
         readers_{connection_, "stepd.readers." + fingerprint({broker.client, broker.name, queue})},
         queue_{queue},
         patience_{patience} {
@@ -284,7 +286,7 @@ class RabbitmqReceiver final : public Receiver {
         throw BrokerError{
             Trouble::busy,
             "an earlier connection may still hold older messages; wait up to three minutes, or "
-            "close it in RabbitMQ. A second stepd needs its own client name"};
+            "close it in RabbitMQ. A second stepd needs a queue and a client name of its own"};
       }
       if (Clock::now() >= until || ::poll(&stopped, 1, 200) > 0) return false;
     }
@@ -311,6 +313,7 @@ class RabbitmqReceiver final : public Receiver {
       if (!reason.ends_with("rabbit_stream_queue")) throw;
     }
     connection_.confirm_close(channel);
+    claim_.give_up();
     amqp_channel_open(connection_.get(), channel);
     connection_.expect_answer("open a channel");
     limit_prefetch();
@@ -406,6 +409,7 @@ class RabbitmqReceiver final : public Receiver {
   }
 
   AmqpConnection connection_;
+  AmqpClaim claim_;
   AmqpReaders readers_;
   std::string queue_;
   Patience patience_;

@@ -238,7 +238,8 @@ class RedisReceiver final : public Receiver {
       bytes += messages.back().content().size();
     }
     // Redis cannot say how large they are before it sends them.
-    count_ = bytes > received_bytes_max ? 1 : std::min(count_ * 8, received_max);
+    const bool has_large = !messages.empty() && messages.back().is_too_large();
+    count_ = has_large || bytes > received_bytes_max ? 1 : std::min(count_ * 8, received_max);
     return messages;
   }
 

@@ -62,9 +62,10 @@ void require_plain(std::string_view tenant) {
           .password_file = filled(database.password_file, tenant),
           .password_env = database.password_env,
           .sql_steps = database.sql_steps,
-          .outbox = database.outbox,
+          .outbox = database.outbox.value_or(false),
           .first_tenant = first_tenant(database, tenant),
-          .read_only = database.read_only};
+          .read_only = database.read_only,
+          .may_claim = !database.outbox && !database.read_only};
 }
 
 }  // namespace

@@ -18,9 +18,9 @@ struct ConfiguredDatabase {
   std::string password_env;
   /// That may name it. Not said: "default" alone, and with `{tenant}` in the name all.
   std::optional<std::vector<std::string>> tenants;
-  bool sql_steps = false;  // whoever may submit a job may run SQL here
-  bool outbox = false;     // what lies in its table stepd_outbox is fetched
-  bool read_only = false;  // Jobs only query it, so it needs none of stepd's tables.
+  bool sql_steps = false;        // whoever may submit a job may run SQL here
+  std::optional<bool> outbox{};  // If this is absent, the outbox is read once it is claimed.
+  bool read_only = false;        // Jobs only query it, so it needs none of stepd's tables.
 };
 BOOST_DESCRIBE_STRUCT(ConfiguredDatabase, (),
                       (name, file, url, password_file, password_env, tenants, sql_steps, outbox,
@@ -46,6 +46,7 @@ struct Address {
   bool outbox = false;
   std::string first_tenant;  // has the rows of the outbox that name none
   bool read_only = false;
+  bool may_claim = false;  // The configuration does not say whether there is an outbox.
   friend auto operator<=>(const Address&, const Address&) = default;
 };
 

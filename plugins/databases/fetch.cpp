@@ -168,8 +168,9 @@ class FetchCall {
   void require_claim() const {
     Session session = databases_.pool.session(address_);
     if (has_claimed(*databases_.backend, session, installation_)) return;
-    throw Complaint{"outbox_taken", "another stepd has claimed the outbox of the database " +
-                                        address_.name + "; to read it too, state outbox = true"};
+    throw Complaint{"outbox_taken", "this stepd has lost its claim on the outbox of the database " +
+                                        address_.name +
+                                        ", as when another one states outbox = true"};
   }
 
   [[nodiscard]] std::vector<OutboxRow> remove_and_look(const std::vector<RowName>& published) {
@@ -225,10 +226,7 @@ void Fetch::execute(stepd::Context& context, const Fetching& asked) {
   if (asked.until_unix_ms && now >= *asked.until_unix_ms) return;
   try {
     const Address address = address_of(databases_->settings, context, asked.database);
-    if (!address.outbox && !asked.installation) {
-      throw Complaint{"no_outbox", "the configuration says of the database " + asked.database +
-                                       " that it has no outbox"};
-    }
+    if (!address.outbox && !(address.may_claim && asked.installation)) throw no_outbox(address);
     FetchCall{*databases_, context, address, asked.installation.value_or("")}.run();
   } catch (const SqlError& error) {
     const Complaint complaint = outbox_complaint(error, asked.database);

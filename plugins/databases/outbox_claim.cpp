@@ -3,7 +3,6 @@
 #include <optional>
 #include <utility>
 
-#include "plugins/databases/answers.hpp"
 #include "plugins/databases/once_table.hpp"
 
 namespace databases {
@@ -27,10 +26,14 @@ BOOST_DESCRIBE_STRUCT(Claim, (), (is_ours, is_taken, first_row))
 /// Each is two rows: its number, which only one installation can take, and that with the name.
 [[nodiscard]] std::string key_of_claim(int number) { return "outbox/" + std::to_string(number); }
 
-[[nodiscard]] int claim_count(const Backend& backend, Session& session) {
+[[nodiscard]] int claim_count(const Backend& backend, Session& session) try {
   int count = 0;
   while (backend.find(session, key_of_claim(count + 1))) ++count;
   return count;
+} catch (const SqlError& error) {
+  if (error.trouble() != Trouble::no_table) throw;
+  session->roll_back();
+  return 0;  // The attempt to claim reports the missing table.
 }
 
 void add_claim(const Backend& backend, Session& session, const stepd::Context& context,
@@ -51,6 +54,7 @@ void add_claim(const Backend& backend, Session& session, const stepd::Context& c
 [[nodiscard]] Claim claim(Databases& databases, stepd::Context& context, const Claiming& asked) {
   const Backend& backend = *databases.backend;
   const Address address = address_of(databases.settings, context, asked.database);
+  if (!address.outbox && !address.may_claim) throw no_outbox(address);
   Session session = databases.pool.session(address);
   if (!backend.has_outbox(session)) return {};
   // An outbox that is stated needs no table `stepd_once`.
@@ -86,6 +90,11 @@ class ClaimOutbox : public stepd::Step<Claiming, Claim> {
 };
 
 }  // namespace
+
+Complaint no_outbox(const Address& address) {
+  return {"no_outbox",
+          "the configuration says of the database " + address.name + " that it has no outbox"};
+}
 
 bool has_claimed(const Backend& backend, Session& session, const std::string& installation) {
   const int last = claim_count(backend, session);

@@ -83,7 +83,8 @@ std::vector<engine::EventNumber> MemorySurvey::dead_letter_numbers(
         (filter.error.empty() || letter.error.code == filter.error ||
          static_cast<std::int64_t>(letter.reason) == dead_reason_number(filter.error)) &&
         letter.died_at >= filter.since && (!filter.until || letter.died_at < filter.until);
-    if (fits && numbers.size() < limit) numbers.push_back(letter.number);
+    if (fits && letter.number.value > filter.after.value && numbers.size() < limit)
+      numbers.push_back(letter.number);
   }
   return numbers;
 }

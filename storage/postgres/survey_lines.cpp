@@ -98,7 +98,7 @@ std::vector<engine::EventNumber> PostgresReader::dead_letter_numbers(
   // Reason 2: it waits for its saga instance.
   constexpr const char* select = R"(
     SELECT number FROM letter WHERE state = 3 AND tenant BETWEEN $1 AND $1 AND number < $2
-      AND ($3 = '' OR subscriber = $3) AND ($6 IS NULL OR (reason = 2) = $6)
+      AND number > $12 AND ($3 = '' OR subscriber = $3) AND ($6 IS NULL OR (reason = 2) = $6)
       AND ($8 = '' OR error_code = $8 OR reason = $11)
       AND ($9 IS NULL OR died_at >= $9) AND ($10 IS NULL OR died_at < $10)
       AND (($4 = '' AND $5 = '') OR (
@@ -108,7 +108,8 @@ std::vector<engine::EventNumber> PostgresReader::dead_letter_numbers(
   const postgres::Rows rows = source_.query(
       select, filter.tenant, before ? postgres::clamped(before->value) : postgres::above_all,
       filter.subscriber, filter.type, filter.correlation, filter.early, postgres::clamped(limit),
-      filter.error, filter.since, filter.until, dead_reason_number(filter.error));
+      filter.error, filter.since, filter.until, dead_reason_number(filter.error),
+      postgres::clamped(filter.after.value));
   std::vector<engine::EventNumber> numbers;
   numbers.reserve(rows.size());
   for (const postgres::Row& row : rows) numbers.push_back(row.get<engine::EventNumber>(0));

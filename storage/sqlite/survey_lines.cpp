@@ -51,7 +51,7 @@ ORDER BY child.step, length(CAST(child.key AS BLOB)), child.key LIMIT ?6)sql";
 // Reason 2: it waits for its saga instance.
 constexpr std::string_view select_dead_numbers = R"sql(
 SELECT number FROM letter INDEXED BY letter_tenant
-WHERE state = 3 AND tenant = ?1 AND number < ?2 AND (?3 = '' OR subscriber = ?3)
+WHERE state = 3 AND tenant = ?1 AND number < ?2 AND number > ?12 AND (?3 = '' OR subscriber = ?3)
   AND (?6 IS NULL OR (reason = 2) = ?6) AND (?8 = '' OR error_code = ?8 OR reason = ?11)
   AND (?9 IS NULL OR died_at >= ?9) AND (?10 IS NULL OR died_at < ?10)
   AND ((?4 = '' AND ?5 = '') OR EXISTS (
@@ -169,10 +169,10 @@ std::vector<engine::EventNumber> SurveyLines::dead_letter_numbers(
   const std::int64_t bound =
       before ? row_limit(before->value) : std::numeric_limits<std::int64_t>::max();
   std::vector<engine::EventNumber> numbers;
-  Rows found = dead_letters_.query(filter.tenant, bound, filter.subscriber, filter.type,
-                                   filter.correlation, nullable_integer(filter.early),
-                                   row_limit(limit), filter.error, column(filter.since),
-                                   column(filter.until), dead_reason_number(filter.error));
+  Rows found = dead_letters_.query(
+      filter.tenant, bound, filter.subscriber, filter.type, filter.correlation,
+      nullable_integer(filter.early), row_limit(limit), filter.error, column(filter.since),
+      column(filter.until), dead_reason_number(filter.error), row_limit(filter.after.value));
   while (found.next()) numbers.push_back({static_cast<std::uint64_t>(found.integer(0))});
   return numbers;
 }

@@ -43,6 +43,11 @@ def problems(daemon):
     return [each["kind"] for each in daemon.get("/v1/status")["problems"]]
 
 
+def wait_for_error(daemon, text):
+    wait_for(f"the doctor says {text}",
+             lambda: text in daemon.stepctl("doctor", check=False).stdout, interval=0.5)
+
+
 def add(redis, *numbers, fields=""):
     redis.ask(given="".join(f"XADD in * {fields} body '{{\"n\": {n}}}'\n" for n in numbers))
 
@@ -159,8 +164,7 @@ def _(daemon):
                           'client = "stepd"\nreceive.in = "in.come"')
         daemon.start()
         subscribe(daemon)
-        wait_for("the stream is missed", lambda: "NOT_FOUND" in daemon.stepctl(
-            "doctor", check=False).stdout, interval=0.5)
+        wait_for_error(daemon, "NOT_FOUND")
         daemon.kill()
         rabbit.create_stream("in")
         rabbit.send("in", 1, 2)
@@ -189,6 +193,41 @@ def _(daemon):
         require_numbers(1, 2, 3, 4, 5, 6)
         daemon.stop()
         require_in("cannot be saved there", run_stepd(daemon, "--downgrade").stderr)
+
+
+@case("M37: a second installation leaves a RabbitMQ queue alone and gets a copy of a stream",
+      ("rabbitmq",))
+def _(daemon):
+    with RabbitMq(daemon.place) as rabbit:
+        configure(daemon, f'[broker.b]\ndriver = "rabbitmq"\nurl = "{rabbit.url}"\n'
+                          'receive = {in = "in.come", log = "in.logged"}\n')
+        with rabbit.channel() as channel:
+            channel.queue_declare("in", durable=True)
+        rabbit.send("in", 1)
+        daemon.start()
+        for message_type in ("in.come", "in.logged"):
+            subscribe(daemon, message_type)
+        wait_for_error(daemon, "NOT_FOUND")
+        rabbit.create_stream("log")
+        rabbit.send("log", 1)
+        for name in ("in.come", "in.logged"):
+            wait_for_jobs(daemon, 1, name)
+        daemon.stop()
+        rabbit.send("in", 2)
+
+        with second_installation(daemon) as second:
+            for message_type in ("in.come", "in.logged"):
+                subscribe(second, message_type)
+            wait_for_error(second, "another stepd has claimed the queue")
+            daemon.start()
+            wait_for_jobs(daemon, 2)
+            wait_for("it reads the stream", lambda: rabbit.send("log", 2) or second.get(
+                "/v1/messages?type=in.logged")["messages"], interval=0.5)
+            received(second, 0)
+        daemon.stop()
+        rabbit.send("in", 3)
+        with second_installation(daemon, 'client = "helper"') as second:
+            require(numbers_received(second, 1) == [3], "it has got another message")
 
 
 def open_shop(daemon):
@@ -228,31 +267,42 @@ def _(daemon):
             "SELECT 1 FROM stepd_once WHERE execute_key = 'outbox/2'").fetchall())
     add_row(shop, 3)
     daemon.start()
-    wait_for("it gives way", lambda: "outbox_taken" in daemon.stepctl("doctor", check=False).stdout,
-             interval=0.5)
+    wait_for_error(daemon, "outbox_taken")
     received(daemon, 2)
 
 
 @case("P20: the pause of an earlier day's job stops an outbox until it ends", ("sqlite", "wait"),
-      SHOP + "outbox = true\n")
+      SHOP + "outbox = false\n")
 def _(daemon):
+    def job_of(days_ago):
+        key = f"outbox/sqlite/shop/{int(time.time() // 86400) - days_ago}"
+        return submit(daemon, {"name": "outbox", "key": key,
+                               "steps": [step("it", "wait.event", {"key": "end"})]})
+
     daemon.start()
     shop = open_shop(daemon)
-    today = daemon.get("/v1/jobs?name=outbox")["jobs"][0]["id"]
-    day = int(time.time() // 86400) - 3
-    earlier = submit(daemon, {"name": "outbox", "key": f"outbox/sqlite/shop/{day}",
-                              "steps": [step("it", "wait.event", {"key": "end"})]})
-    daemon.stepctl("job", "pause", earlier)
-    wait_for_state(daemon, today, "cancelled")
     add_row(shop, 1)
+    require_in("no_outbox", json.dumps(wait_for_state(daemon, submit(daemon, (
+        "sqlite.claim", {"database": "shop", "installation": "mine"})), "failed")))
+    earlier = job_of(3)
+    daemon.stepctl("job", "pause", earlier)
     daemon.stop()
+    configure(daemon, SHOP.replace("PLACE", str(daemon.place)) + "outbox = true")
     daemon.start()
 
     require_in(f"job {earlier}, which reads stepd_outbox, is paused",
                daemon.stepctl("status").stdout)
-    require(len(daemon.get("/v1/jobs?name=outbox")["jobs"]) == 2, "another job reads the outbox")
-    daemon.stepctl("job", "resume", earlier)
+    require(len(daemon.get("/v1/jobs?name=outbox")["jobs"]) == 1, "another job reads the outbox")
+    daemon.stepctl("job", "cancel", earlier)
     received(daemon, 1)
+
+    today = daemon.get("/v1/jobs?name=outbox")["jobs"][0]["id"]
+    forgotten = job_of(2)
+    daemon.stepctl("job", "pause", forgotten)
+    require_in("has replaced it", wait_for_state(daemon, forgotten, "cancelled")["reason"])
+    overlapping = job_of(1)
+    daemon.stepctl("job", "pause", today)
+    require_in("is paused", wait_for_state(daemon, overlapping, "cancelled")["reason"])
 
 
 if __name__ == "__main__":

@@ -21,11 +21,6 @@ bool is_fetch(const engine::CallRequest* call) {
   return call->job_name == "outbox" && call->type.ends_with(".fetch");
 }
 
-std::string database_of(const engine::CallRequest& call) {
-  const std::string_view name = text::child(call.args.view(), "database");
-  return name.starts_with('"') ? text::unquoted(name) : std::string();
-}
-
 }  // namespace
 
 std::vector<engine::CallRequest> OutboxClaims::due_calls() {
@@ -40,7 +35,7 @@ std::vector<engine::CallRequest> OutboxClaims::due_calls() {
     for (const std::string& tenant : database.tenants) {
       const std::string name = engine::for_tenant(database.name, tenant);
       const Outbox& outbox = outboxes_[{tenant, name}];
-      if (Clock::now() < outbox.look_at) continue;
+      if (outbox.is_ours || Clock::now() < outbox.look_at) continue;
       engine::CallRequest call{
           .tenant = tenant,
           .job_name = "outbox",
@@ -71,7 +66,7 @@ bool OutboxClaims::look(ConnectionCheck& connections) {
 bool OutboxClaims::note(const engine::CallRequest& call,
                         const std::optional<engine::Outcome>& outcome) {
   const std::scoped_lock lock(mutex_);
-  const std::string database = database_of(call);
+  const std::string database = string_in(call.args.view(), "database");
   Outbox& outbox = outboxes_[{call.tenant, database}];
   const bool was_unread = !text::child(call.args.view(), "unread_row").empty();
   if (!outcome || outcome->kind != engine::OutcomeKind::succeeded) {
@@ -80,20 +75,19 @@ bool OutboxClaims::note(const engine::CallRequest& call,
     outbox.look_at = Clock::now() + 15s;
     return false;
   }
-  const auto [is_ours, is_taken, first_row] =
-      text::fields_named(outcome->output.view(), "is_ours", "is_taken", "first_row");
-  const std::string row = first_row.starts_with('"') ? text::unquoted(first_row) : "";
+  const auto [is_ours, is_taken] =
+      text::fields_named(outcome->output.view(), "is_ours", "is_taken");
+  const std::string row = string_in(outcome->output.view(), "first_row");
   const bool is_same_row = std::exchange(outbox.first_row, row) == row;
   if (!is_same_row) outbox.first_row_since = Clock::now();
   if (was_unread && is_ours == "true") {
     log::info("outbox claimed" + log::field("database", database) +
               log::field("tenant", call.tenant));
   }
-  const bool was_ours = std::exchange(outbox.is_ours, is_ours == "true");
+  outbox.is_ours = is_ours == "true";
   outbox.obstacle =
       was_unread && is_same_row && is_taken == "true" ? "another stepd has claimed it" : "";
-  outbox.look_at = Clock::now() + (outbox.is_ours ? 10min : 0s);
-  return outbox.is_ours && !was_ours;
+  return outbox.is_ours;
 }
 
 bool OutboxClaims::is_ours(const std::string& tenant, const std::string& database) const {
@@ -118,14 +112,19 @@ engine::Outcome OutboxClaims::run(const engine::CallRequest& request, plugin::Ca
                                   std::stop_token stop) {
   if (!is_fetch(&request)) return caller_.run(request, ports, std::move(stop));
   engine::CallRequest call = request;
-  const std::string name = database_of(call);
+  const std::string name = string_in(call.args.view(), "database");
   const auto config = config_.snapshot();
   for (const DatabaseConfig& database : config->databases) {
     if (database.outbox.has_value() || !may_have_outbox(database)) continue;
     if (engine::for_tenant(database.name, call.tenant) != name) continue;
     add_argument(call, "installation", text::in_quotes(installation_));
   }
-  return caller_.run(call, ports, std::move(stop));
+  engine::Outcome outcome = caller_.run(call, ports, std::move(stop));
+  if (outcome.error.code == "outbox_taken") {
+    const std::scoped_lock lock(mutex_);
+    outboxes_.erase({call.tenant, name});
+  }
+  return outcome;
 }
 
 runtime::StepCaller::Share OutboxClaims::send_ahead(

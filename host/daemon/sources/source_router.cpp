@@ -50,30 +50,22 @@ engine::Outcome waiting_outcome(engine::TimePoint now) {
 }
 
 /// A source's job has a checkpoint once one of its calls has reached the broker.
-bool has_connected(storage::Reader& reader, const engine::CallRequest& request) try {
+bool has_connected(storage::Reader& reader, const engine::CallRequest& request) {
   return !reader.blobs(request.id.job, request.step_index).empty();
-} catch (const storage::StoreError&) {
-  return true;  // A later call looks again.
 }
 
 /// The messages go back to the broker, so only a source's first position is stored, as its start.
-engine::Outcome without_batch(const engine::Outcome& outcome, bool has_position,
+engine::Outcome without_batch(const engine::Outcome& outcome, const engine::CallRequest& call,
                               engine::TimePoint now) {
   engine::Outcome dropped = waiting_outcome(now);
   dropped.checkpoint = "{}";  // It names no batch, so the next call confirms none.
   if (const engine::Publish& last = outcome.messages.back();
-      last.type == plugin_position_type && !has_position) {
+      last.type == plugin_position_type && text::child(call.args.view(), "position").empty()) {
     dropped.messages.push_back(last);
     dropped.messages.back().body =
         text::JsonText(R"({"since":)" + std::string(text::child(last.body.view(), "since")) + "}");
   }
   return dropped;
-}
-
-/// Returns an empty string unless the object has such a string.
-std::string string_in(std::string_view object, std::string_view name) {
-  const std::string_view value = text::child(object, name);
-  return value.starts_with('"') ? text::unquoted(value) : std::string();
 }
 
 /// Returns what the computed ids of a source begin with. It ends at its only colon, and has a
@@ -160,43 +152,51 @@ engine::Outcome SourceRouter::run(const engine::CallRequest& request, plugin::Ca
   return receive(*route, request, ports, stop);
 }
 
-bool SourceRouter::must_wait(const Route& route, const engine::CallRequest& request) const try {
-  return !route.awaited_type.empty() &&
-         !subscribed_types(reader_, request.tenant).contains(route.awaited_type);
-} catch (const storage::StoreError&) {
-  return true;  // No message could be stored either.
+bool SourceRouter::must_wait(const Route& route, const std::string& tenant) {
+  return !route.awaited_type.empty() && !unheard_.is_heard(tenant, route.awaited_type) &&
+         !subscribed_types(reader_, tenant).contains(route.awaited_type);
 }
 
 engine::Outcome SourceRouter::receive(const Route& route, const engine::CallRequest& request,
                                       plugin::CallPorts& ports, const std::stop_token& stop) {
-  text::JsonText position;
-  try {
-    position = stored_position(reader_, request.tenant, route.position_name);
-  } catch (const storage::StoreError&) {
-    return waiting_outcome(ports.now().wall);
-  }
-  // Each job connects once even while it waits. That fixes a start at the end, and makes the broker
-  // keep the source's session or offsets. Its other calls are last calls (M25).
-  const bool waits = must_wait(route, request) && has_connected(reader_, request);
-  const bool is_ending = !text::child(request.args.view(), "is_last").empty();
   engine::CallRequest call = request;
+  bool waits = false;
+  try {
+    const text::JsonText position = stored_position(reader_, request.tenant, route.position_name);
+    if (!position.empty()) add_argument(call, "position", position.view());
+    // Each job connects once even while it waits. That fixes a start at the end, and makes the
+    // broker keep the source's session or offsets. Its other calls are last calls (M25).
+    waits = must_wait(route, request.tenant) && has_connected(reader_, request);
+  } catch (const storage::StoreError&) {
+    waits = true;  // No message could be stored either.
+  }
   if (waits) add_argument(call, "is_last", "true");
-  if (!position.empty()) add_argument(call, "position", position.view());
   engine::Outcome outcome = caller_.run(call, ports, stop);
   if (outcome.kind != engine::OutcomeKind::suspended) return outcome;
-  if (waits && outcome.messages.empty()) return waiting_outcome(ports.now().wall);
+  if (outcome.messages.empty() && waits) return waiting_outcome(ports.now().wall);
   const bool has_batch =
       !outcome.messages.empty() && outcome.messages.front().type != plugin_position_type;
-  if (has_batch && must_wait(route, request)) {
-    outcome = without_batch(outcome, !position.empty(), ports.now().wall);
-  }
+  const bool is_idle_at_end = !has_batch && !text::child(call.args.view(), "is_last").empty();
+  const auto heard =
+      route.sends_events || is_idle_at_end ? MessageTypes{} : deliver_unheard(route, call, stop);
+  if (!heard && has_batch) outcome = without_batch(outcome, call, ports.now().wall);
   outcome.messages = route_all(route, std::move(outcome.messages));
-  if (route.sends_events || (is_ending && !has_batch)) return outcome;
-  const MessageTypes heard = unheard_.deliver(request.tenant, stop);
   for (engine::Publish& message : outcome.messages) {
-    message.is_unheard = !heard.contains(message.type) && message.type != route.unreadable_type;
+    message.is_unheard =
+        heard && !heard->contains(message.type) && message.type != route.unreadable_type;
   }
   return outcome;
+}
+
+std::optional<MessageTypes> SourceRouter::deliver_unheard(const Route& route,
+                                                          const engine::CallRequest& call,
+                                                          const std::stop_token& stop) try {
+  const MessageTypes subscribed = subscribed_types(reader_, call.tenant);
+  MessageTypes heard = unheard_.deliver(call.tenant, subscribed, stop);
+  if (!route.awaited_type.empty() && !subscribed.contains(route.awaited_type)) return std::nullopt;
+  return heard;
+} catch (const storage::StoreError&) {
+  return MessageTypes{};  // The messages wait as dead letters until a later call.
 }
 
 std::vector<engine::Publish> SourceRouter::route_all(const Route& route,

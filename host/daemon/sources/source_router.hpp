@@ -61,7 +61,12 @@ class SourceRouter final : public runtime::StepCaller {
 
   void add_route(const BrokerConfig& broker, const TenantSource& source);
   [[nodiscard]] const Route* route_of(const engine::CallRequest& request) const;
-  [[nodiscard]] bool must_wait(const Route& route, const engine::CallRequest& request) const;
+  /// Throws StoreError.
+  [[nodiscard]] bool must_wait(const Route& route, const std::string& tenant);
+  /// Returns the types whose new messages may be delivered, or nothing if the source has to wait.
+  [[nodiscard]] std::optional<MessageTypes> deliver_unheard(const Route& route,
+                                                            const engine::CallRequest& call,
+                                                            const std::stop_token& stop);
   /// Returns the messages to store, from those that the source's plugin has published.
   [[nodiscard]] std::vector<engine::Publish> route_all(const Route& route,
                                                        std::vector<engine::Publish> received) const;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <limits>
 #include <utility>
 #include <vector>
 
@@ -27,48 +28,41 @@ MessageTypes subscribed_types(storage::Reader& reader, const std::string& tenant
   return types;
 }
 
-UnheardMessages::Progress& UnheardMessages::progress_of(const std::string& tenant) {
+bool UnheardMessages::is_heard(const std::string& tenant, const std::string& type) {
   const std::scoped_lock lock(mutex_);
-  return tenants_[tenant];
+  return tenants_[tenant].heard.contains(type);
 }
 
-MessageTypes UnheardMessages::deliver(const std::string& tenant, const std::stop_token& stop) try {
-  Progress& progress = progress_of(tenant);
-  const std::scoped_lock lock(progress.mutex);
-  MessageTypes types = subscribed_types(host_.reader(), tenant);
-  if (!std::ranges::includes(progress.types, types)) progress.seen = {};
-  progress.types = types;
-  return catch_up(tenant, progress, stop) ? types : MessageTypes{};
-} catch (const storage::StoreError&) {
-  return {};
-}
-
-/// Returns the numbers in ascending order.
-std::vector<engine::EventNumber> UnheardMessages::letters_after(const std::string& tenant,
-                                                                engine::EventNumber seen) const {
-  constexpr std::size_t page_size = 1000;
-  const storage::DeadLetterFilter filter{.tenant = tenant,
-                                         .error = std::string(engine::unheard_code)};
-  std::vector<engine::EventNumber> numbers;
-  for (std::optional<engine::EventNumber> before;;) {
-    const auto page = survey_.dead_letter_numbers(filter, before, page_size);
-    std::ranges::copy_if(page, std::back_inserter(numbers),
-                         [seen](engine::EventNumber number) { return number.value > seen.value; });
-    if (page.size() < page_size || page.back().value <= seen.value) break;
-    before = page.back();
+MessageTypes UnheardMessages::deliver(const std::string& tenant, const MessageTypes& subscribed,
+                                      const std::stop_token& stop) {
+  std::unique_lock lock(mutex_);
+  Progress& progress = tenants_[tenant];
+  lock.unlock();
+  const std::unique_lock work(progress.work,
+                              std::chrono::system_clock::now() + std::chrono::seconds(1));
+  if (work) {
+    if (!std::ranges::includes(progress.types, subscribed)) progress.seen = {};
+    progress.types = subscribed;
   }
-  std::ranges::reverse(numbers);
-  return numbers;
+  const bool is_done = work && catch_up(tenant, progress, stop);
+  lock.lock();
+  if (is_done) progress.heard = subscribed;
+  std::erase_if(progress.heard,
+                [&](const std::string& type) { return !subscribed.contains(type); });
+  return progress.heard;
 }
 
 bool UnheardMessages::catch_up(const std::string& tenant, Progress& progress,
                                const std::stop_token& stop) {
-  const auto newest = survey_.dead_letter_numbers({.tenant = tenant}, {}, 1);
-  if (progress.types.empty() || newest.empty() || newest.front().value <= progress.seen.value) {
-    return true;
-  }
+  if (progress.types.empty()) return true;
+  storage::DeadLetterFilter filter{.tenant = tenant, .after = progress.seen};
+  const auto newest = survey_.dead_letter_numbers(filter, {}, 1);
+  if (newest.empty()) return true;
+  filter.error = engine::unheard_code;
+  std::vector<engine::EventNumber> numbers =
+      survey_.dead_letter_numbers(filter, {}, std::numeric_limits<std::int32_t>::max());
+  std::ranges::reverse(numbers);
   const auto until = std::chrono::steady_clock::now() + work_per_call;
-  const std::vector<engine::EventNumber> numbers = letters_after(tenant, progress.seen);
   for (std::size_t next = 0; next < numbers.size();) {
     if (stop.stop_requested() || std::chrono::steady_clock::now() > until) return false;
     std::vector<engine::LetterAsked> replays;

@@ -5,7 +5,6 @@
 #include <set>
 #include <stop_token>
 #include <string>
-#include <vector>
 
 #include "host/runtime/host.hpp"
 #include "storage/survey.hpp"
@@ -24,20 +23,21 @@ class UnheardMessages {
   /// Both are borrowed and outlive it.
   UnheardMessages(runtime::Host& host, storage::Survey& survey) : host_(host), survey_(survey) {}
 
-  /// Delivers them, oldest first. Returns the types whose new messages can be delivered without
-  /// overtaking one. These are none if the store fails, or if the work is left to the next call.
-  [[nodiscard]] MessageTypes deliver(const std::string& tenant, const std::stop_token& stop);
+  /// Delivers those of the `subscribed` types, oldest first. Returns the types whose new messages
+  /// overtake none. The rest of the work may be left to a later call. Throws StoreError.
+  [[nodiscard]] MessageTypes deliver(const std::string& tenant, const MessageTypes& subscribed,
+                                     const std::stop_token& stop);
+  /// Whether the last `deliver` has returned this type.
+  [[nodiscard]] bool is_heard(const std::string& tenant, const std::string& type);
 
  private:
   struct Progress {
-    std::mutex mutex;  // One thread at a time delivers a tenant's messages.
+    MessageTypes heard;     // `mutex_` guards this.
+    std::timed_mutex work;  // One thread at a time delivers a tenant's messages, and has the rest.
     MessageTypes types;
     engine::EventNumber seen;  // No dead letter up to this one awaits any of `types`.
   };
 
-  [[nodiscard]] Progress& progress_of(const std::string& tenant);
-  [[nodiscard]] std::vector<engine::EventNumber> letters_after(const std::string& tenant,
-                                                               engine::EventNumber seen) const;
   /// Returns false if letters are left.
   [[nodiscard]] bool catch_up(const std::string& tenant, Progress& progress,
                               const std::stop_token& stop);

@@ -66,9 +66,8 @@ DatabaseConfig read_database(TomlReader& at, std::string name, const std::filesy
 }
 
 json::object as_json(const DatabaseConfig& database) {
-  json::object object{{"name", database.name},
-                      {"sql_steps", database.sql_steps},
-                      {"outbox", database.outbox == true}};
+  json::object object{{"name", database.name}, {"sql_steps", database.sql_steps}};
+  if (database.outbox) object["outbox"] = *database.outbox;
   const auto put = [&object](std::string_view key, const std::string& value) {
     if (!value.empty()) object[key] = value;
   };
