@@ -221,8 +221,11 @@ Answer act_on_job(const Scope& scope, Request& request, const Verb& verb) {
     const auto awaited =
         std::ranges::find_if(job.mail.permits, engine::is_waiting, &engine::Permit::state);
     if (verb.kind == Verb::Kind::retry && awaited != job.mail.permits.end()) {
-      refused->message += "; it waits for the " + std::string(kind_name(awaited->owner.kind)) +
-                          " " + awaited->owner.name + ", which a retry does not bypass";
+      const std::string awaits =
+          awaited->slot == engine::order_slot
+              ? "job of an earlier message"
+              : std::string(kind_name(awaited->owner.kind)) + " " + awaited->owner.name;
+      refused->message += "; it waits for the " + awaits + ", which a retry does not bypass";
     }
     throw Refusal(problem_of(scope.host, *refused));
   }

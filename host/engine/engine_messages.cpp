@@ -133,7 +133,7 @@ void Engine::State::on(LetterAsked& event) {
     if (meant.empty()) {
       std::string refusal =
           event.subscriber.empty()
-              ? "nothing subscribes to " + event.message.type + ": add a subscription, then replay"
+              ? "nothing subscribes to " + event.message.type + ": add a subscription first"
               : event.subscriber + " does not subscribe to " + event.message.type +
                     ": load its plugin or make the subscription, then replay";
       effects.push_back({.action = AnswerEvent{event.reply, {}, std::move(refusal)}});

@@ -94,12 +94,8 @@ class StepReason {
   Reason operator()(const Ready&) const {
     const std::string& type = job_.definition->steps[index_].type;
     const Obstacle found = obstacle(job_, index_, catalogue_);
-    if (awaited_ != nullptr && awaited_->slot == order_slot && found != Obstacle::paused) {
-      return reason("waiting_for_predecessor",
-                    "waiting until " + awaited_->owner.name +
-                        " has handled the earlier messages with the correlation id " +
-                        text::in_quotes(awaited_->key.value_or("")));
-    }
+    const bool has_predecessor = awaited_ != nullptr && awaited_->slot == order_slot;
+    if (has_predecessor && found != Obstacle::paused) return of_permit();
     if (auto about_workers = of_workers(found)) return *std::move(about_workers);
     switch (found) {
       case Obstacle::paused:
@@ -144,14 +140,7 @@ class StepReason {
       case Obstacle::none:
         break;
     }
-    if (awaited_ != nullptr && awaited_->slot == return_slot) {
-      return reason("waiting_for_queue", "waiting to have its place in queue " +
-                                             awaited_->owner.name + " back after a failure");
-    }
-    if (awaited_ != nullptr) {
-      return reason("waiting_for_limit",
-                    "waiting for a permit of limit " + awaited_->owner.name + awaited_key());
-    }
+    if (awaited_ != nullptr) return of_permit();
     return reason("ready", "waiting for a free slot to " + what_it_does(state_.phase));
   }
   Reason operator()(const Running& running) const {
@@ -309,6 +298,21 @@ class StepReason {
   Reason operator()(const Left&) const { return nothing(); }
 
  private:
+  [[nodiscard]] Reason of_permit() const {
+    const std::string& owner = awaited_->owner.name;
+    if (awaited_->slot == order_slot) {
+      return reason("waiting_for_predecessor",
+                    "waiting until " + owner +
+                        " has handled the earlier messages with the correlation id " +
+                        text::in_quotes(awaited_->key.value_or("")));
+    }
+    if (awaited_->slot == return_slot) {
+      return reason("waiting_for_queue",
+                    "waiting to have its place in queue " + owner + " back after a failure");
+    }
+    return reason("waiting_for_limit", "waiting for a permit of limit " + owner + awaited_key());
+  }
+
   [[nodiscard]] Reason of_retry(std::string message, const RetryPolicy& policy,
                                 TimePoint next) const {
     Reason found = reason("retrying", std::move(message), next);

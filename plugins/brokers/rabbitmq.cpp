@@ -309,7 +309,8 @@ class RabbitmqReceiver final : public Receiver {
     } catch (const BrokerError& error) {
       const std::string_view reason = error.what();
       if (reason.contains("NOT_FOUND - no queue"))
-        throw BrokerError{Trouble::missing, error.what()};
+        throw BrokerError{Trouble::missing,
+                          "the queue does not exist (create it, or correct the source)"};
       if (!reason.ends_with("rabbit_stream_queue")) throw;
     }
     connection_.confirm_close(channel);

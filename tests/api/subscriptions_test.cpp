@@ -179,10 +179,10 @@ TEST_CASE("subscriptions are listed with who made them and what they run") {
   const Response listed = served.get("/v1/subscriptions");
 
   CHECK(listed.json() == boost::json::parse(R"({"subscriptions":[
-      {"type":"a.b","subscriber":"x.saga","kind":"saga","once":false,"by_plugin":true,
-       "steps":null},
-      {"type":"a.b","subscriber":"w","kind":"workflow","once":false,"by_plugin":false,
-       "steps":[{"id":"s","step":"x.y","args":{}}]}]})"));
+      {"type":"a.b","subscriber":"x.saga","kind":"saga","once":false,"ordered":true,
+       "by_plugin":true,"steps":null},
+      {"type":"a.b","subscriber":"w","kind":"workflow","once":false,"ordered":true,
+       "by_plugin":false,"steps":[{"id":"s","step":"x.y","args":{}}]}]})"));
 }
 
 TEST_CASE("M17: an operator ends a subscription and one that a plugin has made as well") {

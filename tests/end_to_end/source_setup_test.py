@@ -164,7 +164,7 @@ def _(daemon):
                           'client = "stepd"\nreceive.in = "in.come"')
         daemon.start()
         subscribe(daemon)
-        wait_for_error(daemon, "NOT_FOUND")
+        wait_for_error(daemon, "the queue does not exist")
         daemon.kill()
         rabbit.create_stream("in")
         rabbit.send("in", 1, 2)
@@ -207,7 +207,7 @@ def _(daemon):
         daemon.start()
         for message_type in ("in.come", "in.logged"):
             subscribe(daemon, message_type)
-        wait_for_error(daemon, "NOT_FOUND")
+        wait_for_error(daemon, "the queue does not exist")
         rabbit.create_stream("log")
         rabbit.send("log", 1)
         for name in ("in.come", "in.logged"):

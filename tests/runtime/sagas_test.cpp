@@ -420,6 +420,7 @@ TEST_CASE("M17: what a tenant has ended does not come back with its plugin", "[r
   host.edit({bank, true});
   tell(host, message("shop.pay", "m0"));
   CHECK(in_hand(host) == "m0");
+  answer(host, {.output = JsonText("{}")});
   host.started.clear();
 
   bank.tenant = "default";

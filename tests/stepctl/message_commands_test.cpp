@@ -259,8 +259,9 @@ TEST_CASE("subscriptions are listed with what they run and ended by type and sub
     }
     return CannedReply{200, R"({"subscriptions":[
       {"type":"a.b","subscriber":"x.saga","kind":"saga","once":false,"by_plugin":true,
-       "steps":null},
+       "ordered":true,"steps":null},
       {"type":"fault:a.b","subscriber":"h","kind":"workflow","once":true,"by_plugin":false,
+       "ordered":true,
        "steps":[{"id":"post","step":"http.request","args":{"url":"http://h/in"}}]}]})"};
   });
 

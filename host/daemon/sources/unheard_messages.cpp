@@ -38,8 +38,7 @@ MessageTypes UnheardMessages::deliver(const std::string& tenant, const MessageTy
   std::unique_lock lock(mutex_);
   Progress& progress = tenants_[tenant];
   lock.unlock();
-  const std::unique_lock work(progress.work,
-                              std::chrono::system_clock::now() + std::chrono::seconds(1));
+  const std::unique_lock work(progress.work, std::chrono::seconds(1));
   if (work) {
     if (!std::ranges::includes(progress.types, subscribed)) progress.seen = {};
     progress.types = subscribed;
