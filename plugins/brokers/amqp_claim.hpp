@@ -39,7 +39,7 @@ class AmqpClaim {
     }
     if (refusal != 0) return;
     // A queue with a consumer does not expire.
-    amqp_basic_consume(connection_.get(), own_channel, bytes_of(name_), amqp_empty_bytes, 0, 1, 0,
+    amqp_basic_consume(connection_.get(), own_channel, bytes_of(name_), bytes_of(name_), 0, 1, 0,
                        amqp_empty_table);
     is_held_ = connection_.refusal_on(own_channel) == 0;
   }
@@ -47,6 +47,8 @@ class AmqpClaim {
   /// Each reader of a stream gets all of its messages, so a stream needs no claim.
   void give_up() {
     if (!std::exchange(is_held_, false)) return;
+    amqp_basic_cancel(connection_.get(), own_channel, bytes_of(name_));
+    if (connection_.refusal_on(own_channel) != 0) return;
     amqp_queue_delete(connection_.get(), own_channel, bytes_of(name_), 0, 0);
     static_cast<void>(connection_.refusal_on(own_channel));
   }
