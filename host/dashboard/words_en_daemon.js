@@ -1,7 +1,7 @@
 // English for those of the daemon's codes that do not read well as they are.
 
 export default {
-  "letter.no_subscriber": "no subscriber: add a subscription, then replay",
+  "letter.no_subscriber": "no subscriber: add a subscription",
   "letter.no_instance": "waits for a saga instance with this correlation id",
   "letter.already_started": "the saga instance has already started",
   "letter.ended": "the saga instance has ended", "letter.gave_up": "failed permanently",

@@ -18,7 +18,7 @@ export default {
   "outcome.timed_out": "超时", "outcome.crashed": "崩溃", "outcome.lost": "丢失",
   "outcome.cancelled": "已取消", "outcome.no_effect": "未生效", "outcome.bad_answer": "答复无效",
   "outcome.not_started": "未启动", "outcome.interrupted": "被中断",
-  "letter.no_subscriber": "没有订阅者：请先添加订阅再重放", "letter.no_instance": "等待具有此关联 ID 的 Saga 实例",
+  "letter.no_subscriber": "没有订阅者：请先添加订阅", "letter.no_instance": "等待具有此关联 ID 的 Saga 实例",
   "letter.already_started": "Saga 已经开始", "letter.ended": "Saga 已经结束",
   "letter.gave_up": "永久失败", "letter.no_correlation": "消息中没有关联 ID",
   "letter.id_taken": "消息 ID 已被其他内容占用",

@@ -85,7 +85,7 @@ amqp_table_entry_t AmqpStreamOffset::argument() {
 bool AmqpStreamOffset::take(std::uint64_t offset, const Incoming& message) {
   if (std::exchange(reads_oldest_, false)) {
     std::string digest = fingerprint({message.mark, message.correlation, message.body});
-    const bool is_new_stream = !position_.oldest_digest.empty() && offset <= position_.oldest &&
+    const bool is_new_stream = offset <= position_.oldest &&
                                (offset < position_.oldest || digest != position_.oldest_digest);
     position_.oldest = offset;
     position_.oldest_digest = std::move(digest);

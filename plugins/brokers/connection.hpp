@@ -45,8 +45,8 @@ struct StoredPosition {
   std::int64_t since = 0;
   std::optional<std::uint64_t> next{};  // This is the next offset of a RabbitMQ stream.
   /// The offset and the digest of a stream's oldest message show whether it was created again.
-  std::uint64_t oldest = 0;
-  std::string oldest_digest{};
+  std::optional<std::uint64_t> oldest{};
+  std::optional<std::string> oldest_digest{};
   friend bool operator==(const StoredPosition&, const StoredPosition&) = default;
 };
 BOOST_DESCRIBE_STRUCT(StoredPosition, (), (since, next, oldest, oldest_digest))

@@ -32,10 +32,10 @@ def start(daemon, server, driver="rabbitmq", scheme="amqp"):
     start_with(daemon, driver, f"{scheme}://127.0.0.1:{server.getsockname()[1]}")
 
 
-@case("Q16: the manual's relay keeps the order of a correlation id through a retry",
+@case("M34: the manual's relay keeps the order of a correlation id through a retry",
       ("rabbitmq", "sqlite"))
 def _(daemon):
-    relay = re.search(r"```yaml\n(kind: queue.*?)```", PAGE.read_text(), re.DOTALL)[1]
+    relay = re.search(r"```yaml\n(kind: workflow.*?)```", PAGE.read_text(), re.DOTALL)[1]
     with socket.create_server(("127.0.0.1", 0)) as server:
         start_with(daemon, "rabbitmq", f"amqp://127.0.0.1:{server.getsockname()[1]}",
                    config='[database.shop]\ndriver = "sqlite"\nfile = "shop.db"\noutbox = true\n')

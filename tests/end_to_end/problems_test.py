@@ -22,7 +22,7 @@ BROKER = """
 [broker.events]
 driver = "redis"
 url = "redis://localhost?socket=PLACE/redis/socket"
-receive.orders = "shop.ordered"
+receive.orders = "shop.${body.kind}"
 """
 
 

@@ -56,14 +56,18 @@ def numbers_received(daemon, count):
     return [each["body"]["n"] for each in received(daemon, count)]
 
 
+class OnSqlite(Daemon):
+    store_flags = ()
+
+
 @contextlib.contextmanager
 def second_installation(daemon, more=""):
     """Yields a daemon with the same configuration and plugins, and a SQLite store of its own."""
     place = daemon.place / "second"
     place.mkdir(exist_ok=True)
     (place / "stepd.toml").write_text((daemon.place / "stepd.toml").read_text() + more)
-    second = Daemon(daemon.build, place, ["--config", place / "stepd.toml"],
-                    daemon.place / "plugins")
+    second = OnSqlite(daemon.build, place, ["--config", place / "stepd.toml"],
+                      daemon.place / "plugins")
     try:
         second.start()
         yield second

@@ -172,7 +172,11 @@ engine::Outcome SourceRouter::receive(const Route& route, const engine::CallRequ
   }
   if (waits) add_argument(call, "is_last", "true");
   engine::Outcome outcome = caller_.run(call, ports, stop);
-  if (outcome.kind != engine::OutcomeKind::suspended) return outcome;
+  if (outcome.kind != engine::OutcomeKind::suspended) {
+    // The messages that are stored need no broker.
+    if (!route.sends_events) static_cast<void>(deliver_unheard(route, call, stop));
+    return outcome;
+  }
   if (outcome.messages.empty() && waits) return waiting_outcome(ports.now().wall);
   const bool has_batch =
       !outcome.messages.empty() && outcome.messages.front().type != plugin_position_type;

@@ -191,9 +191,14 @@ void describe_steps(stepd::Plugin& plugin) {
       .compensate_retry({.attempts_max = 9, .initial = 13ms})
       .compensate_timeout(2h);
   plugin.workflow<relay>("features.relay");
-  plugin.consumer<Work>("features.worker", [](stepd::Context& context, const Work&) {
-    throw stepd::Refused{"no", json::serialize(context.letter().value_or(stepd::Letter{}).headers)};
-  });
+  plugin
+      .consumer<Work>("features.worker",
+                      [](stepd::Context& context, const Work&) {
+                        throw stepd::Refused{
+                            "no",
+                            json::serialize(context.letter().value_or(stepd::Letter{}).headers)};
+                      })
+      .ordered(false);
 }
 
 void describe_saga(stepd::Plugin& plugin) {
