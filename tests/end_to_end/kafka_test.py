@@ -65,7 +65,7 @@ def _(daemon):
         daemon.stop()
         kafka.send("orders", [(None, b"new")], partition=1)
         config = daemon.place / "stepd.toml"
-        config.write_text(config.read_text().replace("driver", 'client = "other"\ndriver'))
+        config.write_text(config.read_text().replace('client = "stepd"', 'client = "other"'))
         kafka.mock("coordinator_set", "group", "other", 2)
         daemon.start()
         require_equal(received(daemon, 6)[-1]["body"], {"text": "new"})
