@@ -151,6 +151,7 @@ struct Incoming {
   /// Dead letters hold so many parts of a message that cannot be published, under this id.
   std::size_t parts_stored = 0;
   std::string id{};
+  bool is_large_text = false;  // Its parts stay readable.
 
   [[nodiscard]] std::string_view content() const { return json.empty() ? body : json; }
   [[nodiscard]] bool is_too_large() const { return content().size() > body_bytes_max; }

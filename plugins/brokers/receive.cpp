@@ -45,8 +45,9 @@ struct Unreadable {
   /// The content is one of several parts, which are numbered from 1.
   std::optional<std::int64_t> part{};
   std::optional<std::int64_t> parts{};
-  BOOST_DESCRIBE_CLASS(Unreadable, (), (broker, source, problem, content, is_lost, part, parts), (),
-                       ())
+  std::optional<std::string> text{};  // A part of an oversized text is here, and not in `content`.
+  BOOST_DESCRIBE_CLASS(Unreadable, (),
+                       (broker, source, problem, content, is_lost, part, parts, text), (), ())
 };
 
 template <Kind kind>
@@ -59,6 +60,25 @@ constexpr std::string_view stepd_message_type(std::type_identity<Unreadable<kind
 
 /// So much fits into one dead letter. Three bytes make four in base64, so the parts can be joined.
 constexpr std::size_t part_bytes = 750'000;
+/// JSON's escapes at most double a text without control characters.
+constexpr std::size_t text_part_bytes = 500'000;
+
+[[nodiscard]] bool is_plain_text(std::string_view bytes) {
+  const auto is_control = [](unsigned char byte) {
+    return byte < 0x20U && byte != '\n' && byte != '\r' && byte != '\t';
+  };
+  return std::ranges::none_of(bytes, is_control) && text_or_base64(bytes).is_string();
+}
+
+/// Returns the part with this index. A part of a text begins with a whole character.
+[[nodiscard]] std::string_view text_part(std::string_view text, std::size_t index) {
+  const auto start_of = [text](std::size_t part) {
+    std::size_t at = std::min(part * text_part_bytes, text.size());
+    while (at < text.size() && (static_cast<unsigned char>(text[at]) & 0xc0U) == 0x80U) --at;
+    return at;
+  };
+  return text.substr(start_of(index), start_of(index + 1) - start_of(index));
+}
 
 /// A call publishes no further message beyond this. A host refuses more than 16 MiB from one call,
 /// and Redis and NATS hand out messages by count, whatever their size.
@@ -81,6 +101,7 @@ class Publisher {
           fingerprint({asked_.broker, asked_.source, message.mark.empty() ? name : message.mark,
                        message.correlation, message.body});
       if (is_published(message)) return true;
+      message.is_large_text = message.is_too_large() && is_plain_text(message.content());
     }
     while (!keep_next_part(message)) {
       if (is_full()) return false;
@@ -167,14 +188,17 @@ class Publisher {
   /// no other. Returns whether the part was the last one.
   bool keep_next_part(Incoming& message) {
     const std::string_view content = message.content();
-    const std::size_t parts =
-        std::max<std::size_t>((content.size() + part_bytes - 1) / part_bytes, 1);
+    const std::size_t size = message.is_large_text ? text_part_bytes : part_bytes;
+    const std::size_t parts = std::max<std::size_t>((content.size() + size - 1) / size, 1);
     const std::size_t part = ++message.parts_stored;
     // The plugins' reports differ in their types alone.
-    Unreadable<Kind::rabbitmq> told{
-        asked_.broker, asked_.source, problem_of(message),
-        stepd::detail::base64_of(content.substr((part - 1) * part_bytes, part_bytes)),
-        message.problem.empty() ? std::nullopt : std::optional{true}};
+    Unreadable<Kind::rabbitmq> told{asked_.broker, asked_.source, problem_of(message), "",
+                                    message.problem.empty() ? std::nullopt : std::optional{true}};
+    if (message.is_large_text) {
+      told.text = text_part(content, part - 1);
+    } else {
+      told.content = stepd::detail::base64_of(content.substr((part - 1) * size, size));
+    }
     std::string id = message.id;
     if (parts > 1) {
       told.part = static_cast<std::int64_t>(part);
@@ -186,7 +210,7 @@ class Publisher {
     const stepd::PublishOptions options{
         .name = id, .id = id, .headers = headers_of(message.metadata)};
     context_.publish_as(plugin_ + ".unreadable", told, options);
-    bytes_ += told.content.size() + stepd::detail::text_of_value(options.headers).size();
+    bytes_ += stepd::json_text(told).size() + stepd::detail::text_of_value(options.headers).size();
     return part == parts;
   }
 

@@ -61,17 +61,17 @@ def _(daemon):
         require([(each["id"], each["correlation"]) for each in found] == [
             ("b/in:1", "42"), ("b/in:5", "theirs"), ("b/other:1", "b/other:1")], found)
         require_in(["not_routed", "from in of the broker b", "type cannot be evaluated",
-                    "is not lower case words", "keeps part 2 of 2"], dead_letters(daemon, 6))
+                    "is not lower case words", "keeps part 3 of 3"], dead_letters(daemon, 7))
         require_in("Order-Paid", daemon.stepctl("message", "show", "b/in:1").stdout)
 
         daemon.stop()
         configure(daemon, 'in = {type = "shop.${body.sort}", id = "${body.id}"}')
         daemon.start()
-        daemon.stepctl("message", "replay-all", "--expect", "6")
+        daemon.stepctl("message", "replay-all", "--expect", "7")
 
         replayed = messages(daemon, "shop.order_paid", 4)[-1]
         messages(daemon, "shop.unheard", 1)
-        require_in("no_subscriber", dead_letters(daemon, 5))
+        require_in("no_subscriber", dead_letters(daemon, 6))
     whole = json.loads(daemon.stepctl("--output", "json", "message", "show", "b/in:2").stdout)
     require(replayed["correlation"] == "b/in:2" and whole["headers"]["stream"] == "in"
             and whole["body"]["a"] == {"$ref": "/b"}, whole)

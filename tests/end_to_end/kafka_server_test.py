@@ -90,7 +90,7 @@ def _(daemon):
         require_equal([one["body"]["text"] for one in received(daemon, 6)[4:]], ["kept", "last"])
         wait_for_dead_letter(daemon, "from offset 10 of partition 0 to offset 11 ")
         wait_for_dead_letter(daemon, "offset 13 of partition 0 cannot be decompressed")
-        wait_for_dead_letter(daemon, "2000000 bytes", "part 3 of 3")
+        wait_for_dead_letter(daemon, "2000000 bytes", "keeps part 1 of")
 
 
 @case("M31, M32: Apache Kafka: a source starts at a time, and is rewound to one", ("kafka",))

@@ -57,7 +57,7 @@ def _(daemon):
         require_equal({**found[0]["headers"], "timestamp": 0}, {
             "topic": "orders", "partition": 1, "offset": 0, "timestamp": 0, "key": "order-7",
             "tombstone": False, "fields": {"tag": ["a", {"base64": "/w=="}], "none": None}})
-        wait_for_dead_letter(daemon, "1100000 bytes", "part 2 of 2")
+        wait_for_dead_letter(daemon, "1100000 bytes", "part 3 of 3")
         require_equal(daemon.get("/v1/status")["problems"], [])
         wait_for_commits(kafka.servers, "orders", [0, 6])
 

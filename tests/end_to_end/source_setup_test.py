@@ -137,25 +137,25 @@ def _(daemon):
 @case("M38: dead letters keep an oversized MQTT message whole", ("mqtt",))
 def _(daemon):
     port, = free_ports(1)
-    large = bytes(range(256)) * 20_000
+    large, text = bytes(range(256)) * 20_000, "€" * 200_000 + '"' * 900_001
     configure(daemon, f'[broker.b]\ndriver = "mqtt"\nurl = "mqtt://127.0.0.1:{port}"\n'
                       'receive.in = "in.come"')
     with mosquitto(daemon, port) as (_, log):
         daemon.start()
         wait_for("stepd has subscribed", lambda: "SUBACK" in log())
-        mqtt_send(port, "in", [large, b"{}"])
+        mqtt_send(port, "in", [large, text.encode(), b"{}"])
         received(daemon, 1)
         subscribe(daemon)
         mqtt_send(port, "in", [b"{}"])
         wait_for_jobs(daemon, 2)
-    wait_for("the parts are dead", lambda: daemon.get("/v1/status")["dead_letters"] == 7)
+    wait_for("the parts are dead", lambda: daemon.get("/v1/status")["dead_letters"] == 11)
 
-    newest = daemon.get("/v1/messages?type=mqtt.unreadable")["messages"][0]["id"]
-    parts = [daemon.get(f"/v1/messages/{newest.removesuffix('-7')}-{part}")["body"]
-             for part in range(1, 8)]
-    require([(each["part"], each["parts"]) for each in parts] == [(n, 7) for n in range(1, 8)],
-            "the parts are numbered otherwise")
-    require(base64.b64decode("".join(each["content"] for each in parts)) == large, "it differs")
+    parts = [daemon.get(f"/v1/messages/{each['id']}")["body"]
+             for each in daemon.get("/v1/messages?type=mqtt.unreadable")["messages"][::-1]]
+    numbers = [(each["part"], each["parts"]) for each in parts]
+    require(numbers == [(n + 1, count) for count in (7, 4) for n in range(count)], numbers)
+    require(base64.b64decode("".join(each["content"] for each in parts)) == large, "bytes differ")
+    require("".join(each["text"] for each in parts[7:]) == text, "the text differs")
 
 
 @case("M36: a RabbitMQ stream is read whole whatever the policies and rights", ("rabbitmq",))
