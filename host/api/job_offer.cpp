@@ -59,8 +59,9 @@ void learn_generations(runtime::Host& host, std::vector<runtime::JobOffer>& offe
   auto ordered = offers | std::views::take(std::ssize(offers) - 1) | std::views::filter(is_ordered);
   std::vector<runtime::JobOffer> probes(ordered.begin(), ordered.end());
   if (probes.empty()) return;
-  for (runtime::JobOffer& probe : probes)
-    probe.key->generation = std::numeric_limits<std::uint32_t>::max();
+  for (runtime::JobOffer& probe : probes) {
+    if (probe.key) probe.key->generation = std::numeric_limits<std::uint32_t>::max();
+  }
   const std::vector<runtime::SubmitAnswer> answers = host.submit(std::move(probes));
   for (auto answer = answers.begin(); runtime::JobOffer & offer : ordered) {
     static_cast<void>(offer_again(host, offer, *answer++));

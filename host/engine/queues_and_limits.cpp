@@ -119,7 +119,10 @@ std::vector<QueuesAndLimits::Match> QueuesAndLimits::limits_for(
     if (!matches_step(limit, step_type)) continue;
     const Restrictions stated = restrictions_of(limit.policy);
     if (replaced.any() && (stated & ~replaced).none() && !limit.policy.paused) continue;
-    if (!known && (limit.condition || limit.key) && !(known = args())) return {};
+    if (!known && (limit.condition || limit.key)) {
+      known = args();
+      if (!known) return {};
+    }
     const SemaphoreInput input{tenant, known ? known->view() : std::string_view()};
     if (!condition_holds(limit, input)) continue;
     // A call that waits for a few calls' limit must not hold the permit of everybody's meanwhile.

@@ -566,8 +566,9 @@ std::vector<Reason> why_settled(const JobState& job) {
   std::vector<Reason> reasons;
   std::string because = job.cause ? " because " + in_words(job, *job.cause) : "";
   because += advice_on_exit_status(job);
-  reasons.push_back(
-      {"", "settled", "the job has settled: " + std::string(name_of(*job.settled)) + because, {}});
+  // NOLINTNEXTLINE(bugprone-unchecked-optional-access): the caller has checked it
+  const std::string state(name_of(*job.settled));
+  reasons.push_back({"", "settled", "the job has settled: " + state + because, {}});
   add_successor(reasons, job);
   add_false_conditions(reasons, job);
   add_notices(reasons, job);

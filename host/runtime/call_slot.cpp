@@ -97,6 +97,7 @@ CallSlot::Look CallSlot::look(SteadyPoint now) {
   const bool too_long = now >= timeout_at_ || seen_.over_budget;
   if (!too_long && now >= silent_at && heartbeat_ == engine::Duration::zero()) {
     silence_max_ = {};
+    // NOLINTNEXTLINE(bugprone-unchecked-optional-access): an idle slot has returned above
     look.overran = engine::CallOverran{.call = *call_, .is_stuck = true};
     look.next = now;  // Its budget still needs watching.
     return look;

@@ -268,9 +268,8 @@ class RabbitmqReceiver final : public Receiver {
 
   void hand_back_position() override {
     consume();
-    if (!stream_) return;
     pause();
-    hand_back_offset(connection_, offset_queue(), stream_->position());
+    if (stream_) hand_back_offset(connection_, offset_queue(), stream_->position());
   }
 
  private:

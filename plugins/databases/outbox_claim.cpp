@@ -39,9 +39,10 @@ BOOST_DESCRIBE_STRUCT(Claim, (), (is_ours, is_taken, first_row))
 void add_claim(const Backend& backend, Session& session, const stepd::Context& context,
                const std::string& installation) {
   const std::string key = key_of_claim(claim_count(backend, session) + 1);
+  const std::string named_key = key + "/" + installation;
   stepd::OnceRow row = row_of(context, "done");
   session.begin();
-  for (const std::string& each : {key, key + "/" + installation}) {
+  for (const std::string& each : {key, named_key}) {
     row.execute_key = each;
     if (backend.insert(session, row)) continue;
     session->roll_back();

@@ -103,7 +103,10 @@ TEST_CASE("a server that is away or hangs up or talks nonsense or nothing is a c
   const auto tried = [&](const std::string& port) {
     office.entry.url = scheme + "://127.0.0.1:" + port;
     office.configure(office.entry);
-    const Ending receiving = office.receive();
+    boost::json::value asked = office.asked();
+    asked.as_object()["position"] = {
+        {"since", 0}};  // Without one, RabbitMQ's first call stores it.
+    const Ending receiving = office.receiving.execute(asked);
     CHECK(receiving.outcome == Outcome::retry);
     CHECK(receiving.code == "cannot_receive");
     return office.publish("x", "mails");

@@ -1,4 +1,5 @@
 #include <catch2/catch.hpp>
+#include <stepd/outbox.hpp>
 
 #include "tests/databases/outbox_shop.hpp"
 #include "tests/support/database_server.hpp"
@@ -20,7 +21,8 @@ TEST_CASE("an inspection tells the server and the table and leaves nothing") {
   const Inspected ready = inspect("");
   CHECK(ready.table == "ready");
   CHECK_FALSE(ready.problem);
-  CHECK(ready.sql == stepd::once_table(driver->dialect, "orders"));
+  CHECK(ready.sql ==
+        stepd::once_table(driver->dialect, "orders") + stepd::outbox_table(driver->dialect));
   CHECK(ready.server.starts_with(driver == &databases::sqlite     ? "SQLite 3."
                                  : driver == &databases::postgres ? "PostgreSQL 1"
                                  : stepd::support::on_mysql()     ? "MySQL 8."
@@ -62,7 +64,8 @@ TEST_CASE("an inspection of a database that cannot be reached tells what makes i
 
   CHECK(inspected.server.empty());
   CHECK(inspected.table.empty());
-  CHECK(inspected.sql == stepd::once_table(driver->dialect, "orders"));
+  CHECK(inspected.sql ==
+        stepd::once_table(driver->dialect, "orders") + stepd::outbox_table(driver->dialect));
   CHECK(inspected.problem->find("the database orders cannot be reached") == 0);
 }
 

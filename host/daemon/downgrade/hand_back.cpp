@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <boost/json/serialize.hpp>
+#include <format>
 #include <iostream>
 #include <stdexcept>
 
@@ -77,9 +78,10 @@ void hand_back_positions(const Config& config, storage::Reader& reader) {
                                                   text::in_quotes(source.name) + R"(,"position":)" +
                                                   position.text() + "}");
       if (!fault.empty()) {
-        throw std::runtime_error("the position of " + place + " cannot be saved there (" + fault +
-                                 "), and the store was not changed. Let stepd configure, write and "
-                                 "read stepd.readers.*, or remove the source, and try again");
+        throw std::runtime_error(std::format(
+            "the position of {} cannot be saved there ({}), and the store was not changed. Let "
+            "stepd configure, write and read stepd.readers.*, or remove the source, and try again",
+            place, fault));
       }
       std::cout << "The previous release will find the position of " << place << ".\n";
     }

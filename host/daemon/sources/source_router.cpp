@@ -212,9 +212,11 @@ std::vector<engine::Publish> SourceRouter::route_all(const Route& route,
       message.id = route.position_name;
       messages.push_back(std::move(message));
     } else if (message.type == unrouted_type) {
-      auto kept = routed_or_kept(route, std::move(message));
-      if (kept) messages.push_back(*std::move(kept));
-      if (!kept) ++*route.ignored;
+      if (auto kept = routed_or_kept(route, std::move(message))) {
+        messages.push_back(*std::move(kept));
+      } else {
+        ++*route.ignored;
+      }
     } else if (!ignores_unreadable(route, message)) {
       messages.push_back(std::move(message));
     } else if (text::child(message.body.view(), "part") ==

@@ -183,7 +183,7 @@ std::string database_tables(const Config& config) {
       text += "]\n";
     }
     text += std::string("sql_steps = ") + (each.sql_steps ? "true" : "false") + "\n";
-    if (each.outbox) text += *each.outbox ? "outbox = true\n" : "outbox = false\n";
+    if (each.outbox) text += each.outbox == true ? "outbox = true\n" : "outbox = false\n";
     if (each.read_only) text += "read_only = true\n";
   }
   return text;
