@@ -5,6 +5,7 @@ Only `tools/test --full` runs these cases. Run tests/released/build_previous fir
 """
 
 import contextlib
+import json
 import shutil
 import subprocess
 import sys
@@ -84,6 +85,20 @@ def finish_work(daemon: Daemon, host: Daemon, work: Work) -> None:
         require(found == [done, undone], f"{name} has made these calls: {calls}")
 
 
+def publish_in_order(daemon: Daemon, *names: str) -> dict[str, str]:
+    """Returns the job of each message. It waits for the event of that name."""
+    for name in names:
+        daemon.stepctl("message", "publish", "order.changed", "{}", "--id", name,
+                       "--correlation", "order-7")
+    return {name: daemon.get(f"/v1/messages/{name}")["letters"][0]["job"] for name in names}
+
+
+def finish_deliveries(daemon: Daemon, jobs: dict[str, str]) -> None:
+    for name, job in jobs.items():
+        daemon.stepctl("event", "send", name)
+        wait_for_state(daemon, job, "succeeded")
+
+
 def there_and_back(daemon: Daemon) -> None:
     """Each daemon finishes work that the other has begun, with a worker of the release."""
     today, release = daemon.build, unpack_release(daemon)
@@ -104,10 +119,16 @@ def there_and_back(daemon: Daemon) -> None:
     with running(today):
         for_later |= begin_work(daemon, daemon, "downgraded")
         finish_work(daemon, daemon, for_today)
+        daemon.stepctl("subscription", "add", "order.changed", "--workflow", "-", given=json.dumps(
+            {"name": "sync", "steps": [step("it", "wait.event", {"key": {"$ref": "/args/id"}})]}))
+        deliveries = publish_in_order(daemon, "created", "paid", "cancelled")
     ended = run_stepd(daemon, "--downgrade")
     require(ended.returncode == 0, ended.stdout + ended.stderr)
     with running(BUILD):
         finish_work(daemon, daemon, for_later | for_today)
+        finish_deliveries(daemon, deliveries)
+    with running(today):
+        finish_deliveries(daemon, publish_in_order(daemon, "reopened", "closed"))
 
 
 @case("D17: work goes on through an upgrade from release 1.4.0 and a downgrade to it", (), CONFIG)
