@@ -8,12 +8,6 @@
 
 namespace stepd::daemon {
 
-/// Returns an empty string unless the object has such a string.
-[[nodiscard]] inline std::string string_in(std::string_view object, std::string_view name) {
-  const std::string_view value = text::child(object, name);
-  return value.starts_with('"') ? text::unquoted(value) : std::string();
-}
-
 /// Gives the call an argument that its job does not store, unless it has one of this name. The
 /// arguments are an object that is not empty.
 inline void add_argument(engine::CallRequest& call, std::string_view name, std::string_view json) {

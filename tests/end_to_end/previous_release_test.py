@@ -90,7 +90,11 @@ def publish_in_order(daemon: Daemon, *names: str) -> dict[str, str]:
     for name in names:
         daemon.stepctl("message", "publish", "order.changed", "{}", "--id", name,
                        "--correlation", "order-7")
-    return {name: daemon.get(f"/v1/messages/{name}")["letters"][0]["job"] for name in names}
+    jobs = {name: daemon.get(f"/v1/messages/{name}")["letters"][0]["job"] for name in names}
+    for name in names[1:]:
+        require_in(f"job {jobs[names[0]]} goes first",
+                   daemon.stepctl("job", "why", jobs[name]).stdout)
+    return jobs
 
 
 def finish_deliveries(daemon: Daemon, jobs: dict[str, str]) -> None:

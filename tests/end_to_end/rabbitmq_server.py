@@ -53,9 +53,10 @@ class RabbitMq(contextlib.ExitStack):
             channel.confirm_delivery()
             yield channel
 
-    def create_stream(self, name):
+    def create_stream(self, name, limits=None):
         with self.channel() as channel:
-            channel.queue_declare(name, durable=True, arguments={"x-queue-type": "stream"})
+            channel.queue_declare(name, durable=True,
+                                  arguments={"x-queue-type": "stream", **(limits or {})})
 
     def send(self, queue, *numbers):
         with self.channel() as channel:

@@ -12,6 +12,9 @@ import time
 from broker_servers import Redis, free_ports, mosquitto, mqtt_send, received
 from case import (Daemon, case, main, require, require_in, require_sqlite, run_stepd, step, submit,
                   wait_for, wait_for_state)
+from database_servers import Mariadb, Mongodb
+from mongodb_wire import Timestamp
+from postgres import Postgres
 from rabbitmq_server import RabbitMq
 from stores import edit_store
 
@@ -185,7 +188,8 @@ def _(daemon):
         daemon.kill()
         with rabbit.channel() as channel:
             channel.queue_delete("in")
-        rabbit.create_stream("in")
+        rabbit.create_stream("in", {"x-stream-max-segment-size-bytes": 2000,
+                                    "x-max-length-bytes": 4000})
         rabbit.control("set_permissions", "guest", "^$", "^amq.default$", "^in$")
         rabbit.send("in", 4)
         daemon.start()
@@ -195,6 +199,13 @@ def _(daemon):
         rabbit.send("in", 5, 6)
         daemon.start()
         require_numbers(1, 2, 3, 4, 5, 6)
+        require(problems(daemon) == [], problems(daemon))
+
+        daemon.stop()
+        rabbit.send("in", *range(7, 500))
+        daemon.start()
+        wait_for("the loss is a problem", lambda: problems(daemon) == ["records_lost"])
+        require_in("RabbitMQ deleted the offsets 3 to", daemon.ask("GET", "/v1/dead-letters")[1])
         daemon.stop()
         require_in("cannot be saved there", run_stepd(daemon, "--downgrade").stderr)
 
@@ -273,6 +284,35 @@ def _(daemon):
     daemon.start()
     wait_for_error(daemon, "outbox_taken")
     received(daemon, 2)
+
+
+@case("P19: outboxes of each server are claimed, also after a reset of the database",
+      ("postgres", "mariadb", "mongodb"))
+def _(daemon):
+    def create_tables(name):
+        return daemon.stepctl("database", "table", name).stdout
+
+    def row(number):
+        return ("INSERT INTO stepd_outbox (id, kind, type, content) "
+                f"VALUES ('row-{number}', 'message', 'in.come', '{{\"n\": {number}}}');")
+
+    with Postgres(daemon.build) as postgres, Mariadb() as mariadb, Mongodb() as mongodb:
+        servers = {"postgres": postgres, "mariadb": mariadb, "mongodb": mongodb}
+        configure(daemon, "".join(
+            f'[database.{name}]\ndriver = "{name}"\nurl = "{server.new_database("shop")}"\n'
+            for name, server in servers.items()))
+        daemon.start()
+        postgres.sql(create_tables("postgres") + row(1), "shop", role="stepd")
+        mariadb.sql(create_tables("mariadb") + row(2), "shop")
+        mongodb.run_script("shop", create_tables("mongodb"))
+        mongodb.command("shop", {"insert": "stepd_outbox", "documents": [
+            {"_id": "row-3", "number": Timestamp(0, 0), "kind": "message", "type": "in.come",
+             "content": '{"n": 3}'}]})
+        require(sorted(numbers_received(daemon, 3)) == [1, 2, 3], "other rows have come")
+
+        mariadb.sql("DROP TABLE stepd_once, stepd_outbox;" + create_tables("mariadb") + row(4),
+                    "shop")
+        require(numbers_received(daemon, 4)[-1] == 4, "another row has come")
 
 
 @case("P20: the pause of an earlier day's job stops an outbox until it ends", ("sqlite", "wait"),

@@ -56,15 +56,15 @@ std::vector<http::Finding> lost_records(const Config& config, storage::Survey& s
   constexpr std::size_t letters_read_max = 200;
   std::set<std::string> tenants;
   for (const BrokerConfig& broker : config.brokers) {
-    if (broker.driver == "kafka") tenants.insert(broker.tenants.begin(), broker.tenants.end());
+    tenants.insert(broker.tenants.begin(), broker.tenants.end());
   }
   std::set<FindingValues> sources;
   for (const std::string& tenant : tenants) {
-    const storage::DeadLetterFilter filter{
-        .tenant = tenant, .type = "kafka.unreadable", .error = "records_lost"};
+    const storage::DeadLetterFilter filter{.tenant = tenant, .error = "records_lost"};
     for (const auto number : survey.dead_letter_numbers(filter, {}, letters_read_max)) {
       const auto letter = reader.dead_letter(tenant, number);
       if (!letter || letter->message.body.empty()) continue;
+      if (!letter->message.type.ends_with(".unreadable")) continue;
       const std::string_view body = letter->message.body.view();
       const std::string_view broker = text::child(body, "broker");
       if (!broker.starts_with('"')) continue;

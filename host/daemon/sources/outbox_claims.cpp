@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "host/api/definitions/documents.hpp"
 #include "host/daemon/call_arguments.hpp"
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/log.hpp"
@@ -66,7 +67,7 @@ bool OutboxClaims::look(ConnectionCheck& connections) {
 bool OutboxClaims::note(const engine::CallRequest& call,
                         const std::optional<engine::Outcome>& outcome) {
   const std::scoped_lock lock(mutex_);
-  const std::string database = string_in(call.args.view(), "database");
+  const std::string database = http::string_member(call.args.view(), "database");
   Outbox& outbox = outboxes_[{call.tenant, database}];
   const bool was_unread = !text::child(call.args.view(), "unread_row").empty();
   if (!outcome || outcome->kind != engine::OutcomeKind::succeeded) {
@@ -77,7 +78,7 @@ bool OutboxClaims::note(const engine::CallRequest& call,
   }
   const auto [is_ours, is_taken] =
       text::fields_named(outcome->output.view(), "is_ours", "is_taken");
-  const std::string row = string_in(outcome->output.view(), "first_row");
+  const std::string row = http::string_member(outcome->output.view(), "first_row");
   const bool is_same_row = std::exchange(outbox.first_row, row) == row;
   if (!is_same_row) outbox.first_row_since = Clock::now();
   if (was_unread && is_ours == "true") {
@@ -112,7 +113,7 @@ engine::Outcome OutboxClaims::run(const engine::CallRequest& request, plugin::Ca
                                   std::stop_token stop) {
   if (!is_fetch(&request)) return caller_.run(request, ports, std::move(stop));
   engine::CallRequest call = request;
-  const std::string name = string_in(call.args.view(), "database");
+  const std::string name = http::string_member(call.args.view(), "database");
   const auto config = config_.snapshot();
   for (const DatabaseConfig& database : config->databases) {
     if (database.outbox.has_value() || !may_have_outbox(database)) continue;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "host/api/definitions/documents.hpp"
 #include "host/daemon/call_arguments.hpp"
 #include "host/daemon/sources/source_position.hpp"
 #include "host/daemon/tables/broker_config.hpp"
@@ -134,8 +135,9 @@ void SourceRouter::add_route(const BrokerConfig& broker, const TenantSource& sou
 
 const SourceRouter::Route* SourceRouter::route_of(const engine::CallRequest& request) const {
   if (!step_types_.contains(request.type) || !request.args.view().starts_with('{')) return nullptr;
-  const auto found = routes_.find({request.tenant, string_in(request.args.view(), "broker"),
-                                   string_in(request.args.view(), "source")});
+  const auto found =
+      routes_.find({request.tenant, http::string_member(request.args.view(), "broker"),
+                    http::string_member(request.args.view(), "source")});
   return found == routes_.end() ? nullptr : &found->second;
 }
 
@@ -261,7 +263,7 @@ std::optional<engine::Publish> SourceRouter::routed(const Route& route,
     message.id = id_prefix(route.broker, route.source) + id;
     // A rewound record runs again, so it must not count as a duplicate (M32).
     const std::string rewind =
-        received.headers.empty() ? "" : string_in(received.headers.view(), "rewind");
+        received.headers.empty() ? "" : http::string_member(received.headers.view(), "rewind");
     if (!rewind.empty()) message.id += "/rewind-" + rewind;
   }
   if (route.sends_events) {
@@ -302,9 +304,9 @@ engine::Outcome SourceRouter::reroute(const Route& route,
   const std::string_view kept = request.args.view();
   const engine::Publish received{
       .name = std::string(engine::rerouted_name),
-      .id = string_in(kept, "id"),
+      .id = http::string_member(kept, "id"),
       .type = std::string(unrouted_type),
-      .correlation = string_in(kept, "correlation"),
+      .correlation = http::string_member(kept, "correlation"),
       .body = text::JsonText(std::string(text::child(kept, "body"))),
       .headers = request.letter ? request.letter->headers : text::JsonText()};
   try {
