@@ -10,6 +10,7 @@
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/definition/function_job.hpp"
+#include "host/definition/ignored_settings.hpp"
 #include "host/definition/type_settings.hpp"
 #include "host/model/cause_digest.hpp"
 #include "host/model/codec.hpp"
@@ -145,6 +146,10 @@ Judged judge(engine::ParsedJob parsed, const Rules& rules) {
     if (!unfit.empty()) return {job_refused(std::move(unfit))};
   }
   for (text::Problem& each : parsed.warnings) validated.warnings.push_back(std::move(each));
+  if (!validated.warnings.empty() && validated.definition.dtm == engine::DtmType::none) {
+    std::vector<text::Problem> unobeyed = engine::take_unobeyed(validated.warnings, parsed.stated);
+    if (!unobeyed.empty()) return {job_refused(std::move(unobeyed))};
+  }
   if (rules.strict) {
     std::vector<text::Problem> unknown = unknown_types(validated.warnings);
     if (!unknown.empty()) return {job_refused(std::move(unknown))};

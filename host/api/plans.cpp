@@ -85,9 +85,8 @@ Answer plan_job(const Scope& scope, Request& request) {
   if (!parsed.problems.empty()) return reply_to(job_refused(std::move(parsed.problems)));
   parsed.definition.tenant = request.tenant;
   const auto catalogue = scope.host.catalogue();
-  engine::Validated validated = validate_draft(scope, std::move(parsed.definition), *catalogue);
+  engine::Validated validated = validate_draft(scope, std::move(parsed), *catalogue);
   if (!validated.problems.empty()) return reply_to(job_refused(validated.problems));
-  for (text::Problem& each : parsed.warnings) validated.warnings.push_back(std::move(each));
   const engine::JobDefinition& job = validated.definition;
   const engine::JobPlan plan = engine::plan_of(job);
 

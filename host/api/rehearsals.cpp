@@ -120,7 +120,7 @@ engine::JobDefinition job_in(const Scope& scope, std::string_view body, const st
   if (parsed.definition.workflow && parsed.definition.args.empty()) {
     parsed.definition.args = text::JsonText("{}");
   }
-  engine::Validated validated = validate_draft(scope, std::move(parsed.definition), catalogue);
+  engine::Validated validated = validate_draft(scope, std::move(parsed), catalogue);
   if (!validated.problems.empty()) throw Refusal(job_refused(std::move(validated.problems)));
   for (const text::Problem& warning : validated.warnings) {
     if (warning.code != engine::unknown_step_type_code) continue;

@@ -7,6 +7,7 @@
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/subscription_body.hpp"
+#include "host/definition/ignored_settings.hpp"
 #include "host/http/text.hpp"
 #include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
@@ -99,7 +100,10 @@ Answer list_subscriptions(const Scope& scope, Request& request) {
 Answer add_subscription(const Scope& scope, Request& request) {
   const JsonBody body(request.body.all(scope.settings.job_bytes_max), scope.settings.limits);
   body.check(request.operation.body, {"workflow"});
-  const SubscriptionWanted wanted = subscription_in(scope, body, request.tenant);
+  SubscriptionWanted wanted = subscription_in(scope, body, request.tenant);
+  auto unobeyed =
+      engine::take_unobeyed(wanted.warnings, engine::stated_in(body.member("workflow")));
+  if (!unobeyed.empty()) return reply_to(job_refused(std::move(unobeyed)));
   const Subscription& subscription = wanted.subscription;
   const Name name{subscription.hears.type, subscription.subscriber};
   if (find_subscription(scope, request.tenant, name)) {

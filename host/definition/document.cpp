@@ -192,11 +192,13 @@ Resolution evaluate(std::string_view source, const Document& document) {
   return run(source, Expression::parse(source), document);
 }
 
-Resolution evaluate_text(std::string_view source, const Document& document) {
+Resolution evaluate_text(std::string_view source, const Document& document,
+                         expression::Syntax syntax) {
   std::string unused;
   const bool names_secrets = document.names_secrets && document.variable("secret", unused).empty();
   return run(source,
-             names_secrets ? Expression::parse_secret_text(source) : Expression::parse_text(source),
+             names_secrets ? Expression::parse_secret_text(source, syntax)
+                           : Expression::parse_text(source, syntax),
              document);
 }
 

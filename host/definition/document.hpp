@@ -9,6 +9,7 @@
 #include <variant>
 #include <vector>
 
+#include "host/definition/argument_syntax.hpp"
 #include "host/model/definition.hpp"
 #include "host/model/flow.hpp"
 #include "host/model/outcome.hpp"
@@ -35,6 +36,7 @@ struct Document {
   std::vector<Variable> variables{};  // a later one hides an earlier one of the same name
   std::optional<TimePoint> now{};     // the variable `now`, unless another one hides it (G5)
   bool names_secrets = false;         // a `$text` may hold `${secret.NAME}` (G6)
+  std::vector<SyntaxSite> sites{};    // These lie in the template that is resolved (F10).
 
   /// Any variable but `steps`, as JSON; empty if there is none. `buffer` may hold the result, and
   /// is empty or was last used for the same name.
@@ -47,7 +49,8 @@ struct Document {
 /// The value of a CEL expression.
 [[nodiscard]] Resolution evaluate(std::string_view source, const Document& document);
 /// The same for a text with `${…}` placeholders.
-[[nodiscard]] Resolution evaluate_text(std::string_view source, const Document& document);
+[[nodiscard]] Resolution evaluate_text(std::string_view source, const Document& document,
+                                       expression::Syntax syntax = expression::Syntax::plain);
 /// The same for an expression that must be true or false.
 [[nodiscard]] std::variant<bool, Error> evaluate_condition(std::string_view source,
                                                            const Document& document);

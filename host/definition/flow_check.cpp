@@ -125,10 +125,11 @@ class FlowCheck {
     const auto takes_it = [](const Handler& each) { return matches(each.filter, timed_out_code); };
     if (body.timeout.empty() || !context_.past_pivot) return;
     if (&body == &branch.body && std::ranges::any_of(branch.handlers, takes_it)) return;
-    findings_.warn({.code = "timeout_ignored",
+    findings_.warn({.code = std::string(setting_ignored_code),
                     .pointer = pointer,
-                    .message = "is ignored after a pivot and in a compensate or finally, unless a "
-                               "catch takes timed_out; add one, or set the timeout beside a step"});
+                    .message =
+                        "has no effect after a pivot and in a compensate or finally, unless a "
+                        "catch takes timed_out; add one, or set the timeout beside a step"});
   }
 
   /// A body takes these settings from the job around it (F7, F8).
@@ -204,9 +205,7 @@ class FlowCheck {
         std::move(job),
         {.outer = is_inline ? &outer : nullptr,
          .past_pivot = past_pivot,
-         .is_in_cleanup = context_.is_in_cleanup || step_.is_finally || step_.compensation,
-         .may_be_caught =
-             context_.may_be_caught || (&body == &branch.body && !branch.handlers.empty())});
+         .is_in_cleanup = context_.is_in_cleanup || step_.is_finally || step_.compensation});
     for (auto& each : validated.problems)
       findings_.refuse(relocated(std::move(each), body, pointer));
     for (auto& each : validated.warnings) findings_.warn(relocated(std::move(each), body, pointer));

@@ -12,7 +12,6 @@ struct Nesting {
   const ReferenceCheck::Outer* outer = nullptr;  // of an inline body
   bool past_pivot = false;                       // it can only start after a pivot has succeeded
   bool is_in_cleanup = false;                    // It is inside a `compensate` or a `finally`.
-  bool may_be_caught = false;                    // A `catch` around it may take its failure.
 };
 
 struct FlowContext {
@@ -20,7 +19,6 @@ struct FlowContext {
   StepIndex step = 0;
   bool past_pivot = false;  // as in Nesting, of this step
   bool is_in_cleanup = false;
-  bool may_be_caught = false;
   ReferenceCheck& references;
   std::function<Validated(JobDefinition, const Nesting&)> validate_body;
 };

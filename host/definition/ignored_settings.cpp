@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -84,7 +85,8 @@ class IgnoredSettings {
  private:
   void timeout(const StepTypeSnapshot& type) {
     if (step_.type == "wait.event") {
-      warn("/timeout", "bounds one call, and does not end the wait; move the timeout into args");
+      warn("/timeout",
+           "has no effect, because args decide when the wait ends; set the timeout only there");
     } else if (type.is_function || only_suspends(step_.type)) {
       warn("/timeout",
            "bounds one call, and not the time that " + step_.type +
@@ -95,6 +97,11 @@ class IgnoredSettings {
   void heartbeat(const StepTypeSnapshot& type) {
     if (only_suspends(step_.type)) {
       warn("/heartbeat", "has no effect, because no call runs while the step waits; remove it");
+    } else if (type.heartbeat == Duration::zero()) {
+      warn("/heartbeat",
+           "has no effect, because " + step_.type +
+               " is a remote step, whose server cannot send heartbeats; set a timeout instead, or "
+               "run the step on a worker");
     } else if (type.kind == StepKind::plain && type.timeout != Duration::zero() &&
                type.heartbeat >= type.timeout) {
       warn("/heartbeat", "has no effect, because the call times out after " +
@@ -112,15 +119,10 @@ class IgnoredSettings {
 
   void retry(const StepTypeSnapshot& type, const Nesting& place) {
     const bool is_limited = step_.retry.attempts_max.value_or(0) != 0;
-    const bool never_ends = place.past_pivot && !place.is_in_cleanup && !place.may_be_caught;
     if (is_limited && type.is_function) {
       warn("/retry/attempts_max",
            "has no effect on a workflow function, which is retried until it is fixed; set the "
            "retry policy of its operations");
-    } else if (is_limited && never_ends) {
-      warn("/retry/attempts_max",
-           "does not end the retries after the pivot, where the job only asks for attention; to "
-           "end them, add a catch with in_doubt");
     }
     if (type.retry.attempts_max != 1 || !place.past_pivot)
       delays("/retry", step_.retry, type.retry);
@@ -177,7 +179,75 @@ class IgnoredSettings {
   Findings& findings_;
 };
 
+/// Returns the object with one more field, or nothing if it has that field or is a reference.
+std::optional<std::string> with_field(std::string_view object, std::string_view name,
+                                      std::string_view value) {
+  if (object.empty()) object = "{}";
+  if (!object.starts_with('{')) return std::nullopt;
+  text::JsonCursor cursor(object);
+  for (cursor.open(); cursor.more(); cursor.take()) {
+    const std::string key = text::unquoted(cursor.key());
+    if (key == name || key.starts_with('$')) return std::nullopt;
+  }
+  return std::string(object.substr(0, object.size() - 1)) + (object == "{}" ? "" : ",") +
+         text::in_quotes(name).append(":").append(value) + '}';
+}
+
+/// Returns the object with a new text in place of `part`, which lies inside it.
+std::string replaced(std::string_view object, std::string_view part, std::string_view by) {
+  return std::string(object).replace(static_cast<std::size_t>(part.data() - object.data()),
+                                     part.size(), by);
+}
+
+std::optional<std::string> retrying_all_statuses(std::string_view request) {
+  const std::string_view codes = text::child(request, "exit_codes");
+  if (codes.empty()) return with_field(request, "exit_codes", R"({"other":"retry"})");
+  const auto more = with_field(codes, "other", R"("retry")");
+  return more ? std::optional(replaced(request, codes, *more)) : std::nullopt;
+}
+
 }  // namespace
+
+void obey_settings(StepDefinition& step) {
+  const std::string_view args = step.args.view();
+  std::optional<std::string> obeying;
+  if (step.timeout && step.type == "wait.event") {
+    obeying = with_field(args, "timeout", text::in_quotes(text::to_text(*step.timeout)));
+    if (obeying) step.timeout.reset();
+  } else if (step.retry.attempts_max.value_or(1) == 1) {
+    return;
+  } else if (step.type == "program.run") {
+    obeying = retrying_all_statuses(args);
+  } else if (step.type == "program.run_undoable") {
+    const std::string_view run = text::child(args, "run");
+    const auto retrying = run.empty() ? std::nullopt : retrying_all_statuses(run);
+    if (retrying) obeying = replaced(args, run, *retrying);
+  }
+  if (obeying) step.args = text::JsonText(*std::move(obeying));
+}
+
+std::vector<text::Problem> take_unobeyed(std::vector<text::Problem>& warnings, Stated stated) {
+  constexpr auto codes =
+      std::to_array<std::string_view>({setting_ignored_code, "never_there", "never_fits",
+                                       "placeholder_in_string", "expressions_off"});
+  constexpr auto supplied = std::to_array({"/steps/", "/output", "/finally", "/tags"});
+  std::vector<text::Problem> unobeyed;
+  std::erase_if(warnings, [&](const text::Problem& each) {
+    if (each.code == "expressions_off" && stated.expressions) return true;
+    const auto is_in = [&each](const char* field) { return each.pointer.contains(field); };
+    const bool is_stored = each.pointer.ends_with("/workflow") ||
+                           (stated.workflow && std::ranges::any_of(supplied, is_in));
+    if (is_stored || !std::ranges::contains(codes, each.code)) return false;
+    unobeyed.push_back(each);
+    return true;
+  });
+  return unobeyed;
+}
+
+Stated stated_in(std::string_view job) {
+  return {.workflow = !text::child(job, "workflow").empty(),
+          .expressions = !text::child(job, "expressions").empty()};
+}
 
 void warn_of_ignored_settings(const JobDefinition& job, const StepGraph& graph,
                               const Nesting& nesting, Findings& findings) {

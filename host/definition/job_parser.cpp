@@ -54,12 +54,12 @@ ParsedJob JobReader::job(std::string_view text) && {
         {std::string(setting_ignored_code), "/on_settled", "has no effect without a key; add one"});
   }
   if (parsed_.is_keyed_for_good) check_idempotency(whole);
-  if (names_workflow_ && whole.member("expressions").text == "false") {
+  if (parsed_.stated.workflow && whole.member("expressions").text == "false") {
     parsed_.warnings.push_back(
         {std::string(setting_ignored_code), "/expressions",
          "has no effect, because a workflow always evaluates expressions; remove it"});
   }
-  if (names_workflow_) {
+  if (parsed_.stated.workflow) {
     run_by_name(whole);
   } else if (!parsed_.definition.steps.empty()) {
     add_finally(parsed_.definition.steps, whole.member("finally"));
@@ -114,8 +114,9 @@ bool JobReader::take_of_job(std::string_view name, const Sent& sent) {
     job.tags = object(sent, "an object of names and values");
   } else if (name == "expressions") {
     job.expressions = truth(sent);
+    parsed_.stated.expressions = true;
   } else if (name == "workflow") {
-    names_workflow_ = true;
+    parsed_.stated.workflow = true;
   } else if (name == "queue") {
     queue(sent);
   } else if (name == "run_at") {

@@ -45,6 +45,7 @@ struct ParsedJob {
   bool rerun_unsuccessful = false;  // "on_settled": "rerun_unsuccessful" (J3)
   bool is_keyed_for_good = false;   // The job states "idempotency": "key" (A14).
   std::bitset<setting_names.size()> stated_settings{};  // Null counts as stated.
+  Stated stated{};
   std::string canonical{};  // what a content hash is made of; empty when there is no key
   std::vector<text::Problem> problems{};  // any: the rest is not to be used
   std::vector<WorkflowName> workflows{};  // those it names as written, also through sub-workflows

@@ -103,7 +103,6 @@ class JobReader : FieldReader {
   const Limits& limits_;
   ParsedJob parsed_;
   std::vector<std::string_view> after_;  // as sent, of each step; empty: it has none
-  bool names_workflow_ = false;
 };
 
 }  // namespace stepd::engine

@@ -18,7 +18,6 @@ class Linter {
   std::vector<text::Problem> warnings() && {
     if (pivot_ && job_.steps[*pivot_].condition.empty()) around_pivot();
     if (job_.deadline) before_deadline();
-    ignored_heartbeats();
     return std::move(warnings_);
   }
 
@@ -66,18 +65,6 @@ class Linter {
          "may pass while " + text::in_quotes(first->id) + others + (more == 0 ? " is" : " are") +
              " still being tried: retries are unlimited, so only the deadline fails the step, "
              "with its effect in doubt; set attempts_max to fail it earlier"});
-  }
-
-  void ignored_heartbeats() {
-    for (StepIndex index = 0; index < job_.steps.size(); ++index) {
-      const StepDefinition& step = job_.steps[index];
-      if (step.flow || !step.heartbeat || !step.snapshot) continue;
-      if (step.snapshot->heartbeat != Duration::zero()) continue;
-      warn(index, "heartbeat", "heartbeat_ignored",
-           "is ignored: " + step.type +
-               " is a remote step, whose server cannot send heartbeats; set a timeout instead, or "
-               "run the step on a worker");
-    }
   }
 
   void warn(StepIndex index, std::string_view member, std::string_view code, std::string message) {

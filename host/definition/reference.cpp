@@ -130,14 +130,11 @@ References references_in(const json::value& value, bool with_expressions) {
   return std::move(search).references();
 }
 
-text::Problem placeholder_warning(const Reference& placeholder, const std::string& pointer,
-                                  bool with_expressions) {
+text::Problem placeholder_warning(const Reference& placeholder, const std::string& pointer) {
   return {"placeholder_in_string", pointer + placeholder.pointer,
           "has ${" + placeholder.target +
-              R"(…} in a plain string, which is passed on as written; to fill it in, write )"
-              R"({"$text": "…"})" +
-              (with_expressions ? "" : R"( and add "expressions": true to the job)") +
-              R"(; to keep it, write {"$literal": "…"})"};
+              R"(…} in a plain string; to fill it in, write {"$text": "…"}; to keep it, write )"
+              R"({"$literal": "…"})"};
 }
 
 }  // namespace stepd::engine

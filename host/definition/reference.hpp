@@ -41,6 +41,6 @@ struct References {
 
 /// The warning about one of `References::placeholders`; `pointer` is that of the searched value.
 [[nodiscard]] text::Problem placeholder_warning(const Reference& placeholder,
-                                                const std::string& pointer, bool with_expressions);
+                                                const std::string& pointer);
 
 }  // namespace stepd::engine

@@ -31,6 +31,13 @@ struct ReferenceCheck::Use {
   void warn(std::string_view code, const std::string& why) const {
     findings.warn({std::string(code), pointer, about(why)});
   }
+  /// An expression may never get to the read, or may hide its error.
+  [[nodiscard]] bool may_be_guarded(const Site& site) const {
+    if (reference != nullptr) return false;
+    return !site.conditions.empty() ||
+           std::ranges::any_of(std::array{"has(", " in ", "?", "||", "&&"},
+                               [this](const char* guard) { return source.contains(guard); });
+  }
   [[nodiscard]] std::string about(const std::string& why) const {
     return "refers to " + text::in_quotes(written) + ", " + why;
   }
@@ -123,9 +130,10 @@ void ReferenceCheck::check(References found, const std::string& pointer, const S
   for (const Reference& placeholder : found.placeholders) {
     const std::string& name = placeholder.target;
     const bool is_ours = name == "now" || name == "secret" || is_variable(name, site);
-    if ((warned && *warned == placeholder.pointer) || !is_ours) continue;
+    if ((warned && *warned == placeholder.pointer) || !is_ours || !job_.definition.expressions)
+      continue;
     warned = &placeholder.pointer;
-    findings.warn(placeholder_warning(placeholder, pointer, job_.definition.expressions));
+    findings.warn(placeholder_warning(placeholder, pointer));
   }
   for (EmbeddedExpression& expression : found.expressions) {
     expression.pointer.insert(0, pointer);
@@ -134,8 +142,8 @@ void ReferenceCheck::check(References found, const std::string& pointer, const S
       continue;
     }
     findings.warn({"expressions_off", expression.pointer,
-                   "looks like an expression but is passed on as data; add \"expressions\": true "
-                   "to the job to evaluate it"});
+                   "is an expression, but the job does not state expressions; add \"expressions\": "
+                   "true to evaluate it, or false to pass it on as data"});
   }
 }
 
@@ -271,18 +279,19 @@ void ReferenceCheck::check_argument(const Use& use, const Site& site) {
     return use.refuse("bad_reference", no_such_member);
   }
   if (come_later) return check_declared(use);
-  if (!use.reference) return;
+  if (use.may_be_guarded(site)) return;
   std::string_view part = job.args.empty() ? "{}" : job.args.view();
   const auto missing = std::find_if(use.path.begin() + 1, use.path.end(), [&](const auto& token) {
     part = children_.child(part, token);
     return part.empty();
   });
   if (missing == use.path.end()) return check_fit(use, types_of(part));
-  if (use.reference->has_default || !site.conditions.empty() || site.is_in_handler) return;
+  if ((use.reference && use.reference->has_default) || !site.conditions.empty() ||
+      site.is_in_handler)
+    return;
   use.refuse("bad_reference", "and the job's args hold no " + text::in_quotes(*missing) + " there");
 }
 
-/// It only warns, because the read may stand in a branch that never runs, or have a default.
 void ReferenceCheck::check_declared(const Use& use) {
   const auto& workflow = job_.definition.workflow;
   if (!workflow || workflow->args_schema.empty() || use.path.size() < 2) return;
@@ -353,17 +362,13 @@ void ReferenceCheck::check_step(const Use& use, const Site& site, StepIndex step
             (site.step ? ", or give this step the same if, spelled alike" : ""));
   }
   // What a transaction makes the application alone knows.
-  if (!use.reference || transaction_of(job_.definition) == step) return;
+  if (use.may_be_guarded(site) || transaction_of(job_.definition) == step) return;
   const StepType* type = job_.catalogue.find(source.type);
   if (use.path.size() < 3 || !type || type->output_schema.empty()) return;
   const auto given = text::types_at(type->output_schema.value(), std::span(use.path).subspan(3));
   if (given.any()) return check_fit(use, given);
-  use.warn("never_there",
-           "which no output of " + type->name + " has (see: GET /v1/step-types/" + type->name +
-               "): " +
-               (use.reference->has_default ? "the default will always be used"
-                : site.step ? "the step will fail permanently because of its arguments"
-                            : "the job will succeed without an output"));
+  use.warn("never_there", "which no output of " + type->name + " has (see: GET /v1/step-types/" +
+                              type->name + "): correct the name");
 }
 
 bool ReferenceCheck::has_fallback(const Use& use, const Site& site, StepIndex step) const {
@@ -391,7 +396,7 @@ void ReferenceCheck::check_fit(const Use& use, const text::JsonTypes& given) {
   if (taken.none() || (taken & given).any()) return;
   use.warn("never_fits", "which is " + text::in_words(given) + ", and must be " +
                              text::in_words(taken) +
-                             ": the step will fail permanently because of its arguments");
+                             ": correct the reference, or convert the value in an expression");
 }
 
 }  // namespace stepd::engine

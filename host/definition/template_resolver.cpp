@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -34,7 +35,9 @@ bool is_followed_by_reference(text::JsonCursor cursor) {
 class Resolver {
  public:
   Resolver(const Document& document, std::size_t bytes_max)
-      : document_(document), bytes_max_(bytes_max) {}
+      : document_(document), bytes_max_(bytes_max) {
+    for (const SyntaxSite& site : document.sites) sites_.emplace(site.json.data(), &site);
+  }
 
   Resolution resolved(std::string_view json) && {
     text::JsonCursor cursor(json);
@@ -47,6 +50,7 @@ class Resolver {
   [[nodiscard]] bool copy(text::JsonCursor& cursor);
   [[nodiscard]] bool copy_object(text::JsonCursor& cursor);
   [[nodiscard]] bool copy_array(text::JsonCursor& cursor);
+  [[nodiscard]] bool copy_site(const SyntaxSite& site);
   [[nodiscard]] bool put(std::string_view text);
   [[nodiscard]] bool put_result(Resolution result);
   /// Absent if the object, whose first key has been read, is plain data.
@@ -65,6 +69,7 @@ class Resolver {
 
   const Document& document_;
   std::size_t bytes_max_;
+  std::map<const char*, const SyntaxSite*> sites_;
   text::JsonChildren children_;
   std::string job_;  // buffers of the document's variables
   std::string tenant_;
@@ -73,6 +78,11 @@ class Resolver {
 };
 
 bool Resolver::copy(text::JsonCursor& cursor) {
+  const auto site = sites_.find(cursor.position());
+  if (site != sites_.end()) {
+    cursor.take();
+    return copy_site(*site->second);
+  }
   switch (cursor.kind()) {
     case text::JsonCursor::Kind::object:
       return copy_object(cursor);
@@ -81,6 +91,19 @@ bool Resolver::copy(text::JsonCursor& cursor) {
     default:
       return put(cursor.take());
   }
+}
+
+bool Resolver::copy_site(const SyntaxSite& site) {
+  if (!site.is_filter_value && document_.job.expressions) {
+    const std::string source = text::unquoted(text::child(site.json, "$text"));
+    return put_result(evaluate_text(source, document_, site.syntax));
+  }
+  const std::size_t start = text_.size();
+  text::JsonCursor cursor(site.json);
+  if (!copy_object(cursor)) return false;
+  if (!site.is_filter_value) return true;
+  auto error = operator_error(site, std::string_view(text_).substr(start));
+  return !error || fail(*std::move(error));
 }
 
 bool Resolver::copy_object(text::JsonCursor& cursor) {

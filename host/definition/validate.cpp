@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "host/definition/argument_check.hpp"
+#include "host/definition/argument_syntax.hpp"
 #include "host/definition/arguments.hpp"
 #include "host/definition/flow_check.hpp"
 #include "host/definition/ignored_settings.hpp"
@@ -323,7 +324,6 @@ void Judge::flow(StepIndex index, const StepGraph& graph, ReferenceCheck& refere
                                    .step = index,
                                    .past_pivot = nesting_.past_pivot || follows_pivot,
                                    .is_in_cleanup = nesting_.is_in_cleanup,
-                                   .may_be_caught = nesting_.may_be_caught && !follows_pivot,
                                    .references = references,
                                    .validate_body = validate_body},
                                   findings_);
@@ -349,6 +349,7 @@ void Judge::step(StepIndex index, ReferenceCheck& references) {
   span(step.timeout, here.at("timeout"));
   span(step.heartbeat, here.at("heartbeat"));
   span(step.compensate_timeout, here.at("compensate_timeout"));
+  obey_settings(step);
   type(step, here);
   if (!step.condition.empty()) {
     references.check_expression({here.at("if").pointer(), step.condition}, {.step = index},
@@ -506,6 +507,7 @@ Validated validate(JobDefinition definition, const Catalogue& catalogue,
   Validated validated =
       Judge(std::move(definition), catalogue, defaults, limits, sender, {}).validated();
   validated.definition.has_stable_keys = may_run_functions(validated.definition);
+  validated.definition.escapes_insertions = needs_escaping(validated.definition);
   return validated;
 }
 

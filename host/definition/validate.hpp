@@ -15,6 +15,12 @@ namespace stepd::engine {
 /// The code of the warning of a step type that is not loaded.
 inline constexpr std::string_view unknown_step_type_code = "unknown_step_type";
 
+/// Says which of these fields a job has.
+struct Stated {
+  bool workflow = false;
+  bool expressions = false;
+};
+
 struct Validated {
   JobDefinition definition{};  // snapshots taken and defaults filled in where the type is known
   std::vector<text::Problem> problems{};  // any: the job is refused, nothing recorded (J6)

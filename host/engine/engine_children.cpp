@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "host/definition/argument_syntax.hpp"
 #include "host/definition/step_snapshot.hpp"
 #include "host/engine/engine_state.hpp"
 #include "host/engine/job_ids.hpp"
@@ -134,6 +135,8 @@ JobDefinition Engine::State::define_child(const JobState& job, StepIndex step, c
     definition.priority = job.priority;
     definition.first_id = job.definition->first_id;
     definition.reads_first_id = job.definition->reads_first_id;
+    if (job.definition->escapes_insertions)
+      definition.escapes_insertions = needs_escaping(definition);
     if (definition.runs_on.empty() && !label_of(job, step).empty()) {
       definition.runs_on = runs_on_of(job, step);
     }

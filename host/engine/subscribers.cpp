@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "host/definition/argument_syntax.hpp"
 #include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/shared_catalogue.hpp"
@@ -50,6 +51,8 @@ Subscriber subscriber_of(const Subscription& subscription) {
   Subscriber subscriber{subscription, {}, is_damaged(subscription.workflow)};
   if (!subscription.workflow.empty() && !subscriber.is_damaged) {
     subscriber.workflow = decode_definition(subscription.workflow);
+    // The subscription may have been stored by release 1.4.
+    subscriber.workflow->escapes_insertions = needs_escaping(*subscriber.workflow);
   }
   return subscriber;
 }

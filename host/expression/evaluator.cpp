@@ -1,5 +1,6 @@
 #include "host/expression/evaluator.hpp"
 
+#include <algorithm>
 #include <cmath>
 #include <optional>
 #include <utility>
@@ -15,10 +16,42 @@
 namespace stepd::expression {
 namespace {
 
+/// The node calls a function with which the author has said how to insert a value, or is a time
+/// in the author's own pattern.
+bool is_marked(const Node& node, Syntax syntax) {
+  const std::string_view name = node.function != nullptr ? node.function->name : "";
+  const bool is_for_url = name == "url_encode" || name == "url_path";
+  const bool is_date = name == "format_time" && node.operands[1].operation == Operation::string;
+  return name == "raw" || (syntax == Syntax::url && (is_for_url || is_date)) ||
+         (syntax == Syntax::html && name == "html_escape") ||
+         std::ranges::any_of(node.operands,
+                             [syntax](const Node& each) { return is_marked(each, syntax); });
+}
+
+/// The node joins strings, as `'?q=' + args.q` does.
+bool is_concatenation(const Node& node) {
+  return node.operation == Operation::add &&
+         std::ranges::any_of(node.operands, [](const Node& each) {
+           return each.operation == Operation::string || is_concatenation(each);
+         });
+}
+
+std::string_view conflict_in(const Node& node, Syntax syntax) {
+  if (node.operation == Operation::string) return conflict_with_literal(syntax, node.text);
+  for (const Node& operand : node.operands) {
+    if (const std::string_view found = conflict_in(operand, syntax); !found.empty()) return found;
+  }
+  return {};
+}
+
 class Evaluator {
  public:
   Evaluator(const Tree& tree, const Variables& variables, Evaluation& evaluation, Present now)
-      : variables_(variables), evaluation_(evaluation), now_(now), loaded_(tree.variable_count) {}
+      : variables_(variables),
+        evaluation_(evaluation),
+        now_(now),
+        syntax_(tree.syntax),
+        loaded_(tree.variable_count) {}
 
   Value value_of(const Node& node) { return located(dispatch(node), node); }
 
@@ -186,22 +219,57 @@ class Evaluator {
 
   Value interpolate(const Node& node) {
     std::string recorded;  // up to the last secret
+    std::size_t unrecorded = 0;
     std::string joined;
     for (const Node& operand : node.operands) {
       if (operand.operation == Operation::secret) {
-        evaluation_.charge(joined.size());
-        recorded += escaped_text(std::exchange(joined, {}), true);
+        evaluation_.charge(joined.size() - unrecorded);
+        recorded += escaped_text(std::string_view(joined).substr(unrecorded), true);
         recorded += secret_placeholder(operand.text);
+        joined += "secret";  // This stands in for it where later values look at what precedes them.
+        unrecorded = joined.size();
         continue;
       }
-      Value part = value_of(operand);
-      if (!part.failed()) part = located(as_string(evaluation_, part), operand);
-      if (part.failed()) return part;
-      evaluation_.charge(part.string.size());
-      joined += part.string;
+      const Node* next = &operand == &node.operands.back() ? nullptr : &operand + 1;
+      const std::string_view after = next == nullptr ? ""
+                                     : next->operation == Operation::string
+                                         ? std::string_view(next->text)
+                                         : "$";
+      const Syntax syntax = node.operands.size() == 1 ? Syntax::plain : syntax_;
+      if (const Value part = append(operand, syntax, after, joined); part.failed()) return part;
     }
-    return evaluation_.keep(recorded.empty() ? std::move(joined)
-                                             : recorded + escaped_text(joined, false));
+    if (recorded.empty()) return evaluation_.keep(std::move(joined));
+    return evaluation_.keep(recorded + escaped_text(joined.substr(unrecorded), false));
+  }
+
+  /// Appends the author's literals as they are, and other values as data of the syntax (F10).
+  Value append(const Node& node, Syntax syntax, std::string_view after, std::string& joined) {
+    if (syntax != Syntax::plain && node.operation == Operation::conditional) {
+      const Value truth = condition(node.operands.front());
+      if (truth.failed()) return truth;
+      return append(node.operands[truth.boolean ? 1 : 2], syntax, after, joined);
+    }
+    if (syntax != Syntax::plain && is_concatenation(node)) {
+      const Value left = append(node.operands.front(), syntax, "$", joined);
+      return left.failed() ? left : append(node.operands.back(), syntax, after, joined);
+    }
+    Value part = value_of(node);
+    if (!part.failed()) part = located(as_string(evaluation_, part), node);
+    if (part.failed()) return part;
+    evaluation_.charge(part.string.size());
+    if (syntax == Syntax::plain || node.operation == Operation::string || is_marked(node, syntax)) {
+      joined += part.string;
+      return part;
+    }
+    if (const std::string_view conflict = conflict_in(node, syntax); !conflict.empty()) {
+      return located(evaluation_.fail(conflict), node);
+    }
+    const Inserted text =
+        inserted(syntax, {.before = joined, .value = part.string, .after = after});
+    if (!text) return located(evaluation_.fail(text.error(), part), node);
+    evaluation_.charge(text->size() + (syntax == Syntax::html ? 0 : joined.size()));
+    joined += *text;
+    return part;
   }
 
   /// A bool or a failure.
@@ -327,6 +395,7 @@ class Evaluator {
   const Variables& variables_;
   Evaluation& evaluation_;
   Present now_;
+  Syntax syntax_;
   std::vector<std::optional<Value>> loaded_;
   std::vector<Value> bound_;  // the variables of the enclosing macros, outermost first
 };

@@ -1,8 +1,11 @@
 #include "host/expression/expression.hpp"
 
+#include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "host/expression/evaluator.hpp"
+#include "host/expression/functions.hpp"
 #include "host/expression/json_output.hpp"
 #include "host/expression/lexer.hpp"
 #include "host/expression/parser.hpp"
@@ -25,17 +28,22 @@ std::variant<Expression, SyntaxError> Expression::parse(std::string_view source)
   }
 }
 
-std::variant<Expression, SyntaxError> Expression::parse_text(std::string_view source) {
+std::variant<Expression, SyntaxError> Expression::parse_text(std::string_view source,
+                                                             Syntax syntax) {
   try {
-    return Expression(std::make_shared<const Parsed>(parse_template(source)));
+    Tree tree = parse_template(source);
+    tree.syntax = syntax;
+    return Expression(std::make_shared<const Parsed>(std::move(tree)));
   } catch (const Refusal& refusal) {
     return SyntaxError{refusal.offset(), refusal.what()};
   }
 }
 
-std::variant<Expression, SyntaxError> Expression::parse_secret_text(std::string_view source) {
+std::variant<Expression, SyntaxError> Expression::parse_secret_text(std::string_view source,
+                                                                    Syntax syntax) {
   try {
     Tree tree = parse_template(source);
+    tree.syntax = syntax;
     mark_secrets(tree.root);
     return Expression(std::make_shared<const Parsed>(std::move(tree)));
   } catch (const Refusal& refusal) {
@@ -51,6 +59,14 @@ std::vector<std::string> Expression::secrets() const {
     if (part.operation == Operation::secret) names.push_back(part.text);
   }
   return names;
+}
+
+bool Expression::inserts_unencoded() const {
+  return std::ranges::any_of(
+      parsed_->tree.root.operands | std::views::drop(1), [](const Node& part) {
+        return part.operation != Operation::string && part.operation != Operation::secret &&
+               (part.function == nullptr || part.function->name != "url_encode");
+      });
 }
 
 std::variant<text::JsonText, EvaluationError> Expression::evaluate(const Variables& variables,

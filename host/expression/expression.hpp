@@ -9,6 +9,7 @@
 #include <variant>
 #include <vector>
 
+#include "host/expression/insertion.hpp"
 #include "host/text/instant.hpp"
 #include "host/text/json_text.hpp"
 
@@ -57,16 +58,20 @@ class Expression {
  public:
   [[nodiscard]] static std::variant<Expression, SyntaxError> parse(std::string_view source);
   /// Parses a text with `${…}` placeholders, which evaluates to a string. `$${` stands for `${`.
-  [[nodiscard]] static std::variant<Expression, SyntaxError> parse_text(std::string_view source);
+  [[nodiscard]] static std::variant<Expression, SyntaxError> parse_text(
+      std::string_view source, Syntax syntax = Syntax::plain);
   /// The same for a text in which a whole placeholder `${secret.NAME}` names a secret. If it has
   /// one, it evaluates to the form that secret_text.hpp describes.
   [[nodiscard]] static std::variant<Expression, SyntaxError> parse_secret_text(
-      std::string_view source);
+      std::string_view source, Syntax syntax = Syntax::plain);
 
   /// In source order, without repeats.
   [[nodiscard]] const std::vector<Read>& reads() const;
   /// The names of the secrets, which are not among the reads.
   [[nodiscard]] std::vector<std::string> secrets() const;
+
+  /// Whether a text inserts anything that `url_encode` has not encoded, apart from its start.
+  [[nodiscard]] bool inserts_unencoded() const;
 
   /// The result as JSON without blanks. Parts of variables that pass through keep every digit.
   [[nodiscard]] std::variant<text::JsonText, EvaluationError> evaluate(const Variables& variables,

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "host/expression/conversions.hpp"
+#include "host/expression/insertion.hpp"
 #include "host/expression/url.hpp"
 
 namespace stepd::expression {
@@ -71,6 +72,20 @@ Value call_url_encode(const Call& call) {
   return call.evaluation.built(url_encode(plain.string));
 }
 
+Value call_url_path(const Call& call) {
+  const Value plain = as_string(call.evaluation, call.first);
+  if (plain.failed()) return plain;
+  Inserted path = url_path(plain.string);
+  return path ? call.evaluation.built(*std::move(path)) : call.evaluation.fail(path.error(), plain);
+}
+
+Value call_html_escape(const Call& call) {
+  const Value plain = as_string(call.evaluation, call.first);
+  return plain.failed() ? plain : call.evaluation.built(html_escape(plain.string));
+}
+
+Value call_raw(const Call& call) { return as_string(call.evaluation, call.first); }
+
 Value call_url_host(const Call& call) {
   call.evaluation.charge(call.first.string.size());
   std::optional<std::string> host = url_host(call.first.string);
@@ -130,6 +145,9 @@ constexpr auto function_table = std::to_array<Function>({
     {"contains", Style::method, 2, 2, "text.contains(part)", on_strings<call_contains>},
     {"matches", Style::both, 2, 2, "text.matches(pattern)", on_strings<call_matches>},
     {"url_encode", Style::function, 1, 1, "url_encode(value)", call_url_encode},
+    {"url_path", Style::function, 1, 1, "url_path(path)", call_url_path},
+    {"html_escape", Style::function, 1, 1, "html_escape(value)", call_html_escape},
+    {"raw", Style::function, 1, 1, "raw(value)", call_raw},
     {"url_host", Style::function, 1, 1, "url_host(url)", call_url_host},
     {"join", Style::both, 1, 2, "join(list, separator) or list.join(separator)", call_join},
 });

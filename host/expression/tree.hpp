@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "host/expression/insertion.hpp"
 #include "host/expression/regex.hpp"
 #include "host/expression/value.hpp"
 
@@ -78,6 +79,7 @@ struct Tree {
   std::string source{};
   Node root{};
   std::size_t variable_count = 0;
+  Syntax syntax = Syntax::plain;  // This is the language of a text.
 };
 
 }  // namespace stepd::expression

@@ -55,8 +55,9 @@ DtmType implied_dtm_type(const JobDefinition& job) {
 
 std::string encode(const JobDefinition& definition) {
   codec::Writer writer;
-  writer.version(definition.reads_first_id ? codec::resumed_definition_version
-                                           : codec::definition_version);
+  writer.version(definition.escapes_insertions ? codec::escaping_definition_version
+                 : definition.reads_first_id   ? codec::resumed_definition_version
+                                               : codec::definition_version);
   writer(definition);
   writer(definition.priority, definition.origin, definition.parent, definition.pin,
          definition.message, definition.transaction, definition.submitter, definition.trace,
@@ -66,12 +67,13 @@ std::string encode(const JobDefinition& definition) {
          definition.shares_values, definition.dtm, definition.is_own, definition.has_stable_keys,
          definition.runs_on, definition.first_id, definition.expected_errors);
   writer.since(23, definition.reads_first_id);
+  writer.since(24, definition.escapes_insertions);
   return writer.take();
 }
 
 JobDefinition decode_definition(std::string_view bytes) {
   codec::Reader reader("definition", bytes);
-  reader.version(codec::resumed_definition_version);
+  reader.version(codec::escaping_definition_version);
   JobDefinition definition;
   reader(definition);
   reader.since(2, definition.priority, definition.origin, definition.parent);
@@ -90,6 +92,7 @@ JobDefinition decode_definition(std::string_view bytes) {
   reader.since(18, definition.runs_on);
   reader.since(19, definition.first_id, definition.expected_errors);
   reader.since(23, definition.reads_first_id);
+  reader.since(24, definition.escapes_insertions);
   drop_defaults_marker(definition.expected_errors);
   reader.end();
   check_predecessors(definition, reader);

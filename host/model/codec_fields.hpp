@@ -98,7 +98,8 @@ void fields(A& archive, typename A::template Field<JobDefinition> job) {
   auto& [name, tenant, key, args, output, deadline, steps, priority, origin, parent, pin, message,
          transaction, submitter, trace, secrets, key_root, from_outbox, expressions, workflow, tags,
          scope, enclosure, args_template, message_body, admission, shares_values, dtm, is_own,
-         has_stable_keys, runs_on, first_id, expected_errors, reads_first_id] = job;
+         has_stable_keys, runs_on, first_id, expected_errors, reads_first_id, escapes_insertions] =
+      job;
   archive(name, tenant, key, args, output, deadline, steps);
 }
 

@@ -185,6 +185,9 @@ struct JobDefinition {
   JobId first_id{};
   std::vector<std::string> expected_errors{};  // These first causes ask for no attention (P16).
   bool reads_first_id = false;  // Its expressions read `first_id` as `job.id` too (J17).
+  // Values that it inserts into a URL, HTML, a query or a command stay data (F10). This is false
+  // where it makes no difference, and in the jobs that release 1.4 has accepted.
+  bool escapes_insertions = false;
   friend bool operator==(const JobDefinition&, const JobDefinition&) = default;
 };
 

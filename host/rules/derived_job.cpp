@@ -216,6 +216,7 @@ class Deriving {
     job.output = latest.output;
     job.secrets = latest.secrets;
     job.expressions = latest.expressions;
+    job.escapes_insertions = latest.escapes_insertions;
     if (job.admission) job.admission->queue.clear();
     if (latest.admission) job.admission.ensure().queue = latest.admission->queue;
     if (latest.deadline) job.deadline = latest.deadline;

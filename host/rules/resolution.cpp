@@ -157,6 +157,7 @@ Resolution resolve_args(const JobState& job, StepIndex step, const text::StepSch
   if (definition.flow) return flow_args(job, step, bytes_max, now);
   Document document = document_of(job, now);
   document.names_secrets = std::ranges::count(job.definition->secrets, step, &SecretUse::step) > 0;
+  if (job.definition->escapes_insertions) document.sites = syntax_sites(definition);
   Resolution args =
       definition.args_have_references
           ? resolve_template(definition.args.view(), document, bytes_max)

@@ -39,6 +39,7 @@ class JsonCursor {
   /// The key of a member, in its quotes; goes on before its value.
   [[nodiscard]] std::string_view key();
 
+  [[nodiscard]] const char* position() const { return at_; }
   [[nodiscard]] std::size_t place() const { return static_cast<std::size_t>(at_ - begin_); }
 
  private:

@@ -3,7 +3,6 @@
 #include <boost/json/value.hpp>
 #include <span>
 
-#include "host/definition/ignored_settings.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
 #include "host/text/schema.hpp"
@@ -38,7 +37,7 @@ std::vector<text::Problem> warnings_of_numbers(const engine::SemaphoreDefinition
   const SemaphoreLevel& keyed = definition.policy.per_key;
   std::vector<text::Problem> warnings;
   const auto warn = [&warnings](const std::string& field) {
-    warnings.push_back({std::string(engine::setting_ignored_code), "/per_key/" + field,
+    warnings.push_back({"never_reached", "/per_key/" + field,
                         "is never reached, because the overall " + field +
                             " is lower; raise that, or lower this"});
   };

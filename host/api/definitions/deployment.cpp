@@ -8,6 +8,7 @@
 #include "host/api/definitions/definition_warnings.hpp"
 #include "host/api/definitions/workflow_calls.hpp"
 #include "host/api/posting.hpp"
+#include "host/definition/ignored_settings.hpp"
 #include "host/definition/validate.hpp"
 #include "host/http/problem.hpp"
 #include "host/runtime/stored_workflows.hpp"
@@ -290,9 +291,10 @@ void Deployment::check_workflow(Wanted& wanted) {
                                   job.admission ? queues.queue(job.admission->queue) : nullptr));
 }
 
-void Deployment::warn(const Wanted& wanted, const std::vector<text::Problem>& warnings) {
+void Deployment::warn(Wanted& wanted, std::vector<text::Problem> warnings) {
   if (wanted.pointer.empty()) return;
   const std::string_view job = text::child(wanted.row.content.view(), "job");
+  wanted.problems.append_range(engine::take_unobeyed(warnings, engine::stated_in(job)));
   const auto named = engine::parse_workflow_name(string_member(job, "workflow"));
   const bool repeats = named && wanted_as(DefinitionKind::workflow, named->name) != nullptr;
   for (const text::Problem& warning : warnings) {

@@ -108,7 +108,8 @@ class Deployment {
   void check(Wanted& wanted);
   void check_workflow(Wanted& wanted);
   void check_stored();
-  void warn(const Wanted& wanted, const std::vector<text::Problem>& warnings);
+  /// The warnings about what would not be obeyed become problems (J13).
+  void warn(Wanted& wanted, std::vector<text::Problem> warnings);
   void report(const Wanted& wanted);
   void report_breakage(const Wanted& user);
 

@@ -8,6 +8,7 @@
 #include "host/api/job_refused.hpp"
 #include "host/api/json_body.hpp"
 #include "host/definition/function_job.hpp"
+#include "host/definition/ignored_settings.hpp"
 #include "host/definition/validate.hpp"
 #include "host/model/codec.hpp"
 #include "host/runtime/stored_workflows.hpp"
@@ -53,12 +54,14 @@ engine::ParsedJob parse_draft(const Scope& scope, const std::string& tenant,
   return parsed;
 }
 
-engine::Validated validate_draft(const Scope& scope, engine::JobDefinition job,
+engine::Validated validate_draft(const Scope& scope, engine::ParsedJob job,
                                  const engine::Catalogue& catalogue) {
   const ApiSettings& settings = scope.settings;
-  engine::Validated validated =
-      engine::validate_submitted(std::move(job), catalogue, settings.defaults, settings.limits);
+  engine::Validated validated = engine::validate_submitted(std::move(job.definition), catalogue,
+                                                           settings.defaults, settings.limits);
   if (!validated.problems.empty()) return validated;
+  validated.warnings.append_range(job.warnings);
+  validated.problems = engine::take_unobeyed(validated.warnings, job.stated);
   engine::QueueLookup queues =
       runtime::stored_queues(scope.host.reader(), validated.definition.tenant);
   for (text::Problem& problem : engine::check_queues(validated.definition, queues)) {

@@ -16,7 +16,7 @@ namespace stepd::http {
                                             std::string_view text);
 
 /// `engine::validate` for plans and tests. A queue that has not been applied is only a warning.
-[[nodiscard]] engine::Validated validate_draft(const Scope& scope, engine::JobDefinition job,
+[[nodiscard]] engine::Validated validate_draft(const Scope& scope, engine::ParsedJob job,
                                                const engine::Catalogue& catalogue);
 
 /// The job that the same key and content made before the definitions changed (J3).

@@ -81,7 +81,7 @@ CheckedSchedule check_schedule(const Scope& scope, const engine::StoredDefinitio
           each.target != schedule::previous_run_name) {
         continue;
       }
-      sample.warnings.push_back(engine::placeholder_warning(each, "/job/" + field, true));
+      sample.warnings.push_back(engine::placeholder_warning(each, "/job/" + field));
     }
   }
   for (text::Problem& each : ignored_schedule_fields(parsed.schedule, row.content.view(), now)) {

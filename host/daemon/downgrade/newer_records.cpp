@@ -1,5 +1,8 @@
 #include "host/daemon/downgrade/newer_records.hpp"
 
+#include <algorithm>
+#include <array>
+#include <cctype>
 #include <optional>
 #include <utility>
 
@@ -31,11 +34,25 @@ std::optional<engine::JobDefinition> definition_if_readable(std::string_view enc
   return std::nullopt;
 }
 
+bool names_newer_function(std::string_view encoded) {
+  return std::ranges::any_of(
+      std::array{"raw(", "url_path(", "html_escape("}, [&](const char* call) {
+        for (std::size_t at = 0; (at = encoded.find(call, at + 1)) != std::string_view::npos;) {
+          if (std::isalnum(static_cast<unsigned char>(encoded[at - 1])) == 0) return true;
+        }
+        return false;
+      });
+}
+
 /// These functions return what the previous release cannot read, or an empty text.
 std::string newer_in_definition(std::string_view encoded) {
   std::string newer = newer_format(encoded, "definition", previous::definition_format);
-  const auto job = newer.empty() ? std::nullopt : definition_if_readable(encoded);
-  return job && job->reads_first_id ? "a resume that keeps job.id" : newer;
+  const bool may_be_newer = !newer.empty() || names_newer_function(encoded);
+  const auto job = may_be_newer ? definition_if_readable(encoded) : std::nullopt;
+  if (!job) return newer;
+  if (job->escapes_insertions) return "a value that is escaped where it is inserted";
+  if (job->reads_first_id) return "a resume that keeps job.id";
+  return newer.empty() && job->expressions ? "raw(), url_path() or html_escape()" : newer;
 }
 
 /// Only the checkpoints of steps with bodies are stepd's own. The others belong to plugins.

@@ -8,6 +8,7 @@
 #include <new>
 
 #include "host/text/json_check.hpp"
+#include "host/text/json_cursor.hpp"
 #include "host/text/utf8.hpp"
 #include "host/text/whole_text.hpp"
 #include "tools/stepctl/client/json_text.hpp"
@@ -148,7 +149,7 @@ void JobReader::read_as_yaml(std::string start) {
     throw NotOneJob(file_ + " has more than 16 MiB of YAML: split it, or use JSON Lines");
   }
   bytes_ = start.size();
-  std::ranges::move(read_yaml(start, file_, warn_), std::back_inserter(documents_));
+  std::ranges::move(read_yaml(start, file_), std::back_inserter(documents_));
 }
 
 std::optional<JobText> JobReader::next_document() {
@@ -282,6 +283,18 @@ std::optional<std::string> with_member(const std::string& job, const JobMember& 
   std::string added = "\"" + member.name + "\":" + member.value;
   if (!parsed->empty()) added += ',';
   return std::string(job).insert(brace + 1, added);
+}
+
+std::string with_expressions(std::string job) {
+  constexpr std::array signs{"\"$cel\"", "\"$text\"", "${args",   "${steps",
+                             "${job",    "${tenant",  "${now",    "${secret",
+                             "${item",   "${index",   "${output", "${previous"};
+  if (!job.contains('$') || text::child(job, "steps").empty() ||
+      !text::child(job, "kind").empty() ||
+      std::ranges::none_of(signs, [&job](const char* sign) { return job.contains(sign); })) {
+    return job;
+  }
+  return with_member(job, {"expressions", "true"}).value_or(job);
 }
 
 }  // namespace stepd::stepctl

@@ -3,7 +3,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <istream>
 #include <optional>
 #include <stdexcept>
@@ -20,17 +19,13 @@ struct JobText {
   std::string trouble{};  // why it cannot be sent; empty: it can
 };
 
-/// Receives a warning about a file; `place` is FILE:LINE:COLUMN.
-using FileWarnings = std::function<void(const std::string& place, const std::string& message)>;
-
 /// Reads jobs one after the other: JSON Lines, one object over many lines, or any sequence of
 /// both. A malformed job ends where the next line begins with '{', so that one bad line never
 /// takes its neighbours with it. YAML is recognised by the file's name or by the first line, and
 /// is read as a whole: each document is a job, and a fault in any throws NotOneJob.
 class JobReader final {
  public:
-  explicit JobReader(std::istream& in, std::string file = {}, FileWarnings warn = {})
-      : in_(in), file_(std::move(file)), warn_(std::move(warn)) {}
+  explicit JobReader(std::istream& in, std::string file = {}) : in_(in), file_(std::move(file)) {}
 
   /// Absent at the end of the input, and behind what is in trouble because it has more than 64 MiB
   /// or cannot be read.
@@ -54,7 +49,6 @@ class JobReader final {
 
   std::istream& in_;
   std::string file_;
-  FileWarnings warn_;
   bool is_yaml_ = false;
   std::deque<JobText> documents_;     // of YAML
   std::deque<std::string> returned_;  // read too far, to be read again
@@ -91,5 +85,9 @@ struct JobMember {
 };
 [[nodiscard]] std::optional<std::string> with_member(const std::string& job,
                                                      const JobMember& member);
+
+/// Returns the job with `"expressions": true` if it has an expression or a placeholder, lists its
+/// steps and does not state that field (F9). The text need not be valid.
+[[nodiscard]] std::string with_expressions(std::string job);
 
 }  // namespace stepd::stepctl

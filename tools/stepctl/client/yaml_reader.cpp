@@ -63,8 +63,7 @@ std::string anchor_of(const yaml_event_t& event) {
 
 class YamlReader final {
  public:
-  YamlReader(std::string_view yaml, const std::string& file, const FileWarnings& warn)
-      : yaml_(yaml), file_(file), warn_(warn) {
+  YamlReader(std::string_view yaml, const std::string& file) : yaml_(yaml), file_(file) {
     if (yaml_parser_initialize(&parser_) == 0) throw std::bad_alloc();
     yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(yaml.data()),
                                  yaml.size());
@@ -216,19 +215,11 @@ class YamlReader final {
       document_.text += "null";
     } else if (is_plain && is_json_literal(value)) {
       document_.text += value;
+    } else if (is_plain && !json_spelling(value).empty()) {
+      document_.text += json_spelling(value);
     } else {
-      if (is_plain) warn_of_spelling(event.start_mark, value);
       text::append_quoted(document_.text, value);
     }
-  }
-
-  void warn_of_spelling(const yaml_mark_t& mark, std::string_view plain) {
-    constexpr std::size_t warnings_max = 10;
-    const std::string_view meant = json_spelling(plain);
-    if (meant.empty() || !warn_ || warnings_ == warnings_max) return;
-    ++warnings_;
-    warn_(place_of(mark), std::string(plain) + " is read as the string " + text::in_quotes(plain) +
-                              ": write " + std::string(meant) + ", or quote it to keep the string");
   }
 
   [[nodiscard]] std::string place_of(const yaml_mark_t& mark) const {
@@ -278,8 +269,6 @@ class YamlReader final {
 
   std::string_view yaml_;
   const std::string& file_;
-  const FileWarnings& warn_;
-  std::size_t warnings_ = 0;
   yaml_parser_t parser_{};
   JobText document_;
   std::size_t line_ = 0;  // of the end of the document's text
@@ -290,9 +279,8 @@ class YamlReader final {
 
 }  // namespace
 
-std::vector<JobText> read_yaml(std::string_view yaml, const std::string& file,
-                               const FileWarnings& warn) {
-  return yaml.empty() ? std::vector<JobText>{} : YamlReader(yaml, file, warn).documents();
+std::vector<JobText> read_yaml(std::string_view yaml, const std::string& file) {
+  return yaml.empty() ? std::vector<JobText>{} : YamlReader(yaml, file).documents();
 }
 
 bool has_yaml_name(std::string_view file) {

@@ -13,12 +13,10 @@ namespace stepd::stepctl {
 inline constexpr std::size_t yaml_bytes_max = std::size_t{16} << 20U;
 
 /// The documents that are not empty, as JSON in which each member and element stands on the line
-/// that it has in the YAML. An unquoted scalar is a number, a boolean or null only if JSON spells
-/// it so, and numbers keep their digits; a missing value is null. Throws NotOneJob with
-/// FILE:LINE:COLUMN for bad syntax or aliases, tags, duplicate keys and more than 100 levels.
-/// `warn` receives the first ten strings that YAML 1.2 reads as a boolean or null, such as `False`.
-[[nodiscard]] std::vector<JobText> read_yaml(std::string_view yaml, const std::string& file,
-                                             const FileWarnings& warn = {});
+/// that it has in the YAML. An unquoted scalar is a boolean or null as in YAML 1.2, and a number
+/// only if JSON spells it so; numbers keep their digits. A missing value is null. Throws NotOneJob
+/// with FILE:LINE:COLUMN for bad syntax or aliases, tags, duplicate keys and more than 100 levels.
+[[nodiscard]] std::vector<JobText> read_yaml(std::string_view yaml, const std::string& file);
 
 /// The name ends in .yaml or .yml.
 [[nodiscard]] bool has_yaml_name(std::string_view file);

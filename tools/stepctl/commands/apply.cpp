@@ -53,6 +53,15 @@ std::string with_empty_descriptions(std::string document) {
   return document;
 }
 
+/// A schedule's job evaluates expressions by default, and a subscription's has to say so.
+std::string evaluating(std::string document) {
+  const auto [kind, job] = text::fields_named(document, "kind", "job");
+  if (kind != R"("subscription")" || job.empty()) return document;
+  const std::string stated = with_expressions(std::string(job));
+  return document.replace(static_cast<std::size_t>(job.data() - document.data()), job.size(),
+                          stated);
+}
+
 class DefinitionFiles {
  public:
   explicit DefinitionFiles(Output& output) : output_(output) {}
@@ -68,7 +77,7 @@ class DefinitionFiles {
   [[nodiscard]] std::string json_array() const {
     std::string array = "[";
     for (const JobSource& document : documents_) {
-      array.append(array.size() > 1 ? "," : "").append(compact(document.job.text));
+      array.append(array.size() > 1 ? "," : "").append(compact(evaluating(document.job.text)));
     }
     return array + "]";
   }
@@ -87,7 +96,7 @@ class DefinitionFiles {
  private:
   void read_file(const std::string& file) {
     JobInput input(file, output_, {.content = "definitions"});
-    JobReader reader(input.stream(), input.name(), warnings_to(output_));
+    JobReader reader(input.stream(), input.name());
     while (std::optional<JobText> document = reader.next()) {
       if (!document->trouble.empty()) throw NotOneJob(input.name() + ": " + document->trouble);
       bytes_ += document->text.size();

@@ -31,7 +31,7 @@ void read_files(const Session& session, Asked& asked) {
     std::string text(text::without_mark(whole));
     if (has_yaml_name(file) || (!file.ends_with(".json") && starts_like_yaml(text))) {
       std::istringstream yaml(text);
-      JobReader reader(yaml, input.name(), warnings_to(session.output));
+      JobReader reader(yaml, input.name());
       text = only_job(reader, reader.next(), input.name()).text;
     }
     demand_json(text, input.name());

@@ -43,10 +43,4 @@ std::istream& JobInput::stream() {
   return file_;
 }
 
-FileWarnings warnings_to(Output& output) {
-  return [&output](const std::string& place, const std::string& message) {
-    output.say(place + ": " + paint("warning", Tone::warn, output.err()) + ": " + message + "\n");
-  };
-}
-
 }  // namespace stepd::stepctl

@@ -39,7 +39,4 @@ class JobInput final {
   std::uint64_t bytes_total_ = 0;
 };
 
-/// Prints warnings even with --quiet, because nothing else shows that a value was misread.
-[[nodiscard]] FileWarnings warnings_to(Output& output);
-
 }  // namespace stepd::stepctl

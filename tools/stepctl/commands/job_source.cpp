@@ -17,7 +17,7 @@ std::string arguments_of(const WorkflowChoice& workflow, Output& output) {
     return compact(workflow.args);
   }
   JobInput input(workflow.args, output, {.flag = "--args", .content = "the arguments"});
-  JobReader reader(input.stream(), input.name(), warnings_to(output));
+  JobReader reader(input.stream(), input.name());
   const std::optional<JobText> first = reader.next();
   if (!first) throw NotOneJob("--args: " + input.name() + " is empty: give an object, such as {}");
   return compact(only_job(reader, first, input.name()).text);
@@ -62,7 +62,7 @@ JobSource step_job(const json::object& type, const WorkflowChoice& choice, Outpu
 JobSource draft_job(const std::string& file, const WorkflowChoice& workflow, Output& output) {
   if (file.empty()) return named_job(workflow, output);
   JobInput input(file, output);
-  JobReader reader(input.stream(), input.name(), warnings_to(output));
+  JobReader reader(input.stream(), input.name());
   const std::optional<JobText> first = reader.next();
   const bool has_definitions =
       !workflow.name.empty() || (first && !text::child(first->text, "kind").empty());
@@ -70,6 +70,7 @@ JobSource draft_job(const std::string& file, const WorkflowChoice& workflow, Out
                    has_definitions ? workflow_among(reader, first, input.name(), workflow.name)
                                    : only_job(reader, first, input.name()),
                    reader.is_yaml()};
+  source.job.text = with_expressions(std::move(source.job.text));
   if (workflow.args.empty()) return source;
   auto whole = with_member(source.job.text, {"args", arguments_of(workflow, output)});
   if (!whole) throw CannotRead(source.file + " has args already: leave out --args");

@@ -81,7 +81,7 @@ ExitCode submit_one(const Session& session, const SubmitJobs& command, const Job
     session.output.say(error_line(name_of(command) + ": " + job.trouble, screen));
     return ExitCode::refused;
   }
-  std::string text = job.text;
+  std::string text = source.file.empty() ? job.text : with_expressions(job.text);
   for (const JobMember& member : members_given(command)) {
     const std::optional<std::string> more = with_member(text, member);
     if (!more) {
@@ -124,6 +124,7 @@ class BatchSubmit final {
 
   void add(JobText job, std::uint64_t bytes_read) {
     if (!job.trouble.empty()) return give_up(job);
+    job.text = with_expressions(std::move(job.text));
     const std::size_t size = job.text.size();
     if (!batch_.empty() &&
         (batch_.size() == batch_jobs_max || batch_bytes_ + size > batch_bytes_max)) {
@@ -307,7 +308,7 @@ ExitCode submit_many(const Session& session, const SubmitJobs& command, JobReade
 
 ExitCode submit_from(const Session& session, const SubmitJobs& command, std::istream& in,
                      std::uint64_t bytes_total) {
-  JobReader reader(in, name_of(command), warnings_to(session.output));
+  JobReader reader(in, name_of(command));
   std::optional<JobText> first = reader.next();
   if (!first) {
     session.output.say(error_line("there is no job in " + name_of(command) +

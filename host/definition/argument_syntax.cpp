@@ -1,0 +1,138 @@
+#include "host/definition/argument_syntax.hpp"
+
+#include <algorithm>
+#include <array>
+#include <string>
+#include <variant>
+
+#include "host/expression/expression.hpp"
+#include "host/model/flow.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/text/utf8.hpp"
+
+namespace stepd::engine {
+namespace {
+
+using expression::Syntax;
+using Sites = std::vector<SyntaxSite>;
+
+/// Calls `visit` with the name and the value of each field or element. An element has no name.
+template <class Visit>
+void each_part(std::string_view json, const Visit& visit) {
+  if (!json.starts_with('{') && !json.starts_with('[')) return;
+  text::JsonCursor cursor(json);
+  for (cursor.open(); cursor.more();) {
+    const std::string name = json.starts_with('{') ? text::unquoted(cursor.key()) : "";
+    visit(name, cursor.take());
+  }
+}
+
+void add_text(Sites& sites, std::string_view json, Syntax syntax) {
+  if (!json.starts_with('{')) return;
+  const auto [source, fallback] = text::fields_named(json, "$text", "$default");
+  if (!source.empty()) sites.push_back({.json = json, .syntax = syntax});
+  add_text(sites, fallback, syntax);
+}
+
+void add_shell_command(Sites& sites, std::string_view request) {
+  const auto [command, arguments] = text::fields_named(request, "command", "arguments");
+  const std::string program = command.starts_with('"') ? text::unquoted(command) : "";
+  constexpr std::array<std::string_view, 5> shells{"sh", "bash", "dash", "ksh", "zsh"};
+  if (!std::ranges::contains(shells, program.substr(program.rfind('/') + 1))) return;
+  std::string_view option;
+  each_part(arguments, [&](const std::string&, std::string_view argument) {
+    if (option.starts_with("\"-") && option.contains('c')) add_text(sites, argument, Syntax::shell);
+    option = argument;
+  });
+}
+
+/// A reference that stands for a whole filter is the author's choice, and so is an expression that
+/// spells an operator.
+void add_filter_values(Sites& sites, std::string_view json, bool is_in_filter) {
+  constexpr std::array<std::string_view, 4> filters{"q", "query", "filter", "$match"};
+  each_part(json, [&](const std::string& name, std::string_view value) {
+    if (name == "$literal" || name == "documents") return;
+    const bool is_object = value.starts_with('{');
+    const auto [pointer, source] = text::fields_named(is_object ? value : "{}", "$ref", "$cel");
+    if (pointer.empty() && source.empty()) {
+      add_filter_values(sites, value, is_in_filter || std::ranges::contains(filters, name));
+    } else if (is_in_filter && !name.empty() && !name.starts_with('$') && !source.contains('$')) {
+      sites.push_back({.json = value, .is_filter_value = true});
+    }
+  });
+}
+
+bool is_sql_step(std::string_view type) {
+  return (type.ends_with(".query") || type.ends_with(".sql")) &&
+         (type.starts_with("sqlite.") || type.starts_with("postgres.") ||
+          type.starts_with("mariadb."));
+}
+
+bool makes_difference(const SyntaxSite& site, const StepDefinition& step) {
+  if (site.syntax != Syntax::url) return true;
+  const std::string source = text::unquoted(text::child(site.json, "$text"));
+  // The start of a connection's path is not an origin.
+  if (source.starts_with("${") && !text::child(step.args.view(), "connection").empty()) return true;
+  const auto parsed = expression::Expression::parse_secret_text(source);
+  const auto* url = std::get_if<expression::Expression>(&parsed);
+  return url != nullptr && url->inserts_unencoded();
+}
+
+}  // namespace
+
+Sites syntax_sites(const StepDefinition& step) {
+  Sites sites;
+  if (!step.args_have_references || step.flow) return sites;
+  const std::string_view type = step.type;
+  const std::string_view args = step.args.view();
+  if (type == "http.request" || type.starts_with("long_request.")) {
+    add_text(sites, text::child(args, "url"), Syntax::url);
+  } else if (type == "mail.send") {
+    add_text(sites, text::child(args, "html"), Syntax::html);
+  } else if (is_sql_step(type)) {
+    const auto add_statement = [&sites](const std::string&, std::string_view statement) {
+      add_text(sites, text::child(statement, "sql"), Syntax::sql);
+    };
+    add_statement("", args);
+    each_part(text::child(args, "statements"), add_statement);
+    each_part(text::child(args, "undo"), add_statement);
+  } else if (type.starts_with("program.")) {
+    for (const auto request : {args, text::child(args, "run"), text::child(args, "undo")}) {
+      add_shell_command(sites, request);
+    }
+  } else if (type == "mongodb.run") {
+    add_filter_values(sites, args, false);
+  }
+  return sites;
+}
+
+bool needs_escaping(const JobDefinition& job) {
+  return std::ranges::any_of(job.steps, [&job](const StepDefinition& step) {
+    const auto counts = [&](const SyntaxSite& site) {
+      return site.is_filter_value || (job.expressions && makes_difference(site, step));
+    };
+    return std::ranges::any_of(syntax_sites(step), counts) ||
+           ((step.flow || step.compensation) &&
+            std::ranges::any_of(body_jobs(step),
+                                [](const JobDefinition* body) { return needs_escaping(*body); }));
+  });
+}
+
+std::optional<Error> operator_error(const SyntaxSite& site, std::string_view value) {
+  // These begin values in Extended JSON. A regular expression would match as an operator does.
+  constexpr std::array<std::string_view, 6> types{"$oid",    "$date", "$number",
+                                                  "$binary", "$uuid", "$timestamp"};
+  std::optional<Error> error;
+  each_part(value, [&](const std::string& name, std::string_view) {
+    const auto is_it = [&name](std::string_view type) { return name.starts_with(type); };
+    if (!name.starts_with('$') || std::ranges::any_of(types, is_it)) return;
+    error = Error{.code = "bad_arguments",
+                  .message = std::string(site.json) + " yields an object with the field " +
+                             text::in_quotes(text::readable(name, 60)) +
+                             R"(, which MongoDB would run as an operator: put {"$eq": …} around )"
+                             "the reference, or refer to the whole filter"};
+  });
+  return error;
+}
+
+}  // namespace stepd::engine
