@@ -28,8 +28,8 @@ function(stepd_add_plugin_library name)
 endfunction()
 
 add_subdirectory(files)
-foreach(folder bank demo dtm factor hash http long_request message orders plain_c program rows
-    wait)
+foreach(folder archive bank demo dtm factor hash http long_request message orders plain_c program
+    rows wait)
   add_subdirectory(${folder})
 endforeach()
 if(STEPD_CONNECTORS)

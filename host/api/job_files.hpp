@@ -13,7 +13,8 @@ class JobFiles {
   using FirstIds = std::set<engine::JobId>;
   virtual ~JobFiles() = default;
 
-  /// Call it for jobs of the store before they are removed, so that their folders follow them.
+  /// Call it for jobs of the store before they are erased, so that their folders follow them. It
+  /// deletes the files that they have written elsewhere (J24).
   virtual void claim_jobs(const std::string& tenant, const FirstIds& ids) = 0;
   /// Deletes the folders whose jobs are gone. Returns why one stays, or nothing. Throws StoreError.
   [[nodiscard]] virtual std::string delete_jobs(const std::string& tenant, const FirstIds& ids) = 0;

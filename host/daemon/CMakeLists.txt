@@ -3,7 +3,8 @@ include(GNUInstallDirs)
 # All but main: the tests link it too.
 stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_grpc stepd_workshop stepd_contained stepd_cluster
   stepd_storage_move stepd_storage_postgres stepd_storage_sqlite stepd_version stepd_workers
-  stepd_plugin_worker spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11 Poco::NetSSL)
+  stepd_exports stepd_plugin_worker
+  spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11 Poco::NetSSL)
 file(GLOB tables CONFIGURE_DEPENDS tables/*.cpp)
 target_sources(stepd_daemon PRIVATE
   worker/program_watcher.cpp worker/refused_files.cpp worker/served_plugins.cpp

@@ -2,6 +2,7 @@
 
 #include "host/cluster/member.hpp"
 #include "host/contained/plugin_program.hpp"
+#include "host/daemon/files/file_plugins.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/suspect_file.hpp"
 #include "host/daemon/tables/database_config.hpp"
@@ -117,7 +118,7 @@ runtime::HostSettings host_settings(const Config& config,
     settings.engine.place_token =
         static_cast<std::uint32_t>(std::hash<std::string>{}(cluster::place_of(config.state_dir)));
   }
-  settings.files = config.files;
+  settings.files = files_root(config);
   settings.engine.quotas = config.quotas;
   settings.engine.limits = config.limits;
   settings.engine.defaults = config.retry;

@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "host/daemon/files/file_plugins.hpp"
 #include "host/daemon/functions/hello_gate.hpp"
 #include "host/daemon/log.hpp"
 #include "host/definition/type_settings.hpp"
@@ -34,7 +35,7 @@ workers::Settings WorkerService::settings_of(const Config& config) {
                              .stop_grace = config.stop_grace,
                              .limits = config.limits,
                              .budgets = config.budgets,
-                             .files = config.files,
+                             .files = files_root(config),
                              .files_groups = config.files_groups,
                              .host_state = [this] { return host_state(); },
                              .on_pools = [this](auto types) { offer_pools(std::move(types)); }};

@@ -2,7 +2,7 @@
 stepd_add_plugin_library(stepd_database_steps
   address.cpp answers.cpp connection.cpp fetch.cpp keywords.cpp load.cpp offset_times.cpp
   once_table.cpp outbox_claim.cpp outbox_rows.cpp pool.cpp refused_job.cpp row_file.cpp run_sql.cpp
-  sql_backend.cpp steps.cpp void_rows.cpp)
+  sql_backend.cpp steps.cpp table_columns.cpp void_rows.cpp)
 target_link_libraries(stepd_database_steps PUBLIC stepd_rows stepd::sdk Boost::headers)
 
 # stepd_add_database(<name> LIBRARY <library> <source>...): a plugin needs the library of its own

@@ -41,16 +41,20 @@ namespace {
 }
 
 [[nodiscard]] bool commits_implicitly_in_mariadb(const Keywords& words) {
-  // ANALYZE SELECT, LOAD DATA and most forms of SET do not commit.
+  // ANALYZE SELECT, LOAD DATA, temporary tables and most forms of SET do not commit.
   if (words[0] == "ANALYZE") {
     return is_among(words[1], {"TABLE", "TABLES", "LOCAL", "NO_WRITE_TO_BINLOG"});
   }
+  if (words[0] == "CREATE" || words[0] == "DROP") {
+    const std::size_t kind = words[1] == "OR" ? 3 : 1;  // OR is followed by REPLACE.
+    return words.at(kind) != "TEMPORARY" || (kind == 1 && words[2] != "TABLE");
+  }
   if (words[0] == "LOAD") return words[1] == "INDEX";
   if (words[0] == "SET") return is_among(words[1], {"PASSWORD", "DEFAULT"});
-  return is_among(words[0], {"ALTER",    "BACKUP",    "CACHE",  "CHANGE",  "CHECK",    "CREATE",
-                             "DROP",     "FLUSH",     "GRANT",  "INSTALL", "LOCK",     "OPTIMIZE",
-                             "RENAME",   "REPAIR",    "RESET",  "REVOKE",  "SHUTDOWN", "STOP",
-                             "TRUNCATE", "UNINSTALL", "UNLOCK", "XA"});
+  return is_among(words[0],
+                  {"ALTER",    "BACKUP", "CACHE",    "CHANGE",    "CHECK",  "FLUSH", "GRANT",
+                   "INSTALL",  "LOCK",   "OPTIMIZE", "RENAME",    "REPAIR", "RESET", "REVOKE",
+                   "SHUTDOWN", "STOP",   "TRUNCATE", "UNINSTALL", "UNLOCK", "XA"});
 }
 
 }  // namespace

@@ -1,14 +1,14 @@
 #include "plugins/databases/load.hpp"
 
 #include <boost/algorithm/string/join.hpp>
-#include <boost/algorithm/string/replace.hpp>
-#include <boost/json/parse.hpp>
-#include <boost/json/value_to.hpp>
+#include <boost/algorithm/string/predicate.hpp>
 #include <charconv>
 #include <cstdlib>
 
 #include "plugins/databases/keywords.hpp"
+#include "plugins/databases/table_columns.hpp"
 #include "plugins/rows/row_reader.hpp"
+#include "plugins/rows/typed_rows.hpp"
 
 namespace databases {
 namespace {
@@ -21,21 +21,15 @@ constexpr std::size_t batch_bytes = 65'536;
 /// The rows of a file on their way into a table.
 struct Load {
   const rows::TextFile& file;
-  rows::RowReader& reader;
-  std::string table{};                 // This is quoted for SQL.
+  std::unique_ptr<rows::RowReader> reader;
+  Table table{};
   std::vector<std::string> columns{};  // These are the table's, without quotes.
   std::vector<std::size_t> sources{};  // Each column has its value in this cell of a row.
+  std::vector<rows::CellType> types{};
 };
 
 [[nodiscard]] bool is_postgres(const Driver& driver) {
   return driver.dialect == stepd::SqlDialect::postgres;
-}
-
-/// SQLite takes an unknown name in double quotes for a string, but not one in backticks.
-[[nodiscard]] std::string quoted_name(const Driver& driver, const std::string& name) {
-  if (name.find('\0') != name.npos) throw SqlError{Trouble::refused, "a name has a zero byte"};
-  const std::string quote = is_postgres(driver) ? "\"" : "`";
-  return quote + boost::algorithm::replace_all_copy(name, quote, quote + quote) + quote;
 }
 
 /// Returns a text such as `countries ("name", "code")`.
@@ -44,54 +38,73 @@ struct Load {
   for (const std::string& column : load.columns) {
     list.append(list.empty() ? "" : ", ").append(quoted_name(driver, column));
   }
-  return load.table + " (" + list + ")";
+  return load.table.name + " (" + list + ")";
 }
 
-void choose_columns(Load& load, const std::vector<std::string>& in_file,
+/// JSON leaves out a field that no row has a value for, so its column gets its default.
+void choose_columns(stepd::Context& context, Load& load, const std::vector<std::string>& in_file,
                     const SqlStatement& statement) {
   if (!statement.columns) {
     load.columns = in_file;
     for (std::size_t at = 0; at < in_file.size(); ++at) load.sources.push_back(at);
     return;
   }
+  std::vector<std::string> missing;
   for (const auto& [column, source] : *statement.columns) {
-    const auto found = rows::find_column(in_file, source);
-    if (!found) {
-      std::string message = load.file.name() + " has no column \"" + source +
-                            "\": correct columns; the file has " +
-                            boost::algorithm::join(in_file, ", ");
-      message.resize(rows::utf8_prefix(message.substr(0, 2'000)));
-      throw stepd::Refused{"bad_file", message};
+    if (const auto found = rows::find_column(in_file, source)) {
+      load.columns.push_back(column);
+      load.sources.push_back(*found);
+    } else {
+      missing.push_back(source);
     }
-    load.columns.push_back(column);
-    load.sources.push_back(*found);
   }
+  if (missing.empty()) return;
+  if (load.columns.empty() || !load.reader->may_omit_columns()) {
+    std::string message = load.file.name() + " has no column \"" + missing.front() +
+                          "\": correct columns; the file has " +
+                          boost::algorithm::join(in_file, ", ");
+    message.resize(files::utf8_prefix(message.substr(0, 2'000)));
+    throw stepd::Refused{"bad_file", message};
+  }
+  context.info("no row has these fields",
+               {{"file", load.file.name()}, {"fields", boost::algorithm::join(missing, ", ")}});
 }
 
-/// Finds the table and its columns in PostgreSQL's catalogue, where a header's `Email` matches
-/// `email` as in the other databases. Returns whether COPY does what INSERT would do there.
-[[nodiscard]] bool resolve_in_postgres(Connection& connection, Load& load,
-                                       const std::string& table) {
-  const Answer found = connection.run(
-      "SELECT oid::pg_catalog.regclass::text AS name, relkind <> 'v' AND NOT relhasrules"
-      " AND NOT pg_catalog.row_security_active(oid) AS takes_copy,"
-      " pg_catalog.to_json(ARRAY(SELECT attname FROM pg_catalog.pg_attribute"
-      " WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped))::text AS columns"
-      " FROM pg_catalog.pg_class AS c WHERE oid = $1::text::pg_catalog.regclass",
-      std::vector<value>(1, value(table)));
-  if (found.rows.empty()) throw SqlError{Trouble::refused, "there is no table " + table};
-  load.table = text_in(found.rows[0], "name");
-  const auto known = boost::json::value_to<std::vector<std::string>>(
-      boost::json::parse(text_in(found.rows[0], "columns")));
-  for (std::string& column : load.columns) {
-    const auto found_at = rows::find_column(known, column);
-    if (!found_at) {
-      throw SqlError{Trouble::refused, "the table " + load.table + " has no column \"" + column +
+/// Finds the columns in the table, where a header's `Email` matches `email`, and makes the reader
+/// convert the texts of those that `types` does not name.
+void match_columns(Load& load, const Driver& driver, const std::vector<std::string>& in_file,
+                   const SqlStatement& statement, DateReader dates) {
+  using Misfit = rows::TypedColumn::Misfit;
+  const bool is_sqlite = driver.dialect == stepd::SqlDialect::sqlite;
+  std::vector<bool> is_stated(in_file.size());
+  for (const auto& [name, type] :
+       statement.types.value_or(std::map<std::string, rows::CellType>{})) {
+    is_stated.at(rows::find_column(in_file, name).value_or(in_file.size())) = true;
+  }
+  std::vector<rows::TypedColumn> typed;
+  std::size_t width = in_file.size();
+  for (std::size_t at = 0; at < load.columns.size(); ++at) {
+    const auto found = rows::find_column(load.table.columns, load.columns[at]);
+    if (!found && !(is_sqlite && boost::algorithm::iequals(load.columns[at], "rowid"))) {
+      throw SqlError{Trouble::refused, "the table " + load.table.name + " has no column \"" +
+                                           load.columns[at] +
                                            "\": set columns to choose and rename the file's"};
     }
-    column = known[*found_at];
+    const rows::CellType type =
+        load.types.emplace_back(found ? load.table.types[*found] : rows::CellType::text);
+    if (found) load.columns[at] = load.table.columns[*found];
+    const bool is_left =
+        type == rows::CellType::text ||
+        (type == rows::CellType::date && dates == DateReader::database && !statement.date_order);
+    if (is_left || is_stated[load.sources[at]]) continue;
+    const bool is_unchecked = is_sqlite && type == rows::CellType::number;
+    // A cell that also fills another column is copied, so that this one keeps its text.
+    const std::size_t source = load.sources[at];
+    if (std::ranges::count(load.sources, source) > 1) load.sources[at] = width++;
+    typed.push_back({source, load.sources[at], type,
+                     is_unchecked ? Misfit::refused_with_digits : Misfit::passed_on});
   }
-  return found.rows[0].at("takes_copy").as_bool();
+  load.reader = rows::typed_rows(load.file, statement, std::move(load.reader), in_file, typed);
 }
 
 [[nodiscard]] bool is_null(const Cell& cell) {
@@ -121,22 +134,22 @@ void append_copy_text(std::string& data, const Cell& cell) {
   if (at == std::string::npos) return error.with_context();
   char* rest = nullptr;
   std::int64_t row = std::strtoll(error.context.c_str() + at + label.size(), &rest, 10);
-  load.reader.seek(first);
-  while (row > 0 && load.reader.next()) --row;
+  load.reader->seek(first);
+  while (row > 0 && load.reader->next()) --row;
   const std::string_view detail{rest};
   const auto column = detail.starts_with(", column ") ? detail.substr(0, detail.find(':')) : "";
   return {error.trouble(),
-          load.file.place(load.reader.line()).append(column) + ": " + error.what()};
+          load.file.place(load.reader->line()).append(column) + ": " + error.what()};
 }
 
 [[nodiscard]] std::int64_t copy_rows(Session& session, const Load& load) {
-  const rows::TextFile::Position first = load.reader.position();
+  const rows::TextFile::Position first = load.reader->position();
   bool has_more = true;
   const auto fill = [&](std::string& data) {
     while (has_more && data.size() < batch_bytes) {
-      has_more = load.reader.next();
+      has_more = load.reader->next();
       if (!has_more) return;
-      const std::span<const Cell> cells = load.reader.cells();
+      const std::span<const Cell> cells = load.reader->cells();
       for (const std::size_t source : load.sources) {
         append_copy_text(data, cells[source]);
         data += '\t';
@@ -152,8 +165,8 @@ void append_copy_text(std::string& data, const Cell& cell) {
 }
 
 /// The servers read a decimal exactly from its text. SQLite needs a number for a column without a
-/// type, and gets one if a double holds all its digits.
-[[nodiscard]] value parameter_of(const Cell& cell, const Driver& driver) {
+/// type, and gets one if a double holds all its digits. Its own reading of a text can be inexact.
+[[nodiscard]] value parameter_of(const Cell& cell, rows::CellType type, const Driver& driver) {
   if (is_null(cell)) return nullptr;
   if (cell.kind == Cell::Kind::boolean) return cell.text == "true";
   if (cell.kind == Cell::Kind::number && driver.dialect == stepd::SqlDialect::sqlite) {
@@ -164,7 +177,8 @@ void append_copy_text(std::string& data, const Cell& cell) {
       return read.ec == std::errc{} && read.ptr == end;
     };
     if (std::int64_t whole = 0; parses(whole)) return whole;
-    if (double fraction = 0; cell.text.size() <= 16 && parses(fraction)) return fraction;
+    const bool fits_double = cell.text.size() <= 16 || type == rows::CellType::number;
+    if (double fraction = 0; fits_double && parses(fraction)) return fraction;
   }
   return value(cell.text);
 }
@@ -208,17 +222,18 @@ struct Batch {
 [[nodiscard]] std::int64_t insert_rows(Session& session, const Load& load) {
   constexpr std::size_t batch_parameters = 2'000;
   std::int64_t changed = 0;
-  for (bool has_more = load.reader.next(); has_more;) {
+  for (bool has_more = load.reader->next(); has_more;) {
     Batch batch;
     std::size_t bytes = 0;
     while (has_more && batch.parameters.size() < batch_parameters && bytes < batch_bytes) {
-      const std::span<const Cell> cells = load.reader.cells();
-      for (const std::size_t source : load.sources) {
-        batch.parameters.push_back(parameter_of(cells[source], session.driver()));
-        bytes += cells[source].text.size();
+      const std::span<const Cell> cells = load.reader->cells();
+      for (std::size_t at = 0; at < load.sources.size(); ++at) {
+        const Cell& cell = cells[load.sources[at]];
+        batch.parameters.push_back(parameter_of(cell, load.types[at], session.driver()));
+        bytes += cell.text.size();
       }
-      batch.lines.push_back(load.reader.line());
-      has_more = load.reader.next();
+      batch.lines.push_back(load.reader->line());
+      has_more = load.reader->next();
     }
     try {
       const std::string sql = insert_sql(session.driver(), load, batch.lines.size());
@@ -229,20 +244,6 @@ struct Batch {
     }
   }
   return changed;
-}
-
-[[nodiscard]] std::int64_t load_table(Session& session, Load load, const SqlStatement& statement) {
-  const std::vector<std::string> in_file = load.reader.columns();
-  if (in_file.empty()) return 0;
-  choose_columns(load, in_file, statement);
-  const std::string table = statement.table.value_or("");
-  if (is_postgres(session.driver())) {
-    if (resolve_in_postgres(*session, load, table)) return copy_rows(session, load);
-  } else {
-    load.table =
-        boost::algorithm::replace_first_copy(quoted_name(session.driver(), table), ".", "`.`");
-  }
-  return insert_rows(session, load);
 }
 
 /// Sends the file's bytes as psql's \copy does, so the statement's own options say what they mean.
@@ -282,16 +283,26 @@ void check_form(const SqlStatement& statement, const Driver& driver, const std::
           "only PostgreSQL's COPY ... FROM STDIN takes a file: give table instead of sql");
 }
 
+bool sets_date_style(const SqlStatement& statement) {
+  return statement.sql && boost::algorithm::icontains(statement.sql->substr(0, 200), "datestyle");
+}
+
 std::int64_t load_file(stepd::Context& context, Session& session, const files::TenantFolder& folder,
-                       const SqlStatement& statement) {
+                       const SqlStatement& statement, DateReader dates) {
   const std::string name = statement.file.value_or("");
   if (statement.sql) {
     return copy_bytes(context, session, *statement.sql, rows::open_file(folder, name));
   }
   rows::TextFile file{context, folder, name, statement.encoding};
-  const auto reader = rows::open_rows(file, statement);
-  const std::int64_t changed = load_table(session, {file, *reader}, statement);
-  rows::log_skipped(context, file, reader->skipped());
+  Load load{.file = file, .reader = rows::open_rows(file, statement)};
+  const std::vector<std::string> in_file = load.reader->columns();
+  if (in_file.empty()) return 0;
+  choose_columns(context, load, in_file, statement);
+  load.table = describe_table(session, statement.table.value_or(""));
+  match_columns(load, session.driver(), in_file, statement, dates);
+  const std::int64_t changed =
+      load.table.takes_copy ? copy_rows(session, load) : insert_rows(session, load);
+  rows::log_skipped(context, file, load.reader->skipped());
   return changed;
 }
 

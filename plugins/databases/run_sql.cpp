@@ -1,5 +1,4 @@
 #include <algorithm>
-#include <boost/algorithm/string/predicate.hpp>
 #include <boost/json/value_to.hpp>
 #include <stepd/json_writer.hpp>
 #include <utility>
@@ -7,6 +6,7 @@
 #include "plugins/databases/answers.hpp"
 #include "plugins/databases/load.hpp"
 #include "plugins/databases/once_table.hpp"
+#include "plugins/databases/row_file.hpp"
 #include "plugins/databases/steps.hpp"
 
 namespace databases {
@@ -105,13 +105,12 @@ void require_storable(stepd::Context& context, const Output& output, std::size_t
 }
 
 [[nodiscard]] Answer run_one(stepd::Context& context, Session& session, const Settings& settings,
-                             const SqlStatement& statement) {
+                             const SqlStatement& statement, DateReader dates) {
   if (!statement.file) {
     return session->run_job_statement(statement.sql.value_or(""), statement.params, nullptr);
   }
   Answer answer;
-  answer.changed =
-      load_file(context, session, {settings.files, context.facts().tenant()}, statement);
+  answer.changed = load_file(context, session, {settings.files, context}, statement, dates);
   return answer;
 }
 
@@ -120,11 +119,13 @@ void require_storable(stepd::Context& context, const Output& output, std::size_t
                                  const std::string& list) {
   SqlResults all;
   std::string where;
+  DateReader dates = DateReader::stepd;
   try {
     for (std::size_t at = 0; at < statements.size(); ++at) {
       where = "/" + list + "/" + std::to_string(at) + ": ";
       context.throw_if_stop_requested();
-      Answer answer = run_one(context, session, settings, statements[at]);
+      Answer answer = run_one(context, session, settings, statements[at], dates);
+      if (sets_date_style(statements[at])) dates = DateReader::database;
       if (!answer.warning.empty()) {
         context.warning(answer.warning, {{"database", session.address().name},
                                          {"statement", "/" + list + "/" + std::to_string(at)}});
@@ -205,35 +206,18 @@ void undo_once(Databases& databases, stepd::Context& context, const SqlWork& wor
   return output;
 }
 
-[[nodiscard]] RowFormat format_of(const SqlQuery& query, std::string_view file) {
-  if (query.format) return *query.format;
-  const auto ends_with = [&](const char* end) { return boost::algorithm::iends_with(file, end); };
-  if (ends_with(".jsonl") || ends_with(".ndjson")) return RowFormat::jsonl;
-  for (const char* end : {".json", ".xlsx", ".xls", ".ods", ".parquet", ".xml", ".gz", ".zip"}) {
-    if (!ends_with(end)) continue;
-    throw stepd::Refused{"bad_field", std::string{"/file: a query cannot write the format "} + end +
-                                          ": end the name with .csv or .jsonl, or set format"};
-  }
-  return RowFormat::csv;
-}
-
-[[nodiscard]] std::unique_ptr<RowFile> file_for(const Settings& settings, stepd::Context& context,
-                                                const SqlQuery& query) {
+[[nodiscard]] std::unique_ptr<rows::RowWriter> writer_for(const Settings& settings,
+                                                          stepd::Context& context,
+                                                          const SqlQuery& query) {
   const bool is_marked = query.byte_order_mark.value_or(false);
-  if (is_marked && (!query.file || format_of(query, *query.file) == RowFormat::jsonl)) {
-    throw stepd::Refused{"bad_field", "/byte_order_mark: applies only to a CSV file: remove it"};
+  if (query.file) {
+    return std::make_unique<rows::RowWriter>(
+        context, files::TenantFolder{settings.files, context},
+        rows::Destination{*query.file, query.format, is_marked}, settings.file_bytes_max);
   }
-  if (!query.file) {
-    if (!query.format) return nullptr;
-    throw stepd::Refused{"bad_field", "/format: applies only to a file: add file, or remove it"};
-  }
-  auto file = std::make_unique<RowFile>(
-      context,
-      files::TenantFolder{settings.files, context.facts().tenant()}.path_of(*query.file, "/file"),
-      format_of(query, *query.file),
-      static_cast<std::size_t>(settings.file_bytes_max.value_or(files::default_file_bytes_max)));
-  if (is_marked) file->add_byte_order_mark();
-  return file;
+  if (!is_marked && !query.format) return nullptr;
+  throw stepd::Refused{"bad_field", std::string{is_marked ? "/byte_order_mark" : "/format"} +
+                                        ": applies only to a file: add file, or remove it"};
 }
 
 [[nodiscard]] QueryOutput run_query(Databases& databases, stepd::Context& context,
@@ -242,7 +226,8 @@ void undo_once(Databases& databases, stepd::Context& context, const SqlWork& wor
   const std::string where = "/sql: ";
   require_sql_steps(address);
   databases.backend->check_statement(query.sql, where);
-  const auto file = file_for(databases.settings, context, query);
+  const auto writer = writer_for(databases.settings, context, query);
+  const auto file = writer ? std::make_unique<RowFile>(*writer) : nullptr;
   const auto places = static_cast<std::size_t>(databases.settings.queries_max);
   Session session = session_on(databases.pool, context, address, {},
                                places == 0 ? std::nullopt : std::optional{places});
@@ -252,8 +237,7 @@ void undo_once(Databases& databases, stepd::Context& context, const SqlWork& wor
     Answer answer = session->run_job_statement(query.sql, query.params, file.get());
     if (!answer.warning.empty()) context.warning(answer.warning, {{"database", address.name}});
     if (!file) return rows_in_output(context, std::move(answer));
-    file->commit();
-    return SqlFile{{query.file.value_or(""), file->bytes(), file->rows()}};
+    return SqlFile{writer->commit()};
   } catch (const SqlError& error) {
     context.throw_if_stop_requested();
     if (error.trouble() != Trouble::read_only) throw_answer(error, session, where);
@@ -281,9 +265,8 @@ auto answered(stepd::Context& context, const std::string& database, Work work) {
   } catch (const Complaint& complaint) {
     throw stepd::Refused{complaint.code, complaint.message};
   } catch (const files::FileError& error) {
-    const std::string message = std::string{"/file: "} + error.what();
-    if (!error.is_disk_full) throw stepd::Retry{"file_error", message, {}, true};
-    throw stepd::Refused{"disk_full", message + ": make room, then use job rerun --failed"};
+    files::throw_answer(
+        files::FileError{std::string{"/file: "} + error.what(), error.is_disk_full});
   }
 }
 

@@ -17,8 +17,8 @@
 
 #include "plugins/databases/backend.hpp"
 #include "plugins/databases/pool.hpp"
-#include "plugins/databases/row_file.hpp"
 #include "plugins/rows/options.hpp"
+#include "plugins/rows/row_writer.hpp"
 
 /// The step types of all database plugins: what a database is asked is the same for each.
 namespace databases {
@@ -171,18 +171,11 @@ struct SqlQuery {
   std::string database;
   std::string sql;
   std::vector<stepd::JsonText> params;
-  std::optional<std::string> file{};  // It takes the rows, in place of the output.
-  std::optional<RowFormat> format{};  // The default depends on the file's name.
+  std::optional<std::string> file{};        // It takes the rows, in place of the output.
+  std::optional<rows::RowFormat> format{};  // The default depends on the file's name.
   std::optional<bool> byte_order_mark{};
 };
 BOOST_DESCRIBE_STRUCT(SqlQuery, (), (database, sql, params, file, format, byte_order_mark))
-
-struct WrittenFile {
-  std::string path;
-  std::int64_t bytes = 0;
-  std::int64_t rows = 0;
-};
-BOOST_DESCRIBE_STRUCT(WrittenFile, (), (path, bytes, rows))
 
 struct SqlRows {
   std::vector<boost::json::object> rows;
@@ -190,7 +183,7 @@ struct SqlRows {
 BOOST_DESCRIBE_STRUCT(SqlRows, (), (rows))
 
 struct SqlFile {
-  WrittenFile file;
+  rows::WrittenFile file;
 };
 BOOST_DESCRIBE_STRUCT(SqlFile, (), (file))
 

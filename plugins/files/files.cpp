@@ -7,14 +7,20 @@
 #include <algorithm>
 #include <cerrno>
 #include <random>
+#include <stepd/context.hpp>
 #include <stepd/outcome.hpp>
 #include <system_error>
 #include <utility>
+
+#include "host/exports/job_exports.hpp"
 
 namespace files {
 namespace {
 
 namespace fs = std::filesystem;
+using stepd::exports::JobExports;
+
+constexpr std::string_view job_folders = "stepd-jobs";
 
 [[noreturn]] void throw_file_error(const char* verb, const fs::path& path, int error = errno) {
   throw FileError{std::string{"cannot "} + verb + " " + path.string() + ": " +
@@ -43,36 +49,33 @@ void create_folders(const fs::path& folder) {
   sync_folder(folder.parent_path());
 }
 
-[[nodiscard]] fs::path resolved(const TenantFolder& own, const std::string& name,
-                                const std::string& where, fs::file_type type) {
-  if (own.root.empty()) {
-    throw stepd::Refused{"no_files_folder", where +
-                                                ": no folder is configured for files: set "
-                                                "files at the top of stepd's configuration"};
-  }
+[[nodiscard]] Place resolved(Place place, const std::string& name, const std::string& where,
+                             fs::file_type type) {
   const auto bad_path = [&](const std::string& fact) {
     return stepd::Refused{"bad_path", where + ": \"" + name + "\" " + fact +
                                           ": give a relative path such as reports/today.csv"};
   };
   constexpr auto outside = "is not inside the tenant's folder";
-  if (name.find('\0') != std::string::npos || !leads_down(name) || !leads_down(own.tenant)) {
-    throw bad_path(outside);
-  }
+  if (name.find('\0') != std::string::npos || !leads_down(name)) throw bad_path(outside);
   try {
-    const auto folder = fs::weakly_canonical(fs::absolute(own.root) / own.tenant);
-    auto path = fs::weakly_canonical(folder / name);
-    if (!leads_down(path.lexically_relative(folder))) throw bad_path(outside);
+    place.tenant_folder = fs::weakly_canonical(place.tenant_folder);
+    const auto path = fs::weakly_canonical(place.tenant_folder / name);
+    place.name = path.lexically_relative(place.tenant_folder);
+    if (!leads_down(place.name)) throw bad_path(outside);
     std::error_code error;
     const auto status = fs::symlink_status(path, error);
     if (error == std::errc::not_a_directory || (fs::exists(status) && status.type() != type)) {
       throw bad_path(type == fs::file_type::regular ? "is not a regular file" : "is not a folder");
     }
-    return path;
+    return place;
   } catch (const fs::filesystem_error& error) {
     if (error.code() == std::errc::filename_too_long) throw bad_path("is too long");
     throw_file_error("open", name, error.code().value());
   }
 }
+
+/// Only one job writes into a job's own folder.
+[[nodiscard]] bool is_export(const Place& place) { return *place.name.begin() != job_folders; }
 
 [[nodiscard]] std::string temporary_name() {
   std::random_device random;
@@ -81,14 +84,54 @@ void create_folders(const fs::path& folder) {
 
 }  // namespace
 
-fs::path TenantFolder::path_of(const std::string& name, const std::string& where) const {
-  return resolved(*this, name, where, fs::file_type::regular);
+void throw_answer(const FileError& error) {
+  if (!error.is_disk_full) throw stepd::Retry{"file_error", error.what(), {}, true};
+  throw stepd::Refused{"disk_full",
+                       std::string{error.what()} + ": make room, then use job rerun --failed"};
+}
+
+Place TenantFolder::own_folder(const std::string& where) const {
+  const stepd::CallFacts facts = context_->facts();
+  if (!root_.empty() && leads_down(facts.tenant())) {
+    return {fs::absolute(root_) / facts.tenant(), {}, std::string{facts.first_job_id()}};
+  }
+  try {
+    const fs::path own = context_->files();
+    return {own.parent_path().parent_path(), {}, own.filename().string()};
+  } catch (const stepd::Retry& missing) {
+    if (missing.message.starts_with("cannot")) throw FileError{missing.message};
+    throw stepd::Refused{"no_files_folder", where + ": " + missing.message};
+  }
+}
+
+Place TenantFolder::place_of(const std::string& name, const std::string& where) const {
+  return resolved(own_folder(where), name, where, fs::file_type::regular);
+}
+
+/// The shared file is opened first: its writer has got the old one by the time it is replaced.
+std::optional<Upload> TenantFolder::open(const std::string& name, const std::string& where) const {
+  const Place place = place_of(name, where);
+  std::optional<Upload> file;
+  std::error_code error;
+  if (fs::exists(place.path(), error) || error) file.emplace(place.path());
+  if (!is_export(place)) return file;
+  const fs::path own = JobExports{place.tenant_folder, place.job}.replaced(place.name);
+  const fs::file_status status = fs::symlink_status(own, error);
+  if (fs::is_regular_file(status)) return Upload{own};
+  if (!fs::is_directory(status)) return file;
+  throw stepd::Refused{"file_replaced", where + ": another job has replaced \"" + name +
+                                            "\" since this job succeeded: rerun from the step "
+                                            "that writes it"};
 }
 
 fs::path TenantFolder::create_folder(const std::string& name, const std::string& where) const {
-  auto folder = resolved(*this, name, where, fs::file_type::directory);
+  auto folder = resolved(own_folder(where), name, where, fs::file_type::directory).path();
   create_folders(folder);
   return folder;
+}
+
+std::string TenantFolder::job_folder() const {
+  return (fs::path{job_folders} / own_folder("/file").job).string();
 }
 
 Upload::Upload(fs::path path) : path_{std::move(path)} {
@@ -103,6 +146,10 @@ Upload::Upload(fs::path path) : path_{std::move(path)} {
              std::to_string(status.st_ctim.tv_nsec);
 }
 
+fs::path Upload::open_path() const {
+  return "/proc/self/fd/" + std::to_string(::fileno(file_.get()));
+}
+
 std::size_t Upload::read(std::size_t offset, std::span<char> buffer) const {
   const auto count = ::pread(::fileno(file_.get()), buffer.data(),
                              std::min(buffer.size(), size_ - offset), static_cast<off_t>(offset));
@@ -111,8 +158,9 @@ std::size_t Upload::read(std::size_t offset, std::span<char> buffer) const {
   return static_cast<std::size_t>(count);
 }
 
-Download::Download(fs::path path, std::size_t bytes_max)
-    : path_{std::move(path)},
+Download::Download(Place place, std::size_t bytes_max)
+    : place_{std::move(place)},
+      path_{place_.path()},
       temporary_{path_.parent_path() / temporary_name()},
       bytes_max_{bytes_max} {
   create_folders(path_.parent_path());
@@ -147,7 +195,16 @@ void Download::commit() {
       ::linkat(AT_FDCWD, self.c_str(), AT_FDCWD, temporary_.c_str(), AT_SYMLINK_FOLLOW) != 0) {
     throw_file_error("create", path_);
   }
-  if (::rename(temporary_.c_str(), path_.c_str()) != 0) throw_file_error("create", path_);
+  try {
+    if (is_export(place_)) {
+      JobExports{place_.tenant_folder, place_.job}.publish(temporary_, place_.name);
+    } else {
+      fs::rename(temporary_, path_);
+    }
+  } catch (const fs::filesystem_error& error) {
+    throw_file_error("create", error.path1() == temporary_ ? path_ : error.path1(),
+                     error.code().value());
+  }
   sync_folder(path_.parent_path());
 }
 

@@ -5,10 +5,15 @@
 #include <cstdio>
 #include <filesystem>
 #include <memory>
+#include <optional>
 #include <span>
 #include <stdexcept>
 #include <string>
 #include <string_view>
+
+namespace stepd {
+class Context;
+}
 
 namespace files {
 
@@ -19,22 +24,11 @@ struct FileError : std::runtime_error {
   bool is_disk_full;
 };
 
+/// Throws stepd::Refused for a full disk, and otherwise stepd::Retry without an effect.
+[[noreturn]] void throw_answer(const FileError& error);
+
 /// This is the default of the setting `file_bytes_max`.
 inline constexpr std::int64_t default_file_bytes_max = std::int64_t{4} << 30U;
-
-/// The files that the jobs of one tenant may read and write.
-struct TenantFolder {
-  std::string_view root;  // This is the setting `files`, which may be empty.
-  std::string_view tenant;
-
-  /// Resolves a name that a job has given at the argument `where`. Throws stepd::Refused if it
-  /// leads out of the folder, also through a symbolic link, or to anything but a regular file.
-  [[nodiscard]] std::filesystem::path path_of(const std::string& name,
-                                              const std::string& where) const;
-  /// Resolves the name of a folder in the same way, and creates it. It also throws FileError.
-  [[nodiscard]] std::filesystem::path create_folder(const std::string& name,
-                                                    const std::string& where) const;
-};
 
 /// A file that is open for sending, so replacing it does not affect the request. Any thread.
 class Upload final {
@@ -43,6 +37,8 @@ class Upload final {
   explicit Upload(std::filesystem::path path);
 
   [[nodiscard]] std::size_t size() const { return size_; }
+  /// A library can open the same file by this path, for as long as this object lives.
+  [[nodiscard]] std::filesystem::path open_path() const;
   /// This text differs for another file, and after a change to this one.
   [[nodiscard]] const std::string& version() const { return version_; }
   /// Reads at least one byte at an offset below `size`, and returns the count.
@@ -55,11 +51,45 @@ class Upload final {
   std::string version_;
 };
 
+/// A file that a job has named.
+struct Place {
+  std::filesystem::path tenant_folder;
+  std::filesystem::path name;  // This is relative to the folder, and has no symbolic link.
+  std::string job;
+
+  [[nodiscard]] std::filesystem::path path() const { return tenant_folder / name; }
+};
+
+/// The files that the job of a call may read and write. `where` is the argument that has the name.
+/// The functions throw FileError, and stepd::Refused if a name leads out of the tenant's folder,
+/// also through a symbolic link, or to anything but a regular file. The call's thread.
+class TenantFolder final {
+ public:
+  /// `root` is the plugin's setting `files`. If it is empty, the host's folder is used.
+  TenantFolder(std::string_view root, const stepd::Context& context)
+      : root_{root}, context_{&context} {}
+
+  [[nodiscard]] Place place_of(const std::string& name, const std::string& where) const;
+  /// Opens the file that the job has written under this name, or else the one that is there (J24).
+  /// Returns nothing if there is none.
+  [[nodiscard]] std::optional<Upload> open(const std::string& name, const std::string& where) const;
+  [[nodiscard]] std::filesystem::path create_folder(const std::string& name,
+                                                    const std::string& where) const;
+  /// Returns the value of `job.files`.
+  [[nodiscard]] std::string job_folder() const;
+
+ private:
+  [[nodiscard]] Place own_folder(const std::string& where) const;
+
+  std::string_view root_;
+  const stepd::Context* context_;
+};
+
 /// A file that appears under its name whole or not at all. Its functions throw FileError. One
 /// thread.
 class Download final {
  public:
-  Download(std::filesystem::path path, std::size_t bytes_max);
+  Download(Place place, std::size_t bytes_max);
   ~Download();
   Download(const Download&) = delete;
   Download& operator=(const Download&) = delete;
@@ -72,6 +102,7 @@ class Download final {
   void commit();
 
  private:
+  Place place_;
   std::filesystem::path path_;
   std::filesystem::path temporary_;
   std::size_t bytes_max_;

@@ -44,8 +44,8 @@ class Client {
   [[nodiscard]] std::chrono::milliseconds timeout() const { return timeout_; }
   [[nodiscard]] std::size_t body_bytes_max() const { return body_bytes_max_; }
   [[nodiscard]] std::size_t file_bytes_max() const { return file_bytes_max_; }
-  [[nodiscard]] files::TenantFolder folder_of(std::string_view tenant) const {
-    return {files_, tenant};
+  [[nodiscard]] files::TenantFolder folder_of(const stepd::Context& context) const {
+    return {files_, context};
   }
 
   /// The secret of this name, then its additional ones. Empty: there is no such secret.

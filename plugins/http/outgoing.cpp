@@ -85,8 +85,7 @@ void append_field(std::string& to, const std::string& name, const stepd::detail:
 
 [[nodiscard]] files::Upload upload_of(const files::TenantFolder& folder, const std::string& name,
                                       const std::string& where) {
-  auto path = folder.path_of(name, where);
-  if (std::filesystem::exists(path)) return files::Upload{std::move(path)};
+  if (auto file = folder.open(name, where)) return *std::move(file);
   throw stepd::Refused{"no_such_file", where + ": there is no file \"" + name +
                                            "\" in the tenant's folder: download or copy it there"};
 }

@@ -267,14 +267,14 @@ void add_trace(Outgoing& outgoing, const stepd::Context& context) {
                                            const RequestArguments& arguments,
                                            NamedConnection* connection) {
   judge_options(arguments);
-  const auto folder = client.folder_of(context.facts().tenant());
+  const auto folder = client.folder_of(context);
   Outgoing outgoing;
   std::unique_ptr<files::Download> download;
   try {
     outgoing = outgoing_of(arguments, folder, context.idempotency_key());
     if (arguments.download) {
-      download = std::make_unique<files::Download>(folder.path_of(*arguments.download, "/download"),
-                                                   client.file_bytes_max());
+      download = std::make_unique<files::Download>(
+          folder.place_of(*arguments.download, "/download"), client.file_bytes_max());
     }
   } catch (const files::FileError& error) {
     throw stepd::Retry{"file_error", error.what(), {}, true};

@@ -147,7 +147,7 @@ void demand_one_line(const std::string& text, const std::string& where) {
 
 [[nodiscard]] std::string content_of(const Attached& attached) {
   if (const auto* bytes = std::get_if<std::string>(&attached.content)) return *bytes;
-  std::ifstream file{std::get<std::filesystem::path>(attached.content), std::ios::binary};
+  std::ifstream file{std::get<files::Upload>(attached.content).open_path(), std::ios::binary};
   if (!file) throw std::runtime_error{"the file " + attached.name + " cannot be read"};
   return {std::istreambuf_iterator<char>{file}, {}};
 }
@@ -165,7 +165,7 @@ void demand_one_line(const std::string& text, const std::string& where) {
 }
 
 [[nodiscard]] Attached attached_of(const Attachment& attachment, const Servers& servers,
-                                   std::string_view tenant, const std::string& where) {
+                                   const stepd::Context& context, const std::string& where) {
   const int sources = static_cast<int>(attachment.text.has_value()) +
                       static_cast<int>(attachment.base64.has_value()) +
                       static_cast<int>(attachment.file.has_value());
@@ -180,9 +180,8 @@ void demand_one_line(const std::string& text, const std::string& where) {
     if (!bytes) refuse("bad_attachment", where + "/base64", "is no base64");
     attached.content = *std::move(bytes);
   } else if (attachment.file) {
-    const auto file = servers.file(*attachment.file, tenant, where + "/file");
-    attached.name = file.filename();
-    attached.content = file;
+    attached.name = std::filesystem::path{*attachment.file}.filename();
+    attached.content = servers.file(*attachment.file, context, where + "/file");
   }
   attached.name = attachment.name.value_or(attached.name);
   if (attached.name.empty() || attached.name.size() > name_bytes_max) {
@@ -217,7 +216,7 @@ void demand_one_line(const std::string& text, const std::string& where) {
 }
 
 [[nodiscard]] Message message_of(const Letter& letter, const Servers& servers,
-                                 std::string_view tenant) {
+                                 const stepd::Context& context) {
   Message message;
   message.text = filled_text(letter.text, letter, Escaping::none, "/text");
   message.html = filled_text(letter.html, letter, Escaping::html, "/html");
@@ -226,7 +225,7 @@ void demand_one_line(const std::string& text, const std::string& where) {
   }
   for (std::size_t at = 0; at < letter.attachments.size(); ++at) {
     const auto where = "/attachments/" + std::to_string(at);
-    message.attachments.push_back(attached_of(letter.attachments[at], servers, tenant, where));
+    message.attachments.push_back(attached_of(letter.attachments[at], servers, context, where));
   }
   return message;
 }
@@ -246,7 +245,7 @@ Mail composed(const Letter& letter, const Servers& servers, const Server& server
   const auto subject = filled_text(letter.subject, letter, Escaping::none, "/subject");
   demand_one_line(subject, "/subject");
 
-  auto message = message_of(letter, servers, postmark.tenant);
+  auto message = message_of(letter, servers, postmark.context);
   Mail mail{.id = message_id(postmark.idempotency_key, sender),
             .envelope = {.from = sender.address, .to = {}},
             .message = std::move(message)};

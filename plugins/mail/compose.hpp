@@ -20,7 +20,7 @@ struct Mail {
 struct Postmark {
   std::string_view idempotency_key;  // the Message-ID is made of it
   std::chrono::sys_time<std::chrono::milliseconds> now;
-  std::string_view tenant{};
+  const stepd::Context& context;  // Its job names the files.
 };
 
 /// What is sent for a letter. Throws stepd::Refused, which names the member, for what no server

@@ -116,11 +116,11 @@ constexpr auto known_replies = std::to_array<KnownReply>({
 
 }  // namespace
 
-Receipt Send::execute(stepd::Context& context, const Letter& letter) {
+Receipt Send::execute(stepd::Context& context, const Letter& letter) try {
   const Servers& servers = **servers_;
   const Server& server = servers.named(letter.server);
-  const auto mail = composed(letter, servers, server,
-                             {context.idempotency_key(), context.now(), context.facts().tenant()});
+  const auto mail =
+      composed(letter, servers, server, {context.idempotency_key(), context.now(), context});
   context.throw_if_stop_requested();
   const auto course = deliver(server, mail.envelope, mail.message,
                               {.timeout = context.facts().request_timeout(servers.timeout()),
@@ -128,6 +128,8 @@ Receipt Send::execute(stepd::Context& context, const Letter& letter) {
   if (course.is_accepted()) return {mail.id, course.answer};
   if (course.code >= 400) throw_answered(course, server.name);
   throw_unanswered(course, server.name);
+} catch (const files::FileError& error) {
+  files::throw_answer(error);
 }
 
 void describe(stepd::Plugin& plugin, const SharedServers& servers) {

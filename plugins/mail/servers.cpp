@@ -124,18 +124,19 @@ const Server& Servers::named(const std::optional<std::string>& name) const {
                                              "\"; it has: " + listed(servers_)};
 }
 
-std::filesystem::path Servers::file(const std::string& name, std::string_view tenant,
-                                    const std::string& where) const {
-  if (attachments_.empty() && files_.empty()) {
-    throw stepd::Refused{"no_attachments_folder",
-                         where +
-                             ": no folder is configured for files: set attachments of the mail "
-                             "plugin, or files at the top of stepd's configuration"};
+files::Upload Servers::file(const std::string& name, const stepd::Context& context,
+                            const std::string& where) const {
+  try {
+    const std::string normal = std::filesystem::path{name}.lexically_normal().string();
+    auto own = files::TenantFolder{files_.native(), context}.open(normal, where);
+    if (own) return *std::move(own);
+  } catch (const stepd::Refused& refused) {
+    const bool may_be_shared = refused.code == "no_files_folder" && !attachments_.empty();
+    if (refused.code != "bad_path" && !may_be_shared) throw;
   }
-  const bool has_own_folder = !files_.empty() && tenant.find_first_not_of('.') != tenant.npos;
-  auto found = has_own_folder ? file_in(files_ / tenant, name) : std::nullopt;
-  if (!found && !attachments_.empty()) found = file_in(attachments_, name);
-  if (found) return *std::move(found);
+  if (const auto shared = attachments_.empty() ? std::nullopt : file_in(attachments_, name)) {
+    return files::Upload{*shared};
+  }
   throw stepd::Refused{"no_such_file",
                        where + ": there is no file \"" + name + "\" in the folder for attachments"};
 }

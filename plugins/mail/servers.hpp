@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 
+#include "plugins/files/files.hpp"
 #include "plugins/mail/address.hpp"
 #include "plugins/mail/sessions.hpp"
 
@@ -64,9 +65,10 @@ class Servers {
 
   /// The one of this name, or the only one. Throws stepd::Refused when there is none.
   [[nodiscard]] const Server& named(const std::optional<std::string>& name) const;
-  /// Finds a file in the tenant's folder, or else in the shared one. Throws stepd::Refused.
-  [[nodiscard]] std::filesystem::path file(const std::string& name, std::string_view tenant,
-                                           const std::string& where) const;
+  /// Finds a file in the tenant's folder, or else in the shared one. Throws stepd::Refused and
+  /// files::FileError.
+  [[nodiscard]] files::Upload file(const std::string& name, const stepd::Context& context,
+                                   const std::string& where) const;
   /// Of one mail, with the greeting and the login that it may need.
   [[nodiscard]] std::chrono::milliseconds timeout() const { return timeout_; }
 

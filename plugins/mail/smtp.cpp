@@ -165,8 +165,8 @@ void add_text(curl_mime* mime, const std::string& text, const char* type) {
 
 void add_attached(curl_mime* mime, const Attached& attached) {
   curl_mimepart* const part = new_part(mime);
-  if (const auto* file = std::get_if<std::filesystem::path>(&attached.content)) {
-    if (curl_mime_filedata(part, file->c_str()) != CURLE_OK) {
+  if (const auto* file = std::get_if<files::Upload>(&attached.content)) {
+    if (curl_mime_filedata(part, file->open_path().c_str()) != CURLE_OK) {
       throw std::runtime_error{"the file " + attached.name + " cannot be read"};
     }
   } else {

@@ -7,15 +7,16 @@
 #include <variant>
 #include <vector>
 
+#include "plugins/files/files.hpp"
 #include "plugins/mail/servers.hpp"
 
 namespace mail {
 
 struct Attached {
   std::string name;
-  std::string type;  // "application/pdf"; empty: by the name's end
-  std::variant<std::string, std::filesystem::path> content;  // bytes, or the file that has them
-  bool is_7bit = false;                                      // sent as it is instead of in base64
+  std::string type;                                  // "application/pdf"; empty: by the name's end
+  std::variant<std::string, files::Upload> content;  // bytes, or the file that has them
+  bool is_7bit = false;                              // sent as it is instead of in base64
 };
 
 struct Message {

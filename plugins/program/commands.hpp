@@ -87,8 +87,8 @@ class Commands final {
 
   /// Throws stepd::Refused when the operator has not allowed it, or there is no such program.
   [[nodiscard]] Permitted permit(const Request& request) const;
-  [[nodiscard]] files::TenantFolder folder_of(std::string_view tenant) const {
-    return {settings_.files, tenant};
+  [[nodiscard]] files::TenantFolder folder_of(const stepd::Context& context) const {
+    return {settings_.files, context};
   }
 
  private:

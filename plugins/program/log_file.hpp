@@ -1,6 +1,5 @@
 #pragma once
 
-#include <filesystem>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -14,8 +13,8 @@ namespace program {
 class LogFile final {
  public:
   /// Throws files::FileError.
-  explicit LogFile(std::filesystem::path path)
-      : file_{std::in_place, std::move(path), files::default_file_bytes_max} {}
+  explicit LogFile(files::Place place)
+      : file_{std::in_place, std::move(place), files::default_file_bytes_max} {}
 
   void append(std::string_view bytes);
   /// Returns why the file is not saved, or nothing.

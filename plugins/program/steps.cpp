@@ -117,7 +117,12 @@ struct Finished {
   const auto format = finished.permitted.output_format;
   const Result& result = finished.result;
   if (format == OutputFormat::none) return stepd::JsonText{"null"};
-  if (!result.is_cut && format != OutputFormat::text) {
+  // A step of version 1 was accepted when any JSON counted, such as a commit id of digits.
+  const std::size_t start = result.output.find_first_not_of(" \t\r\n");
+  const bool may_be_json =
+      format ? format == OutputFormat::json
+             : context.facts().step_version() == 1 || result.output.find_first_of("{[") == start;
+  if (!result.is_cut && may_be_json) {
     const auto json = parsed(result.output);
     if (json && context.takes_output(*json)) return *json;
     if (!json && format) throw_bad_output("JSON", result);
@@ -127,7 +132,7 @@ struct Finished {
     if (format && !text.text().starts_with('"')) throw_bad_output("UTF-8", result);
     if (context.takes_output(text)) return text;
   }
-  if (!format && !is_read_by_undo && !is_json_prefix(result.output)) {
+  if (!format && !is_read_by_undo && !(may_be_json && is_json_prefix(result.output))) {
     // This is an object, so that a step that expects the whole text as a string refuses it.
     return stepd::JsonText{R"({"truncated":true,"tail":)" +
                            stepd::json_text(readable(result.last_output)) + "}"};
@@ -149,13 +154,11 @@ struct Finished {
     order.environment["STEPD_FILES"] = folder.create_folder(*request.files, "/files").string();
   }
   if (!request.log_file) return nullptr;
-  auto log = std::make_unique<LogFile>(folder.path_of(*request.log_file, "/log_file"));
+  auto log = std::make_unique<LogFile>(folder.place_of(*request.log_file, "/log_file"));
   order.copy_log = std::bind_front(&LogFile::append, log.get());
   return log;
 } catch (const files::FileError& error) {
-  if (!error.is_disk_full) throw stepd::Retry{"file_error", error.what(), {}, true};
-  throw stepd::Refused{"disk_full",
-                       std::string{error.what()} + ": make room, then use job rerun --failed"};
+  files::throw_answer(error);
 }
 
 [[nodiscard]] Finished run_for(stepd::Context& context, const Commands& commands,
@@ -165,8 +168,7 @@ struct Finished {
     permitted.order.timeout = context.facts().request_timeout(permitted.order.timeout);
   }
   add_facts(permitted.order.environment, context);
-  const auto log =
-      prepare_files(commands.folder_of(context.facts().tenant()), request, permitted.order);
+  const auto log = prepare_files(commands.folder_of(context), request, permitted.order);
   context.throw_if_stop_requested();
   // The job's log keeps debug lines, and stepd's own log by default does not.
   auto result = run(
@@ -208,6 +210,7 @@ void RunUndoable::compensate(stepd::Context& context, const UndoableRequest& req
 void describe(stepd::Plugin& plugin, const SharedCommands& commands) {
   plugin.on_init<Settings>([commands](const Settings& settings) { commands->emplace(settings); });
   plugin.step<Run>("program.run", commands)
+      .version(2, 1)
       .title("Run a program")
       .description(
           "A command that the operator has described, or any where that is allowed. Its standard "
@@ -218,6 +221,7 @@ void describe(stepd::Plugin& plugin, const SharedCommands& commands) {
       .default_value(&Request::environment, {})
       .default_value(&Request::exit_codes, {});
   plugin.saga<RunUndoable>("program.run_undoable", commands)
+      .version(2, 1)
       .title("Run a program that another one undoes")
       .description(
           "As program.run. The other one finds the output of the first on its standard input, and "

@@ -9,7 +9,8 @@ namespace {
 
 /// These functions remove what they name from the start of the text.
 [[nodiscard]] std::string_view take_digits(std::string_view& text) {
-  const std::string_view digits = text.substr(0, text.find_first_not_of("0123456789"));
+  const std::string_view digits{
+      text.begin(), std::ranges::find_if(text, [](char each) { return each < '0' || each > '9'; })};
   text.remove_prefix(digits.size());
   return digits;
 }
@@ -34,11 +35,11 @@ bool take_prefix(std::string_view& text, std::string_view prefix) {
 
 }  // namespace
 
-std::optional<std::string> number_in(std::string_view text, std::optional<char> decimal_mark) {
+std::optional<std::string> number_in(std::string_view text, char decimal_mark) {
   std::string number = take_sign(text);
   std::string whole{take_digits(text)};
   const bool may_have_groups = !whole.empty() && whole.size() <= 3 && whole.front() != '0';
-  while (decimal_mark && may_have_groups && take_thousands_mark(text, *decimal_mark)) {
+  while (may_have_groups && take_thousands_mark(text, decimal_mark)) {
     const std::string_view group = take_digits(text);
     if (group.size() != 3) return std::nullopt;
     whole += group;
@@ -56,13 +57,6 @@ std::optional<std::string> number_in(std::string_view text, std::optional<char> 
     number += exponent;
   }
   return text.empty() ? std::optional{number} : std::nullopt;
-}
-
-bool may_have_thousands_point(std::string_view text) {
-  static_cast<void>(take_sign(text));
-  const std::string_view whole = take_digits(text);
-  return !whole.empty() && whole.size() <= 3 && whole.front() != '0' && take_prefix(text, ".") &&
-         take_digits(text).size() == 3 && text.empty();
 }
 
 std::optional<std::string> boolean_in(std::string_view text) {

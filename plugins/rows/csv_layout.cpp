@@ -1,6 +1,8 @@
 #include "plugins/rows/csv_layout.hpp"
 
 #include <algorithm>
+#include <format>
+#include <ranges>
 #include <span>
 #include <stepd/outcome.hpp>
 #include <tuple>
@@ -17,14 +19,16 @@ constexpr std::size_t title_rows_max = 10;
 struct SampledRow {
   TextFile::Position start{};
   std::size_t cells = 0;
-  bool has_one_text = false;   // Only its first cell is filled.
-  bool has_delimiter = false;  // Its first cell contains one of the usual delimiters.
+  bool has_one_text = false;  // Only its first cell is filled.
   bool precedes_blank = false;
+  std::vector<bool> is_figure{};  // These say for each cell whether it is like a number or a date.
+  std::string first_text{};
 };
 
 /// The result of reading the first rows with one delimiter.
 struct Trial {
   char delimiter = ',';
+  SampledRow first{};
   SampledRow header{};
   bool is_regular = false;      // All sampled rows have as many cells as the header.
   bool is_title_clear = false;  // What stands above the header cannot be the table's start.
@@ -38,6 +42,10 @@ struct Trial {
                        option + " must be one ASCII character: write a tab as \"\\t\""};
 }
 
+[[nodiscard]] bool is_figure(std::string_view cell) {
+  return !cell.empty() && cell.find_first_not_of("0123456789+-.,:/ ") == std::string_view::npos;
+}
+
 /// A row that cannot be read ends the sample, and counts as one without cells.
 [[nodiscard]] std::vector<SampledRow> sample(TextFile& file, const Dialect& dialect) {
   std::vector<SampledRow> found;
@@ -46,8 +54,13 @@ struct Trial {
     for (auto start = file.position();
          found.size() < sampled_rows_max && record.read(file, dialect); start = file.position()) {
       if (!record.is_blank()) {
-        found.push_back({start, record.size(), record.is_blank_from(1),
-                         record[0].find_first_of(usual_delimiters) != std::string_view::npos});
+        found.push_back({.start = start,
+                         .cells = record.size(),
+                         .has_one_text = record.is_blank_from(1),
+                         .first_text = excerpt(record[0])});
+        for (std::size_t at = 0; at < record.size(); ++at) {
+          found.back().is_figure.push_back(is_figure(record[at]));
+        }
       } else if (!found.empty()) {
         found.back().precedes_blank = true;
       }
@@ -65,10 +78,28 @@ struct Trial {
          sampled[2].cells == sampled[1].cells;
 }
 
-/// Without a blank row or a spreadsheet's padding, "Name" above "Smith, Ann" may be a header.
-[[nodiscard]] bool is_clearly_title(const SampledRow& title, std::span<const SampledRow> table) {
-  if (title.precedes_blank || title.cells > 1) return true;
-  return !title.has_delimiter && table.size() > 1 && table[0].cells > 2;
+/// The header has no figure, and stands above a column of figures. So it is not one of the rows.
+[[nodiscard]] bool names_figures(std::span<const SampledRow> table) {
+  if (std::ranges::contains(table[0].is_figure, true)) return false;
+  return std::ranges::any_of(std::views::iota(std::size_t{0}, table[0].cells), [&](std::size_t at) {
+    const auto has_figure = [at](const SampledRow& row) {
+      return at < row.cells && row.is_figure[at];
+    };
+    return 2 * static_cast<std::size_t>(std::ranges::count_if(table, has_figure)) >= table.size();
+  });
+}
+
+/// The other reading takes the first line for the header, as "Name" is above "Smith, Ann". It is
+/// ruled out by a header of another kind than its rows, by a blank row that parts only the title
+/// from the table, or by a spreadsheet's padding.
+[[nodiscard]] bool is_clearly_title(std::span<const SampledRow> title,
+                                    std::span<const SampledRow> table) {
+  if (table.size() < 2) return false;
+  if (names_figures(table)) return true;
+  const bool is_parted = title.back().precedes_blank && !table[0].precedes_blank;
+  if (is_parted && title.back().has_one_text && table.size() > title.size()) return true;
+  return (is_parted || table[0].cells > 2) && title[0].cells > 1 &&
+         !std::ranges::contains(table[0].is_figure, true);
 }
 
 /// Returns nothing if the delimiter gives no table of several columns.
@@ -76,20 +107,20 @@ struct Trial {
                                                const CsvOptions& options) {
   const std::vector<SampledRow> sampled = sample(file, dialect);
   std::span<const SampledRow> table{sampled};
-  const SampledRow* title = nullptr;
   const std::size_t titles_max = options.skip_lines || options.header ? 0 : title_rows_max;
   for (std::size_t count = 0; count < titles_max && !table.empty(); ++count) {
     if (!begins_with_title(table)) break;
-    title = &table.front();
     table = table.subspan(1);
   }
-  if (table.empty() || table[0].cells < 2 || (title != nullptr && table[0].has_one_text)) return {};
+  const auto title = std::span{sampled}.first(sampled.size() - table.size());
+  if (table.empty() || table[0].cells < 2 || (!title.empty() && table[0].has_one_text)) return {};
   const std::size_t width = options.header ? options.header->size() : table[0].cells;
   const auto fits = [width](const SampledRow& row) { return row.cells == width; };
   return Trial{.delimiter = dialect.delimiter,
+               .first = sampled[0],
                .header = table[0],
                .is_regular = std::ranges::all_of(table, fits),
-               .is_title_clear = title == nullptr || is_clearly_title(*title, table)};
+               .is_title_clear = title.empty() || is_clearly_title(title, table)};
 }
 
 /// Orders the trials from the best to the worst, and refuses the file if the best is in doubt.
@@ -101,12 +132,14 @@ struct Trial {
   const Trial& best = trials.front();
   const std::int64_t line = best.header.start.line;
   if (!best.is_title_clear) {
-    file.refuse(line,
-                "this line has more cells than those above it. If they are a title, set "
-                "skip_lines to " +
-                    std::to_string(line - 1) +
-                    "; if the file has one column, set delimiter to a character that it "
-                    "lacks");
+    file.refuse(line, std::format("the header may be this line, whose {} cells begin with {}, or "
+                                  "line {}, which begins with {}. For "
+                                  "this line, set skip_lines to {}. For the other, set {}",
+                                  best.header.cells, best.header.first_text, best.first.start.line,
+                                  best.first.first_text, line - 1,
+                                  best.first.cells > 1
+                                      ? std::format("skip_lines to {}", best.first.start.line - 1)
+                                      : "delimiter to a character that the file lacks"));
   }
   if (trials.size() > 1 && trials[1].fits() && trials[1].header.start.line == line &&
       best.delimiter != '\t') {
@@ -140,7 +173,7 @@ struct Trial {
 
 }  // namespace
 
-Dialect find_layout(TextFile& file, const CsvOptions& options) {
+Layout find_layout(TextFile& file, const CsvOptions& options) {
   Dialect dialect;
   if (options.quote) {
     dialect.quote.reset();
@@ -166,7 +199,7 @@ Dialect find_layout(TextFile& file, const CsvOptions& options) {
   }
   dialect.trims =
       options.trim ? *options.trim : !options.header && has_space_after_delimiter(file, dialect);
-  return dialect;
+  return {dialect, file.line() - start.line};
 }
 
 }  // namespace rows

@@ -1,12 +1,13 @@
 #include "plugins/rows/csv_rows.hpp"
 
 #include <algorithm>
+#include <format>
+#include <map>
 #include <set>
-#include <stepd/json_text.hpp>
 #include <stepd/outcome.hpp>
 
-#include "plugins/rows/cell_types.hpp"
 #include "plugins/rows/csv_layout.hpp"
+#include "plugins/rows/formula_guard.hpp"
 
 namespace rows {
 namespace {
@@ -14,13 +15,8 @@ namespace {
 constexpr const char* naming_remedy =
     "set header to a list of different names, and skip_lines to the number of lines above the rows";
 
-/// Quotes the start of a cell for an error message.
-[[nodiscard]] std::string excerpt(std::string_view text) {
-  const std::string_view start = text.substr(0, utf8_prefix(text.substr(0, 60)));
-  std::string quoted;
-  stepd::detail::append_string(quoted, std::string{start} + (start == text ? "" : "…"));
-  return quoted;
-}
+/// So many rows are searched for a cell under an empty name.
+constexpr int searched_rows_max = 1'000;
 
 [[nodiscard]] std::string counted_cells(std::size_t count) {
   return std::to_string(count) + (count == 1 ? " cell" : " cells");
@@ -28,73 +24,44 @@ constexpr const char* naming_remedy =
 
 class CsvRows final : public RowReader {
  public:
-  CsvRows(TextFile& file, const CsvOptions& options)
-      : file_{file}, options_{options}, dialect_{find_layout(file, options)} {
-    if (options.decimal_mark) {
-      if (options.decimal_mark != "." && options.decimal_mark != ",") {
-        throw stepd::Refused{"bad_field", R"(decimal_mark must be "." or ",")"};
-      }
-      decimal_mark_ = options.decimal_mark->front();
-    }
+  CsvRows(TextFile& file, const CsvOptions& options) : file_{file}, options_{options} {
+    const Layout layout = find_layout(file, options);
+    dialect_ = layout.dialect;
     if (options.header && options.header->empty()) {
       throw stepd::Refused{"bad_field", "header is empty: list the names of the columns"};
     }
     name_columns(options.header ? *options.header : read_header());
-    if (options.types) assign_types(*options.types);
-    cells_.resize(columns_.size());
+    cells_.resize(names_.size());
+    skipped_ = {.title_lines = layout.title_lines};
   }
 
   [[nodiscard]] bool next() override {
     while (read_record()) {
       if (const std::string problem = raggedness(); !problem.empty()) {
         if (options_.ragged != Ragged::skip) file_.refuse(line(), problem);
-        ++skipped_;
+        ++skipped_.ragged_rows;
         continue;
       }
-      for (std::size_t at = 0; at < columns_.size(); ++at) cells_[at] = cell_of(columns_[at]);
+      for (std::size_t at = 0; at < indexes_.size(); ++at) cells_[at] = cell_at(indexes_[at]);
       return true;
     }
     return false;
   }
   [[nodiscard]] std::int64_t line() const override { return record_.line(); }
-  [[nodiscard]] std::string json() const override {
-    std::string object = "{";
-    for (std::size_t at = 0; at < columns_.size(); ++at) {
-      if (at != 0) object += ',';
-      stepd::detail::append_string(object, columns_[at].name);
-      object += ':';
-      const Cell& cell = cells_[at];
-      if (cell.kind == Cell::Kind::text || cell.kind == Cell::Kind::empty) {
-        stepd::detail::append_string(object, cell.text);
-      } else {
-        object += cell.kind == Cell::Kind::null ? "null" : cell.text;
-      }
-    }
-    return object + '}';
-  }
+  [[nodiscard]] std::string json() const override { return json_of(names_, cells_); }
 
-  [[nodiscard]] std::vector<std::string> columns() override {
-    std::vector<std::string> names;
-    names.reserve(columns_.size());
-    for (const Column& column : columns_) names.push_back(column.name);
-    return names;
-  }
+  [[nodiscard]] std::vector<std::string> columns() override { return names_; }
   [[nodiscard]] std::span<const Cell> cells() override { return cells_; }
   [[nodiscard]] TextFile::Position position() override { return file_.position(); }
   void seek(const TextFile::Position& position) override { file_.seek(position); }
-  [[nodiscard]] std::int64_t skipped() const override { return skipped_; }
+  [[nodiscard]] Skipped skipped() const override { return skipped_; }
+  [[nodiscard]] bool implies_decimal_point() const override { return dialect_.delimiter == ','; }
 
  private:
-  struct Column {
-    std::string name{};
-    std::size_t index = 0;
-    CellType type = CellType::text;
-    std::string converted{};  // The current row's number or boolean is kept here.
-  };
-
   [[nodiscard]] bool read_record() {
     while (record_.read(file_, dialect_)) {
       if (!record_.is_blank()) return true;
+      ++skipped_.empty_rows;
     }
     return false;
   }
@@ -110,44 +77,48 @@ class CsvRows final : public RowReader {
     return names;
   }
 
-  /// pandas and R write the labels of the rows into a first column without a name.
-  [[nodiscard]] bool has_row_labels() {
+  /// Says for each cell of the header whether one of the first rows has a text there.
+  [[nodiscard]] std::vector<bool> filled_columns() {
     const TextFile::Position start = file_.position();
-    const bool has_label = read_record() && !record_[0].empty();
-    file_.seek(start);
-    return has_label;
-  }
-
-  void name_columns(const std::vector<std::string>& names) {
-    width_ = names.size();
-    std::set<std::string_view> seen;
-    for (std::size_t at = 0; at < names.size(); ++at) {
-      if (names[at].empty() && (at != 0 || !has_row_labels())) {
-        unnamed_.push_back(at);
-      } else if (seen.insert(names[at]).second) {
-        columns_.push_back({.name = names[at], .index = at});
-      } else {
-        file_.refuse(header_line_,
-                     "two columns are named " + excerpt(names[at]) + ": " + naming_remedy);
+    std::vector<bool> is_filled(width_);
+    CsvRecord record;
+    for (int row = 0; row < searched_rows_max && record.read(file_, dialect_); ++row) {
+      for (std::size_t at = 0; at < std::min(width_, record.size()); ++at) {
+        if (!trimmed(record[at]).empty()) is_filled[at] = true;
       }
     }
+    file_.seek(start);
+    return is_filled;
   }
 
-  void assign_types(const std::map<std::string, CellType>& types) {
-    const std::vector<std::string> names = columns();
-    for (const auto& [name, type] : types) {
-      const auto column = find_column(names, name);
-      if (!column) {
-        file_.refuse(header_line_, "the header has no column " + excerpt(name) + ": correct types");
+  /// A delimiter at the end of each line makes no column. pandas and R write the labels of the rows
+  /// into a first column without a name, which keeps that name.
+  void name_columns(const std::vector<std::string>& names) {
+    width_ = names.size();
+    const std::vector<bool> is_filled =
+        std::ranges::contains(names, "") ? filled_columns() : std::vector<bool>{};
+    const std::set<std::string> stated{names.begin(), names.end()};
+    std::map<std::string, std::size_t> counts;
+    for (std::size_t at = 0; at < width_; ++at) {
+      if (names[at].empty() && !is_filled[at]) {
+        unnamed_.push_back(at);
+        continue;
       }
-      columns_[*column].type = type;
+      const std::size_t count = ++counts[names[at]];
+      std::string name = names[at];
+      if (name.empty() ? at != 0 : count > 1) {
+        name = name.empty() ? std::format("column_{}", at + 1) : std::format("{}_{}", name, count);
+        while (stated.contains(name)) name += '_';
+      }
+      names_.push_back(std::move(name));
+      indexes_.push_back(at);
     }
   }
 
   /// Returns why the record does not fit the header, or an empty text.
   [[nodiscard]] std::string raggedness() const {
     const std::size_t size = record_.size();
-    const bool is_short = !columns_.empty() && size <= columns_.back().index;
+    const bool is_short = !indexes_.empty() && size <= indexes_.back();
     const bool is_paddable = record_.is_blank_from(width_);
     if ((is_short || size > width_) && !(is_paddable && options_.ragged == Ragged::pad)) {
       const std::string header =
@@ -165,46 +136,30 @@ class CsvRows final : public RowReader {
     return {};
   }
 
-  [[nodiscard]] Cell cell_of(Column& column) {
-    const bool is_present = column.index < record_.size();
-    const std::string_view text = is_present ? record_[column.index] : "";
+  [[nodiscard]] Cell cell_at(std::size_t index) const {
+    const bool is_present = index < record_.size();
+    std::string_view text = is_present ? record_[index] : "";
+    const bool is_quoted = is_present && record_.is_quoted(index);
+    if (is_quoted && text.starts_with('\'')) {
+      if (text == null_row_guard && index == 0 && record_.is_blank_from(1))
+        return {Cell::Kind::empty};
+      if (begins_like_formula(text)) text.remove_prefix(1);
+    }
     if (options_.nulls && std::ranges::count(*options_.nulls, text) != 0) return {};
-    if (column.type != CellType::text) return typed_cell(column, trimmed(text));
-    const bool is_empty = text.empty() && !(is_present && record_.is_quoted(column.index));
-    return {is_empty ? Cell::Kind::empty : Cell::Kind::text, text};
-  }
-
-  [[nodiscard]] Cell typed_cell(Column& column, std::string_view text) {
-    if (text.empty()) return {};
-    const auto refuse = [&](const std::string& fact) {
-      file_.refuse(line(), excerpt(text) + " in the column " + excerpt(column.name) + fact);
-    };
-    const bool is_number = column.type == CellType::number;
-    // Spreadsheets write semicolons where the comma is the decimal mark.
-    if (is_number && !decimal_mark_ && dialect_.delimiter == ';' &&
-        may_have_thousands_point(text)) {
-      refuse(R"( may have decimals or thousands: set decimal_mark to "." or ",")");
-    }
-    auto converted = is_number ? number_in(text, decimal_mark_) : boolean_in(text);
-    if (!converted) {
-      refuse(is_number ? " is not a number: set decimal_mark, or add the text to nulls"
-                       : " is not true or false: correct it, or add the text to nulls");
-    }
-    column.converted = std::move(converted).value_or("");
-    return {is_number ? Cell::Kind::number : Cell::Kind::boolean, column.converted};
+    return {text.empty() && !is_quoted ? Cell::Kind::empty : Cell::Kind::text, text};
   }
 
   TextFile& file_;
   const CsvOptions& options_;
   Dialect dialect_;
-  std::optional<char> decimal_mark_;
   std::int64_t header_line_ = 1;
   std::size_t width_ = 0;  // This counts the header's cells, also those without a name.
-  std::vector<Column> columns_;
+  std::vector<std::string> names_;
+  std::vector<std::size_t> indexes_;  // Each column has its cell at this place of a record.
   std::vector<std::size_t> unnamed_;
   CsvRecord record_;
   std::vector<Cell> cells_;
-  std::int64_t skipped_ = 0;
+  Skipped skipped_;
 };
 
 }  // namespace

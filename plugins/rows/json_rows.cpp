@@ -162,6 +162,8 @@ class JsonRows final : public RowReader {
     return cells_;
   }
 
+  [[nodiscard]] bool may_omit_columns() const override { return true; }
+
   [[nodiscard]] TextFile::Position position() override {
     start();
     return file_.position();

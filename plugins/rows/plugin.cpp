@@ -6,13 +6,15 @@
 
 #include "plugins/files/storable_json.hpp"
 #include "plugins/rows/row_index.hpp"
+#include "plugins/rows/write_rows.hpp"
 
 namespace rows {
 
 struct Settings {
   std::string files{};  // This folder has a subfolder for each tenant.
+  std::optional<std::int64_t> file_bytes_max{};
 };
-BOOST_DESCRIBE_STRUCT(Settings, (), (files))
+BOOST_DESCRIBE_STRUCT(Settings, (), (files, file_bytes_max))
 
 /// What the calls of the plugin share. Its description and each call's object own it.
 struct Shared {
@@ -69,7 +71,7 @@ class ReadPage : public stepd::Step<PageRequest, Page> {
   explicit ReadPage(std::shared_ptr<Shared> shared) : shared_{std::move(shared)} {}
 
   Page execute(stepd::Context& context, const PageRequest& request) try {
-    const files::TenantFolder folder{shared_->settings.files, context.facts().tenant()};
+    const files::TenantFolder folder{shared_->settings.files, context};
     TextFile file{context, folder, request.file, request.encoding};
     const auto reader = open_rows(file, request);
     auto index = shared_->indexes.find(file, request);
@@ -95,6 +97,30 @@ class ReadPage : public stepd::Step<PageRequest, Page> {
   std::shared_ptr<Shared> shared_;
 };
 
+struct Written {
+  WrittenFile file;
+};
+BOOST_DESCRIBE_STRUCT(Written, (), (file))
+
+class Write : public stepd::Step<WriteRequest, Written> {
+ public:
+  explicit Write(std::shared_ptr<Shared> shared) : shared_{std::move(shared)} {}
+
+  Written execute(stepd::Context& context, const WriteRequest& request) try {
+    RowWriter writer{context,
+                     {shared_->settings.files, context},
+                     {request.file, request.format, request.byte_order_mark.value_or(false)},
+                     shared_->settings.file_bytes_max};
+    write_rows(writer, request);
+    return {writer.commit()};
+  } catch (const files::FileError& error) {
+    files::throw_answer(error);
+  }
+
+ private:
+  std::shared_ptr<Shared> shared_;
+};
+
 }  // namespace rows
 
 STEPD_PLUGIN("file_rows", "0.1.1", plugin) {
@@ -106,4 +132,7 @@ STEPD_PLUGIN("file_rows", "0.1.1", plugin) {
       .description("The file is CSV, JSON lines or a JSON list. Pass next as from to read on.")
       .timeout(std::chrono::minutes{5})
       .read_only();
+  plugin.step<rows::Write>("file_rows.write", shared)
+      .title("Write rows to a file")
+      .description("The file is CSV or JSON lines. A row is an object, or a list with columns.");
 }

@@ -18,7 +18,7 @@ class RowIndex final {
   explicit RowIndex(RowReader& reader);
 
   [[nodiscard]] std::int64_t total() const { return total_; }
-  [[nodiscard]] std::int64_t skipped() const { return skipped_; }
+  [[nodiscard]] const Skipped& skipped() const { return skipped_; }
   /// Makes the row, which is below `total`, the next one of a reader of the same file and options.
   void seek(RowReader& reader, std::int64_t row) const;
 
@@ -30,7 +30,7 @@ class RowIndex final {
 
   std::vector<Entry> entries_;
   std::int64_t total_ = 0;
-  std::int64_t skipped_ = 0;
+  Skipped skipped_;
 };
 
 /// Keeps the indexes of the files that were read last, so that a page costs the same wherever it

@@ -20,6 +20,13 @@ struct Cell {
   std::string_view text{};  // Numbers and booleans are spelled as in JSON.
 };
 
+/// Counts what a reader has left out.
+struct Skipped {
+  std::int64_t title_lines = 0;
+  std::int64_t empty_rows = 0;
+  std::int64_t ragged_rows = 0;
+};
+
 /// Reads a file's rows in order. Its functions throw what those of TextFile throw. One thread.
 class RowReader {
  public:
@@ -40,18 +47,28 @@ class RowReader {
   [[nodiscard]] virtual TextFile::Position position() = 0;
   virtual void seek(const TextFile::Position& position) = 0;
 
-  /// How many ragged rows `next` has left out.
-  [[nodiscard]] virtual std::int64_t skipped() const { return 0; }
+  [[nodiscard]] virtual Skipped skipped() const { return {}; }
+  /// Whether a column that has no value in any row may be missing.
+  [[nodiscard]] virtual bool may_omit_columns() const { return false; }
+  /// Whether `1.200` has a decimal point unless other cells show otherwise, as it has in JSON and
+  /// between commas.
+  [[nodiscard]] virtual bool implies_decimal_point() const { return true; }
 };
 
 /// Returns the reader for the file's format, which borrows both arguments.
 [[nodiscard]] std::unique_ptr<RowReader> open_rows(TextFile& file, const Options& options);
+/// The same without the conversions of `types`.
+[[nodiscard]] std::unique_ptr<RowReader> open_plain_rows(TextFile& file, const Options& options);
+
+/// Returns the row as a JSON object.
+[[nodiscard]] std::string json_of(std::span<const std::string> columns,
+                                  std::span<const Cell> cells);
 
 /// Returns the index of the name, or else of one that differs only in the case of ASCII letters.
 [[nodiscard]] std::optional<std::size_t> find_column(const std::vector<std::string>& names,
                                                      const std::string& wanted);
 
-/// Writes into the job's log how many rows `ragged` has left out, if any.
-void log_skipped(stepd::Context& context, const TextFile& file, std::int64_t count);
+/// Writes into the job's log what a reader has left out, if anything.
+void log_skipped(stepd::Context& context, const TextFile& file, const Skipped& skipped);
 
 }  // namespace rows

@@ -1,12 +1,13 @@
-#include "plugins/databases/row_file.hpp"
+#include "plugins/rows/row_writer.hpp"
 
 #include <algorithm>
-#include <stepd/json_writer.hpp>
-#include <utility>
+#include <boost/algorithm/string/predicate.hpp>
+#include <stepd/json_text.hpp>
+#include <stepd/outcome.hpp>
 
-#include "plugins/rows/text_file.hpp"
+#include "plugins/rows/formula_guard.hpp"
 
-namespace databases {
+namespace rows {
 namespace {
 
 constexpr std::size_t buffered_bytes_max = 65'536;
@@ -17,56 +18,98 @@ constexpr std::size_t buffered_bytes_max = 65'536;
          text.find_first_not_of("0123456789.", 1) == text.npos;
 }
 
-/// A spreadsheet may evaluate a cell with one of these beginnings (OWASP, "CSV Injection").
-[[nodiscard]] bool may_be_formula(std::string_view text) {
-  return text.find_first_of("=+-@\t\r\n") == 0 && !is_negative_decimal(text);
+[[nodiscard]] RowFormat format_by_name(std::string_view file) {
+  const auto ends_with = [&](const char* end) { return boost::algorithm::iends_with(file, end); };
+  if (ends_with(".jsonl") || ends_with(".ndjson")) return RowFormat::jsonl;
+  for (const char* end : {".json", ".xlsx", ".xls", ".ods", ".parquet", ".xml", ".gz", ".zip"}) {
+    if (!ends_with(end)) continue;
+    throw stepd::Refused{"bad_field", std::string{"/file: the step cannot write the format "} +
+                                          end +
+                                          ": end the name with .csv or .jsonl, or set format"};
+  }
+  return RowFormat::csv;
 }
 
 }  // namespace
 
-RowFile::RowFile(stepd::Context& context, std::filesystem::path path, RowFormat format,
-                 std::size_t bytes_max)
-    : context_{context}, file_{std::move(path), bytes_max}, format_{format} {}
-
-void RowFile::set_columns(const std::vector<std::string_view>& names) {
-  if (!columns_.empty()) {
-    throw SqlError{Trouble::refused, "it has several results, and a file takes only one"};
+RowWriter::RowWriter(stepd::Context& context, const files::TenantFolder& folder,
+                     const Destination& destination, std::optional<std::int64_t> bytes_max)
+    : context_{context},
+      name_{destination.file},
+      format_{destination.format ? *destination.format : format_by_name(name_)},
+      file_{folder.place_of(name_, "/file"),
+            static_cast<std::size_t>(bytes_max.value_or(files::default_file_bytes_max))} {
+  if (!destination.has_byte_order_mark) return;
+  if (format_ == RowFormat::jsonl) {
+    throw stepd::Refused{"bad_field", "/byte_order_mark: applies only to a CSV file: remove it"};
   }
+  buffer_ = "\xEF\xBB\xBF";  // Excel reads CSV as UTF-8 only after this mark.
+}
+
+void RowWriter::set_columns(const std::vector<std::string_view>& names) {
   for (const std::string_view name : names) {
-    columns_.push_back(stepd::json_text(boost::json::value(name)));
+    stepd::detail::append_string(columns_.emplace_back(), name);
     if (format_ == RowFormat::jsonl) continue;
-    add_csv_text(name);
+    append_csv_text(name);
     buffer_ += columns_.size() == names.size() ? "\r\n" : ",";
   }
 }
 
-void RowFile::add(const boost::json::value& cell) {
-  const std::string& column = columns_.at(next_column_);
-  if (cell.is_string() && rows::utf8_prefix(cell.get_string()) != cell.get_string().size()) {
-    throw SqlError{Trouble::refused, "the column " + column + " of row " +
-                                         std::to_string(rows_ + 1) +
-                                         " has bytes that are not UTF-8: select it as hexadecimal"};
+void RowWriter::add_text(std::string_view text) {
+  begin_cell();
+  if (format_ == RowFormat::jsonl) {
+    stepd::detail::append_string(buffer_, text);
+  } else {
+    append_csv_text(text);
   }
-  const bool is_json = format_ == RowFormat::jsonl;
+  end_cell();
+}
+
+void RowWriter::add_json(std::string_view json) {
+  begin_cell();
+  if (format_ != RowFormat::jsonl && (json.starts_with('{') || json.starts_with('['))) {
+    append_csv_text(json);
+  } else if (format_ == RowFormat::jsonl || json != "null") {
+    buffer_ += json;
+  }
+  end_cell();
+}
+
+void RowWriter::add_line(std::string_view json) {
+  buffer_ += json;
+  end_row("\n");
+}
+
+void RowWriter::begin_cell() {
+  if (next_column_ == 0) row_start_ = buffer_.size();
   if (next_column_ != 0) buffer_ += ',';
-  if (is_json) buffer_.append(next_column_ == 0 ? "{" : "").append(column).append(":");
-  if (!is_json && cell.is_string()) {
-    add_csv_text(cell.get_string());
-  } else if (is_json || !cell.is_null()) {
-    buffer_ += stepd::json_text(cell);
-  }
+  if (format_ != RowFormat::jsonl) return;
+  buffer_.append(next_column_ == 0 ? "{" : "").append(columns_.at(next_column_)).append(":");
+}
+
+void RowWriter::end_cell() {
   if (++next_column_ < columns_.size()) return;
-  buffer_ += is_json ? "}\n" : "\r\n";
   next_column_ = 0;
+  const bool has_only_commas = buffer_.size() - row_start_ == columns_.size() - 1;
+  if (has_only_commas && format_ == RowFormat::csv) {
+    buffer_.insert(row_start_, std::string{'"'}.append(null_row_guard) + '"');
+  }
+  end_row(format_ == RowFormat::jsonl ? "}\n" : "\r\n");
+}
+
+void RowWriter::end_row(std::string_view line_end) {
+  buffer_ += line_end;
   ++rows_;
   if (buffer_.size() >= buffered_bytes_max) flush();
 }
 
-/// An empty text is quoted, which tells it from NULL. A semicolon or a tab is quoted too, because
-/// spreadsheets may take it for the separator, and the rest of the text for a formula.
-void RowFile::add_csv_text(std::string_view text) {
-  const bool is_guarded = format_ == RowFormat::csv && may_be_formula(text);
-  if (!is_guarded && !text.empty() && text.find_first_of(",;\t\"\r\n") == text.npos) {
+/// An empty text is quoted, which tells it from NULL, and so is one that begins with a space. Any
+/// usual delimiter is quoted, because a reader may split the text there.
+void RowWriter::append_csv_text(std::string_view text) {
+  const bool is_guarded =
+      format_ == RowFormat::csv && begins_like_formula(text) && !is_negative_decimal(text);
+  if (!is_guarded && !text.empty() && text.front() != ' ' &&
+      text.find_first_of(",;|\t\"\r\n") == text.npos) {
     buffer_ += text;
     return;
   }
@@ -75,20 +118,21 @@ void RowFile::add_csv_text(std::string_view text) {
   buffer_ += '"';
 }
 
-void RowFile::flush() {
+void RowWriter::flush() {
   context_.throw_if_stop_requested();
   if (!file_.append(buffer_)) {
     throw stepd::Refused{"file_too_large",
                          "/file: the rows exceed the plugin's file_bytes_max of " +
                              std::to_string(file_.bytes_max()) +
-                             ": select less, or raise that limit"};
+                             ": write fewer, or raise that limit"};
   }
   buffer_.clear();
 }
 
-void RowFile::commit() {
+WrittenFile RowWriter::commit() {
   flush();
   file_.commit();
+  return {name_, static_cast<std::int64_t>(file_.size()), rows_};
 }
 
-}  // namespace databases
+}  // namespace rows

@@ -3,48 +3,67 @@
 #include <boost/describe.hpp>
 #include <cstddef>
 #include <cstdint>
-#include <filesystem>
-#include <stepd/plugin.hpp>
+#include <optional>
+#include <stepd/context.hpp>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "plugins/databases/connection.hpp"
 #include "plugins/files/files.hpp"
 
-namespace databases {
+namespace rows {
 
 /// `csv` follows RFC 4180, and `raw_csv` is the same without the guard against formulas.
 enum class RowFormat : std::uint8_t { csv, raw_csv, jsonl };
 BOOST_DESCRIBE_ENUM(RowFormat, csv, raw_csv, jsonl)
 
-/// Writes a query's rows into a file that appears whole or not at all. Its functions throw
-/// files::FileError, SqlError and stepd::Refused, and end if the call is asked to stop. One thread.
-class RowFile final : public RowSink {
+/// The arguments that say which file to write, and how.
+struct Destination {
+  std::string file;
+  std::optional<RowFormat> format{};  // The default depends on the file's name.
+  bool has_byte_order_mark = false;
+};
+
+struct WrittenFile {
+  std::string path;
+  std::int64_t bytes = 0;
+  std::int64_t rows = 0;
+};
+BOOST_DESCRIBE_STRUCT(WrittenFile, (), (path, bytes, rows))
+
+/// Writes rows into a file that appears whole or not at all. Its functions throw files::FileError
+/// and stepd::Refused, and end if the call is asked to stop. One thread.
+class RowWriter final {
  public:
-  RowFile(stepd::Context& context, std::filesystem::path path, RowFormat format,
-          std::size_t bytes_max);
+  RowWriter(stepd::Context& context, const files::TenantFolder& folder,
+            const Destination& destination, std::optional<std::int64_t> bytes_max);
 
-  /// Excel reads CSV as UTF-8 only after this mark. Call it before anything else.
-  void add_byte_order_mark() { buffer_ += "\xEF\xBB\xBF"; }
-  void set_columns(const std::vector<std::string_view>& names) override;
-  void add(const boost::json::value& cell) override;
-  void commit();
-
-  [[nodiscard]] std::int64_t rows() const { return rows_; }
-  [[nodiscard]] std::int64_t bytes() const { return static_cast<std::int64_t>(file_.size()); }
+  [[nodiscard]] RowFormat format() const { return format_; }
+  /// Call it once, before the cells.
+  void set_columns(const std::vector<std::string_view>& names);
+  /// These functions add the next cell, row by row. A text is UTF-8, and JSON is no string.
+  void add_text(std::string_view text);
+  void add_json(std::string_view json);
+  /// Adds a whole row to JSON lines, which need no columns for that.
+  void add_line(std::string_view json);
+  [[nodiscard]] WrittenFile commit();
 
  private:
-  void add_csv_text(std::string_view text);
+  void begin_cell();
+  void end_cell();
+  void end_row(std::string_view line_end);
+  void append_csv_text(std::string_view text);
   void flush();
 
   stepd::Context& context_;
-  files::Download file_;
+  std::string name_;
   RowFormat format_;
+  files::Download file_;
   std::vector<std::string> columns_;  // These are the names as JSON strings.
   std::size_t next_column_ = 0;
+  std::size_t row_start_ = 0;  // This is an offset in the buffer.
   std::int64_t rows_ = 0;
   std::string buffer_;
 };
 
-}  // namespace databases
+}  // namespace rows

@@ -2,9 +2,7 @@
 
 #include <algorithm>
 #include <array>
-#include <boost/algorithm/string/case_conv.hpp>
-#include <boost/locale/utf.hpp>
-#include <cstring>
+#include <stepd/json_text.hpp>
 #include <stepd/outcome.hpp>
 #include <utility>
 
@@ -12,52 +10,6 @@ namespace rows {
 namespace {
 
 constexpr std::size_t chunk_bytes = 65'536;
-
-[[nodiscard]] std::size_t ascii_prefix(std::string_view bytes) {
-  std::size_t at = 0;
-  for (std::uint64_t word = 0; at + sizeof word <= bytes.size(); at += sizeof word) {
-    std::memcpy(&word, bytes.data() + at, sizeof word);
-    if ((word & 0x8080'8080'8080'8080U) != 0) break;
-  }
-  while (at < bytes.size() && static_cast<unsigned char>(bytes[at]) < 0x80U) ++at;
-  return at;
-}
-
-/// The length of the character of UTF-8 at the start, or zero if it is invalid or incomplete.
-[[nodiscard]] std::size_t sequence_length(std::string_view bytes) {
-  namespace utf = boost::locale::utf;
-  const char* after = bytes.data();
-  const utf::code_point found = utf::utf_traits<char>::decode(after, after + bytes.size());
-  return utf::is_valid_codepoint(found) ? static_cast<std::size_t>(after - bytes.data()) : 0;
-}
-
-/// The length of the prefix that can be Windows-1252. A character of UTF-8 shows that encodings are
-/// mixed, and four non-ASCII bytes in a row show another script, such as Cyrillic.
-[[nodiscard]] std::size_t western_prefix(std::string_view bytes) {
-  const auto is_high = [](char byte) { return static_cast<unsigned char>(byte) >= 0x80U; };
-  std::size_t at = ascii_prefix(bytes);
-  while (at < bytes.size() && sequence_length(bytes.substr(at)) == 0 &&
-         std::ranges::count_if(bytes.substr(at, 4), is_high) < 4) {
-    at += 1 + ascii_prefix(bytes.substr(at + 1));
-  }
-  return at;
-}
-
-struct Mark {
-  std::string_view bytes;
-  const char* encoding;
-};
-
-constexpr auto marks = std::to_array<Mark>(
-    {{"\xEF\xBB\xBF", "UTF-8"}, {"\xFF\xFE", "UTF-16LE"}, {"\xFE\xFF", "UTF-16BE"}});
-
-/// Without a mark, UTF-16 shows in the zero bytes of its ASCII characters.
-[[nodiscard]] std::string unmarked_utf16(std::string_view start) {
-  std::array<std::size_t, 2> zeros{};
-  for (std::size_t at = 0; at < start.size(); ++at) zeros.at(at % 2) += start[at] == 0 ? 1U : 0U;
-  if (std::max(zeros[0], zeros[1]) * 8 <= start.size()) return {};
-  return zeros[0] > zeros[1] ? "UTF-16BE" : "UTF-16LE";
-}
 
 [[nodiscard]] bool is_packed(std::string_view start) {
   // These begin ZIP (also xlsx and ods), gzip, xls and Parquet.
@@ -67,18 +19,15 @@ constexpr auto marks = std::to_array<Mark>(
 
 }  // namespace
 
-std::size_t utf8_prefix(std::string_view bytes) {
-  std::size_t at = ascii_prefix(bytes);
-  while (const std::size_t length = sequence_length(bytes.substr(at))) {
-    at += length + ascii_prefix(bytes.substr(at + length));
-  }
-  return at;
+std::string excerpt(std::string_view text) {
+  const std::string_view start = text.substr(0, files::utf8_prefix(text.substr(0, 60)));
+  std::string quoted;
+  stepd::detail::append_string(quoted, std::string{start} + (start == text ? "" : "…"));
+  return quoted;
 }
 
 files::Upload open_file(const files::TenantFolder& folder, const std::string& name) {
-  const std::filesystem::path path = folder.path_of(name, "/file");
-  std::error_code error;
-  if (std::filesystem::exists(path, error) || error) return files::Upload{path};
+  if (auto file = folder.open(name, "/file")) return *std::move(file);
   throw stepd::Refused{"file_not_found", "the tenant's folder has no file " + name +
                                              ": pass the path that an earlier step has written"};
 }
@@ -88,33 +37,29 @@ TextFile::TextFile(stepd::Context& context, const files::TenantFolder& folder, s
     : context_{&context}, name_{std::move(name)}, file_{open_file(folder, name_)} {
   const std::string start = bytes_at(0);
   if (is_packed(start)) {
-    refuse(1, "the file is a workbook or an archive, not text: save it as CSV, or unpack it");
+    refuse(1,
+           "the file is a workbook or an archive, not text: save it as CSV, or use archive.unpack");
   }
-  std::string chosen = boost::algorithm::to_upper_copy(encoding.value_or(""));
-  const auto* mark =
-      std::ranges::find_if(marks, [&](const Mark& one) { return start.starts_with(one.bytes); });
-  if (mark != marks.end()) {
-    chosen = mark->encoding;
-    at_.chunk_start = next_chunk_start_ = mark->bytes.size();
-  } else if (chosen.empty() || chosen == "UTF-16") {
-    const std::string wide = unmarked_utf16(start);
-    if (!wide.empty()) chosen = wide;
+  encoding_ = files::encoding_of(start, encoding.value_or(""));
+  // A chunk of an encoding with shift states cannot be decoded by itself.
+  if (encoding_.name.contains("2022") || encoding_.name.ends_with("UTF-7") ||
+      !files::decode("", encoding_.name)) {
+    throw stepd::Refused{"bad_field", "the encoding " + encoding_.name +
+                                          " is not supported: give one such as utf-8, utf-16le, "
+                                          "windows-1250 or shift_jis"};
   }
-  if (chosen.empty()) return;
-  at_.decoding = chosen == "UTF-8" ? Decoding::utf8 : Decoding::converted;
-  if (at_.decoding == Decoding::converted) convert_from(chosen);
+  read_chunk(encoding_.mark_bytes);
+  if (std::string_view{chunk_}.substr(0, 4).contains('\0')) {
+    refuse(1,
+           "the text has zero bytes: save the file as UTF-8, or set encoding, for example to "
+           "utf-16le");
+  }
 }
 
-void TextFile::convert_from(const std::string& encoding) {
-  // A chunk of an encoding with shift states cannot be decoded by itself.
-  const bool has_states = encoding.find("2022") != encoding.npos || encoding.ends_with("UTF-7");
-  if (!has_states) {
-    iconv_t opened = ::iconv_open("UTF-8", encoding.c_str());
-    if (reinterpret_cast<std::intptr_t>(opened) != -1) return converter_.reset(opened);
-  }
-  throw stepd::Refused{"bad_field", "the encoding " + encoding +
-                                        " is not supported: give one such as utf-8, utf-16, "
-                                        "windows-1250 or shift_jis"};
+TextFile TextFile::from_start() const {
+  TextFile copy = *this;
+  copy.seek({.chunk_start = encoding_.mark_bytes});
+  return copy;
 }
 
 std::string TextFile::bytes_at(std::size_t offset) const {
@@ -133,37 +78,14 @@ void TextFile::read_chunk(std::size_t start) {
   at_.in_chunk = 0;
   chunk_.clear();
   if (start == file_.size()) return;
-  next_chunk_start_ += decode(bytes_at(start));
+  files::Decoded decoded =
+      files::decode(bytes_at(start), encoding_.name).value_or(files::Decoded{});
+  next_chunk_start_ += decoded.bytes_used;
+  chunk_ = std::move(decoded.text);
   if (!chunk_.empty()) return;
-  refuse(at_.line,
-         "the text has bytes of another encoding: save the file as UTF-8, or set encoding, "
-         "for example to windows-1252 (Western) or windows-1251 (Cyrillic)");
-}
-
-std::size_t TextFile::decode(std::string bytes) {
-  if (at_.decoding == Decoding::ascii && ascii_prefix(bytes) == 0) {
-    at_.decoding = sequence_length(bytes) != 0 ? Decoding::utf8 : Decoding::western;
-  }
-  if (at_.decoding == Decoding::converted) return convert(std::move(bytes));
-  if (at_.decoding == Decoding::western) {
-    if (!converter_) convert_from("WINDOWS-1252");
-    return convert(bytes.substr(0, western_prefix(bytes)));
-  }
-  bytes.resize(at_.decoding == Decoding::utf8 ? utf8_prefix(bytes) : ascii_prefix(bytes));
-  chunk_ = std::move(bytes);
-  return chunk_.size();
-}
-
-std::size_t TextFile::convert(std::string bytes) {
-  chunk_.resize(bytes.size() * 4);
-  char* from = bytes.data();
-  char* to = chunk_.data();
-  std::size_t unread = bytes.size();
-  std::size_t room = chunk_.size();
-  ::iconv(converter_.get(), &from, &unread, &to, &room);
-  ::iconv(converter_.get(), nullptr, nullptr, &to, &room);  // Some converters hold a letter back.
-  chunk_.resize(chunk_.size() - room);
-  return bytes.size() - unread;
+  refuse(at_.line, "the text is not " + encoding_.name +
+                       ": save the file as UTF-8, or set encoding, for example to windows-1252 "
+                       "(Western), windows-1250 (Central European) or shift_jis");
 }
 
 std::string_view TextFile::take_line_end() {

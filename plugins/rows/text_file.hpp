@@ -1,16 +1,13 @@
 #pragma once
 
-#include <iconv.h>
-
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <stepd/context.hpp>
 #include <string>
 #include <string_view>
-#include <type_traits>
 
+#include "plugins/files/decoding.hpp"
 #include "plugins/files/files.hpp"
 
 namespace rows {
@@ -18,22 +15,18 @@ namespace rows {
 /// A longer row is refused, which bounds the memory that an unclosed quote can take.
 inline constexpr std::size_t row_bytes_max = std::size_t{4} << 20U;
 
-/// The length of the longest prefix that is valid UTF-8.
-[[nodiscard]] std::size_t utf8_prefix(std::string_view bytes);
+/// Quotes the start of a cell or name for an error message.
+[[nodiscard]] std::string excerpt(std::string_view text);
 
 /// Reads a job's file as UTF-8 text, one chunk at a time. Its functions throw stepd::Refused and
 /// files::FileError, and end if the call is asked to stop. One thread.
 class TextFile final {
  public:
-  /// A file without a mark or a stated encoding is `ascii` until its first other character.
-  enum class Decoding : std::uint8_t { ascii, utf8, western, converted };
-
   /// A place that any TextFile of the same file and encoding can return to.
   struct Position {
     std::size_t chunk_start = 0;  // This counts the file's bytes.
     std::size_t in_chunk = 0;     // This counts decoded bytes.
     std::int64_t line = 1;
-    Decoding decoding = Decoding::ascii;
   };
 
   static constexpr int end = -1;
@@ -65,6 +58,8 @@ class TextFile final {
 
   [[nodiscard]] const Position& position() const { return at_; }
   void seek(const Position& position);
+  /// Returns another reader of the same open file, at its start.
+  [[nodiscard]] TextFile from_start() const;
   [[nodiscard]] std::int64_t line() const { return at_.line; }
   [[nodiscard]] const std::string& name() const { return name_; }
   [[nodiscard]] const std::string& version() const { return file_.version(); }
@@ -74,21 +69,13 @@ class TextFile final {
   [[noreturn]] void refuse(std::int64_t line, const std::string& fact_and_remedy) const;
 
  private:
-  struct Close {
-    void operator()(iconv_t converter) const { ::iconv_close(converter); }
-  };
-
   [[nodiscard]] std::string bytes_at(std::size_t offset) const;
-  void convert_from(const std::string& encoding);
   void read_chunk(std::size_t start);
-  /// These functions fill `chunk_` from a prefix of the bytes, and return that prefix's length.
-  [[nodiscard]] std::size_t decode(std::string bytes);
-  [[nodiscard]] std::size_t convert(std::string bytes);
 
   stepd::Context* context_;
   std::string name_;
   files::Upload file_;
-  std::unique_ptr<std::remove_pointer_t<iconv_t>, Close> converter_;
+  files::Encoding encoding_;
   Position at_;
   std::string chunk_;
   std::size_t next_chunk_start_ = 0;

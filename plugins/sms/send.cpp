@@ -5,6 +5,7 @@
 #include <chrono>
 #include <string_view>
 
+#include "plugins/files/decoding.hpp"
 #include "plugins/mail/base64.hpp"
 
 namespace sms {
@@ -115,26 +116,19 @@ constexpr auto gateway_errors = std::to_array<GatewayError>({
   return result;
 }
 
-/// The response as text. One in an unknown charset is read as ISO 8859-1, which keeps every byte.
-[[nodiscard]] std::optional<std::string> response_text(const http::Response& response) {
-  if (response.body || !response.body_base64) return response.body;
-  std::string text;
-  for (const unsigned char byte : mail::bytes_of_base64(*response.body_base64).value_or("")) {
-    if (byte >= 0x80) text += static_cast<char>(0xc0U | byte >> 6U);
-    text += static_cast<char>(byte >= 0x80 ? byte & 0xbfU : byte);
-  }
-  return text;
-}
-
 /// Some gateways answer 200 to everything.
-void judge(const Receipt& receipt, const GatewaySettings& gateway) {
+/// `bytes` is a response that is no text, in which the texts of the settings are looked for as
+/// well.
+void judge(const Receipt& receipt, const std::string& bytes, const GatewaySettings& gateway) {
   const std::string answer = receipt.json ? receipt.json->text() : receipt.text.value_or("");
   const auto says = [&](const std::string& part) {
-    if (receipt.text && receipt.text->find(part) != std::string::npos) return true;
+    if ((receipt.text ? *receipt.text : bytes).contains(part)) return true;
     return answer.find(receipt.json ? compact(part) : part) != std::string::npos;
   };
   if (says(gateway.accepted)) return;
-  const auto message = "the gateway answered: " + beginning_of(answer);
+  const auto message =
+      "the gateway answered: " +
+      beginning_of(answer.empty() ? bytes.substr(0, files::utf8_prefix(bytes)) : answer);
   if (std::any_of(gateway.put_off.begin(), gateway.put_off.end(), says)) {
     throw stepd::Retry{"put_off", message};
   }
@@ -149,11 +143,11 @@ Receipt Send::execute(stepd::Context& context, const Text& text) {
   const GatewaySettings& gateway = gateways.named(text.gateway);
   const auto request = request_of(gateway, message_of(text, gateway, context.idempotency_key()));
   const auto response = asked(context, gateways.client(), request);
-  Receipt receipt{response.status, response.json, response_text(response)};
+  Receipt receipt{response.status, response.json, response.body};
   if (response.unreadable && !gateway.accepted.empty()) {
     throw stepd::Failed{"broken_answer", *response.unreadable + "; the message may have been sent"};
   }
-  judge(receipt, gateway);
+  judge(receipt, mail::bytes_of_base64(response.body_base64.value_or("")).value_or(""), gateway);
   return receipt;
 }
 

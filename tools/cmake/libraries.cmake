@@ -59,6 +59,7 @@ target_link_libraries(stepd_re2 INTERFACE ${re2_library} ${re2_abseil} Threads::
 
 pkg_check_modules(seccomp REQUIRED IMPORTED_TARGET libseccomp)
 pkg_check_modules(yaml REQUIRED IMPORTED_TARGET yaml-0.1)
+pkg_check_modules(libarchive REQUIRED IMPORTED_TARGET libarchive)
 find_package(CURL REQUIRED)
 find_package(ZLIB REQUIRED)
 pkg_check_modules(libpq REQUIRED IMPORTED_TARGET libpq)

@@ -16,7 +16,8 @@ struct FilePlugin {
   std::string_view writer;  // This step type writes files. It is empty if the plugin only reads.
 };
 
-inline constexpr auto file_plugins = std::to_array<FilePlugin>({{"file_rows", ""},
+inline constexpr auto file_plugins = std::to_array<FilePlugin>({{"archive", "archive.unpack"},
+                                                                {"file_rows", "file_rows.write"},
                                                                 {"http", "http.request"},
                                                                 {"mail", ""},
                                                                 {"mariadb", "mariadb.query"},
@@ -24,7 +25,11 @@ inline constexpr auto file_plugins = std::to_array<FilePlugin>({{"file_rows", ""
                                                                 {"program", "program.run"},
                                                                 {"sqlite", "sqlite.query"}});
 
-/// Returns the configured files folders, each with the step types that write into it.
+/// Returns the top-level `files`, or else its default. Only a store on SQLite has one, because
+/// several hosts must share the folder.
+[[nodiscard]] std::filesystem::path files_root(const Config& config);
+
+/// Returns the files folders, each with the step types that write into it.
 [[nodiscard]] std::map<std::filesystem::path, std::vector<std::string_view>> files_folders(
     const Config& config);
 

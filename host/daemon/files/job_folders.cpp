@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <chrono>
 #include <fstream>
+#include <functional>
 #include <stdexcept>
 #include <system_error>
 
@@ -14,6 +15,7 @@
 #include "host/daemon/files/shared_folder.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/remembered_store.hpp"
+#include "host/exports/job_exports.hpp"
 #include "host/model/job_files.hpp"
 #include "host/model/tags.hpp"
 #include "host/system/durable_files.hpp"
@@ -22,6 +24,7 @@ namespace stepd::daemon {
 namespace {
 
 namespace fs = std::filesystem;
+using exports::JobExports;
 
 std::string tenant_of_folder(const fs::path& folder) {
   return folder.parent_path().parent_path().filename().string();
@@ -33,6 +36,13 @@ bool is_job_folder(const fs::path& folder, std::error_code& error) {
   return folder.parent_path().filename() == engine::job_folders_name &&
          engine::parse_job_id(folder.filename().string()) &&
          fs::is_directory(fs::symlink_status(folder.parent_path(), error));
+}
+
+storage::JobSearch search_from_first(const fs::path& folder) {
+  return {.filter = {.tenant = tenant_of_folder(folder)},
+          .from = engine::parse_job_id(folder.filename().string()).value_or(engine::JobId{}),
+          .limit = 1,
+          .examined_max = 1000};
 }
 
 /// A folder that is missing or unreadable, such as `lost+found`, counts as empty.
@@ -68,11 +78,29 @@ std::error_code delete_folder(const fs::path& folder) {
   return error == std::errc::no_such_file_or_directory ? std::error_code() : error;
 }
 
+JobExports exports_of(const fs::path& folder) {
+  return {folder.parent_path().parent_path(), folder.filename().string()};
+}
+
+/// Returns why the action on the exports of the folder's job has failed, or nothing.
+template <class Action>
+std::string on_exports(const fs::path& folder, const Action& action) try {
+  std::invoke(action, exports_of(folder));
+  return {};
+} catch (const fs::filesystem_error& error) {
+  return "cannot delete " + error.path1().string() + ": " + error.code().message() +
+         "; correct that, or delete it by hand";
+}
+
 /// Returns why the folder may still exist, or nothing. Without the tenant's folder nothing is
 /// known, because its disk may not be mounted.
 std::string delete_claimed(const fs::path& folder) {
   std::error_code error;
-  if (is_job_folder(folder, error)) error = delete_folder(folder);
+  if (is_job_folder(folder, error)) {
+    if (std::string failure = on_exports(folder, &JobExports::forget); !failure.empty())
+      return failure;
+    error = delete_folder(folder);
+  }
   if (!error) return {};
   const std::string failure = "cannot delete " + folder.string() + ": ";
   if (error != std::errc::no_such_file_or_directory) {
@@ -88,7 +116,12 @@ std::string delete_claimed(const fs::path& folder) {
 
 JobFolders::JobFolders(Parts parts)
     : at_(parts), file_(claimed_folders_file(at_.config.snapshot()->state_dir)) {
-  open_files_to_groups(*at_.config.snapshot());
+  const auto config = at_.config.snapshot();
+  if (config->files.empty() && !files_root(*config).empty()) {
+    // A call that needs the folder reports why it is missing.
+    ::mkdir(files_root(*config).c_str(), S_IRWXU);
+  }
+  open_files_to_groups(*config);
   std::ifstream file(file_);
   for (std::string line; std::getline(file, line);) claims_.emplace(line);
 }
@@ -114,6 +147,7 @@ engine::Duration JobFolders::sweep() {
   }
   claim({});
   try {
+    release_replaced_exports();
     const std::string trouble = delete_unused({});
     if (!trouble.empty()) log::warn("files of a job not deleted" + log::field("reason", trouble));
   } catch (const storage::StoreError& error) {
@@ -121,6 +155,16 @@ engine::Duration JobFolders::sweep() {
   }
   return std::min<engine::Duration>(engine::Duration(at_.retention.jobs_kept()) / 4,
                                     std::chrono::minutes(30));
+}
+
+/// A job that has not succeeded keeps them, because it may be resumed.
+void JobFolders::release_replaced_exports() const {
+  for (const fs::path& folder : claims()) {
+    if (is_ending_) return;
+    static_cast<void>(on_exports(folder, [&](const JobExports& exports) {
+      if (exports.has_replaced() && has_succeeded(folder)) exports.release();
+    }));
+  }
 }
 
 void JobFolders::claim(std::string_view tenant) try {
@@ -152,6 +196,8 @@ void JobFolders::claim_jobs(const std::string& tenant, const FirstIds& ids) {
     }
   }
   change_claims(added, {});
+  // The sweep after a crash would keep the exports. `delete_jobs` reports a failure.
+  for (const fs::path& folder : added) static_cast<void>(on_exports(folder, &JobExports::erase));
 }
 
 std::string JobFolders::delete_jobs(const std::string& tenant, const FirstIds& ids) {
@@ -160,7 +206,13 @@ std::string JobFolders::delete_jobs(const std::string& tenant, const FirstIds& i
     const auto first = engine::parse_job_id(folder.filename().string());
     return !first || !ids.contains(*first);
   });
-  return delete_among(claimed, tenant);
+  std::string trouble;
+  for (const fs::path& folder : claimed) {
+    std::string failure = on_exports(folder, &JobExports::erase);
+    if (!failure.empty()) trouble = std::move(failure);
+  }
+  std::string failure = delete_among(claimed, tenant);
+  return failure.empty() ? trouble : failure;
 }
 
 std::string JobFolders::delete_unused(std::string_view tenant) {
@@ -187,18 +239,27 @@ std::string JobFolders::delete_among(const Folders& claimed, std::string_view te
 /// The first job is looked up first: once it is gone, its resumes are all on record. An undo need
 /// not be looked up, because the job that it undoes stays until it has settled (D5).
 bool JobFolders::is_in_use(const fs::path& folder) const {
-  const auto first = engine::parse_job_id(folder.filename().string());
-  if (!first) return false;
-  storage::JobSearch search{.filter = {.tenant = tenant_of_folder(folder)},
-                            .from = *first,
-                            .before = engine::JobId{first->value + 1},
-                            .limit = 1,
-                            .examined_max = 1000};
-  if (!at_.host.reader().search(search).lines.empty()) return true;
-  search.before.reset();
-  search.tags = {engine::tag_text(engine::first_id_tag, to_text(*first))};
-  const storage::FoundJobs later = at_.host.reader().search(search);
+  if (!first_job_of(folder).lines.empty()) return true;
+  const storage::FoundJobs later = latest_resume_of(folder);
   return !later.lines.empty() || later.looked_to;
+}
+
+bool JobFolders::has_succeeded(const fs::path& folder) const {
+  storage::FoundJobs last = latest_resume_of(folder);
+  if (last.lines.empty() && !last.looked_to) last = first_job_of(folder);
+  return !last.lines.empty() && last.lines.front().head.word == engine::JobWord::succeeded;
+}
+
+storage::FoundJobs JobFolders::first_job_of(const fs::path& folder) const {
+  storage::JobSearch search = search_from_first(folder);
+  search.before = engine::JobId{search.from.value + 1};
+  return at_.host.reader().search(search);
+}
+
+storage::FoundJobs JobFolders::latest_resume_of(const fs::path& folder) const {
+  storage::JobSearch search = search_from_first(folder);
+  search.tags = {engine::tag_text(engine::first_id_tag, to_text(search.from))};
+  return at_.host.reader().search(search);
 }
 
 JobFolders::Folders JobFolders::claims() const {

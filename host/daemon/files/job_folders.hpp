@@ -57,6 +57,10 @@ class JobFolders final : public http::JobFiles {
   [[nodiscard]] engine::Duration sweep();
   [[nodiscard]] std::string delete_among(const Folders& claimed, std::string_view tenant);
   [[nodiscard]] bool is_in_use(const std::filesystem::path& folder) const;
+  [[nodiscard]] bool has_succeeded(const std::filesystem::path& folder) const;
+  [[nodiscard]] storage::FoundJobs first_job_of(const std::filesystem::path& folder) const;
+  [[nodiscard]] storage::FoundJobs latest_resume_of(const std::filesystem::path& folder) const;
+  void release_replaced_exports() const;
   [[nodiscard]] Folders claims() const;
   void change_claims(const Folders& added, const Folders& dropped);
 

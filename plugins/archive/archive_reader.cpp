@@ -1,0 +1,94 @@
+#include "plugins/archive/archive_reader.hpp"
+
+#include <archive.h>
+#include <archive_entry.h>
+
+#include <filesystem>
+#include <new>
+#include <stepd/outcome.hpp>
+#include <utility>
+
+#include "plugins/files/decoding.hpp"
+
+namespace archives {
+
+void ArchiveReader::Free::operator()(archive* reader) const { archive_read_free(reader); }
+
+void ArchiveReader::Free::operator()(locale_t locale) const {
+  ::uselocale(LC_GLOBAL_LOCALE);
+  ::freelocale(locale);
+}
+
+/// libarchive converts names to the thread's locale.
+ArchiveReader::ArchiveReader(const files::Upload& file, std::string name,
+                             const std::optional<std::string>& encoding)
+    : name_{std::move(name)},
+      locale_{::newlocale(LC_CTYPE_MASK, "C.UTF-8", nullptr)},
+      reader_{archive_read_new()},
+      buffer_(std::size_t{1} << 18U, '\0') {
+  if (!reader_) throw std::bad_alloc{};
+  ::uselocale(locale_.get());
+  archive_read_support_filter_gzip(reader_.get());
+  archive_read_support_format_zip(reader_.get());
+  archive_read_support_format_tar(reader_.get());
+  archive_read_support_format_raw(reader_.get());
+  if (encoding && archive_read_set_format_option(reader_.get(), nullptr, "hdrcharset",
+                                                 encoding->c_str()) != ARCHIVE_OK) {
+    throw stepd::Refused{"bad_field", "/encoding: " + *encoding +
+                                          " is not supported: give one such as cp437 or shift_jis"};
+  }
+  if (archive_read_open_filename(reader_.get(), file.open_path().c_str(), buffer_.size()) !=
+      ARCHIVE_OK) {
+    refuse_as_damaged();
+  }
+}
+
+std::optional<std::string> ArchiveReader::next() {
+  while (true) {
+    archive_entry* entry = nullptr;
+    const int status = archive_read_next_header(reader_.get(), &entry);
+    if (status == ARCHIVE_EOF) return std::nullopt;
+    if (status < ARCHIVE_WARN) refuse_as_damaged();
+    if (archive_format(reader_.get()) == ARCHIVE_FORMAT_RAW) {
+      if (archive_filter_code(reader_.get(), 0) != ARCHIVE_FILTER_GZIP) {
+        refuse("it is not a ZIP, gzip or tar file: check what has written it");
+      }
+      // The name inside a gzip file is often missing, and gunzip ignores it too.
+      const std::filesystem::path own = name_;
+      return own.has_extension() ? own.stem().string() : own.filename().string() + ".out";
+    }
+    const char* const stored = archive_entry_pathname(entry);
+    if (stored == nullptr || !files::is_utf8(stored)) {
+      refuse("a name in it is not UTF-8: set encoding, for example to cp437 or shift_jis");
+    }
+    std::string name = stored;
+    if (status != ARCHIVE_OK) refuse_as_damaged();
+    // macOS stores the attributes of its files in this folder.
+    if (archive_entry_filetype(entry) == AE_IFDIR || name.starts_with("__MACOSX/")) continue;
+    if (archive_entry_filetype(entry) != AE_IFREG || archive_entry_hardlink(entry) != nullptr) {
+      refuse("\"" + name +
+             "\" is a link or a device, which could lead out of the folder: pack only files");
+    }
+    if (archive_entry_is_encrypted(entry) != 0) refuse("it is encrypted: unpack it with a script");
+    return name;
+  }
+}
+
+std::string_view ArchiveReader::read() {
+  const la_ssize_t count = archive_read_data(reader_.get(), buffer_.data(), buffer_.size());
+  if (count < 0) refuse_as_damaged();
+  return {buffer_.data(), static_cast<std::size_t>(count)};
+}
+
+void ArchiveReader::refuse(const std::string& fact_and_remedy) const {
+  throw stepd::Refused{"bad_archive", name_ + ": " + fact_and_remedy};
+}
+
+void ArchiveReader::refuse_as_damaged() const {
+  const char* const cause = archive_error_string(reader_.get());
+  const std::string_view words = cause != nullptr ? cause : "it ends too early";
+  refuse("it cannot be read (" + std::string{words.substr(0, files::utf8_prefix(words))} +
+         "): get the whole file again");
+}
+
+}  // namespace archives

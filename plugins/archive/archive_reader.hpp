@@ -1,0 +1,45 @@
+#pragma once
+
+#include <clocale>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <type_traits>
+
+#include "plugins/files/files.hpp"
+
+struct archive;
+
+namespace archives {
+
+/// Reads the files in a ZIP, tar or gzip file in order. Its functions throw stepd::Refused. The
+/// thread that has made it uses and destroys it.
+class ArchiveReader final {
+ public:
+  /// `encoding` is that of the names that the archive does not mark as UTF-8.
+  ArchiveReader(const files::Upload& file, std::string name,
+                const std::optional<std::string>& encoding);
+
+  /// Goes to the next regular file, and returns its name. Folders are passed over.
+  [[nodiscard]] std::optional<std::string> next();
+  /// Returns the next bytes of that file, which are empty at its end.
+  [[nodiscard]] std::string_view read();
+
+  [[noreturn]] void refuse(const std::string& fact_and_remedy) const;
+
+ private:
+  struct Free {
+    void operator()(archive* reader) const;
+    void operator()(locale_t locale) const;
+  };
+
+  [[noreturn]] void refuse_as_damaged() const;
+
+  std::string name_;
+  std::unique_ptr<std::remove_pointer_t<locale_t>, Free> locale_;
+  std::unique_ptr<archive, Free> reader_;
+  std::string buffer_;
+};
+
+}  // namespace archives

@@ -1,0 +1,103 @@
+#include "plugins/databases/table_columns.hpp"
+
+#include <algorithm>
+#include <boost/algorithm/string/case_conv.hpp>
+#include <boost/algorithm/string/replace.hpp>
+#include <boost/json/parse.hpp>
+#include <stepd/json_writer.hpp>
+
+namespace databases {
+namespace {
+
+using boost::json::value;
+using rows::CellType;
+
+/// SQLite accepts any words as a type, and gives one with INT in it to integers.
+[[nodiscard]] CellType type_of(stepd::SqlDialect dialect, std::string declared) {
+  boost::algorithm::to_lower(declared);
+  const std::string word = declared.substr(0, declared.find_first_of("( "));
+  const auto is_among = [&word](std::initializer_list<std::string_view> words) {
+    return std::ranges::contains(words, word);
+  };
+  if (declared.ends_with(']')) return CellType::text;
+  if (is_among({"date", "datetime", "timestamp", "timestamptz"})) return CellType::date;
+  if (word.starts_with("bool") || declared.starts_with("tinyint(1)")) {
+    return dialect == stepd::SqlDialect::postgres ? CellType::text : CellType::boolean;
+  }
+  const bool is_number =
+      is_among({"int", "integer", "tinyint", "smallint", "mediumint", "bigint", "int2", "int4",
+                "int8", "unsigned", "numeric", "number", "decimal", "real", "float", "double"});
+  return is_number ? CellType::number : CellType::text;
+}
+
+/// The name may have a schema, and is read as in a statement.
+[[nodiscard]] Table describe_in_postgres(Connection& connection, const std::string& name) {
+  const Answer found = connection.run(
+      "SELECT oid::pg_catalog.regclass::text AS name, relkind <> 'v' AND NOT relhasrules"
+      " AND NOT pg_catalog.row_security_active(oid) AS takes_copy,"
+      " pg_catalog.to_json(ARRAY(SELECT ARRAY[attname::text, pg_catalog.format_type("
+      "CASE WHEN typtype = 'd' THEN typbasetype ELSE atttypid END, NULL)]"
+      " FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_type AS t ON t.oid = atttypid"
+      " WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped))::text AS columns"
+      " FROM pg_catalog.pg_class AS c WHERE oid = $1::text::pg_catalog.regclass",
+      std::vector<value>(1, value(name)));
+  if (found.rows.empty()) throw SqlError{Trouble::refused, "there is no table " + name};
+  Table table{.name = text_in(found.rows[0], "name"),
+              .takes_copy = found.rows[0].at("takes_copy").as_bool()};
+  const value columns = boost::json::parse(text_in(found.rows[0], "columns"));
+  for (const value& column : columns.as_array()) {
+    table.columns.push_back(text_of(column.at(0)));
+    table.types.push_back(type_of(stepd::SqlDialect::postgres, text_of(column.at(1))));
+  }
+  return table;
+}
+
+/// Collects the names and types from the rows of a catalogue, which may be more than an Answer
+/// keeps.
+class ColumnSink final : public RowSink {
+ public:
+  ColumnSink(Table& table, stepd::SqlDialect dialect) : table_{table}, dialect_{dialect} {}
+
+  void set_columns(const std::vector<std::string_view>& names) override { width_ = names.size(); }
+  void add(const value& cell) override {
+    const std::size_t at = cells_++ % width_;
+    if (at == 0) table_.columns.push_back(text_of(cell));
+    if (at == 1) table_.types.push_back(type_of(dialect_, text_of(cell)));
+  }
+
+ private:
+  Table& table_;
+  stepd::SqlDialect dialect_;
+  std::size_t width_ = 1;
+  std::size_t cells_ = 0;
+};
+
+}  // namespace
+
+/// SQLite takes an unknown name in double quotes for a string, but not one in backticks.
+std::string quoted_name(const Driver& driver, const std::string& name) {
+  if (name.contains('\0')) throw SqlError{Trouble::refused, "a name has a zero byte"};
+  const std::string quote = driver.dialect == stepd::SqlDialect::postgres ? "\"" : "`";
+  return quote + boost::algorithm::replace_all_copy(name, quote, quote + quote) + quote;
+}
+
+Table describe_table(Session& session, const std::string& name) {
+  const Driver& driver = session.driver();
+  if (driver.dialect == stepd::SqlDialect::postgres) return describe_in_postgres(*session, name);
+  Table table{.name = boost::algorithm::replace_first_copy(quoted_name(driver, name), ".", "`.`")};
+  ColumnSink sink{table, driver.dialect};
+  if (driver.dialect == stepd::SqlDialect::mariadb) {
+    session->run_job_statement("SHOW COLUMNS FROM " + table.name, {}, &sink);
+    return table;
+  }
+  const std::size_t dot = name.find('.');
+  std::vector parameters{stepd::JsonText{stepd::json_text(name.substr(dot + 1))}};
+  if (dot != std::string::npos) parameters.emplace_back(stepd::json_text(name.substr(0, dot)));
+  session->run_job_statement(std::string{"SELECT name, type FROM pragma_table_xinfo(?"} +
+                                 (parameters.size() > 1 ? ", ?)" : ")"),
+                             parameters, &sink);
+  if (table.columns.empty()) throw SqlError{Trouble::refused, "there is no table " + name};
+  return table;
+}
+
+}  // namespace databases
