@@ -72,9 +72,6 @@ class IgnoredSettings {
   void of_flow() {
     std::string field;
     for (const Branch& branch : step_.flow->branches) {
-      if (branch.until && branch.until->times_max == 1 && branch.until->every != Duration::zero()) {
-        warn(field + "/every", "has no effect with a single iteration; raise times_max");
-      }
       for (std::size_t at = 0; at < branch.handlers.size(); ++at) {
         handler(branch, at, field + pointer_of_handler(branch, at) + "/codes");
       }
@@ -128,13 +125,15 @@ class IgnoredSettings {
       delays("/retry", step_.retry, type.retry);
   }
 
+  /// A step that itself asks for one attempt, or for a constant delay, gets what it states.
   void delays(const std::string& field, const RetryOverrides& own, const RetryPolicy& policy) {
+    if (own.attempts_max == 1) return;
     if (policy.attempts_max == 1 && (own.initial || own.max || own.multiplier || own.jitter)) {
       warn(field, "sets a backoff, which has no effect with a single attempt; raise attempts_max");
     } else if (own.initial > policy.max) {
       warn(field + "/initial",
            "is cut to max, which is " + text::to_text(policy.max) + " here; set max too");
-    } else if (own.multiplier > 1.0 && policy.initial >= policy.max) {
+    } else if (own.multiplier > 1.0 && !own.max && policy.initial >= policy.max) {
       warn(field + "/multiplier",
            "has no effect, because the first delay is already max; raise max");
     }
@@ -199,9 +198,11 @@ std::string replaced(std::string_view object, std::string_view part, std::string
                                      part.size(), by);
 }
 
+/// A request that lists statuses to retry has said what its retry policy is for.
 std::optional<std::string> retrying_all_statuses(std::string_view request) {
   const std::string_view codes = text::child(request, "exit_codes");
   if (codes.empty()) return with_field(request, "exit_codes", R"({"other":"retry"})");
+  if (codes.contains(R"("retry")")) return std::nullopt;
   const auto more = with_field(codes, "other", R"("retry")");
   return more ? std::optional(replaced(request, codes, *more)) : std::nullopt;
 }

@@ -289,7 +289,8 @@ void ReferenceCheck::check_argument(const Use& use, const Site& site) {
   if ((use.reference && use.reference->has_default) || !site.conditions.empty() ||
       site.is_in_handler)
     return;
-  use.refuse("bad_reference", "and the job's args hold no " + text::in_quotes(*missing) + " there");
+  const std::string fact = "and the job's args hold no " + text::in_quotes(*missing) + " there";
+  use.reference ? use.refuse("bad_reference", fact) : use.warn("never_there", fact);
 }
 
 void ReferenceCheck::check_declared(const Use& use) {

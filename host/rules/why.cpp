@@ -551,7 +551,7 @@ void add_false_conditions(std::vector<Reason>& reasons, const JobState& job) {
   }
 }
 
-/// A `retry` beside a script does not make its exit status temporary, which surprises users.
+/// A `retry` without `attempts_max`, or beside `exit_codes`, leaves other statuses permanent.
 std::string advice_on_exit_status(const JobState& job) {
   if (!job.cause || !job.cause->error.code.starts_with("exit_")) return {};
   const StepDefinition& step = job.definition->steps[job.cause->step];

@@ -1,2 +1,2 @@
 stepd_add_bundled_plugin(archive plugin.cpp archive_reader.cpp)
-target_link_libraries(archive PRIVATE stepd_files PkgConfig::libarchive)
+target_link_libraries(archive PRIVATE stepd_files PkgConfig::libarchive ZLIB::ZLIB)

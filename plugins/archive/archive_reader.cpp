@@ -2,7 +2,9 @@
 
 #include <archive.h>
 #include <archive_entry.h>
+#include <zlib.h>
 
+#include <cerrno>
 #include <filesystem>
 #include <new>
 #include <stepd/outcome.hpp>
@@ -13,6 +15,8 @@
 namespace archives {
 
 void ArchiveReader::Free::operator()(archive* reader) const { archive_read_free(reader); }
+
+void ArchiveReader::Free::operator()(gzFile_s* file) const { gzclose(file); }
 
 void ArchiveReader::Free::operator()(locale_t locale) const {
   ::uselocale(LC_GLOBAL_LOCALE);
@@ -28,34 +32,62 @@ ArchiveReader::ArchiveReader(const files::Upload& file, std::string name,
       buffer_(std::size_t{1} << 18U, '\0') {
   if (!reader_) throw std::bad_alloc{};
   ::uselocale(locale_.get());
-  archive_read_support_filter_gzip(reader_.get());
   archive_read_support_format_zip(reader_.get());
   archive_read_support_format_tar(reader_.get());
   archive_read_support_format_raw(reader_.get());
+  archive_read_support_format_empty(reader_.get());
   if (encoding && archive_read_set_format_option(reader_.get(), nullptr, "hdrcharset",
                                                  encoding->c_str()) != ARCHIVE_OK) {
     throw stepd::Refused{"bad_field", "/encoding: " + *encoding +
                                           " is not supported: give one such as cp437 or shift_jis"};
   }
-  if (archive_read_open_filename(reader_.get(), file.open_path().c_str(), buffer_.size()) !=
-      ARCHIVE_OK) {
-    refuse_as_damaged();
+  if (open(file) != ARCHIVE_OK) refuse_as_damaged();
+}
+
+/// libarchive's own filter for gzip does not verify the checksum, so zlib takes its place.
+int ArchiveReader::open(const files::Upload& file) {
+  gzip_.reset(gzopen(file.open_path().c_str(), "rbe"));
+  if (!gzip_ || gzdirect(gzip_.get()) != 0) {
+    gzip_.reset();
+    return archive_read_open_filename(reader_.get(), file.open_path().c_str(), buffer_.size());
   }
+  inflated_.resize(buffer_.size());
+  const auto read = [](archive*, void* self, const void** bytes) -> la_ssize_t {
+    *bytes = static_cast<ArchiveReader*>(self)->inflated_.data();
+    return static_cast<ArchiveReader*>(self)->inflate();
+  };
+  return archive_read_open(reader_.get(), this, nullptr, read, nullptr);
+}
+
+int ArchiveReader::inflate() {
+  const int count = gzread(gzip_.get(), inflated_.data(), static_cast<unsigned>(inflated_.size()));
+  int error = Z_OK;
+  gzerror(gzip_.get(), &error);
+  if (error == Z_OK) return count;
+  archive_set_error(reader_.get(), EILSEQ, "%s",
+                    error == Z_BUF_ERROR ? "it ends too early" : "its data is damaged");
+  return -1;
 }
 
 std::optional<std::string> ArchiveReader::next() {
+  if (is_at_only_file_) return std::nullopt;
   while (true) {
     archive_entry* entry = nullptr;
     const int status = archive_read_next_header(reader_.get(), &entry);
-    if (status == ARCHIVE_EOF) return std::nullopt;
     if (status < ARCHIVE_WARN) refuse_as_damaged();
-    if (archive_format(reader_.get()) == ARCHIVE_FORMAT_RAW) {
-      if (archive_filter_code(reader_.get(), 0) != ARCHIVE_FILTER_GZIP) {
-        refuse("it is not a ZIP, gzip or tar file: check what has written it");
-      }
+    const int format = archive_format(reader_.get());
+    const bool is_one_file = format == ARCHIVE_FORMAT_RAW || format == ARCHIVE_FORMAT_EMPTY;
+    if (is_one_file) {
+      is_at_only_file_ = true;
+      if (!gzip_) refuse("it is not a ZIP, gzip or tar file: check what has written it");
       // The name inside a gzip file is often missing, and gunzip ignores it too.
       const std::filesystem::path own = name_;
       return own.has_extension() ? own.stem().string() : own.filename().string() + ".out";
+    }
+    if (status == ARCHIVE_EOF) {
+      // The checksum follows the padding of a tar file, which fits into one more block.
+      if (gzip_ && inflate() < 0) refuse_as_damaged();
+      return std::nullopt;
     }
     const char* const stored = archive_entry_pathname(entry);
     if (stored == nullptr || !files::is_utf8(stored)) {
@@ -75,6 +107,7 @@ std::optional<std::string> ArchiveReader::next() {
 }
 
 std::string_view ArchiveReader::read() {
+  if (archive_format(reader_.get()) == ARCHIVE_FORMAT_EMPTY) return {};
   const la_ssize_t count = archive_read_data(reader_.get(), buffer_.data(), buffer_.size());
   if (count < 0) refuse_as_damaged();
   return {buffer_.data(), static_cast<std::size_t>(count)};

@@ -325,8 +325,7 @@ class MariadbConnection final : public Connection {
   [[nodiscard]] bool discard_job_statements() override {
     const bool is_same_transaction = !has_savepoint_ || release_savepoint();
     is_broken_ = mysql_query(connection_.get(), "ROLLBACK") != 0;
-    // ROLLBACK warns if it could not undo changes to a non-transactional table.
-    return is_same_transaction && (is_broken_ || mysql_warning_count(connection_.get()) == 0);
+    return is_same_transaction && (is_broken_ || has_rolled_back_all());
   }
 
   void reset() override {
@@ -418,17 +417,26 @@ class MariadbConnection final : public Connection {
     const std::vector<std::string> errors = truncation_warnings();
     return errors.empty() ? "" : errors.back();
   }
-  /// The last statement's warnings about cut values. One that names only a column is empty.
-  [[nodiscard]] std::vector<std::string> truncation_warnings() {
+  struct Warning {
+    std::string level;
+    std::string code;
+    std::string message;
+  };
+  [[nodiscard]] std::vector<Warning> last_warnings() {
     run_alone("SHOW WARNINGS");  // MySQL cannot prepare it.
     const std::unique_ptr<MYSQL_RES, decltype(&mysql_free_result)> rows{
         mysql_store_result(connection_.get()), &mysql_free_result};
     if (!rows) throw_noted(error());
+    std::vector<Warning> warnings;
+    while (char* const* row = mysql_fetch_row(rows.get()))
+      warnings.push_back({row[0], row[1], row[2]});
+    return warnings;
+  }
+  /// The last statement's warnings about cut values. One that names only a column is empty.
+  [[nodiscard]] std::vector<std::string> truncation_warnings() {
     std::vector<std::string> warnings;
-    while (char* const* row = mysql_fetch_row(rows.get())) {
-      const std::string_view level{row[0]};
-      const std::string_view code{row[1]};
-      if (code == "1292" || code == "1525") warnings.emplace_back(row[2]);
+    for (const auto& [level, code, message] : last_warnings()) {
+      if (code == "1292" || code == "1525") warnings.push_back(message);
       if (code == "1265" && level != "Note") warnings.emplace_back();
     }
     return warnings;
@@ -438,6 +446,18 @@ class MariadbConnection final : public Connection {
         run("SELECT timestampdiff(MINUTE, convert_tz(?, @@time_zone, '+00:00'), ?) AS minutes",
             {value(time.local), value(time.local)});
     return text_in(offset.rows.at(0), "minutes") == std::to_string(time.offset_minutes);
+  }
+
+  /// ROLLBACK warns if it could not undo changes to a non-transactional table. MySQL also warns of
+  /// temporary tables that were created or dropped, which end with the session.
+  [[nodiscard]] bool has_rolled_back_all() try {
+    const auto is_of_temporary_table = [](const Warning& each) {
+      return each.code == "1751" || each.code == "1752";
+    };
+    return mysql_warning_count(connection_.get()) == 0 ||
+           std::ranges::all_of(last_warnings(), is_of_temporary_table);
+  } catch (const SqlError&) {
+    return false;
   }
 
   [[nodiscard]] bool release_savepoint() {

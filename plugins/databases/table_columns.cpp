@@ -4,7 +4,6 @@
 #include <boost/algorithm/string/case_conv.hpp>
 #include <boost/algorithm/string/replace.hpp>
 #include <boost/json/parse.hpp>
-#include <stepd/json_writer.hpp>
 
 namespace databases {
 namespace {
@@ -30,6 +29,15 @@ using rows::CellType;
   return is_number ? CellType::number : CellType::text;
 }
 
+/// The answer's column `columns` has a JSON list of pairs of a name and a type.
+void add_columns(Table& table, stepd::SqlDialect dialect, const Answer& answer) {
+  const value columns = boost::json::parse(text_in(answer.rows.at(0), "columns"));
+  for (const value& column : columns.as_array()) {
+    table.columns.push_back(text_of(column.at(0)));
+    table.types.push_back(type_of(dialect, text_of(column.at(1))));
+  }
+}
+
 /// The name may have a schema, and is read as in a statement.
 [[nodiscard]] Table describe_in_postgres(Connection& connection, const std::string& name) {
   const Answer found = connection.run(
@@ -44,33 +52,9 @@ using rows::CellType;
   if (found.rows.empty()) throw SqlError{Trouble::refused, "there is no table " + name};
   Table table{.name = text_in(found.rows[0], "name"),
               .takes_copy = found.rows[0].at("takes_copy").as_bool()};
-  const value columns = boost::json::parse(text_in(found.rows[0], "columns"));
-  for (const value& column : columns.as_array()) {
-    table.columns.push_back(text_of(column.at(0)));
-    table.types.push_back(type_of(stepd::SqlDialect::postgres, text_of(column.at(1))));
-  }
+  add_columns(table, stepd::SqlDialect::postgres, found);
   return table;
 }
-
-/// Collects the names and types from the rows of a catalogue, which may be more than an Answer
-/// keeps.
-class ColumnSink final : public RowSink {
- public:
-  ColumnSink(Table& table, stepd::SqlDialect dialect) : table_{table}, dialect_{dialect} {}
-
-  void set_columns(const std::vector<std::string_view>& names) override { width_ = names.size(); }
-  void add(const value& cell) override {
-    const std::size_t at = cells_++ % width_;
-    if (at == 0) table_.columns.push_back(text_of(cell));
-    if (at == 1) table_.types.push_back(type_of(dialect_, text_of(cell)));
-  }
-
- private:
-  Table& table_;
-  stepd::SqlDialect dialect_;
-  std::size_t width_ = 1;
-  std::size_t cells_ = 0;
-};
 
 }  // namespace
 
@@ -85,17 +69,19 @@ Table describe_table(Session& session, const std::string& name) {
   const Driver& driver = session.driver();
   if (driver.dialect == stepd::SqlDialect::postgres) return describe_in_postgres(*session, name);
   Table table{.name = boost::algorithm::replace_first_copy(quoted_name(driver, name), ".", "`.`")};
-  ColumnSink sink{table, driver.dialect};
   if (driver.dialect == stepd::SqlDialect::mariadb) {
-    session->run_job_statement("SHOW COLUMNS FROM " + table.name, {}, &sink);
+    for (const auto& row : session->run("SHOW COLUMNS FROM " + table.name).rows) {
+      table.columns.push_back(text_in(row, "Field"));
+      table.types.push_back(type_of(driver.dialect, text_in(row, "Type")));
+    }
     return table;
   }
   const std::size_t dot = name.find('.');
-  std::vector parameters{stepd::JsonText{stepd::json_text(name.substr(dot + 1))}};
-  if (dot != std::string::npos) parameters.emplace_back(stepd::json_text(name.substr(0, dot)));
-  session->run_job_statement(std::string{"SELECT name, type FROM pragma_table_xinfo(?"} +
-                                 (parameters.size() > 1 ? ", ?)" : ")"),
-                             parameters, &sink);
+  const Answer found = session->run(
+      "SELECT json_group_array(json_array(name, type)) AS columns FROM pragma_table_xinfo(?, ?)",
+      {value(name.substr(dot + 1)),
+       dot == std::string::npos ? value() : value(name.substr(0, dot))});
+  add_columns(table, driver.dialect, found);
   if (table.columns.empty()) throw SqlError{Trouble::refused, "there is no table " + name};
   return table;
 }

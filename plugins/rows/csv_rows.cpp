@@ -73,7 +73,9 @@ class CsvRows final : public RowReader {
     }
     header_line_ = line();
     names.reserve(record_.size());
-    for (std::size_t at = 0; at < record_.size(); ++at) names.emplace_back(trimmed(record_[at]));
+    for (std::size_t at = 0; at < record_.size(); ++at) {
+      names.emplace_back(trimmed(record_.is_quoted(at) ? unguarded(record_[at]) : record_[at]));
+    }
     return names;
   }
 
@@ -143,7 +145,7 @@ class CsvRows final : public RowReader {
     if (is_quoted && text.starts_with('\'')) {
       if (text == null_row_guard && index == 0 && record_.is_blank_from(1))
         return {Cell::Kind::empty};
-      if (begins_like_formula(text)) text.remove_prefix(1);
+      text = unguarded(text);
     }
     if (options_.nulls && std::ranges::count(*options_.nulls, text) != 0) return {};
     return {text.empty() && !is_quoted ? Cell::Kind::empty : Cell::Kind::text, text};

@@ -12,6 +12,11 @@ namespace rows {
   return sign != std::string_view::npos && std::string_view{"=+-@\t\r\n"}.contains(text[sign]);
 }
 
+/// Returns the text of a quoted cell without its guard.
+[[nodiscard]] inline std::string_view unguarded(std::string_view text) {
+  return text.substr(text.starts_with('\'') && begins_like_formula(text) ? 1 : 0);
+}
+
 /// A row of NULLs begins with this text in quotes, because a reader skips an empty row.
 inline constexpr std::string_view null_row_guard = "'";
 

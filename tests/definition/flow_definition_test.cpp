@@ -296,7 +296,7 @@ TEST_CASE("F9: expressions are data with a warning unless the job or its workflo
   const Validated on = submitted(job_with(steps));
 
   REQUIRE(off.warnings.size() == 2);
-  CHECK(lines_of(off.warnings).starts_with("expressions_off /steps/0/args/x looks like"));
+  CHECK(lines_of(off.warnings).starts_with("expressions_off /steps/0/args/x is an expression"));
   CHECK_FALSE(off.definition.steps.at(0).args_have_references);
   CHECK(resolved(off.definition, args) == args);
   CHECK(on.warnings.empty());

@@ -17,6 +17,7 @@ from typing import Any
 
 from case import (Daemon, case, main, require, require_in, run_stepd, shown, step, submit, wait_for,
                   wait_for_state)
+from stores import on_postgres
 
 FILES = 'files = "PLACE"'
 
@@ -148,13 +149,17 @@ def _(daemon: Daemon) -> None:
     require(not daemon.get("/v1/jobs")["jobs"], "the test has submitted a job")
 
 
-@case("J22: a step waits until a files folder is configured", ())
+@case("J19 J22: files need a setting only on PostgreSQL, where a step waits for it", ())
 def _(daemon: Daemon) -> None:
     install(daemon, daemon.place / "plugins")
     daemon.start()
 
     job = submit(daemon, ("imaging.write", {"name": "a"}))
 
+    if not on_postgres():
+        wait_for_state(daemon, job, "succeeded")
+        require((daemon.state / "files/default/stepd-jobs" / job).is_dir(), "the job has no folder")
+        return
     error = wait_for("it fails", lambda: shown(daemon, job)["steps"][0]["error"])
     require(error["code"] == "no_files_folder", error)
     require_in("set files at the top", error["message"])

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The step `file_rows.read`: pages of CSV and JSON files, as people save them."""
+"""The plugin `file_rows`: pages of CSV and JSON files as people save them, and written rows."""
 
 import contextlib
 import csv
@@ -68,53 +68,114 @@ def _(daemon: Daemon) -> None:
             as_csv(TABLE, delimiter="\t"), as_csv(TABLE, delimiter="|"),
             as_csv(TABLE, quoting=csv.QUOTE_ALL),
             *(clean.replace("\r\n", end) for end in ("\n", "\r", "\r\r\n", ",\r\n", "\n,,\n \n")),
-            *(title + clean for title in ("\n\n", "Countries\n", "Countries,,\nof 2024,,\n")),
+            *(title + clean for title in ("\n\n", "Countries\n\n", "Countries,,\nof 2024,,\n")),
             "Countries, 2024\n\n" + clean, "Countries, 2024\n\n" + semicolons,
-            *(clean.encode(name) for name in ("utf-8-sig", "cp1252", "utf-16", "utf-16-be")),
+            *(clean.encode(name) for name in ("utf-8-sig", "utf-16")),
             ("\ufeffCountries\t\t\r\n" + as_csv(TABLE, delimiter="\t")).encode("utf-16-le")):
         folder.gives(ROWS, form)
     folder.gives([{"a": "1", "b": "x, y"}], 'a, b\n1, "x, y"\n')
     folder.gives([{"": "0", "a": " 1"}], ",a\n0, 1\n")
     folder.gives([{"mail": "a@b"}, {"mail": "c@d"}], "mail\na@b\nc@d\n")
     folder.gives([], "a,b\n")
+    folder.gives([{"a": "1", "b": "x"}, {"a": "2", "b": "y"}], "Title\na,b\n1,x\n2,y\n")
+    folder.gives([{"a": "1", "a_2": "2", "column_3": "3", "b": "4"}], "a,a,,b,\n1,2,3,4,\n")
+    job = begin(daemon, "file_rows.read", folder.save("Title\n\na,b\n1,2\n,\n3,4\n"))
+    wait_for_state(daemon, job, "succeeded")
+    require_in(["a title was skipped", "empty rows were skipped"],
+               daemon.stepctl("job", "logs", job).stdout)
 
 
 @case("J21: an ambiguous or ragged file is refused with its line and the option", ("file_rows",))
 def _(daemon: Daemon) -> None:
     folder = Folder(daemon)
     one = [{"a": "1", "b": "2"}]
-    number = {"types": {"a": "number"}}
+    number, day = {"types": {"a": "number"}}, {"types": {"a": "date"}}
 
     for content, given, line, option, rows in (
             ('a,b\n"1\n",2\n3\n', {}, 4, {"ragged": "pad"},
              [{"a": "1\n", "b": "2"}, {"a": "3", "b": ""}]),
             ("a,b\n1,2\n3,4,5\n", {"ragged": "pad"}, 3, {"ragged": "skip"}, one),
             ("a;b,c\n1;2,3\n", {}, 1, {"delimiter": ";"}, [{"a": "1", "b,c": "2,3"}]),
-            ("Title\na,b\n1,2\n", {}, 2, {"skip_lines": 1}, one),
+            ("Title\na,b\nx,y\n", {}, 2, {"skip_lines": 1}, [{"a": "x", "b": "y"}]),
+            ("a\nb|c|d\ne|f|g\nh|i|j\n", {}, 2, {"delimiter": ","},
+             [{"a": "b|c|d"}, {"a": "e|f|g"}, {"a": "h|i|j"}]),
+            ("a,\n1,x\n2,y\n", {}, 2, {"skip_lines": 0},
+             [{"a": "1", "column_2": "x"}, {"a": "2", "column_2": "y"}]),
             ("a\nLi, An\nNg, Bo\n", {}, 2, {"delimiter": ";"}, [{"a": "Li, An"}, {"a": "Ng, Bo"}]),
             ("x,y,z,w\nv,u\na,b\n1,2\n", {}, 2, {"skip_lines": 2}, one),
-            ("a,a\n1,2\n", {}, 1, {"header": ["a", "b"], "skip_lines": 1}, one),
+            ("a\nŁódź\n".encode("cp1250"), {}, 2, {"encoding": "windows-1250"}, [{"a": "Łódź"}]),
+            ("a,b\n1,2\n".encode("utf-16-be"), {}, 1, {"encoding": "utf-16be"}, one),
+            ("a\n01/02/2024\n", day, 2, {"date_order": "day_first"}, [{"a": "2024-02-01"}]),
+            ("a\n13.02.24\n", day, 2, {"date_order": "day_first"}, [{"a": "2024-02-13"}]),
             ('a\tb\n"1\t2\n', {}, 2, {"quote": ""}, [{"a": '"1', "b": "2"}]),
             ('a,b\n"1"x,2\n', {}, 2, {"quote": ""}, [{"a": '"1"x', "b": "2"}]),
             ("a,b\n1,Москва\n".encode("cp1251"), {}, 2, {"encoding": "windows-1251"},
              [{"a": "1", "b": "Москва"}]),
             ("a;b\n1.234;2\n", number, 2, {"decimal_mark": ","}, [{"a": 1234, "b": "2"}]),
-            ("a;b\n-0,50;2\n", number, 2, {"decimal_mark": ","}, [{"a": -0.5, "b": "2"}]),
             ("a,b\nNA,2\n", number, 2, {"nulls": ["NA"]}, [{"a": None, "b": "2"}])):
         folder.refuses([f"line {line}:", *option], content, **given)
         folder.gives(rows, content, **given | option)
     folder.refuses(["line 3:", "UTF-8"], "a\né\n".encode() + "é\n".encode("cp1252"))
-    folder.refuses(["line 3:", "UTF-8"], "a\né\n".encode("cp1252") + "é\n".encode())
+    folder.refuses(["line 3:", "decimal mark"], "a;b\n1,5;x\n1.5;y\n", **number)
+    folder.refuses(["line 3:", "day and month"], "a\n13/02/2024\n02/13/2024\n", **day)
+    folder.refuses(["line 2:", "not a date"], "a\n30.02.2024\n", **day)
     ragged = folder.save("a,b\n1,2\n3\n") | {"ragged": "skip"}
     for _ in range(2):  # The second job finds the file's index.
         job = begin(daemon, "file_rows.read", ragged)
         wait_for_state(daemon, job, "succeeded")
         require_in("ragged rows were skipped", daemon.stepctl("job", "logs", job).stdout)
-    folder.refuses(["line 2:", "no name"], "a,,b\n1,2,3\n")
+    folder.refuses(["line 1002:", "no name"], "a,,b\n" + "1,,3\n" * 1000 + "1,2,3\n")
     folder.refuses(["line 2:", "4 MiB"], 'a,b\n1,"' + "x" * 5_000_000)
     folder.refuses(["header"], "")
     folder.refuses(["save it as CSV"], b"PK\x03\x04", "a.xlsx")
     folder.refuses(["line 20002:"], "a,b\n" + "1,2\n" * 20_000 + "3\n", rows=1)
+
+
+@case("J21: the cells of a column show how its numbers or dates are spelled", ("file_rows",))
+def _(daemon: Daemon) -> None:
+    folder = Folder(daemon)
+
+    for kind, cells, values in (
+            ("number", ["1.200", "-0,50", "1 000"], [1200, -0.5, 1000]),
+            ("number", ["1.200", "1,234.5"], [1.2, 1234.5]),
+            ("date", ["01/02/2024", "13/02/2024 9:30"], ["2024-02-01", "2024-02-13 9:30"]),
+            ("date", ["01/02/2024", "02/13/2024"], ["2024-01-02", "2024-02-13"]),
+            ("date", ["01.02.2024", "2024/2/1", "1 Feb 2024", "February 1, 2024", "2024-02-01"],
+             ["2024-02-01"] * 5)):
+        content = "a;b\n" + "".join(f"{cell};x\n" for cell in cells)
+        folder.gives([{"a": value, "b": "x"} for value in values], content, types={"a": kind})
+    for first, value in ('"1,5"', 1200), ("1", 1.2):
+        file = folder.save(f"a,b\n{first},x\n" + "1.200,x\n" * 3000) | {"types": {"a": "number"}}
+        page = folder.page(file | {"from": 2900}, rows=1)
+        require(page["rows"] == [{"a": value, "b": "x"}], page)
+
+
+@case("J21: written rows are read back as they were, and no cell is a formula", ("file_rows",))
+def _(daemon: Daemon) -> None:
+    folder = Folder(daemon)
+    texts = ["=1+1", "'=1", "''-x", "'", "'a", "+49", "-1.5", "@a", "\tb", " ", "a|b", 'é,"\r\n']
+    rows = [{"=a": text} for text in texts] + [{"=a": None}, {}]
+
+    def written(name: str, rows: list[Any], **more: Any) -> str:
+        output = output_of(daemon, "file_rows.write", {"file": name, "rows": rows, **more})
+        content = (folder.path / name).read_bytes()
+        require(output == {"file": {"path": name, "bytes": len(content), "rows": len(rows)}}, output)
+        return content.decode()
+
+    cells = [row[0] for row in csv.reader(io.StringIO(written("a.csv", rows), newline=""))]
+    require([cell for cell in cells if cell[0] in "=+-@\t"] == ["-1.5"], cells)
+    read = folder.page({"file": "a.csv"})["rows"]
+    require(read == [{"=a": text} for text in [*texts, "", ""]], read)
+    written("a.jsonl", rows)
+    require(folder.page({"file": "a.jsonl"})["rows"] == rows, "JSON lines differ")
+    mixed = [{"b": True, "unused": 1}, [2**63 - 1, {"c": [1]}]]
+    require(written("a.csv", mixed, columns=["a", "b"]) ==
+            f'a,b\r\n,true\r\n{2**63 - 1},"{{""c"":[1]}}"\r\n', "lists or fields differ")
+    require(written("a.csv", [], columns=["a"]) == "a\r\n", "no header")
+    for more, says in (({"rows": [[1]]}, "/rows/0"), ({"rows": [[1]], "columns": ["a", "b"]}, "/rows/0"),
+                       ({"rows": [], "columns": ["a", "a"]}, "twice"),
+                       ({"rows": [], "file": "a.xlsx"}, "format")):
+        require_refused(daemon, "file_rows.write", {"file": "a.csv"} | more, "bad_field", says)
 
 
 @case("J21: random CSV files give the pages that Python's reader gives", ("file_rows",))
@@ -131,7 +192,7 @@ def _(daemon: Daemon) -> None:
         text = as_csv([names, *table], delimiter=delimiter,
                       quoting=chance.choice([csv.QUOTE_MINIMAL, csv.QUOTE_ALL]))
         expected = list(csv.DictReader(io.StringIO(text, newline=""), delimiter=delimiter))
-        file = folder.save(text.encode(encoding))
+        file = folder.save(text.encode(encoding)) | {"encoding": encoding}
 
         rows, start = [], 0
         while start is not None:

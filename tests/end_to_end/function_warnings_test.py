@@ -113,14 +113,13 @@ def _(daemon: Daemon) -> None:
     send(daemon, "go")
 
     with deployed(daemon):
-        for kind in "defer", "compensate", "retry", "workflow", "event":
+        for kind in "defer", "compensate", "retry", "event", "workflow":
             wait_for_state(daemon, job := start(daemon, "options", kind=kind), "succeeded")
 
     logs(daemon, job, "use the option within")
     lines = all_logged(daemon, "setting_ignored")
     options = sorted(line.split("the option ")[1].split()[0] for line in lines)
-    require(options == ["compensate.retry.initial", "heartbeat", "retry.initial", "timeout",
-                        "timeout"], lines)
+    require(options == ["compensate.retry.initial", "heartbeat", "retry.initial", "timeout"], lines)
 
 
 @case("E13: a timely event that a delay lets lose to a timer is logged", PLUGINS)

@@ -204,7 +204,7 @@ def _(daemon: Daemon) -> None:
     folders = start(daemon)
     args = shell("seq 50000; echo bad >&2; exit 1", output_format="none", log_file=in_files("log"))
     job = submit(daemon, {"expressions": True, "steps": [
-        step("it", "program.run", args, retry={"attempts_max": 3})]})
+        step("it", "program.run", args, retry={"max": "1m"})]})
 
     wait_for_state(daemon, job, "failed")
     log = (folders / job / "log").read_text(encoding="utf-8")

@@ -263,6 +263,22 @@ def check_well_formed_values(daemon):
             [{"$date": "2026-01-02T03:04:05Z"}] * 2 + [{"$date": {"$numberLong": "-1"}}], found)
 
 
+def check_inserted_operators(daemon):
+    """A reference in a filter is a value, unless it is the whole filter (F10)."""
+    def find(where, value):
+        job = submit(daemon, {"args": {"v": value},
+                              "steps": [run_step({"find": "shelf", "filter": where})]})
+        return wait_for_state(daemon, job, *SETTLED)["steps"][0]
+
+    reference, every = {"$ref": "/args/v"}, {"$ne": None}
+    for where, value, count in (({"_id": reference}, 7, 1), (reference, {"_id": every}, 1),
+                                ({"_id": reference}, {"$numberLong": "7"}, 1),
+                                ({"_id": {"$eq": reference}}, every, 0)):
+        require(len(find(where, value)["output"]["results"][0]["rows"]) == count, (where, value))
+    for where in {"_id": reference}, {"$or": [{"_id": {"$cel": "args.v"}}]}:
+        require_in("would run as an operator", find(where, every)["error"]["message"])
+
+
 def check_refusals(daemon, server):
     for words, command in (
             ("first field", {"drop": "shelf"}), ("first field", []),
@@ -328,6 +344,7 @@ def _(daemon):
         server.command("shop", {"insert": "shelf", "documents": [{"_id": 7, "cups": 0}]})
         check_values(daemon)
         check_well_formed_values(daemon)
+        check_inserted_operators(daemon)
         check_refusals(daemon, server)
         check_once(daemon, server)
 

@@ -18,6 +18,7 @@ from case import (
 )
 from postgres import Postgres
 from raw_worker import Message
+from recorder import Recorder
 from released_flows import ARCHIVES, CONFIG, TREE, calls_in
 from released_functions import PLUGINS, PYTHON, environment_of, workers
 from released_programs import BUILD, RECIPES_IN_CI, STAMP, ReleasedTests, unpack_release
@@ -147,6 +148,46 @@ def _(daemon):
     with Postgres(daemon.build) as server:
         daemon.command += ["--store", server.url]
         there_and_back(daemon)
+
+
+@case("F10 D17: jobs keep the meaning that release 1.4.0 or today's daemon has accepted", ())
+def _(daemon):
+    require_sqlite("a SQLite file")
+    server, today = Recorder(), daemon.build
+    (daemon.place / "stepd.toml").write_text("[plugin.program]\nany_command = true")
+    get = {"step": "http.request", "args": {"url": {"$text": server.url + "/${args.path}/x"}}}
+    prints = [step("go", "wait.event", {"key": "go"}),
+              step("print", "program.run", {"command": "echo", "arguments": ["42"]})]
+
+    def restart(build):
+        install(daemon, build)
+        for name in "http", "program":
+            shutil.copy(build / f"plugins/{name}.so", daemon.place / "plugins")
+        daemon.start()
+
+    def output_of(job):
+        daemon.stepctl("event", "send", "go")
+        return wait_for_state(daemon, job, "succeeded")["output"]
+
+    restart(BUILD)
+    old = submit(daemon, {"expressions": True, "args": {"path": "a/b"}, "steps": [
+        prints[0], {"id": "each", "for_each": [1], **get, "compensate": get}, prints[1]]})
+    daemon.stop()
+    restart(today)
+    require(output_of(old) == 42, "an accepted job gets another output")
+    wait_for_state(daemon, daemon.stepctl("-q", "job", "undo", old).stdout.strip(), *SETTLED)
+    require([each.path for each in server.requests] == ["/a/b/x"] * 2, server.requests)
+
+    escaping = submit(daemon, {"args": {"path": "a"}, "steps": [{"id": "get", **get}]})
+    wait_for_state(daemon, escaping, "succeeded")
+    require_in("escaped where it is inserted", str(run_stepd(daemon, "--downgrade", "--dry-run")))
+    daemon.stepctl("job", "delete", escaping)
+    new = submit(daemon, {"steps": prints})
+    daemon.stop()
+    ended = run_stepd(daemon, "--downgrade")
+    require(ended.returncode == 0, ended.stdout + ended.stderr)
+    restart(BUILD)
+    require(output_of(new) == "42", "a job gets another output after the downgrade")
 
 
 @case("U1: today's Python package stops at release 1.4.0 and says that it needs stepd 1.5", ())

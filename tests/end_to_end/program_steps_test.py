@@ -70,12 +70,12 @@ def _(daemon: Daemon) -> None:
         job = begin(daemon, "program.run", {"command": "commit", "output_format": form})
         require(finish(daemon, job)["output"] == output, form)
         require(log_of(daemon, job) == (["4543852"] if form == "none" else []), form)
-    require(output_of(daemon, "program.run", shell("echo 7")) == 7, "the default has changed")
+    require(output_of(daemon, "program.run", shell("echo 7")) == "7", "digits become a number")
 
     for text, form, says in (("echo hello", "json", "not JSON"),
                              (r"printf '\377'", "text", "UTF-8"),
                              ("echo no column; exit 1", "json", "ended with 1: no column")):
-        job = begin(daemon, "program.run", shell(text, output_format=form))
+        job = begin(daemon, "program.run", shell(text, output_format=form), retry={})
         require_in(says, finish(daemon, job)["error"]["message"])
     require(log_of(daemon, job) == ["no column"], log_of(daemon, job))
 

@@ -299,17 +299,17 @@ def _(daemon: Daemon) -> None:
         reason(daemon, job, "request_in_doubt")
 
 
-@case("J13: a catch of an error that is retried without end gets a warning", PLUGINS)
+@case("J13: a catch of an error that is retried without end is refused", PLUGINS)
 def _(daemon: Daemon) -> None:
-    def warnings(code: str, **more: Any) -> str:
+    def said(code: str, **more: Any) -> str:
         job = {"steps": [post(server.url, catch={"codes": [code], "output": 0}, **more)]}
-        return str(daemon.stepctl("job", "submit", "-", given=json.dumps(job)).stderr)
+        return str(daemon.stepctl("job", "submit", "-", given=json.dumps(job), check=False).stderr)
 
     daemon.start()
     server = Recorder()
 
-    require_in(["http_503", "attempts_max"], warnings("http_503"))
-    for text in warnings("http_503", retry=ONCE), warnings("http_404"), warnings("http_501"):
+    require_in(["refused", "http_503", "attempts_max"], said("http_503"))
+    for text in said("http_503", retry=ONCE), said("http_404"), said("http_501"):
         require("attempts_max" not in text, text)
 
 

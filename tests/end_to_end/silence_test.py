@@ -20,14 +20,13 @@ PLUGINS = ("demo", "wait")
 FAST = {"initial": "1ms", "max": "100ms"}
 FAILS = step("ship", "demo.flaky", {"failures": 1000}) | {"retry": FAST}
 
-# Exactly the lines that end in a comment get a warning.
+# Exactly the lines that end in a comment are reported.
 IGNORED_IN_JOB = """\
 on_settled: rerun_unsuccessful  #
 steps:
   - id: a
     step: wait.event
     args: {key: k, on_timeout: go_on}  #
-    timeout: 1s  #
     heartbeat: 1s  #
     catch:
       - {codes: [timed_out], output: 1}
@@ -39,16 +38,14 @@ steps:
   - {id: e, step: demo.noop, timeout: 1s, heartbeat: 2s}  #
   - {id: f, step: demo.noop, timeout: 2s, heartbeat: 1s, retry: {initial: 1h, max: 2h}}
   - {id: g, step: demo.noop, retry: {initial: 1h}}  #
-  - {id: h, step: demo.noop, retry: {initial: 1s, max: 1s, multiplier: 3}}  #
-  - {id: i, step: demo.undoable, args: {note: n}, retry: {attempts_max: 1, initial: 1s}}  #
+  - {id: h, step: demo.noop, retry: {initial: 5m, multiplier: 3}}  #
+  - {id: i, step: demo.undoable, args: {note: n}, retry: {attempts_max: 1, initial: 1s}}
   - {id: j, step: demo.undoable, args: {note: n}, compensate_timeout: 1s}
   - {id: k, step: demo.noop, compensate_retry: {attempts_max: 2}}  #
   - {id: l, step: demo.noop, timeout: 1s, catch: {codes: [timed_out], output: 1}}  #
-  - {id: m, step: demo.noop, until: "true", times_max: 1, every: 1s}  #
-  - {id: n, workflow: urgent}  #
+  - {id: m, step: wait.event, args: {key: k, timeout: 1s}, timeout: 2s}  #
   - {id: o, step: demo.noop, pivot: true}
-  - {id: p, step: demo.noop, retry: {attempts_max: 3}}  #
-  - {id: q, step: demo.noop, retry: {attempts_max: 3}, for_each: [1]}  #
+  - {id: p, step: demo.noop, retry: {attempts_max: 3}}
   - {id: r, step: demo.noop, retry: {attempts_max: 3}, catch: {in_doubt: true, output: 1}}
 finally: {step: demo.noop, retry: {attempts_max: 3}}
 """
@@ -60,16 +57,7 @@ steps: [{id: a, step: demo.noop}]
 ---
 kind: workflow
 name: approval
-steps: [{id: a, step: wait.event, args: {key: k}, timeout: 1s}]  #
----
-kind: queue
-name: accounts
-concurrency: 2
-rate: 1/s
-per_key:
-  key: args.account
-  concurrency: 3  #
-  rate: 5/s  #
+steps: [{id: a, step: wait.sleep, args: {time: 1h}, timeout: 1s}]  #
 ---
 kind: limit
 name: orders
@@ -93,6 +81,13 @@ catch_up: all  #
 catch_up_window: 1d
 job: {workflow: urgent}
 """
+NEVER_REACHED = """\
+kind: queue
+name: accounts
+concurrency: 2
+rate: 1/s
+per_key: {key: args.account, concurrency: 3, rate: 5/s}
+"""
 
 
 def define(daemon, **document):
@@ -112,18 +107,27 @@ def wait_for_why(daemon, job, text):
     wait_for(f"why says {text}", lambda: text in daemon.ask("GET", f"/v1/jobs/{job}/why")[1])
 
 
-@case("J13: a setting without effect is accepted with a warning at its line", PLUGINS)
+@case("J13: a setting without effect is refused with its line", PLUGINS)
 def _(daemon):
     daemon.start()
     join(daemon)
+    define(daemon, kind="workflow", name="urgent", priority=5, steps=[step("a", "demo.noop")])
+
     for command, text in ((["apply"], IGNORED_IN_DEFINITIONS), (["job", "plan"], IGNORED_IN_JOB),
                           (["job", "submit"], IGNORED_IN_JOB)):
-        said = daemon.stepctl(*command, "-", given=text).stderr
-        found = [line.split(": ")[0] for line in said.splitlines() if "warning: " in line]
+        done = daemon.stepctl(*command, "-", given=text, check=False)
+        found = [line.split(": ")[0] for line in done.stderr.splitlines() if ": error: " in line]
         marked = [f"stdin:{number}" for number, line in enumerate(text.splitlines(), 1)
                   if line.endswith("#")]
-        require(sorted(found) == sorted(marked), said)
-        require_in("move the timeout into args", said)
+        require(done.returncode == 1 and sorted(found) == sorted(marked), done.stderr)
+        require_in("put the step into steps", done.stderr)
+    require(not daemon.get("/v1/jobs")["jobs"], "a refused job is stored")
+
+    # A stored workflow's own setting, and a number that another one undercuts, refuse nothing.
+    done = daemon.stepctl("job", "submit", "-", given="steps: [{id: n, workflow: urgent}]")
+    require_in("priority has no effect in a sub-workflow", done.stderr)
+    said = daemon.stepctl("apply", "-", given=NEVER_REACHED).stderr
+    require(said.count("is never reached") == 2, said)
 
 
 @case("C4 K8: endless retries past the pivot or under a permit ask for attention", PLUGINS)

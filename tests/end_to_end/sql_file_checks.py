@@ -14,6 +14,9 @@ from examples import blocks_of  # noqa: E402
 
 TEXTS = ['a,"b"\r\nü', "", "=1+1", "+49 30", "-1+1", "@SUM(A1)", "\t=1", "x;=1", "-12.50", "a=b"]
 GUARDED = {"=1+1", "+49 30", "-1+1", "@SUM(A1)", "\t=1"}
+DAYS = [{"day": "2024-02-01"}, {"day": "2024-02-13"}]
+KINDS = ("t text, n bigint, d decimal(12, 3), f double precision, b boolean, day date, "
+         "at timestamp(6) NULL")
 MANY = ("WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c WHERE i < 100) "
         "SELECT a.i FROM c a, c b")
 
@@ -80,8 +83,7 @@ def check_load(shop: Any) -> None:
     goods = [[1, text, 1234.5, True], [2, "", None, False], [3, None, None, None]]
     sheet = ('Goods\r\n\r\nID;Name;Price;Sold\r\n'
              '1;"é\t""\\N\r\n\\.";1.234,50;yes\r\n2;"";;no\r\n3;;;\r\n')
-    found = loaded("a.csv", sheet, "cp1252", types={"Price": "number", "sold": "boolean"},
-                   decimal_mark=",")
+    found = loaded("a.csv", sheet, "utf-16")
     require(found == goods, found)
     objects = [{"id": 1, "name": text, "price": 1234.5, "sold": True},
                {"sold": False, "id": 2, "name": "", "price": None}, {"id": 3}]
@@ -91,6 +93,14 @@ def check_load(shop: Any) -> None:
     require(loaded("a.json", "[]") == [], "an empty list loads rows")
     found = loaded("a.csv", "no,unused\n7,x\n", columns={"id": "no"})
     require(found == [[7, None, None, None]], found)
+
+    found = loaded("a.json", '[{"no": 7}]', columns={"id": "no", "name": "optional"})
+    require(found == [[7, None, None, None]], found)
+    found = loaded("a.csv", "a;b\n7;1,50\n", columns={"id": "a", "name": "b", "price": "b"})
+    require(found == [[7, "1,50", 1.5, None]], found)
+    require_load_refused(shop, {"table": "goods", "file": saved(shop, "b.csv", "id;price\n1;1.200")},
+                         "bad_file", "line 2", "decimal_mark")
+    loaded("a.csv", "id\n7\n")
 
     many = "id,name\n" + "".join(f'{number},"two\nlines"\n' for number in range(5000))
     for tail, code, says in (("17,again\n", "statement_refused", "line 10002:"),
@@ -117,6 +127,47 @@ def check_load(shop: Any) -> None:
 
     load = {"table": "goods", "file": saved(shop, "b.csv", many)}
     require(run_sql(shop, {"sql": "DELETE FROM goods"}, load)[1]["changed"] == 5000, "too few")
+
+
+def check_dates(shop: Any) -> None:
+    def load(content: str, **more: Any) -> list[dict[str, Any]]:
+        return [{"sql": "CREATE TEMPORARY TABLE days (day date)"},
+                {"table": "days", "file": saved(shop, "d.csv", "day\n" + content), **more},
+                {"sql": "SELECT day FROM days ORDER BY day"}, {"sql": f"{drop} days"}]
+
+    drop = "DROP TEMPORARY TABLE" if shop.driver == "mariadb" else "DROP TABLE"
+    for content in "01.02.2024\n13.02.2024", "01/02/2024\n13/02/2024", "2/1/2024\n2/13/2024":
+        require(run_sql(shop, *load(content))[2]["rows"] == DAYS, content)
+    require_refused(shop.daemon, f"{shop.driver}.sql",
+                    {"database": "shop", "statements": load("01/02/2024")},
+                    "bad_file", "line 2", "date_order")
+    stated = run_sql(shop, *load("01/02/2024", date_order="day_first"))
+    require(stated[2]["rows"] == DAYS[:1], stated)
+    if shop.driver == "postgres":
+        styled = run_sql(shop, {"sql": "SET LOCAL DateStyle = DMY"}, *load("01/02/2024"))
+        require(styled[3]["rows"] == DAYS[:1], styled)
+
+
+def check_round_trip(shop: Any) -> None:
+    """A table is exported and loaded again, with several columns and with one."""
+    rows = [[text, -2**63, "1.200", 0.1 + 0.2, True, "2024-02-01", "2024-02-01 09:30:00.123456"]
+            for text in [*TEXTS, "'", "'=1", " ", " a ", "a|b", "\\N", "NULL", "1.200", "01.02.2024"]]
+    rows += [[None] * 7, [None, 0, "-1.500", -1e300, False, None, None], [None] * 7]
+    marks = ", ".join(f"${at + 1}" if shop.driver == "postgres" else "?" for at in range(7))
+    drop = "DROP TEMPORARY TABLE" if shop.driver == "mariadb" else "DROP TABLE"
+    run_sql(shop, *({"sql": f"INSERT INTO kinds VALUES ({marks})", "params": row} for row in rows))
+
+    for listed in ["*"], ["t"], ["d"]:
+        select = f"SELECT {', '.join(listed)} FROM"
+        for file in "kinds.csv", "kinds.jsonl":
+            output_of(shop.daemon, f"{shop.driver}.query",
+                      {"database": "shop", "sql": f"{select} kinds", "file": file})
+            results = run_sql(
+                shop, {"sql": f"CREATE TEMPORARY TABLE copied ({KINDS})"},
+                {"table": "copied", "file": file}, {"sql": f"{select} copied"},
+                {"sql": f"{select} kinds"}, {"sql": f"{drop} copied"})
+            require(len(results[2]["rows"]) == len(rows), (file, listed, results))
+            require(results[2]["rows"] == results[3]["rows"], (file, results))
 
 
 def check_copy(shop: Any) -> None:

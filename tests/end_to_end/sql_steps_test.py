@@ -13,7 +13,8 @@ from case import (
     SETTLED, Skip, case, main, require, require_in, step, submit, wait_for, wait_for_state,
 )
 from connector import begin, output_of, require_refused, start_with
-from sql_file_checks import check_copy, check_load, check_query_into_file
+from sql_file_checks import (KINDS, check_copy, check_dates, check_load, check_query_into_file,
+                             check_round_trip)
 from sql_value_checks import (check_mariadb_times, check_permanent_errors, check_postgres_formats,
                               check_postgres_nested_offsets, check_postgres_offsets)
 
@@ -131,6 +132,7 @@ class Shop:
             encoding="utf-8")
         daemon.start()
         self.tables = daemon.stepctl("database", "table", "shop").stdout + TABLES
+        self.tables += f"CREATE TABLE kinds ({KINDS});\n"
 
     def submit(self, *statements, attempts=2, **more):
         """A statement is SQL, or a pair of SQL and its parameters as JSON text."""
@@ -192,6 +194,8 @@ def check_common_refusals(shop):
     check_query(shop)
     check_query_into_file(shop)
     check_load(shop)
+    check_dates(shop)
+    check_round_trip(shop)
     shop.fails(["/statements/1", "zero byte"], INSERT_BOB, "DELETE FROM people\0 WHERE id = 9")
     twice = "SELECT a.id, b.id FROM people a, people b"
     shop.fails(['"id"', "AS"], INSERT_BOB, twice)

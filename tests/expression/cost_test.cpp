@@ -83,6 +83,8 @@ TEST_CASE("F1: every kind of work ends at the cost limit and no operator discard
       "args.l.exists(x, int(args.s) == 0)",
       "args.l.exists(x, url_host(args.s) == '')",
       "args.l.exists(x, url_encode(args.s) == '')",
+      "args.l.exists(x, url_path(args.s) == '')",
+      "args.l.exists(x, html_escape(args.s) == '')",
       "args.l.exists(x, format_time('', args.s) == '')",
       "args.l.join(args.s) == ''",
       "args.s.matches('(a|b)*a(a|b){500}c')",

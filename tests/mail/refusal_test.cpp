@@ -115,7 +115,7 @@ TEST_CASE("a letter that no server could send is refused and the member is named
        "/0/type"},
       {R"({"attachments": [{"name": "a", "text": "a", "type": "a/b\r\nX: y"}]})", "bad_attachment",
        "/0/type"},
-      {R"({"attachments": [{"file": "a.pdf"}]})", "no_attachments_folder", "/0/file"},
+      {R"({"attachments": [{"file": "a.pdf"}]})", "no_such_file", "/0/file"},
       {R"({"server": "home"})", "unknown_server", "office"},
   }));
   MailStep step{mail_server().settings()};

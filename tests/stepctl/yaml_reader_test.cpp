@@ -17,9 +17,10 @@ std::string yaml_as_json(const std::string& yaml) {
 
 }  // namespace
 
-TEST_CASE("V5: an unquoted scalar is a string unless JSON spells it as something else") {
+TEST_CASE(
+    "V5: an unquoted scalar is a number only as in JSON and a boolean or null as in YAML 1.2") {
   CHECK(yaml_as_json("[no, 010, 1_000, +1, .5, 1., ~, True, 0x1F, 1:30, 2026-01-02, '1', -]") ==
-        R"(["no","010","1_000","+1",".5","1.","~","True","0x1F","1:30","2026-01-02","1","-"])");
+        R"(["no","010","1_000","+1",".5","1.",null,true,"0x1F","1:30","2026-01-02","1","-"])");
   CHECK(yaml_as_json("[true, null, -0, 2.50, 1e3, 18446744073709551615]") ==
         "[true,null,-0,2.50,1e3,18446744073709551615]");
   CHECK(yaml_as_json("1: \nb: ''\nc: |\n  x\n") == R"({"1":null,"b":"","c":"x\u000a"})");

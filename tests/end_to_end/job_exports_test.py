@@ -1,0 +1,92 @@
+#!/usr/bin/env python3
+"""Files outside `job.files` that several jobs write under one name."""
+
+import sys
+
+from case import case, main, require, step, submit, wait_for, wait_for_state, wait_for_step
+from connector import start_with
+from mail_steps_test import SmtpServer
+from recorder import Recorder
+
+
+def writes(daemon, who, *later):
+    """Starts a job that writes its customer's name into out/a.csv, and then waits."""
+    job = submit(daemon, {"tags": {"customer": who}, "steps": [
+        step("write", "file_rows.write", {"file": "out/a.csv", "rows": [{"who": who}]}),
+        step("go", "wait.event", {"key": who}), *later]})
+    wait_for_step(daemon, job, "go", "suspended")
+    return job
+
+
+def holders_of(daemon, who):
+    folder = daemon.state / "files/default"
+    return [str(path.relative_to(folder)) for path in folder.rglob("*.csv")
+            if path.is_file() and who in path.read_text(encoding="utf-8")]
+
+
+@case("J24: each job reads the file that it wrote, and erase deletes it",
+      ("file_rows", "http", "mail", "wait"))
+def _(daemon):
+    partner, post = Recorder(), SmtpServer()
+    start_with(daemon, f"[plugin.mail.servers.out]\n{post.settings}")
+    file = {"file": "out/a.csv"}
+    readers = (step("put", "http.request", {"method": "PUT", "url": partner.url,
+                                            "upload": "out/a.csv"}),
+               step("mail", "mail.send", {"to": ["a@example.org"], "subject": "s", "text": "t",
+                                          "attachments": [file]}),
+               step("read", "file_rows.read", file))
+    jobs = {who: writes(daemon, who, *readers) for who in ("ada", "bob", "cyd")}
+    daemon.kill()
+    daemon.start()
+
+    for who, job in jobs.items():
+        daemon.stepctl("event", "send", who)
+        rows = wait_for_state(daemon, job, "succeeded")["output"]["rows"]
+        attached = next(post.mails[-1].iter_attachments()).get_payload(decode=True).decode()
+        require(rows == [{"who": who}], rows)
+        require(partner.requests[-1].body == attached == f"who\r\n{who}\r\n", attached)
+
+    daemon.stepctl("erase", "--tag", "customer=ada", "--yes")
+    require(not holders_of(daemon, "ada") and holders_of(daemon, "cyd") == ["out/a.csv"], "ada")
+    daemon.stepctl("erase", "--tag", "customer=cyd", "--yes")
+    require(not holders_of(daemon, "cyd"), "an erased job's export stays")
+
+
+@case("J24: an export outlasts its job, and a replaced one only its success", ("file_rows", "wait"))
+def _(daemon):
+    start_with(daemon, '[retention]\nsucceeded = "4s"\n')
+    records = daemon.state / "files/default/stepd-jobs/exports"
+    read = step("read", "file_rows.read", {"file": "out/a.csv"})
+    waiting, done, last = (writes(daemon, who, read) for who in ("ada", "bob", "cyd"))
+
+    for who in "bob", "cyd":
+        daemon.stepctl("event", "send", who)
+    wait_for("the replaced file of a job that has succeeded is deleted",
+             lambda: not any(path.is_file() for path in (records / done).rglob("*.csv")))
+    wait_for("the records of expired jobs are deleted",
+             lambda: not (records / done).exists() and not (records / last).exists())
+
+    require(holders_of(daemon, "cyd") == ["out/a.csv"], "retention has deleted an export")
+    require(not list((records / "writers").iterdir()), "a record stays")
+    daemon.stepctl("event", "send", "ada")
+    require(wait_for_state(daemon, waiting, "succeeded")["output"]["rows"] == [{"who": "ada"}],
+            "a waiting job has lost its file")
+
+
+@case("J24: erase leaves a file that something else has replaced", ("file_rows", "wait"))
+def _(daemon):
+    daemon.start()
+    job = writes(daemon, "ada")
+    daemon.stepctl("event", "send", "ada")
+    wait_for_state(daemon, job, "succeeded")
+    file = daemon.state / "files/default/out/a.csv"
+    file.unlink()
+    file.write_text("other", encoding="utf-8")
+
+    daemon.stepctl("erase", "--tag", "customer=ada", "--yes")
+
+    require(file.exists(), "another program's file is deleted")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
