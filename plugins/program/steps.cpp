@@ -3,6 +3,7 @@
 #include <cerrno>
 #include <functional>
 #include <memory>
+#include <stepd/shared_files.hpp>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -173,6 +174,11 @@ struct Finished {
       permitted.order, context.stop_fd(), [&] { context.heartbeat(); },
       [&](std::string_view line) { context.debug(line); });
   permitted.order.copy_log = nullptr;
+  if (request.files && request.files->starts_with("stepd-jobs/")) {
+    // What the program has moved into the job's folder is still closed to other users' workers.
+    const std::string& folder = permitted.order.environment.at("STEPD_FILES");
+    if (stepd::detail::is_shared(folder)) stepd::detail::share_contents(folder);
+  }
   // The program has done its work, so a missing log changes nothing about its outcome.
   if (const auto failure = log ? log->commit() : std::string{}; !failure.empty()) {
     context.warning("/log_file is not saved: " + failure);

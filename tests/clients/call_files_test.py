@@ -41,6 +41,24 @@ if (process.argv[1]) {{
   kit.run(write).then((file) => console.log(kit.files, file));
 }} else worker.run();
 """]}
+# Each step is killed inside a private folder, under the package's supervisor.
+KILLED = {
+    "killed.py": ("""
+import os, signal, tempfile, stepd
+worker = stepd.Worker()
+@worker.step("files.py")
+def unpack(call: stepd.Call) -> None:
+    tempfile.mkdtemp(dir=call.files)
+    os.kill(os.getpid(), signal.SIGKILL)
+""", [PYTHON, "-B", "-m", "stepd", "worker", "killed"]),
+    "killed.cjs": (f"""
+const worker = new (require("{TREE}/sdk/node/lib/worker.js").Worker)();
+worker.define("files.cjs", {{ execute(_, call) {{
+  require("node:fs").mkdtempSync(`${{call.files}}/`);
+  process.kill(process.pid, "SIGKILL");
+}} }});
+module.exports = worker;
+""", ["node", TREE / "sdk/node/bin/stepd-node.js", "worker", "./killed.cjs"])}
 ENVIRONMENT = os.environ | {"PYTHONPATH": str(TREE / "sdk/python/src"),
                             "NODE_PATH": str(NODE_MODULES)}
 
@@ -78,6 +96,35 @@ def _(daemon: Daemon) -> None:
             file.parents[1] / "moved"), "a moved folder is closed to stepd")
         daemon.stepctl("erase", "--tag", f"customer={language}", "--yes")
         require(not file.parents[1].exists(), "the folder has outlasted the erasure")
+    daemon.stop()
+
+
+@case("J22: what a script has moved in and what a killed step has left are open to the group",
+      ("program",), f'files = "PLACE"\nfiles_groups = {{default = {os.getegid()}}}\n'
+      '[plugin.program.commands]\n'
+      'move.run = ["sh", "-c", "mv $(mktemp -p PLACE) $STEPD_FILES/report"]\n')
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    folders = daemon.place / "default/stepd-jobs"
+    job = submit(daemon, ("program.run", {"command": "move", "files": {"$ref": "/job/files"}}))
+    wait_for_state(daemon, job, "succeeded")
+    report = folders / job / "report"
+    require(report.stat().st_mode & stat.S_IRGRP, "the script's file is closed")
+    require("system.posix_acl_access" in os.listxattr(report), "the script's file has no list")
+
+    require_node_modules()
+    for name, (source, command) in KILLED.items():
+        (daemon.place / name).write_text(source, "utf-8")
+        with subprocess.Popen(command, cwd=daemon.place, stderr=subprocess.DEVNULL,
+                              env=ENVIRONMENT | {"STEPD_SERVER": daemon.server}) as worker:
+            try:
+                job = submit(daemon, {"steps": [
+                    step("it", "files" + Path(name).suffix, retry={"attempts_max": 1})]})
+                wait_for_state(daemon, job, "parked")
+            finally:
+                worker.terminate()
+        modes = {stat.S_IMODE(each.stat().st_mode) for each in (folders / job).iterdir()}
+        require(modes == {0o770}, (name, modes))
     daemon.stop()
 
 

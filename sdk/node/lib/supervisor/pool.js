@@ -2,6 +2,7 @@
 // The step processes that have one description, with their link to stepd. The pool gives each
 // process its role, distributes the calls, and kills a process whose call does not end in time.
 
+const { shareContents } = require("../job_files.js");
 const { now } = require("../worker/cells.js");
 const { Link } = require("../worker/link.js");
 const { SLOT_WAIT_MS, notStarted } = require("../worker/session.js");
@@ -94,7 +95,8 @@ class Pool {
   remove(child, exit) {
     this.#children = this.#children.filter((each) => each !== child);
     for (const call of child.feeder.calls.values()) {
-      const { session } = call;
+      const { session, sharedFolder } = call;
+      if (sharedFolder) shareContents(sharedFolder); // The process could not do it (J22).
       session.sendBeat(call); // It may hold the last checkpoint.
       session.end(call, resultOfDeath(call, child, exit));
     }

@@ -15,6 +15,7 @@ const { now } = require("./cells.js");
  * @property {number} ticket
  * @property {string} stepType
  * @property {string} job
+ * @property {string | undefined} sharedFolder This is `call.files`, if it is open to a group.
  * @property {Kind} kind
  * @property {boolean} isIsolated
  * @property {boolean} isSuspect It has timed out in a process that was blocked with several calls.
@@ -244,6 +245,7 @@ class Session {
     const call = {
       number: request.call, session: this, cell: 0, ticket: 0,
       stepType: request.step_type, job: request.job,
+      sharedFolder: request.files_user === undefined ? request.files : undefined,
       kind: request.workflow ? "turn_slots" : "slots", isIsolated: request.isolated === true,
       isSuspect: false, hostTicket: request.ticket, leaseMs: request.lease_ms ?? 0,
       receivedAt: time, withdrawAt: request.ahead ? time + SLOT_WAIT_MS : Infinity,

@@ -3,7 +3,9 @@
 import json
 from collections import deque
 from collections.abc import Collection, Container
+from pathlib import Path
 
+from .._job_files import share_contents
 from .._transport import Json
 from .._worker_call import INTERRUPTED, NOT_STARTED, RESULT
 from .._worker_link import Link, encode, now
@@ -137,6 +139,8 @@ class Dispatcher:
         self.processes.remove(process)
         results = blame.results_of(process)
         for call in list(process.calls.values()):
+            if "files" in call.request and "files_user" not in call.request:
+                share_contents(Path(call.request["files"]))  # The process could not do it (J22).
             if call.number not in results:
                 self._answer(call, NOT_STARTED)
             elif call.held_result:
