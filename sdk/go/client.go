@@ -203,8 +203,12 @@ type Schedule struct {
 // Schedule creates or updates a schedule. It needs the role "operate".
 func (c *Client) Schedule(ctx context.Context, s Schedule) error {
 	s.Job.Delay = 0
+	job, err := encodeJob(s.Job.fields(), true)
+	if err != nil {
+		return err
+	}
 	document := stated(s.More, map[string]any{"kind": "schedule", "name": s.Name, "cron": s.Cron,
-		"every": s.Every, "job": s.Job, "zone": s.Zone, "overlap": s.Overlap})
+		"every": s.Every, "job": job, "zone": s.Zone, "overlap": s.Overlap})
 	return c.call(ctx, post("/v1/definitions:apply", s.Name, map[string]any{"documents": []any{document}}), nil)
 }
 

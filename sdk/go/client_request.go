@@ -25,7 +25,7 @@ import (
 // A request is repeated until stepd answers.
 type request struct {
 	method, path string
-	body         any           // It is encoded, unless it is jsonLines.
+	body         any           // It is encoded, unless it is jsonLines or encoded.
 	key          string        // It makes a repeat harmless. Without one, only a GET is repeated.
 	timeout      time.Duration // It replaces the client's.
 	hold         time.Duration // stepd may delay its response for so long.
@@ -36,7 +36,13 @@ type request struct {
 // jsonLines is a body with an object on each line.
 type jsonLines []byte
 
+// encoded is a body that is JSON already.
+type encoded []byte
+
 func encodeRequest(body any) (json.RawMessage, error) {
+	if text, isEncoded := body.(encoded); isEncoded {
+		return json.RawMessage(text), nil
+	}
 	text, err := values.Encode(body)
 	if err != nil {
 		return nil, newError(ErrRefused, "not_json", "the value cannot be sent as JSON: %w", err)

@@ -40,9 +40,10 @@ func submitRequest(job Job) (request, error) {
 	} else if fields["key"] == nil {
 		fields["key"] = "auto~" + strings.ReplaceAll(newID(), "-", "")
 	}
-	r := post("/v1/jobs", fmt.Sprint(fields["key"]), fields)
+	text, err := encodeJob(fields, false)
+	r := post("/v1/jobs", fmt.Sprint(fields["key"]), encoded(text))
 	r.isTyped = job.isTyped()
-	return r, nil
+	return r, err
 }
 
 // Submit returns once the job is on disk. If the context ends after the request was sent, the
@@ -120,10 +121,7 @@ func (c *Client) SubmitMany(ctx context.Context, jobs []Job) ([]Submitted, error
 	size := 0
 	for at, job := range jobs {
 		r, err := submitRequest(job)
-		var line []byte
-		if err == nil {
-			line, err = encodeRequest(r.body)
-		}
+		line, _ := r.body.(encoded)
 		if len(portion) == batchJobsMax || (size > 0 && size+len(line) > batchBytesMax) ||
 			(size > 0 && portion[0].isTyped != r.isTyped) {
 			failure, portion, size = c.submitPortion(ctx, portion), nil, 0

@@ -54,7 +54,7 @@ type JobStep struct {
 	ID string
 	// Type is the step type, such as "shop.charge".
 	Type string
-	// Args may contain references, such as map[string]any{"$ref": "/steps/charge/output"}.
+	// Args may contain references, such as Ref("/steps/charge/output"); see [Reference].
 	Args any
 	// After lists the ids of the steps that come first. An empty list that is not nil starts at once.
 	After []string
@@ -127,7 +127,7 @@ func WithExpectedErrors(codes ...string) JobOption {
 }
 
 // MarshalJSON writes the job format.
-func (j Job) MarshalJSON() ([]byte, error) { return values.Encode(j.fields()) }
+func (j Job) MarshalJSON() ([]byte, error) { return encodeJob(j.fields(), false) }
 
 func (j Job) fields() map[string]any {
 	var steps []map[string]any
@@ -218,7 +218,7 @@ func encodeArgs(args any) literalArgs {
 
 func (a literalArgs) MarshalJSON() ([]byte, error) {
 	if dollarKey.Match(a.text) {
-		return fmt.Appendf(nil, `{"$literal":%s}`, a.text), nil
+		return Literal(a.text).MarshalJSON()
 	}
 	return a.text, a.err
 }

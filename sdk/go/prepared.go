@@ -37,13 +37,14 @@ type Prepared struct {
 // program dies in between, stepd asks the database after ten seconds.
 func (c *Client) Prepare(ctx context.Context, database string, job Job) (*Prepared, error) {
 	transaction, _ := job.More["transaction"].(map[string]any)
+	fields, more := map[string]any{}, map[string]any{}
+	maps.Copy(fields, transaction)
+	maps.Copy(more, job.More)
+	fields["database"], more["transaction"], job.More = database, fields, more
 	r, err := submitRequest(job)
 	if err != nil {
 		return nil, err
 	}
-	fields := map[string]any{}
-	maps.Copy(fields, transaction)
-	fields["database"], r.body.(map[string]any)["transaction"] = database, fields
 	// A job that an earlier run has left may be discarded while stepd answers, which frees its key.
 	for attempt := 1; ; attempt++ {
 		var answer struct {

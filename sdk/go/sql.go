@@ -116,7 +116,11 @@ func (o OutboxWriter) Submit(ctx context.Context, job Job) (id string, _ error) 
 			return "", newError(ErrRefused, "not_in_outbox", "a job in an outbox cannot have %q: remove it", name)
 		}
 	}
-	return o.write(ctx, "job", Message{Body: fields})
+	text, err := encodeJob(fields, false)
+	if err != nil {
+		return "", err
+	}
+	return o.write(ctx, "job", Message{Body: encoded(text)})
 }
 
 // Publish writes a message, which can have only a type, a body and a correlation id. It returns

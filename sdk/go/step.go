@@ -78,7 +78,7 @@ func (d declaration) describe(options []StepOption) description {
 		described["queue"] = queue
 	}
 	if settings := d.job().settings(); len(settings) > 0 {
-		described["job"] = settings
+		described["job"] = Job{More: settings}
 	}
 	for _, option := range options {
 		option(described)

@@ -89,6 +89,22 @@ TEST_CASE("a job file is sent as it is and its numbers as people write them") {
   CHECK_THROWS_WITH(Job::parse("[]"), Catch::Contains("no object"));
 }
 
+TEST_CASE("a job file keeps its references and what is added to it is checked") {
+  PlayedStepd stepd([](const Heard&) { return Said{201, accepted}; });
+  Client client(stepd.address());
+  const std::string text = R"({"key":"k","steps":[{"id":"a","args":{"to":{"$secret":"bank"}}}],)"
+                           R"("tags":{"a":{"$ref":"typo"}},"output":[{"$cel":"1"}]})";
+  const boost::json::value customers = boost::json::parse(R"({"$secret": "bank"})");
+
+  client.submit(Job::parse(text));
+
+  CHECK(stepd.heard().front().body == text);
+  CHECK_THROWS_WITH(client.submit(Job::parse(text).step("b", "demo.greet", {{"name", customers}})),
+                    Catch::Contains("/steps/1/args/name"));
+  CHECK_THROWS_WITH(client.send_event("paid", stepd::client::ref("/args")),
+                    Catch::Contains("only data"));
+}
+
 TEST_CASE("a job without a key is sent again under the random one that it got") {
   std::atomic<int> asked = 0;
   PlayedStepd stepd([&](const Heard&) {

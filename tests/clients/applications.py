@@ -25,6 +25,11 @@ EXACT = {"max": 2**63 - 1, "min": -2**63, "odd": 2**53 + 1, "safe": 2**53 - 1, "
          "text": "9007199254740993 \"Zoë\" \\ 订单 😀 \u2028 % ? '"}
 
 
+def made(function: str, *arguments: object) -> dict[str, list[object]]:
+    """In a command's job, it stands for a call of the client's `ref`, `secret` or their like."""
+    return {f"{function}()": list(arguments)}
+
+
 def require_node_modules():
     require(NODE_MODULES.is_dir(), "npm packages are missing: run tools/setup core-tests")
 

@@ -56,8 +56,28 @@ std::chrono::milliseconds timeout_of(const json::object& command) {
       command.contains("timeout_ms") ? command.at("timeout_ms").as_int64() : 60'000);
 }
 
+/// Makes the calls that `made` of applications.py stands for.
+json::value with_references(json::value value) {
+  if (json::array* items = value.if_array()) {
+    for (json::value& item : *items) item = with_references(std::move(item));
+  }
+  if (!value.is_object()) return value;
+  for (auto& field : value.get_object()) {
+    field.value() = with_references(std::move(field.value()));
+    if (!field.key().ends_with("()")) continue;
+    const json::array& given = field.value().as_array();
+    if (field.key() == "literal()") return client::literal(given[0]);
+    const std::string_view first = given[0].as_string();
+    if (field.key() == "secret()") return client::secret(first);
+    if (field.key() == "cel()") return client::cel(first);
+    if (field.key() == "text()") return client::text(first);
+    return given.size() == 1 ? client::ref(first) : client::ref(first, given[1]);
+  }
+  return value;
+}
+
 client::Job job_of(const json::object& command) {
-  client::Job job(command.at("job").as_object());
+  client::Job job(with_references(command.at("job")).as_object());
   if (const json::value* source = command.if_contains("idempotency")) {
     job.idempotency(source->as_string());
   }
@@ -222,6 +242,9 @@ class Application {
     if (name == "open") shop_ = open_shop(text_at(command, "driver"), text_at(command, "url"));
     if (name == "delete") client_->remove(id);
     if (name == "schedule") schedule(command);
+    if (name == "schedule_job") {
+      client_->schedule(text_at(command, "name"), "0 0 1 1 *", job_of(command));
+    }
     if (name == "unschedule") client_->unschedule(text_at(command, "name"));
     if (name == "outbox") outbox(command);
     if (name == "nested") in_transaction(command, [&] { simple(command); });

@@ -2,8 +2,21 @@
 
 import { createInterface } from "node:readline";
 
-import { Client, Outbox, StepdError } from "../../sdk/node/lib/index.js";
+import {
+  Client, Outbox, StepdError, cel, literal, ref, secret, text,
+} from "../../sdk/node/lib/index.js";
 import { parse, stringify } from "../../sdk/node/lib/json.js";
+
+const REFERENCES = { cel, literal, ref, secret, text };
+
+/** Makes the calls that `made` of applications.py stands for. */
+function withReferences(value) {
+  if (Array.isArray(value)) return value.map(withReferences);
+  if (typeof value !== "object" || !value) return value;
+  const fields = Object.entries(value).map(([name, item]) => [name, withReferences(item)]);
+  const [name = "", given] = fields[0] ?? [];
+  return name.endsWith("()") ? REFERENCES[name.slice(0, -2)](...given) : Object.fromEntries(fields);
+}
 
 /** The application's own failure. */
 class Declined extends Error {
@@ -96,6 +109,7 @@ const commands = {
   },
   run: (c) => client.run(c.job, { timeout: c.timeout_ms }).then(withSucceeded),
   submit: (c) => client.submit(c.job),
+  schedule_job: (c) => client.schedule(c.name, "0 0 1 1 *", c.job),
   job: (c) => client.job(c.id).then(withSucceeded),
   wait: (c) => client.wait(c.id, { timeout: c.timeout_ms }).then(withSucceeded),
   async follow(c) {
@@ -151,7 +165,8 @@ const commands = {
 };
 
 for (let line = await lines.next(); !line.done; line = await lines.next()) {
-  const command = parse(line.value);
+  const given = parse(line.value);
+  const command = line.value.includes('()"') ? withReferences(given) : given;
   try {
     console.log(stringify({ result: await commands[command.do](command) ?? null }));
   } catch (error) {

@@ -6,12 +6,19 @@ import os
 import signal
 import sys
 from datetime import datetime, timedelta
+from typing import Any
 
 import stepd
 
 
 class Declined(Exception):
     """The application's own failure."""
+
+
+def with_references(fields: dict[str, Any]) -> Any:
+    """Makes the call that `made` of applications.py stands for."""
+    name = next(iter(fields), "")
+    return getattr(stepd, name[:-2])(*fields[name]) if name.endswith("()") else fields
 
 
 def pause_at(point, command):
@@ -149,6 +156,9 @@ class Application:
     def submit(self, c):
         return dataclasses.asdict(self.client.submit(c["job"]))
 
+    def schedule_job(self, c: dict[str, Any]) -> None:
+        self.client.schedule(c["name"], "0 0 1 1 *", c["job"])
+
     def job(self, c):
         return self.client.job(c["id"])
 
@@ -264,7 +274,7 @@ class Application:
 
 application = Application()
 while line := sys.stdin.readline():
-    command = json.loads(line)
+    command = json.loads(line, object_hook=with_references)
     try:
         reply = {"result": getattr(application, command["do"])(command)}
     except (stepd.Error, Declined) as error:

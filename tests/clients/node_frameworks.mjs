@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { sql } from "drizzle-orm";
 import knex from "knex";
 
-import { Client, Outbox, tableStatements } from "../../sdk/node/lib/index.js";
+import { Client, Outbox, ref, tableStatements } from "../../sdk/node/lib/index.js";
 
 const { DATABASE_URL: url, DIALECT: dialect } = process.env;
 const isPostgres = dialect === "postgres";
@@ -29,7 +29,7 @@ const frameworks = {
 
 const jobOf = (key, checkAfter = "1h") => ({
   key, name: key, steps: [{ id: "it", step: "demo.noop" }],
-  output: { $ref: "/steps/transaction/output" }, transaction: { check_after: checkAfter },
+  output: ref("/steps/transaction/output"), transaction: { check_after: checkAfter },
 });
 const order = (cart) => `INSERT INTO orders VALUES ('${cart}')`;
 const settled = (id) => client.wait(id, { timeout: 60_000 });

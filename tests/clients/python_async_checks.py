@@ -38,7 +38,7 @@ async def until(fact):
 
 def job_of(key):
     return {"key": key, "name": key, "steps": [{"id": "it", "step": "demo.noop"}],
-            "output": {"$ref": "/steps/transaction/output"}, "transaction": {"check_after": "1h"}}
+            "output": stepd.ref("/steps/transaction/output"), "transaction": {"check_after": "1h"}}
 
 
 async def end_of(name):

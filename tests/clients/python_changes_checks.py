@@ -131,7 +131,7 @@ def check_jobs_before_a_checkpoint() -> None:
 
 def check_new_argument() -> None:
     job = new_welcome.job("ada", site="eu")
-    unchecked = {"steps": [{"id": "a", "step": "shop.sync", "args": {"number": {"$ref": "/x"}}}]}
+    unchecked = {"steps": [{"id": "a", "step": "shop.sync", "args": {"number": stepd.ref("/x")}}]}
     changed = new_welcome.job("ada")
     changed["steps"][0]["args"]["typo"] = 1
     for refused in changed, count.job(0), pay.job(Decimal("NaN")):

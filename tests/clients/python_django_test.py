@@ -31,7 +31,7 @@ def raises(kind, code=None):
 
 def job(key):
     return {"key": key, "transaction": {"check_after": "1h"},
-            **fulfilment({"$ref": "/steps/transaction/output"})}
+            **fulfilment(stepd.ref("/steps/transaction/output"))}
 
 def state(key):
     found, = client.search(key=key)

@@ -162,7 +162,7 @@ assert (request.state, own.step("it")["calls"]) == ("compensated", 1), request
 
 db = sqlite3.connect(sys.argv[2], timeout=60)
 db.executescript(";".join(stepd.table_statements("sqlite", "shop")))
-output = {"$ref": "/steps/transaction/output"}
+output = stepd.ref("/steps/transaction/output")
 placed = client.transaction(db, "shop", job("shop.echo", bill=output), lambda _: bill)
 assert stepd.from_json(Bill, client.wait(placed.job).output) == bill
 with db:

@@ -10,7 +10,7 @@ import time
 from datetime import datetime, timedelta, timezone
 
 sys.dont_write_bytecode = True
-from applications import EXACT, Application  # noqa: E402
+from applications import EXACT, Application, made  # noqa: E402
 from case import (  # noqa: E402
     Daemon, case, listen_on_port, main, require, shown, step, submit, wait_for, wait_for_state,
 )
@@ -20,12 +20,12 @@ from relay import Relay  # noqa: E402
 
 PLUGINS = ("demo", "wait")
 NOOP = {"steps": [step("it", "demo.noop")]}
-ECHO = {**NOOP, "args": EXACT, "output": {"$ref": "/args"}}
+ECHO = {**NOOP, "args": EXACT, "output": made("ref", "/args")}
 
 
 def waiting_for(key, **more):
     return {"steps": [step("it", "wait.event", {"key": key})],
-            "output": {"$ref": "/steps/it/output/data"}, **more}
+            "output": made("ref", "/steps/it/output/data"), **more}
 
 
 def jobs_named(daemon, name):

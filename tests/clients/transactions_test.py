@@ -10,7 +10,7 @@ import sqlite3
 import sys
 
 sys.dont_write_bytecode = True
-from applications import EXACT, Application, ForkingApplication  # noqa: E402
+from applications import EXACT, Application, ForkingApplication, made  # noqa: E402
 from case import SETTLED, case, main, require, shown, step, wait_for, wait_for_state  # noqa: E402
 from database_servers import Mariadb, Mongodb, Mysql  # noqa: E402
 from go_programs import toolchain  # noqa: E402
@@ -67,9 +67,9 @@ class Shop:
         output = {"cart": cart, **EXACT}
         job = {"name": cart, "steps": [step("it", "demo.noop")]}
         if form == "outbox":
-            job |= {"args": output, "output": {"$ref": "/args"}}
+            job |= {"args": output, "output": made("ref", "/args")}
         else:
-            job |= {"key": cart, "output": {"$ref": "/steps/transaction/output"},
+            job |= {"key": cart, "output": made("ref", "/steps/transaction/output"),
                     "transaction": {"check_after": "1h"}}
         return {"do": form, "name": "shop", "cart": cart, "job": job, "output": output, **more}
 

@@ -16,7 +16,7 @@ from examples import blocks_of, worker  # noqa: E402
 EXAMPLE = {block.language: block.text
            for block in blocks_of(TREE / "docs/reference/transactions.md")
            if block.heading == "A database that stepd cannot reach"}
-GREETING = {"steps": [step("it", "demo.greet", {"name": {"$ref": "/steps/transaction/output"}})]}
+GREETING = {"steps": [step("it", "demo.greet", {"name": stepd.ref("/steps/transaction/output")})]}
 
 
 @case("P18: a worker answers the check-backs of a database without an address",

@@ -5,6 +5,7 @@
 #include <boost/json/value.hpp>
 #include <chrono>
 #include <cmath>
+#include <concepts>
 #include <cstdint>
 #include <functional>
 #include <limits>
@@ -21,6 +22,7 @@
 #include <stepd/json_writer.hpp>
 #include <stepd/nothing.hpp>
 #include <stepd/outcome.hpp>
+#include <stepd/references.hpp>
 #include <stepd/separate_compilation.hpp>
 #include <stepd/text.hpp>
 #include <string>
@@ -263,14 +265,11 @@ class Context {
   /// saved checkpoint, its success or its suspension, and otherwise not. Throws Failed when the
   /// host would not accept the job.
   void spawn(std::string_view key, const boost::json::value& job) {
-    const auto text = detail::text_of_value(job);
-    stepd_str refusal{};
-    const auto status = call_->host->spawn(call_, borrowed(key), borrowed(text), &refusal);
-    if (status == STEPD_INVALID && refusal.len != 0) {
-      throw Failed{"job_refused", "the job " + std::string(key) +
-                                      " is not accepted: " + std::string(text_of(refusal))};
-    }
-    detail::granted(status, "a job of its own");
+    spawn_text(key, job.is_object() ? job_text(job.get_object()) : detail::text_of_value(job));
+  }
+  /// Starts the text of a job file, whose references count as they are written.
+  void spawn(std::string_view key, const std::same_as<JsonText> auto& job) {
+    spawn_text(key, job.text());
   }
   /// Suspends until every job that the step has started has settled; returns in a later call, or at
   /// once when all have. The job does not settle before they have either.
@@ -419,6 +418,8 @@ class Context {
   static constexpr std::int64_t without_timeout = -1;
 
   /// It is defined in step_definition.hpp.
+  [[nodiscard]] static std::string job_text(const boost::json::object& job);
+  void spawn_text(std::string_view key, std::string_view job);
   void submit_step(const char* step_class, const std::string& arguments, boost::json::object job);
 
   /// How the next wait for the key ended.
@@ -511,8 +512,24 @@ STEPD_INLINE std::string Context::files() const {
   return std::string(text_of(text));
 }
 
+STEPD_INLINE std::string Context::job_text(const boost::json::object& job) try {
+  return detail::text_of_value(detail::escaped_job(job));
+} catch (const BadValue& error) {
+  throw Failed{"job_refused", std::string("the job cannot be sent: ") + error.what()};
+}
+
+STEPD_INLINE void Context::spawn_text(std::string_view key, std::string_view job) {
+  stepd_str refusal{};
+  const auto status = call_->host->spawn(call_, borrowed(key), borrowed(job), &refusal);
+  if (status == STEPD_INVALID && refusal.len != 0) {
+    throw Failed{"job_refused", "the job " + std::string(key) +
+                                    " is not accepted: " + std::string(text_of(refusal))};
+  }
+  detail::granted(status, "a job of its own");
+}
+
 STEPD_INLINE void Context::submit(const boost::json::object& job) {
-  const auto text = detail::text_of_value(job);
+  const auto text = job_text(job);
   stepd_str refusal{};
   const auto status = call_->host->submit(call_, borrowed(text), &refusal);
   if (status == STEPD_INVALID && refusal.len != 0) {

@@ -145,15 +145,12 @@ class DistributedTask : public Step<ArgumentsType, OutputType> {
     const std::uint64_t end = std::min(count, record.dispatched + std::min(room, spawned_max));
     for (; record.dispatched < end; ++record.dispatched) {
       const auto input = task().subtask_input(arguments, record.state, record.dispatched);
-      std::string args = detail::json_text_of(input);
-      // An input is data, and is to fetch no secret.
-      if (args.find("\"$secret\"") != std::string::npos) args = "{\"$literal\":" + args + "}";
       const std::string key = std::to_string(record.dispatched);
       context.spawn(key, {{"name", std::string(Task::subtask_type) + " " + key},
                           {"steps",
                            {{{"id", "subtask"},
                              {"step", Task::subtask_type},
-                             {"args", JsonText(args).value()},
+                             {"args", detail::escaped_arguments(detail::json_text_of(input))},
                              {"retry", {{"attempts_max", Task::subtask_attempts_max}}}}}}});
     }
   }

@@ -7,6 +7,7 @@
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <stepd/bad_value.hpp>
 #include <stepd/json_number.hpp>
 #include <stepd/json_view.hpp>
@@ -17,6 +18,33 @@
 #include <utility>
 
 namespace stepd::detail {
+
+/// These fields mark an object. Their value is a NaN, which no parsed JSON has. A reference that
+/// the program has made cannot be written until `escaped_job` has found it in a job's template.
+/// An object that is marked as verbatim needs no further check, and is written without its mark.
+inline constexpr std::string_view reference_mark = "$stepd_reference";
+inline constexpr std::string_view verbatim_mark = "$stepd_verbatim";
+inline constexpr std::uint64_t mark_bits = 0x7ff8'7374'6570'6400;
+inline constexpr std::string_view misplaced_reference =
+    "has a reference where stepd takes only data, so it would arrive as text; pass the value "
+    "itself, or move the reference into a step's args, outside any literal";
+
+[[nodiscard]] inline double mark_value() {
+  double value = 0;
+  std::memcpy(&value, &mark_bits, sizeof value);
+  return value;
+}
+
+[[nodiscard]] inline bool is_mark(const boost::json::value& value) {
+  std::uint64_t bits = 0;
+  if (value.is_double()) std::memcpy(&bits, value.if_double(), sizeof bits);
+  return bits == mark_bits;
+}
+
+[[nodiscard]] inline bool has_mark(const boost::json::object& fields, std::string_view mark) {
+  const boost::json::value* value = fields.if_contains(mark);
+  return value != nullptr && is_mark(*value);
+}
 
 /// Throws BadValue for what would be lost: a number beyond what can be kept, a member named twice.
 [[nodiscard]] boost::json::value value_of(const JsonView& from, const ValuePath& path);
@@ -98,6 +126,10 @@ STEPD_INLINE void append_value(std::string& to, const boost::json::object& membe
   to += '{';
   bool first = true;
   for (const auto& member : members) {
+    if (is_mark(member.value())) {
+      if (member.key() == verbatim_mark) continue;
+      throw BadValue({}, std::string(misplaced_reference));
+    }
     to += std::exchange(first, false) ? "" : ",";
     append_string(to, member.key());
     to += ':';

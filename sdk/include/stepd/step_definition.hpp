@@ -147,12 +147,10 @@ STEPD_INLINE void Context::submit_step(const char* step_class, const std::string
                  "steps; correct that, or pass a job document"};
   }
   const std::string& type = found.front()->type;
-  const bool may_look_like_reference = arguments.find(R"("$)") != std::string::npos;
   boost::json::object step;
   step["id"] = found.front()->abi.is_workflow != 0 ? type.substr(type.rfind('.') + 1) : "task";
   step["step"] = type;
-  (may_look_like_reference ? step["args"].emplace_object()["$literal"] : step["args"]) =
-      detail::value_of(detail::JsonView(arguments), {});
+  step["args"] = detail::escaped_arguments(arguments);
   job.emplace("name", type);
   job["steps"].emplace_array().emplace_back(std::move(step));
   submit(job);
@@ -286,7 +284,9 @@ class StepDefinition {
   /// Sets the priority of its jobs, from -100 to 100.
   StepDefinition& priority(int value) { return set("priority", boost::json::value(value)); }
   /// Sets tags of its jobs: `tags({{"team", "imaging"}})`.
-  StepDefinition& tags(const boost::json::object& values) { return set("tags", values); }
+  StepDefinition& tags(const boost::json::object& values) {
+    return set("tags", detail::escaped_job({{"tags", values}}).at("tags"));
+  }
   /// Only workers with this label run its jobs, and the operations of this plugin's functions that
   /// name it. A plugin of the daemon ignores the label.
   StepDefinition& runs_on(std::string_view label) {

@@ -4,18 +4,20 @@
 const { setTimeout: sleep } = require("node:timers/promises");
 const { checkOptions, limitArguments } = require("./options.js");
 const { Cancelled, Failed } = require("./outcomes.js");
+const { escaped } = require("./references.js");
 const { originOf } = require("./workflow/handles.js");
 
 /** @typedef {import("../types/steps.js").ActiveCall} Declared */
 /** @typedef {keyof Declared["log"]} Level */
 
-/** @type {(method: string, job: any) => void} */
-function requireJob(method, job) {
+/** @type {(method: string, job: any) => object} */
+function checkedJob(method, job) {
   if (!job?.steps && !job?.workflow) {
     throw new TypeError(`call.${method} takes a job: pass step.job(args), or an object with steps`);
   }
   const why = originOf(job)?.whyInvalid;
   if (why) throw new TypeError(why); // stepd trusts a step to have checked them.
+  return escaped(job);
 }
 
 class Call {
@@ -106,8 +108,9 @@ class Call {
     if (Array.isArray(jobs) || jobs instanceof Map || Object(jobs).steps instanceof Array) {
       throw new TypeError("call.save takes an object of named jobs, as in { jobs: { [id]: job } }");
     }
-    for (const job of Object.values(jobs)) requireJob("save", job);
-    await this.#onWorker("save").save(checkpoint, Object.keys(jobs).length > 0 ? jobs : undefined);
+    const named = Object.entries(jobs).map(([name, job]) => [name, checkedJob("save", job)]);
+    await this.#onWorker("save")
+      .save(checkpoint, named.length > 0 ? Object.fromEntries(named) : undefined);
   }
 
   /** @type {Declared["publish"]} */
@@ -118,8 +121,8 @@ class Call {
 
   /** @type {Declared["submit"]} */
   submit(job) {
-    requireJob("submit", job);
-    this.#onWorker("submit").submit(job);
+    const sent = checkedJob("submit", job);
+    this.#onWorker("submit").submit(sent);
   }
 
   /** @param {string} method */

@@ -5,6 +5,7 @@ const { submitMany } = require("./batch.js");
 const { NotFound, Refused } = require("./errors.js");
 const { newId } = require("./ids.js");
 const { checkDefaults, checkOptions, limitArguments, refuseExtra } = require("./options.js");
+const { escaped } = require("./references.js");
 const { prepare, transact, warnOfUnknownTypes, withKey } = require("./transactions.js");
 const { Transport, jobPath } = require("./transport.js");
 const { jobOf, replyTo, valueOf, wait, watch } = require("./watch.js");
@@ -98,7 +99,7 @@ class Client {
     if (job?.delay && originOf(job)?.settings.delay === job.delay) {
       job = { ...job, delay: undefined };
     }
-    const documents = [{ ...options, kind: "schedule", name, ...timing, job }];
+    const documents = [{ ...options, kind: "schedule", name, ...timing, job: escaped(job, true) }];
     return this.#transport.call("POST", "/v1/definitions:apply", { documents }, { key: name });
   }
 

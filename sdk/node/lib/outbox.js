@@ -6,6 +6,7 @@ const errors = require("./errors.js");
 const { newId } = require("./ids.js");
 const { parse } = require("./json.js");
 const { checkOptions, limitArguments, refuseExtra } = require("./options.js");
+const { escaped } = require("./references.js");
 const { encodeAcceptable, isObject } = require("./transactions.js");
 const { Transport } = require("./transport.js");
 const { jobToStart, originOf } = require("./workflow/handles.js");
@@ -39,7 +40,8 @@ class Outbox {
     }
     const why = originOf(job)?.whyInvalid;
     if (why) throw new errors.Refused(why, "not_in_outbox"); // stepd trusts an outbox.
-    return this.#write({ tenant: this.#tenant, kind: "job", type: null, correlation: null }, job);
+    return this.#write({ tenant: this.#tenant, kind: "job", type: null, correlation: null },
+      escaped(job));
   }
 
   /** @type {(workflow: unknown, args?: any, options?: any) => Promise<string>} */

@@ -11,6 +11,7 @@ const { newId } = require("./ids.js");
 const { parse } = require("./json.js");
 const { Loan } = require("./loan.js");
 const { checkOptions, limitArguments } = require("./options.js");
+const { escaped } = require("./references.js");
 const { encode, jobPath, messageOf } = require("./transport.js");
 const handles = require("./workflow/handles.js");
 
@@ -48,7 +49,7 @@ function withKey(job) {
   if (job.idempotency !== undefined && (job.key ?? null) === null) {
     throw new errors.Refused("a job with idempotency needs a key of your own", "key_needed");
   }
-  return { ...job, key: job.key ?? `auto~${newId().replaceAll("-", "")}` };
+  return escaped({ ...job, key: job.key ?? `auto~${newId().replaceAll("-", "")}` });
 }
 
 /**

@@ -3,8 +3,8 @@
 // An unknown option, or an argument after the last parameter, is a TypeError.
 
 import type {
-  ActionResult, ClientJob, EventSent, JobFilter, JobToSubmit, ListedJob, MessagePublished, Remark,
-  ScheduleOptions, StreamUpdate, Submitted, Update, ValuesUpdate,
+  ActionResult, ClientJob, EventSent, JobFilter, JobToSubmit, ListedJob, MessagePublished,
+  Reference, Remark, ScheduleOptions, StreamUpdate, Submitted, Update, ValuesUpdate,
 } from "./jobs.js";
 import type * as api from "./api.js";
 import type { Received } from "./values.js";
@@ -16,6 +16,21 @@ export type AnyJob = Overrides<JobToSubmit>;
 export * from "./jobs.js";
 export { currentCall } from "./steps.js";
 export type { Received };
+
+/** The value at a JSON pointer such as "/steps/charge/output", or `fallback` if there is none. */
+export function ref(pointer: string, fallback?: unknown): Reference;
+
+/** The secret of this name, which stepd reads at each call of the step and never records. */
+export function secret(name: string): Reference;
+
+/** The value of a CEL expression, such as "args.cents * 2". */
+export function cel(expression: string): Reference;
+
+/** A string with expressions inserted, such as "Bearer ${secret.bank}", in ordinary quotes. */
+export function text(template: string): Reference;
+
+/** The value as it is, even where it looks like a reference. Use it for data from outside. */
+export function literal(value: unknown): Reference;
 
 export interface ClientOptions {
   /**

@@ -19,8 +19,13 @@ export interface RetryPolicy {
   jitter?: number;
 }
 
-/** A value from data: an object with `$ref`, `$cel` or `$text`. */
-export type Computed = Readonly<Record<string, unknown>>;
+/** What `ref`, `secret`, `cel`, `text` and `literal` return. Only a job can contain one. */
+export interface Reference {
+  toJSON(): never;
+}
+
+/** A value from data: a reference, or `{ one_of: PATTERN }` for `runs_on`. */
+export type Computed = Reference | Readonly<Record<string, unknown>>;
 
 export type CatchClause = StepBody & { codes?: readonly string[]; in_doubt?: boolean };
 

@@ -92,7 +92,7 @@ json::value act(stepd::Context& context, const Work& work) {
 class Parent : public stepd::SagaStep<Work> {
  public:
   void execute(stepd::Context& context, const Work& work) {
-    context.spawn("it", json::parse(work.what).as_object());
+    context.spawn("it", stepd::JsonText(work.what));
     context.wait_for_children();
   }
   void compensate(stepd::Context& context, const Work&, const std::optional<stepd::Nothing>&) {

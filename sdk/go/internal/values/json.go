@@ -3,6 +3,7 @@ package values
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,8 +13,24 @@ import (
 	"unicode/utf8"
 )
 
+// Mark ends the key of a reference that the program has made. It is random, so no data has it.
+var Mark = rand.Text()
+
+// ErrReference is the error of a reference in a value that is only data.
+var ErrReference = errors.New("has a reference where stepd takes only data, so it would arrive as " +
+	"text: pass the value itself, or move the reference into the Args of a JobStep, outside any literal")
+
 // Encode is json.Marshal without escapes for HTML. A panic in a MarshalJSON becomes an error.
-func Encode(value any) (text json.RawMessage, err error) {
+func Encode(value any) (json.RawMessage, error) {
+	text, err := EncodeMarked(value)
+	if bytes.IndexByte(text, '$') >= 0 && bytes.Contains(text, []byte(Mark)) {
+		return nil, fmt.Errorf("it %w", ErrReference)
+	}
+	return text, err
+}
+
+// EncodeMarked is Encode for a value that may contain references.
+func EncodeMarked(value any) (text json.RawMessage, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			text, err = nil, fmt.Errorf("encoding a %T has panicked: %v", value, cause)

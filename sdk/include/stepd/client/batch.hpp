@@ -17,7 +17,7 @@ class Batch {
       : requests_(requests), answers_(jobs.size()) {
     lines_.reserve(jobs.size());
     for (const Job& job : jobs) {
-      const boost::json::object keyed = with_key(job.json());
+      const boost::json::object keyed = with_key(as_sent(job.json()));
       answers_[lines_.size()].submitted.key = text_at(keyed, "key");
       lines_.push_back(text_of(keyed) + "\n");
     }

@@ -88,7 +88,7 @@ class Client {
 
   /// Submits a job, which is on disk when this returns. One without a key gets a random one.
   Submitted submit(const Job& job) {
-    const boost::json::object keyed = detail::with_key(job.json());
+    const boost::json::object keyed = detail::with_key(detail::as_sent(job.json()));
     const std::string key = detail::text_at(keyed, "key");
     return detail::submitted_in(requests_->post("/v1/jobs", keyed, key), key);
   }
@@ -269,7 +269,8 @@ class Client {
   /// Calls any route of the HTTP API that answers with a JSON object. A null `body` is not sent.
   /// If the response to a change is lost, this throws Unsure and does not repeat the request.
   boost::json::object request(const std::string& method, const std::string& path,
-                              const boost::json::value& body = {}) {
+                              boost::json::value body = {}) {
+    detail::accept_references(body);
     const std::string text = body.is_null() ? "" : detail::text_of(body);
     return requests_->call({{method, path, text, "application/json", {}}, {}});
   }
@@ -327,7 +328,7 @@ inline void Client::apply_schedule(const std::string& name, const Job& job,
                                    boost::json::object document) {
   document["kind"] = "schedule";
   document["name"] = name;
-  document["job"] = job.json();
+  document["job"] = detail::as_sent(job.json(), true);
   boost::json::object body;
   body["documents"].emplace_array().emplace_back(std::move(document));
   requests_->post("/v1/definitions:apply", body, name);

@@ -8,6 +8,7 @@
 #include <stepd/client/errors.hpp>
 #include <stepd/duration_text.hpp>
 #include <stepd/json_text.hpp>
+#include <stepd/references.hpp>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -34,10 +35,41 @@ namespace detail {
 }
 
 /// Boost.JSON would write 12.5 as 1.25E1, and so it would reach whoever a step sends it to.
-[[nodiscard]] inline std::string text_of(const boost::json::value& value) {
-  std::string text;
-  stepd::detail::append_value(text, value);
-  return text;
+[[nodiscard]] inline std::string text_of(const boost::json::value& value) try {
+  return stepd::detail::text_of_value(value);
+} catch (const BadValue& error) {
+  throw Refused(Refusal::own("bad_reference", error.what()));
+}
+
+[[nodiscard]] inline boost::json::object as_sent(boost::json::object job,
+                                                 bool is_scheduled = false) try {
+  return stepd::detail::escaped_job(std::move(job), is_scheduled);
+} catch (const BadValue& error) {
+  throw Refused(Refusal::own("bad_reference", error.what()));
+}
+
+/// Marks the outermost objects in a part of the author's own document, so that they stay as
+/// written.
+inline void mark_as_written(boost::json::value& value) {
+  if (auto* fields = value.if_object()) {
+    (*fields)[stepd::detail::verbatim_mark] = stepd::detail::mark_value();
+  } else if (auto* items = value.if_array()) {
+    for (auto& item : *items) mark_as_written(item);
+  }
+}
+
+/// Lets the references in the author's own document be written, wherever they stand.
+inline void accept_references(boost::json::value& value) {
+  if (auto* fields = value.if_object()) {
+    fields->erase(stepd::detail::reference_mark);
+    for (auto& field : *fields) accept_references(field.value());
+  } else if (auto* items = value.if_array()) {
+    for (auto& item : *items) accept_references(item);
+  }
+}
+
+[[nodiscard]] inline boost::json::value reference(std::string_view name, boost::json::value value) {
+  return stepd::detail::marked(name, std::move(value), stepd::detail::reference_mark);
 }
 
 }  // namespace detail
@@ -45,14 +77,34 @@ namespace detail {
 /// In a step's args or a job's output: what is recorded at this JSON pointer, as
 /// `/args/order` or `/steps/pay/output/receipt`.
 [[nodiscard]] inline boost::json::value ref(std::string_view pointer) {
-  return boost::json::object{{"$ref", pointer}};
+  return detail::reference("$ref", detail::json_of(pointer));
+}
+
+/// The same, or `fallback` if nothing is there.
+[[nodiscard]] inline boost::json::value ref(std::string_view pointer, boost::json::value fallback) {
+  boost::json::value result = ref(pointer);
+  result.get_object()["$default"] = std::move(fallback);
+  return result;
+}
+
+/// In a step's args: the secret of this name, which stepd reads at each call and never records.
+[[nodiscard]] inline boost::json::value secret(std::string_view name) {
+  return detail::reference("$secret", detail::json_of(name));
+}
+
+/// The value of a CEL expression, such as `args.cents * 2`.
+[[nodiscard]] inline boost::json::value cel(std::string_view expression) {
+  return detail::reference("$cel", detail::json_of(expression));
+}
+
+/// A string with expressions inserted, such as `Bearer ${secret.bank}`.
+[[nodiscard]] inline boost::json::value text(std::string_view pattern) {
+  return detail::reference("$text", detail::json_of(pattern));
 }
 
 /// In a step's args or a job's output: the value as it is, even where it looks like a reference.
 [[nodiscard]] inline boost::json::value literal(boost::json::value value) {
-  boost::json::object result;
-  result["$literal"] = std::move(value);
-  return result;
+  return detail::reference("$literal", std::move(value));
 }
 
 /// How often a step is tried, and what is waited in between. What is left out comes from the step
@@ -141,7 +193,7 @@ class Job {
  public:
   /// `name` says what kind of job it is, for lists and filters.
   explicit Job(std::string_view name) { json_["name"] = name; }
-  /// One that is JSON already, as a job file has it.
+  /// One that has the fields of a job file. Its references must come from `ref` and its like.
   explicit Job(boost::json::object job) : json_(std::move(job)) {}
 
   /// A job that runs a workflow function or a stored workflow: `Job::workflow("shop.order", args)`.
@@ -152,11 +204,11 @@ class Job {
     return Job(std::move(job));
   }
 
-  /// The text of a job file.
+  /// The text of a job file, whose references count as they are written. Never put data into it.
   [[nodiscard]] static Job parse(std::string_view text) {
     try {
       boost::json::value value = JsonText(text).value();
-      if (value.is_object()) return Job(std::move(value.get_object()));
+      if (value.is_object()) return as_written(std::move(value.get_object()));
     } catch (const BadValue& wrong) {
       throw Refused(
           Refusal::own("malformed_json", std::string("the job is no JSON: ") + wrong.what()));
@@ -222,10 +274,24 @@ class Job {
     return *this;
   }
 
-  /// As a job file has it.
+  /// As a job file has it, but its references have a mark that only this SDK's calls remove.
   [[nodiscard]] const boost::json::object& json() const { return json_; }
 
  private:
+  /// The steps and tags that the program adds later are checked as usual.
+  [[nodiscard]] static Job as_written(boost::json::object job) {
+    if (stepd::detail::text_of_value(job).find('$') == std::string::npos)
+      return Job(std::move(job));
+    for (auto& field : job) {
+      if (field.key() != "tags" || !field.value().is_object()) {
+        detail::mark_as_written(field.value());
+        continue;
+      }
+      for (auto& tag : field.value().get_object()) detail::mark_as_written(tag.value());
+    }
+    return Job(std::move(job));
+  }
+
   Job& set(std::string_view name, boost::json::value value) {
     json_[name] = std::move(value);
     return *this;

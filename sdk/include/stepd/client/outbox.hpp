@@ -52,7 +52,7 @@ class Outbox {
                                                       member + ": leave that out"));
     }
     OutboxJob row;
-    row.job = detail::text_of(job.json());
+    row.job = detail::text_of(detail::as_sent(job.json()));
     row.tenant = tenant_;
     write(&row);
     return row.id;

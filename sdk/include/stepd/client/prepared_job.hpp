@@ -158,7 +158,7 @@ inline void require_row(std::int64_t rows, const std::string& database) {
 inline PreparedJob::PreparedJob(detail::Requests& requests, const std::string& database,
                                 const Job& job)
     : requests_(&requests), database_(database) {
-  boost::json::object body = detail::with_key(job.json());
+  boost::json::object body = detail::with_key(detail::as_sent(job.json()));
   boost::json::value& transaction = body["transaction"];
   if (!transaction.is_object()) transaction.emplace_object();
   transaction.get_object()["database"] = database;

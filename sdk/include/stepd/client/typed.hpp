@@ -34,10 +34,12 @@ namespace detail {
 /// Wraps what looks like a reference, so that a step receives it as data.
 [[nodiscard]] inline boost::json::object escaped(boost::json::object args) {
   if (std::ranges::any_of(args, [](const auto& field) { return field.key().starts_with('$'); })) {
-    return literal(std::move(args)).get_object();
+    return stepd::detail::marked("$literal", std::move(args), stepd::detail::verbatim_mark);
   }
   for (auto& field : args) {
-    if (has_dollar_key(field.value())) field.value() = literal(std::move(field.value()));
+    if (!has_dollar_key(field.value())) continue;
+    field.value() =
+        stepd::detail::marked("$literal", std::move(field.value()), stepd::detail::verbatim_mark);
   }
   return args;
 }

@@ -288,7 +288,7 @@ class Flow {
   /// Submits an independent job and returns its id. A rollback leaves that job alone. `job` is a
   /// job document, such as client::Job::json() returns. The only option is `id`.
   std::string submit(const boost::json::object& job, const OperationOptions& options = {}) {
-    return create(detail::submit_type, detail::any_arguments(job), options);
+    return create(detail::submit_type, detail::any_arguments(escaped(job)), options);
   }
   /// Submits a workflow function of this plugin. `fields` are further fields of the job:
   /// `flow.submit<remind>({.order = 42}, {{"delay", "3d"}})`.
@@ -299,7 +299,8 @@ class Flow {
       replay_->fail("bad_operation", "flow.submit<function> sets workflow and args; remove them");
     }
     fields["workflow"] = type_of<detail::WorkflowStep<Function>>();
-    return create(detail::submit_type, detail::any_arguments("args", arguments, fields), options);
+    return create(detail::submit_type, detail::any_arguments("args", arguments, escaped(fields)),
+                  options);
   }
 
   /// Runs a step class of this plugin once when the function has ended, however it ends, after its
@@ -540,6 +541,12 @@ class Flow {
     using Output = detail::CreatedId;
     const std::size_t number = requests_.start(Target::step, type, arguments, options);
     return Operation<Output>(*replay_, number, &detail::output_in<Output>).get().id;
+  }
+
+  [[nodiscard]] boost::json::object escaped(const boost::json::object& job) try {
+    return detail::escaped_job(job);
+  } catch (const BadValue& error) {
+    replay_->fail("bad_operation", std::string("flow.submit cannot send its job: ") + error.what());
   }
 
   void wait_for_all(const std::vector<std::size_t>& numbers) {

@@ -6,6 +6,7 @@ const { types } = require("node:util");
 const { formFor } = require("../inferred.js");
 const { parse } = require("../json.js");
 const { checkOptions, limitArguments, refuseExtra } = require("../options.js");
+const { escaped } = require("../references.js");
 const { Registry } = require("../registry.js");
 const { messageOf } = require("../transport.js");
 const { Step, origins, withoutSettings } = require("./handles.js");
@@ -216,7 +217,8 @@ class Flow {
         throw new TypeError("this is not a job: pass a function's job(args), or an object with "
           + "workflow or steps");
       }
-      return { kind: "step", target, args: job, digested: withoutSettings(job), options };
+      const digested = escaped(withoutSettings(job));
+      return { kind: "step", target, args: escaped(job), digested, options };
     }, (output) => output.id);
   }
 

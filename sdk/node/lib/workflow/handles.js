@@ -5,6 +5,7 @@ const { Refused } = require("../errors.js");
 const { toSend } = require("../inferred.js");
 const { isPlain, parse } = require("../json.js");
 const { checkOptions, limitArguments } = require("../options.js");
+const { escaped, own } = require("../references.js");
 const { validated } = require("../standard_schema.js");
 const { encode } = require("../transport.js");
 const { checkedFully } = require("../worker/arguments.js");
@@ -50,11 +51,12 @@ function withoutSettings(job) {
 }
 
 /**
- * Keeps stepd from reading the application's data as references or secrets.
- * @param {object} args
+ * The caller may change a job's tags or list of errors. A deep copy would unmark their references.
+ * @type {(name: string, value: any) => unknown}
  */
-function literal(args) {
-  return /[{,]"\$/.test(encode(args)) ? { $literal: args } : args;
+function copyOfSetting(name, value) {
+  if (name === "tags" && value.constructor === Object) return { ...value };
+  return name === "runs_on" ? value : structuredClone(value);
 }
 
 /**
@@ -64,9 +66,9 @@ function literal(args) {
  */
 function settingsOf(stepType, definition) {
   const { queue, priority, runsOn, tags, expectedErrors, delay } = { ...definition };
-  return Object.entries({ queue: queue && typeof queue === "object" ? stepType : queue,
+  return Object.entries(escaped({ queue: queue && typeof queue === "object" ? stepType : queue,
     priority, runs_on: runsOn, tags, expected_errors: expectedErrors,
-    delay: durationText(delay ?? undefined) }).filter(([, value]) => value != null);
+    delay: durationText(delay ?? undefined) })).filter(([, value]) => value != null);
 }
 
 class Step {
@@ -110,18 +112,21 @@ class Step {
     const { stepType } = this;
     checkOptions(`a job of ${stepType}`, options, [...START_OPTIONS, "args"]);
     const id = this instanceof Workflow ? stepType.slice(stepType.lastIndexOf(".") + 1) : "task";
-    const step = { id, step: stepType, args: literal(args) };
+    // stepd must not read the application's data as references or secrets.
+    const hasDollarKey = /[{,]"\$/.test(encode(args));
+    const step = { id, step: stepType, args: hasDollarKey ? { $literal: args } : args };
     if (!isPlain(args)) {
       // A repeated key must match the job's content. A note would change it; an exponent does not.
       step.args = toSend("arguments", stepType, step.args, { form: () => "numbers" });
     }
+    if (hasDollarKey) own(step.args);
     /** @type {any} */
     const job = { name: stepType, ...options, steps: [step] };
     /** @type {Origin["settings"]} */
     const settings = {};
     for (const [name, value] of this.#settings) {
       if (job[name] !== undefined || (name === "delay" && job.run_at)) continue;
-      job[name] = settings[name] = structuredClone(value);
+      job[name] = settings[name] = copyOfSetting(name, value);
     }
     for (const name of NEVER_NULL.filter((each) => job[each] === null)) {
       // Null keeps stepd from adding a declared setting.

@@ -5,10 +5,12 @@ from ._flow_errors import StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged
 from ._flow_events import Event, KeyedEvent
 from ._flow_function import Workflow
 from ._flow_operation import Operation
+from ._references import cel, literal, ref, secret, text
 from ._steps_call import Call, Cancelled, current_call
 from ._steps_outcomes import CallRefused
 from ._steps_types import from_json
 from ._tables import table_statements
+from ._values import Reference
 from .async_client import AsyncClient, AsyncOutbox, AsyncPreparedJob
 from .client import Client
 from .errors import (
@@ -27,4 +29,5 @@ __all__ = [
     "Compensation", "Event", "Flow", "Operation", "Operations", "StepFailed", "StepInDoubt",
     "KeyedEvent", "StreamUpdate", "Winner", "Workflow", "WorkflowBug", "WorkflowChanged",
     "current_call", "current_flow", "from_json", "table_statements",
+    "Reference", "cel", "literal", "ref", "secret", "text",
 ]

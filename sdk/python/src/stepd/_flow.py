@@ -28,6 +28,7 @@ from ._steps_registry import Step
 from ._transport import Json
 from ._value_notes import without_notes
 from ._values import NotPlain, Secret, literal, plain_copy
+from .errors import Refused
 
 if TYPE_CHECKING:
     from ._flow_function import Workflow
@@ -132,7 +133,11 @@ class Operations:
                                 "job, and pass only id to flow.options")
         if not isinstance(job, Mapping):
             self._replay.refuse("flow.submit takes a job: pass function.job(...), or a dict")
-        request, _, given = self._request(SUBMIT, (), as_sent(job))
+        try:
+            job = as_sent(job)
+        except Refused as error:
+            self._replay.refuse(f"in the job of {self._name(SUBMIT)}, {error}")
+        request, _, given = self._request(SUBMIT, (), job)
         request["args"] = with_secrets(request["args"], request.pop("secrets", {}))
         # A deploy that changes a step's settings must not change the digest.
         defaults = default_fields(request["args"])

@@ -140,8 +140,7 @@ class Requests(JobSearch[Summaries], Generic[Answer, Summaries]):
         `when` is a cron expression or a period. `fields` are the schedule's others, such as
         `overlap`.
         """
-        if isinstance(job, Mapping):
-            job = as_sent(job, has_start_time=True)
+        job = as_sent(job, is_scheduled=True)
         document = _present({"kind": "schedule", "name": name, "job": job, "zone": zone, **fields,
                              "every" if isinstance(when, timedelta) else "cron": when})
         return self._call("POST", "/v1/definitions:apply", {"documents": [document]}, name)

@@ -10,6 +10,7 @@ from ._flow_arguments import duration_text, with_secrets
 from ._flow_errors import WorkflowBug
 from ._flow_fit import JobArguments
 from ._flow_loop import FlowLoop
+from ._references import LITERAL, SECRET, escaped
 from ._round_trip import warn_once
 from ._transport import CheckedJob, Json, encode
 from ._values import literal
@@ -30,7 +31,7 @@ def apply_settings(step: "Step[Any, Any]", **settings: Any) -> None:
         step._description["queue"], fields["queue"] = literal(fields["queue"]), step._type
     if "delay" in fields:
         fields["delay"] = duration_text(fields["delay"])
-    step._job_fields = literal(fields)
+    step._job_fields = literal(escaped(fields))
     if fields:
         step._description["job"] = step._job_fields
 
@@ -63,7 +64,12 @@ def default_fields(job: Mapping[str, Any]) -> set[str]:
             if job.get(name) == value or name in _NEVER_NULL and job.get(name) is None}
 
 
-def as_sent(job: Mapping[str, Any], *, has_start_time: bool = False) -> Json:
+def as_sent(job: Mapping[str, Any], *, is_scheduled: bool = False) -> Json:
+    """The job in the job format. `encode_job` is faster for one that is encoded at once."""
+    return escaped(without_unset(job, has_start_time=is_scheduled), is_scheduled=is_scheduled)
+
+
+def without_unset(job: Mapping[str, Any], *, has_start_time: bool = False) -> Json:
     """Removes a default delay beside a start time, and None unless it turns a setting off."""
     if not isinstance(job, Mapping):
         raise errors.Refused(f"a job is a dict, not a {type(job).__name__}", "not_a_job")
@@ -76,7 +82,13 @@ def as_sent(job: Mapping[str, Any], *, has_start_time: bool = False) -> Json:
 
 def encode_job(job: Mapping[str, Any]) -> bytes:
     """Marks a job whose arguments fit this code, so that an older worker's schema lets it pass."""
-    text, steps = encode(job), job.get("steps")
+    try:
+        text = encode(job)
+    except errors.Refused:  # A reference has no JSON before it is escaped.
+        text = b""
+    if not text or text.find(b"$") >= 0:
+        text = encode(job := escaped(job))
+    steps = job.get("steps")
     if b'NaN"' in text or b'Infinity"' in text:  # Only stepd refuses such a Decimal.
         return text
     is_checked = isinstance(steps, list) and "finally" not in job and all(map(_fits, steps))
@@ -116,8 +128,8 @@ def _has_reference(value: Any) -> bool:
 
 def _escaped(args: Json) -> Json:
     if args.keys() & _REFERENCES:
-        return {"$literal": args}
-    return {name: {"$literal": value} if _has_reference(value) else value
+        return {LITERAL: args}
+    return {name: {LITERAL: value} if _has_reference(value) else value
             for name, value in args.items()}
 
 
@@ -126,8 +138,8 @@ def _arguments_in_function(step: "Step[Any, Any]", loop: FlowLoop, values: tuple
     """They may contain secrets, and a mistake in them must not roll the caller back."""
     secrets: dict[str, str] = {}
     try:
-        escaped = _escaped(checked_arguments(step, values, args, secrets))
-        data = JobArguments(with_secrets(escaped, secrets))
+        plain = _escaped(checked_arguments(step, values, args, secrets))
+        data = JobArguments(with_secrets(plain, secrets, lambda name: {SECRET: name}))
     except errors.Refused as error:
         loop.fail(WorkflowBug(str(error)))
     except LookupError:

@@ -41,7 +41,27 @@ def to_json(value: Any) -> Any:
         return f"{microseconds}us" if microseconds % 1000 else f"{microseconds // 1000}ms"
     if _is_lazy_string(value):
         return str(value)
+    if isinstance(value, Reference):
+        raise TypeError(f"{value!r} stands where stepd takes only data, so it would arrive as "
+                        "text: pass the value itself, or move it into the args of a job's step")
     raise TypeError(f"{type(value).__name__} has no JSON form")
+
+
+class Reference:
+    """What `ref`, `secret`, `cel`, `text` and `literal` return. Only a job can contain one."""
+
+    def __init__(self, key: str, value: Any, more: Mapping[str, Any] | None = None) -> None:
+        self._key, self._value, self._more = key, value, more or {}
+
+    def __repr__(self) -> str:
+        return f"stepd.{self._key[1:]}({'...' if self._key == '$literal' else repr(self._value)})"
+
+    def __str__(self) -> NoReturn:
+        raise TypeError(f"{self!r} cannot be part of a string: write stepd.text(...) for the whole")
+
+
+class OwnKey(str):
+    """Marks an object in the job format that this package has written, also in a copy of it."""
 
 
 class Secret:
@@ -83,7 +103,7 @@ def plain_copy(value: Any, depth: int = 0) -> Any:
 
 def literal(value: Any, secrets: dict[str, str] | None = None, pointer: str = "") -> Any:
     """A copy as plain JSON data. `secrets` receives the secrets by pointer. Raises ValueError."""
-    if type(value) is str:
+    if type(value) is str or type(value) is OwnKey:
         return value
     if isinstance(value, enum.Enum):
         value = value.value

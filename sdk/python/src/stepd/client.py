@@ -27,7 +27,8 @@ class Client(Requests[Json, Iterator[Json]]):
 
     While stepd is down, a request is repeated with the same key for `timeout` seconds.
 
-    A job is a dict in stepd's job format, or {"workflow": NAME, "args": {...}}.
+    A job is a dict in stepd's job format, or {"workflow": NAME, "args": {...}}. Its references
+    come from `stepd.ref`, `secret`, `cel`, `text` and `literal`.
 
     `search` leaves out bodies and successful undos unless you ask for them. The option `defaults`
     has no effect.

@@ -18,7 +18,7 @@ from django.core.exceptions import ImproperlyConfigured  # type: ignore[import]
 from django.db import DEFAULT_DB_ALIAS, connections  # type: ignore[import]
 from django.utils import timezone  # type: ignore[import]
 
-from . import Client, Job, NotFound
+from . import Client, Job, NotFound, literal
 from ._django_task_api import (
     APIS, TaskApi, api_of, import_tasks, json_data, known_tasks, local_time, new_result, remember,
     step_type_of, update,
@@ -82,7 +82,7 @@ class StepdBackend(APIS[0].base_backend):  # type: ignore[misc,name-defined]
             "queue": task.queue_name, "priority": int(task.priority), "run_after": run_after}}
         job = {"name": task.module_path, "priority": int(task.priority), "tags": {_TAG: str(id)},
                "runs_on": task.queue_name, "expected_errors": ["task_failed"],
-               "steps": [{"id": "task", "step": step_type_of(task), "args": {"$literal": data}}]}
+               "steps": [{"id": "task", "step": step_type_of(task), "args": literal(data)}]}
         enqueue(job | ({"run_at": run_after} if run_after else {}), id=id,
                 using=self.options["DATABASE"], tenant=self.options["TENANT"])
         result = new_result(task, **data)

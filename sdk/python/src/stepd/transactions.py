@@ -13,7 +13,7 @@ from ._databases import PENDING, Database, SqlFunction
 from ._frameworks import database_of
 from ._ids import new_id
 from ._start import job_of, typed_start
-from ._step_job import as_sent, encode_job
+from ._step_job import as_sent, encode_job, without_unset
 from ._transport import Caller, duration, encode, job_path
 from .results import Transacted
 
@@ -32,7 +32,7 @@ def with_key(job: Mapping[str, Any]) -> dict[str, Any]:
 
     A generated key has a mark that lets stepd forget it together with the job.
     """
-    sent = as_sent(job)
+    sent = without_unset(job)
     if sent.get("key") is not None:
         return sent
     if "idempotency" in sent:
@@ -350,6 +350,7 @@ class Outbox:
             if field in job:
                 raise errors.Refused(f"a job in an outbox cannot have `{field}`: remove it",
                                      "not_in_outbox")
+        job = job if isinstance(job, Mapping) else json.loads(encode(job))
         return self._write(as_sent(job) if isinstance(job, Mapping) else job, id, kind="job",
                            type=None, correlation=None)
 
