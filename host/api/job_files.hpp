@@ -13,9 +13,12 @@ class JobFiles {
   using FirstIds = std::set<engine::JobId>;
   virtual ~JobFiles() = default;
 
-  /// Call it for jobs of the store before they are erased, so that their folders follow them. It
-  /// deletes the files that they have written elsewhere (J24).
+  /// Call it for jobs of the store before they are removed, so that their folders follow them.
   virtual void claim_jobs(const std::string& tenant, const FirstIds& ids) = 0;
+  /// Deletes the files that these jobs have written elsewhere (J24). Returns why one stays, or
+  /// nothing.
+  [[nodiscard]] virtual std::string erase_exports(const std::string& tenant,
+                                                  const FirstIds& ids) = 0;
   /// Deletes the folders whose jobs are gone. Returns why one stays, or nothing. Throws StoreError.
   [[nodiscard]] virtual std::string delete_jobs(const std::string& tenant, const FirstIds& ids) = 0;
 };

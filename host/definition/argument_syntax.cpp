@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <boost/algorithm/string/predicate.hpp>
 #include <string>
 #include <variant>
 
@@ -29,19 +30,33 @@ void each_part(std::string_view json, const Visit& visit) {
 
 void add_text(Sites& sites, std::string_view json, Syntax syntax) {
   if (!json.starts_with('{')) return;
-  const auto [source, fallback] = text::fields_named(json, "$text", "$default");
-  if (!source.empty()) sites.push_back({.json = json, .syntax = syntax});
+  const auto [pattern, cel, fallback] = text::fields_named(json, "$text", "$cel", "$default");
+  if (pattern.starts_with('"') || cel.starts_with('"'))
+    sites.push_back({.json = json, .syntax = syntax});
   add_text(sites, fallback, syntax);
 }
 
-void add_shell_command(Sites& sites, std::string_view request) {
+/// The body has the language that a literal Content-Type names.
+void add_request(Sites& sites, std::string_view args) {
+  const auto [url, headers, body] = text::fields_named(args, "url", "headers", "body");
+  add_text(sites, url, Syntax::url);
+  each_part(headers, [&](const std::string& name, std::string_view value) {
+    if (value.contains(R"(\")")) add_text(sites, value, Syntax::header);
+    if (!boost::algorithm::iequals(name, "content-type") || !value.starts_with('"')) return;
+    if (value.contains("json")) return add_text(sites, body, Syntax::json);
+    if (value.contains("urlencoded")) return add_text(sites, body, Syntax::form);
+    if (value.contains("xml") || value.contains("html")) add_text(sites, body, Syntax::html);
+  });
+}
+
+/// A shell, Python and psql take code after `-c`. Only a shell's options are known to combine.
+void add_script(Sites& sites, std::string_view request) {
   const auto [command, arguments] = text::fields_named(request, "command", "arguments");
-  const std::string program = command.starts_with('"') ? text::unquoted(command) : "";
-  constexpr std::array<std::string_view, 5> shells{"sh", "bash", "dash", "ksh", "zsh"};
-  if (!std::ranges::contains(shells, program.substr(program.rfind('/') + 1))) return;
   std::string_view option;
   each_part(arguments, [&](const std::string&, std::string_view argument) {
-    if (option.starts_with("\"-") && option.contains('c')) add_text(sites, argument, Syntax::shell);
+    const bool is_combined =
+        command.ends_with(R"(sh")") && option.starts_with(R"("-)") && option.contains('c');
+    if (option == R"("-c")" || is_combined) add_text(sites, argument, Syntax::shell);
     option = argument;
   });
 }
@@ -69,13 +84,18 @@ bool is_sql_step(std::string_view type) {
 }
 
 bool makes_difference(const SyntaxSite& site, const StepDefinition& step) {
-  if (site.syntax != Syntax::url) return true;
-  const std::string source = text::unquoted(text::child(site.json, "$text"));
-  // The start of a connection's path is not an origin.
-  if (source.starts_with("${") && !text::child(step.args.view(), "connection").empty()) return true;
-  const auto parsed = expression::Expression::parse_secret_text(source);
-  const auto* url = std::get_if<expression::Expression>(&parsed);
-  return url != nullptr && url->inserts_unencoded();
+  using expression::Expression;
+  const auto [pattern, cel] = text::fields_named(site.json, "$text", "$cel");
+  // A value at the start of a URL is an address, but that of a connection's path may be a name.
+  if (pattern.starts_with(R"("${)") &&
+      (site.syntax != Syntax::url || !text::child(step.args.view(), "connection").empty())) {
+    return true;
+  }
+  const auto parsed = cel.empty()
+                          ? Expression::parse_secret_text(text::unquoted(pattern), site.syntax)
+                          : Expression::parse(text::unquoted(cel), site.syntax);
+  const auto* built = std::get_if<Expression>(&parsed);
+  return built != nullptr && built->inserts_values();
 }
 
 }  // namespace
@@ -86,9 +106,14 @@ Sites syntax_sites(const StepDefinition& step) {
   const std::string_view type = step.type;
   const std::string_view args = step.args.view();
   if (type == "http.request" || type.starts_with("long_request.")) {
-    add_text(sites, text::child(args, "url"), Syntax::url);
-  } else if (type == "mail.send") {
-    add_text(sites, text::child(args, "html"), Syntax::html);
+    add_request(sites, args);
+  } else if (type == "mail.send" || type == "sms.send") {
+    const auto [html, subject, plain, values] =
+        text::fields_named(args, "html", "subject", "text", "values");
+    add_text(sites, html, Syntax::html);
+    for (const std::string_view pattern : {subject, plain}) {
+      if (!values.empty()) add_text(sites, pattern, Syntax::mail_template);
+    }
   } else if (is_sql_step(type)) {
     const auto add_statement = [&sites](const std::string&, std::string_view statement) {
       add_text(sites, text::child(statement, "sql"), Syntax::sql);
@@ -98,7 +123,7 @@ Sites syntax_sites(const StepDefinition& step) {
     each_part(text::child(args, "undo"), add_statement);
   } else if (type.starts_with("program.")) {
     for (const auto request : {args, text::child(args, "run"), text::child(args, "undo")}) {
-      add_shell_command(sites, request);
+      add_script(sites, request);
     }
   } else if (type == "mongodb.run") {
     add_filter_values(sites, args, false);

@@ -12,7 +12,7 @@
 /// an inserted value could be taken for a part of that language (F10).
 namespace stepd::engine {
 
-/// A `$text` or a reference in a step's `args`.
+/// An expression or a reference in a step's `args`.
 struct SyntaxSite {
   std::string_view json{};  // This lies inside the step's `args`.
   expression::Syntax syntax = expression::Syntax::plain;

@@ -188,8 +188,8 @@ std::optional<std::string_view> Document::step_output(std::string_view step) con
   return text::child(outer, "output");
 }
 
-Resolution evaluate(std::string_view source, const Document& document) {
-  return run(source, Expression::parse(source), document);
+Resolution evaluate(std::string_view source, const Document& document, expression::Syntax syntax) {
+  return run(source, Expression::parse(source, syntax), document);
 }
 
 Resolution evaluate_text(std::string_view source, const Document& document,

@@ -47,7 +47,8 @@ struct Document {
 };
 
 /// The value of a CEL expression.
-[[nodiscard]] Resolution evaluate(std::string_view source, const Document& document);
+[[nodiscard]] Resolution evaluate(std::string_view source, const Document& document,
+                                  expression::Syntax syntax = expression::Syntax::plain);
 /// The same for a text with `${…}` placeholders.
 [[nodiscard]] Resolution evaluate_text(std::string_view source, const Document& document,
                                        expression::Syntax syntax = expression::Syntax::plain);

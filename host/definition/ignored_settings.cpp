@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdint>
 #include <optional>
 #include <span>
 #include <string>
@@ -198,31 +199,26 @@ std::string replaced(std::string_view object, std::string_view part, std::string
                                      part.size(), by);
 }
 
-/// A request that lists statuses to retry has said what its retry policy is for.
-std::optional<std::string> retrying_all_statuses(std::string_view request) {
-  const std::string_view codes = text::child(request, "exit_codes");
-  if (codes.empty()) return with_field(request, "exit_codes", R"({"other":"retry"})");
-  if (codes.contains(R"("retry")")) return std::nullopt;
-  const auto more = with_field(codes, "other", R"("retry")");
-  return more ? std::optional(replaced(request, codes, *more)) : std::nullopt;
+/// Returns the part of the arguments that describes the step's command, if it has one.
+std::string_view command_of(const StepDefinition& step) {
+  if (step.type == "program.run_undoable") return text::child(step.args.view(), "run");
+  return step.type == "program.run" ? step.args.view() : "";
 }
 
 }  // namespace
 
-void obey_settings(StepDefinition& step) {
+void obey_settings(StepDefinition& step, const StepType* type) {
   const std::string_view args = step.args.view();
   std::optional<std::string> obeying;
   if (step.timeout && step.type == "wait.event") {
     obeying = with_field(args, "timeout", text::in_quotes(text::to_text(*step.timeout)));
     if (obeying) step.timeout.reset();
-  } else if (step.retry.attempts_max.value_or(1) == 1) {
-    return;
-  } else if (step.type == "program.run") {
-    obeying = retrying_all_statuses(args);
-  } else if (step.type == "program.run_undoable") {
-    const std::string_view run = text::child(args, "run");
-    const auto retrying = run.empty() ? std::nullopt : retrying_all_statuses(run);
-    if (retrying) obeying = replaced(args, run, *retrying);
+  } else if (const std::uint32_t attempts = step.retry.attempts_max.value_or(1); attempts != 1) {
+    const std::string_view command = command_of(step);
+    // A worker may serve the plugin of release 1.4, which lacks the argument.
+    if (command.empty() || (type != nullptr && type->version == 1)) return;
+    const auto retrying = with_field(command, "attempts_max", std::to_string(attempts));
+    if (retrying) obeying = replaced(args, command, *retrying);
   }
   if (obeying) step.args = text::JsonText(*std::move(obeying));
 }

@@ -18,7 +18,8 @@ void warn_of_ignored_settings(const JobDefinition& job, const StepGraph& graph,
 
 /// Makes the `timeout` of a wait and the `retry` of a command do what they say, by the arguments
 /// that their step types read.
-void obey_settings(StepDefinition& step);
+/// `type` is null while it is not loaded.
+void obey_settings(StepDefinition& step, const StepType* type);
 
 /// Removes and returns the warnings for which a new job or definition is refused: those about
 /// something that it states and stepd would not do. A stored definition runs in spite of them.

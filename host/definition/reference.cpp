@@ -50,6 +50,11 @@ class ReferenceSearch {
       const std::size_t at = rest.find_first_not_of("${ ", rest.find("${"));
       if (at == std::string_view::npos) return;
       rest.remove_prefix(at);
+      // The variable may be the argument of a function, as in ${url_encode(args.id)}.
+      for (std::size_t end = 0;
+           (end = rest.find_first_not_of(letters)) < rest.size() && rest[end] == '(';) {
+        rest.remove_prefix(end + 1);
+      }
       found.push_back({pointer, std::string(rest.substr(0, rest.find_first_not_of(letters)))});
     }
   }

@@ -95,8 +95,9 @@ bool Resolver::copy(text::JsonCursor& cursor) {
 
 bool Resolver::copy_site(const SyntaxSite& site) {
   if (!site.is_filter_value && document_.job.expressions) {
-    const std::string source = text::unquoted(text::child(site.json, "$text"));
-    return put_result(evaluate_text(source, document_, site.syntax));
+    const auto [pattern, cel] = text::fields_named(site.json, "$text", "$cel");
+    return put_result(cel.empty() ? evaluate_text(text::unquoted(pattern), document_, site.syntax)
+                                  : evaluate(text::unquoted(cel), document_, site.syntax));
   }
   const std::size_t start = text_.size();
   text::JsonCursor cursor(site.json);

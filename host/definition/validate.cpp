@@ -197,6 +197,11 @@ void Judge::arguments(ReferenceCheck& references) {
 void Judge::names() {
   name(job_.name, root.at("name"));
   name(job_.key, root.at("key"));
+  if (job_.expressions && job_.key.contains("${args")) {
+    findings_.warn(
+        {"placeholder_in_string", "/key",
+         "has a placeholder, but a key is not evaluated; write its value, or use --key"});
+  }
   if (!is_word(job_.tenant) || job_.tenant.size() > limits_.name_bytes_max) {
     refuse(root, "bad_name",
            "the tenant " + text::in_quotes(job_.tenant.substr(0, 60)) +
@@ -349,7 +354,7 @@ void Judge::step(StepIndex index, ReferenceCheck& references) {
   span(step.timeout, here.at("timeout"));
   span(step.heartbeat, here.at("heartbeat"));
   span(step.compensate_timeout, here.at("compensate_timeout"));
-  obey_settings(step);
+  if (step.timeout || step.retry.attempts_max) obey_settings(step, catalogue_.find(step.type));
   type(step, here);
   if (!step.condition.empty()) {
     references.check_expression({here.at("if").pointer(), step.condition}, {.step = index},

@@ -1,6 +1,5 @@
 #include "host/expression/evaluator.hpp"
 
-#include <algorithm>
 #include <cmath>
 #include <optional>
 #include <utility>
@@ -11,38 +10,11 @@
 #include "host/expression/conversions.hpp"
 #include "host/expression/functions.hpp"
 #include "host/expression/secret_text.hpp"
+#include "host/expression/text_parts.hpp"
 #include "host/expression/time_value.hpp"
 
 namespace stepd::expression {
 namespace {
-
-/// The node calls a function with which the author has said how to insert a value, or is a time
-/// in the author's own pattern.
-bool is_marked(const Node& node, Syntax syntax) {
-  const std::string_view name = node.function != nullptr ? node.function->name : "";
-  const bool is_for_url = name == "url_encode" || name == "url_path";
-  const bool is_date = name == "format_time" && node.operands[1].operation == Operation::string;
-  return name == "raw" || (syntax == Syntax::url && (is_for_url || is_date)) ||
-         (syntax == Syntax::html && name == "html_escape") ||
-         std::ranges::any_of(node.operands,
-                             [syntax](const Node& each) { return is_marked(each, syntax); });
-}
-
-/// The node joins strings, as `'?q=' + args.q` does.
-bool is_concatenation(const Node& node) {
-  return node.operation == Operation::add &&
-         std::ranges::any_of(node.operands, [](const Node& each) {
-           return each.operation == Operation::string || is_concatenation(each);
-         });
-}
-
-std::string_view conflict_in(const Node& node, Syntax syntax) {
-  if (node.operation == Operation::string) return conflict_with_literal(syntax, node.text);
-  for (const Node& operand : node.operands) {
-    if (const std::string_view found = conflict_in(operand, syntax); !found.empty()) return found;
-  }
-  return {};
-}
 
 class Evaluator {
  public:
@@ -230,12 +202,12 @@ class Evaluator {
         unrecorded = joined.size();
         continue;
       }
-      const Node* next = &operand == &node.operands.back() ? nullptr : &operand + 1;
-      const std::string_view after = next == nullptr ? ""
-                                     : next->operation == Operation::string
-                                         ? std::string_view(next->text)
-                                         : "$";
-      const Syntax syntax = node.operands.size() == 1 ? Syntax::plain : syntax_;
+      const std::string_view after =
+          &operand == &node.operands.back() ? "" : start_of(*(&operand + 1));
+      // A text that is only one value is the whole document. In a URL it may also be a name.
+      const bool is_whole =
+          node.operands.size() == 1 && syntax_ != Syntax::url && !builds_text(operand, syntax_);
+      const Syntax syntax = is_whole ? Syntax::plain : syntax_;
       if (const Value part = append(operand, syntax, after, joined); part.failed()) return part;
     }
     if (recorded.empty()) return evaluation_.keep(std::move(joined));
@@ -249,23 +221,29 @@ class Evaluator {
       if (truth.failed()) return truth;
       return append(node.operands[truth.boolean ? 1 : 2], syntax, after, joined);
     }
-    if (syntax != Syntax::plain && is_concatenation(node)) {
-      const Value left = append(node.operands.front(), syntax, "$", joined);
+    if (syntax != Syntax::plain && is_concatenation(node, syntax)) {
+      const Value left =
+          append(node.operands.front(), syntax, start_of(node.operands.back()), joined);
       return left.failed() ? left : append(node.operands.back(), syntax, after, joined);
     }
-    Value part = value_of(node);
-    if (!part.failed()) part = located(as_string(evaluation_, part), node);
+    const Value value = value_of(node);
+    const Value part = value.failed() ? value : located(as_string(evaluation_, value), node);
     if (part.failed()) return part;
     evaluation_.charge(part.string.size());
-    if (syntax == Syntax::plain || node.operation == Operation::string || is_marked(node, syntax)) {
+    const bool is_own = syntax == Syntax::plain || node.operation == Operation::string;
+    const Mark mark = is_own ? Mark::raw : mark_of(node, syntax);
+    if (mark == Mark::raw) {
       joined += part.string;
       return part;
     }
-    if (const std::string_view conflict = conflict_in(node, syntax); !conflict.empty()) {
-      return located(evaluation_.fail(conflict), node);
-    }
+    const std::string_view conflict = mark == Mark::none ? conflict_in(node, syntax) : "";
+    if (!conflict.empty()) return located(evaluation_.fail(conflict), node);
     const Inserted text =
-        inserted(syntax, {.before = joined, .value = part.string, .after = after});
+        inserted(syntax, {.before = joined,
+                          .value = part.string,
+                          .after = after,
+                          .is_string = value.type == Type::string || value.type == Type::bytes,
+                          .is_encoded = mark == Mark::encoded});
     if (!text) return located(evaluation_.fail(text.error(), part), node);
     evaluation_.charge(text->size() + (syntax == Syntax::html ? 0 : joined.size()));
     joined += *text;

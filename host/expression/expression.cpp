@@ -5,11 +5,11 @@
 #include <utility>
 
 #include "host/expression/evaluator.hpp"
-#include "host/expression/functions.hpp"
 #include "host/expression/json_output.hpp"
 #include "host/expression/lexer.hpp"
 #include "host/expression/parser.hpp"
 #include "host/expression/reads.hpp"
+#include "host/expression/text_parts.hpp"
 
 namespace stepd::expression {
 
@@ -20,9 +20,16 @@ struct Expression::Parsed {
   std::vector<Read> reads;
 };
 
-std::variant<Expression, SyntaxError> Expression::parse(std::string_view source) {
+std::variant<Expression, SyntaxError> Expression::parse(std::string_view source, Syntax syntax) {
   try {
-    return Expression(std::make_shared<const Parsed>(parse_expression(source)));
+    Tree tree = parse_expression(source);
+    if (syntax != Syntax::plain && builds_text(tree.root, syntax)) {
+      Node text{.operation = Operation::text, .end = source.size()};
+      text.operands.push_back(std::move(tree.root));
+      tree.root = std::move(text);
+      tree.syntax = syntax;
+    }
+    return Expression(std::make_shared<const Parsed>(std::move(tree)));
   } catch (const Refusal& refusal) {
     return SyntaxError{refusal.offset(), refusal.what()};
   }
@@ -61,12 +68,13 @@ std::vector<std::string> Expression::secrets() const {
   return names;
 }
 
-bool Expression::inserts_unencoded() const {
-  return std::ranges::any_of(
-      parsed_->tree.root.operands | std::views::drop(1), [](const Node& part) {
-        return part.operation != Operation::string && part.operation != Operation::secret &&
-               (part.function == nullptr || part.function->name != "url_encode");
-      });
+bool Expression::inserts_values() const {
+  const auto& [source, root, variables, syntax] = parsed_->tree;
+  if (root.operation != Operation::text || root.operands.empty()) return false;
+  return builds_text(root.operands.front(), syntax) ||
+         std::ranges::any_of(root.operands | std::views::drop(1), [](const Node& part) {
+           return part.operation != Operation::string && part.operation != Operation::secret;
+         });
 }
 
 std::variant<text::JsonText, EvaluationError> Expression::evaluate(const Variables& variables,

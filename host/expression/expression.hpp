@@ -56,7 +56,9 @@ struct Metered {
 /// A parsed expression. It is immutable and cheap to copy; any thread may evaluate it.
 class Expression {
  public:
-  [[nodiscard]] static std::variant<Expression, SyntaxError> parse(std::string_view source);
+  /// With a syntax, an expression that joins strings is evaluated as a text of that language.
+  [[nodiscard]] static std::variant<Expression, SyntaxError> parse(std::string_view source,
+                                                                   Syntax syntax = Syntax::plain);
   /// Parses a text with `${…}` placeholders, which evaluates to a string. `$${` stands for `${`.
   [[nodiscard]] static std::variant<Expression, SyntaxError> parse_text(
       std::string_view source, Syntax syntax = Syntax::plain);
@@ -70,8 +72,8 @@ class Expression {
   /// The names of the secrets, which are not among the reads.
   [[nodiscard]] std::vector<std::string> secrets() const;
 
-  /// Whether a text inserts anything that `url_encode` has not encoded, apart from its start.
-  [[nodiscard]] bool inserts_unencoded() const;
+  /// Whether it is a text with a value after its start.
+  [[nodiscard]] bool inserts_values() const;
 
   /// The result as JSON without blanks. Parts of variables that pass through keep every digit.
   [[nodiscard]] std::variant<text::JsonText, EvaluationError> evaluate(const Variables& variables,

@@ -7,11 +7,16 @@
 #include <ranges>
 
 #include "host/expression/url.hpp"
+#include "host/text/json_cursor.hpp"
 
 namespace stepd::expression {
 namespace {
 
 constexpr std::size_t nowhere = std::string_view::npos;
+
+constexpr std::string_view may_be_parameters =
+    "{1} may be parameters or one value: use the argument query or form, or write raw() or "
+    "url_encode() around it";
 
 bool is_word_byte(char letter) {
   return (letter >= 'a' && letter <= 'z') || (letter >= 'A' && letter <= 'Z') ||
@@ -27,7 +32,7 @@ bool is_word_with(std::string_view text, std::string_view others) {
 bool is_dot_segment(std::string_view segment) { return segment == "." || segment == ".."; }
 
 Inserted in_path(const Insertion& place) {
-  if (place.value.contains('/')) {
+  if (!place.is_encoded && place.value.contains('/')) {
     return std::unexpected(
         "{1} has a slash: write url_encode() around it if it is one name, or url_path() if it is "
         "a path");
@@ -38,31 +43,75 @@ Inserted in_path(const Insertion& place) {
     return std::unexpected(
         "{1} would make the URL name a folder: correct the value, or write raw() around it");
   }
+  return place.is_encoded ? std::string(place.value) : url_encode(place.value);
+}
+
+Inserted in_parameters(const Insertion& place) {
+  if (place.is_encoded) return std::string(place.value);
+  const std::size_t sign = place.before.find_last_of("?#&=");
+  const bool is_name = sign == nowhere || place.before[sign] != '=';
+  if (is_name ? place.value.find_first_of("&=") != nowhere
+              : place.value.starts_with('&') && !place.before.ends_with('=')) {
+    return std::unexpected(may_be_parameters);
+  }
   return url_encode(place.value);
 }
 
 Inserted in_url(const Insertion& place) {
-  const auto& [before, value, after] = place;
+  const std::string_view before = place.before;
+  const std::string_view value = place.value;
   if (before.empty() && (value.contains("://") || value.starts_with('/'))) {
-    return std::string(value);
+    if (!place.after.starts_with('/') || value.find_first_of("?#") == nowhere)
+      return std::string(value);
+    return std::unexpected(
+        "{1} has ? or #, which would cut off the rest of the path: leave it out");
   }
+  if (before.find_first_of("?#") != nowhere) return in_parameters(place);
+  if (place.is_encoded) return in_path(place);
   const std::size_t scheme_end = before.find("://");
-  if (scheme_end != nowhere && before.find_first_of("/?#") == scheme_end + 1 &&
-      before.find_first_of("/?#", scheme_end + 3) == nowhere) {
+  if (scheme_end != nowhere && before.find('/') == scheme_end + 1 &&
+      before.find('/', scheme_end + 3) == nowhere) {
     if (is_word_with(value, "-.:[]")) return std::string(value);
     return std::unexpected(
         "{1} is not a host name: put a / before a name, or write url_path() around a path");
   }
-  const bool is_in_query = before.find_first_of("?#") != nowhere;
-  const bool is_name = is_in_query && before[before.find_last_of("?#&=")] != '=';
-  const bool starts_value = before.ends_with('/') || before.ends_with('=');
-  if ((is_name && value.find_first_of("&=") != nowhere) ||
-      (!starts_value && value.find_first_of("?&") == 0)) {
-    return std::unexpected(
-        "{1} may be parameters or one value: use the argument query, or write raw() or "
-        "url_encode() around it");
+  if (value.find_first_of("?&") == 0 && !before.ends_with('/'))
+    return std::unexpected(may_be_parameters);
+  return in_path(place);
+}
+
+/// Whether the text ends inside double quotes, in which a backslash escapes the next character.
+bool is_in_string(std::string_view text) {
+  bool is_inside = false;
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    if (text[at] == '"') is_inside = !is_inside;
+    if (text[at] == '\\') ++at;
   }
-  return is_in_query ? url_encode(value) : in_path(place);
+  return is_inside;
+}
+
+/// A header's quoted string has the escapes of JSON for its quote and backslash (RFC 9110, 5.6.4).
+Inserted in_json(Syntax syntax, const Insertion& place) {
+  if (is_in_string(place.before)) {
+    const std::string quoted = text::in_quotes(place.value);
+    return quoted.substr(1, quoted.size() - 2);
+  }
+  if (syntax == Syntax::header || place.is_encoded || !place.is_string ||
+      is_word_with(place.value, "-+.")) {
+    return std::string(place.value);
+  }
+  return std::unexpected(
+      "{1} could change the JSON: use the argument json, or write to_json() or raw() around it");
+}
+
+Inserted in_shell(const Insertion& place) {
+  if (!place.value.empty() && !place.value.contains("..") &&
+      is_word_with(place.value, "-+.,/:=@")) {
+    return std::string(place.value);
+  }
+  return std::unexpected(
+      "{1} could change the script after -c: pass it as a further argument or in environment, or "
+      "write raw() around code of your own");
 }
 
 /// Returns the quote that is open at the end of the statement, or zero. The dialects disagree on
@@ -102,11 +151,14 @@ Inserted in_sql(const Insertion& place) {
   if (quote != 0 && !value.contains('\\') && !value.contains('\0')) {
     return boost::algorithm::replace_all_copy(value, std::string(1, quote), std::string(2, quote));
   }
-  // A second minus sign would begin a comment.
-  const std::size_t digits = value.starts_with('-') && !place.before.ends_with('-') ? 1 : 0;
-  const bool is_numbers = value.find_first_not_of("0123456789., ", digits) == nowhere &&
+  const bool is_numbers = value.find_first_not_of("0123456789., -") == nowhere &&
+                          !value.contains("--") && !value.ends_with('-') &&
                           value.find_first_of("0123456789") != nowhere;
-  if (is_numbers || (is_word_with(value, ".") && expects_name(place.before))) return value;
+  if (is_numbers || (!place.is_string && is_word_with(value, "-+."))) {
+    // A second minus sign would begin a comment.
+    return value.starts_with('-') && place.before.ends_with('-') ? " " + value : value;
+  }
+  if (is_word_with(value, ".") && expects_name(place.before)) return value;
   return std::unexpected(
       "{1} could change the statement: pass a value in params, or write raw() around SQL of your "
       "own");
@@ -118,15 +170,23 @@ Inserted inserted(Syntax syntax, const Insertion& insertion) {
   switch (syntax) {
     case Syntax::url:
       return in_url(insertion);
+    case Syntax::form:
+      return in_parameters(insertion);
+    case Syntax::header:
+    case Syntax::json:
+      return in_json(syntax, insertion);
     case Syntax::html:
-      return html_escape(insertion.value);
+      if (insertion.is_encoded) break;
+      // A mail's HTML may be a template too.
+      return boost::algorithm::replace_all_copy(html_escape(insertion.value), "{{", "&#123;&#123;");
     case Syntax::sql:
       return in_sql(insertion);
     case Syntax::shell:
-      if (is_word_with(insertion.value, "-+.,/:=@")) break;
+      return in_shell(insertion);
+    case Syntax::mail_template:
+      if (!insertion.value.contains("{{")) break;
       return std::unexpected(
-          "{1} could change the shell's command: pass it as a further argument or in environment, "
-          "or write raw() around a command of your own");
+          "{1} would be read as a template: pass it in values, or write raw() around it");
     case Syntax::plain:
       break;
   }
@@ -140,7 +200,9 @@ std::string_view conflict_with_literal(Syntax syntax, std::string_view literal) 
   if (syntax == Syntax::sql && literal.contains('\'')) {
     return "it builds SQL: pass the values in params, or write raw() around it";
   }
-  if (syntax == Syntax::url && literal.starts_with("%2") && literal.size() == 3) {
+  const bool is_encoded = syntax == Syntax::url || syntax == Syntax::form;
+  const bool is_quoted = syntax == Syntax::json || syntax == Syntax::header;
+  if ((is_encoded && literal.starts_with("%2")) || (is_quoted && literal == R"(\")")) {
     return "it encodes the value itself: leave that out, or write raw() around it";
   }
   return {};

@@ -9,13 +9,25 @@
 namespace stepd::expression {
 
 /// The language of a `$text`.
-enum class Syntax : std::uint8_t { plain, url, html, sql, shell };
+enum class Syntax : std::uint8_t {
+  plain,
+  url,
+  form,
+  header,
+  json,
+  html,
+  sql,
+  shell,
+  mail_template  // The step replaces `{{name}}` in it.
+};
 
 /// A value and its place in a text.
 struct Insertion {
   std::string_view before{};
   std::string_view value{};
   std::string_view after{};  // This is the start of what follows, and empty at the text's end.
+  bool is_string = true;     // Otherwise the value is a number, a boolean or a time.
+  bool is_encoded = false;   // The author's own function has encoded it.
 };
 
 /// The text to insert, or else a literal with the reason and the remedy.

@@ -59,7 +59,7 @@ void choose_columns(stepd::Context& context, Load& load, const std::vector<std::
     }
   }
   if (missing.empty()) return;
-  if (load.columns.empty() || !load.reader->may_omit_columns()) {
+  if (load.columns.empty() || !load.reader->is_json()) {
     std::string message = load.file.name() + " has no column \"" + missing.front() +
                           "\": correct columns; the file has " +
                           boost::algorithm::join(in_file, ", ");
@@ -76,6 +76,7 @@ void match_columns(Load& load, const Driver& driver, const std::vector<std::stri
                    const SqlStatement& statement, DateReader dates) {
   using Misfit = rows::TypedColumn::Misfit;
   const bool is_sqlite = driver.dialect == stepd::SqlDialect::sqlite;
+  const bool is_json = load.reader->is_json();
   std::vector<bool> is_stated(in_file.size());
   for (const auto& [name, type] :
        statement.types.value_or(std::map<std::string, rows::CellType>{})) {
@@ -88,21 +89,26 @@ void match_columns(Load& load, const Driver& driver, const std::vector<std::stri
     if (!found && !(is_sqlite && boost::algorithm::iequals(load.columns[at], "rowid"))) {
       throw SqlError{Trouble::refused, "the table " + load.table.name + " has no column \"" +
                                            load.columns[at] +
-                                           "\": set columns to choose and rename the file's"};
+                                           "\": set columns to choose and rename the file's, or "
+                                           "skip_lines if this is not its header"};
     }
     const rows::CellType type =
         load.types.emplace_back(found ? load.table.types[*found] : rows::CellType::text);
     if (found) load.columns[at] = load.table.columns[*found];
-    const bool is_left =
-        type == rows::CellType::text ||
-        (type == rows::CellType::date && dates == DateReader::database && !statement.date_order);
-    if (is_left || is_stated[load.sources[at]]) continue;
-    const bool is_unchecked = is_sqlite && type == rows::CellType::number;
+    const bool is_date = type == rows::CellType::date;
+    const bool is_stated_date = is_date && statement.date_order;
+    // SQLite has no dates or booleans of its own, so it stores a JSON string as it is.
+    const bool is_kept = is_sqlite && is_json && type != rows::CellType::number;
+    if (type == rows::CellType::text || is_stated[load.sources[at]] ||
+        (!is_stated_date && (is_kept || (is_date && dates == DateReader::database)))) {
+      continue;
+    }
     // A cell that also fills another column is copied, so that this one keeps its text.
     const std::size_t source = load.sources[at];
     if (std::ranges::count(load.sources, source) > 1) load.sources[at] = width++;
     typed.push_back({source, load.sources[at], type,
-                     is_unchecked ? Misfit::refused_with_digits : Misfit::passed_on});
+                     is_sqlite && !is_json ? Misfit::refused_unless_number : Misfit::passed_on,
+                     found && load.table.is_whole[*found]});
   }
   load.reader = rows::typed_rows(load.file, statement, std::move(load.reader), in_file, typed);
 }

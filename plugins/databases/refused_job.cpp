@@ -1,6 +1,7 @@
 #include "plugins/databases/refused_job.hpp"
 
 #include <optional>
+#include <stepd/json_writer.hpp>
 #include <utility>
 
 namespace databases {
@@ -19,7 +20,7 @@ BOOST_DESCRIBE_STRUCT(Mending, (), (refused, mended))
 [[nodiscard]] std::optional<stepd::Refused> try_start(stepd::Context& context,
                                                       const json::value& job) {
   try {
-    context.spawn("from the outbox", job);
+    context.spawn("from the outbox", stepd::JsonText{stepd::json_text(job)});
     return std::nullopt;
   } catch (const stepd::Failed& refusal) {
     return stepd::Refused{refusal.code, refusal.message};

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <boost/algorithm/string/case_conv.hpp>
+#include <boost/algorithm/string/predicate.hpp>
 #include <boost/algorithm/string/replace.hpp>
 #include <boost/json/parse.hpp>
 
@@ -11,7 +12,7 @@ namespace {
 using boost::json::value;
 using rows::CellType;
 
-/// SQLite accepts any words as a type, and gives one with INT in it to integers.
+/// A declared type that is not known here leaves the texts to the database.
 [[nodiscard]] CellType type_of(stepd::SqlDialect dialect, std::string declared) {
   boost::algorithm::to_lower(declared);
   const std::string word = declared.substr(0, declared.find_first_of("( "));
@@ -29,12 +30,18 @@ using rows::CellType;
   return is_number ? CellType::number : CellType::text;
 }
 
+void add_column(Table& table, stepd::SqlDialect dialect, std::string name,
+                const std::string& type) {
+  table.columns.push_back(std::move(name));
+  table.types.push_back(type_of(dialect, type));
+  table.is_whole.push_back(boost::algorithm::icontains(type, "int"));
+}
+
 /// The answer's column `columns` has a JSON list of pairs of a name and a type.
 void add_columns(Table& table, stepd::SqlDialect dialect, const Answer& answer) {
   const value columns = boost::json::parse(text_in(answer.rows.at(0), "columns"));
   for (const value& column : columns.as_array()) {
-    table.columns.push_back(text_of(column.at(0)));
-    table.types.push_back(type_of(dialect, text_of(column.at(1))));
+    add_column(table, dialect, text_of(column.at(0)), text_of(column.at(1)));
   }
 }
 
@@ -71,8 +78,7 @@ Table describe_table(Session& session, const std::string& name) {
   Table table{.name = boost::algorithm::replace_first_copy(quoted_name(driver, name), ".", "`.`")};
   if (driver.dialect == stepd::SqlDialect::mariadb) {
     for (const auto& row : session->run("SHOW COLUMNS FROM " + table.name).rows) {
-      table.columns.push_back(text_in(row, "Field"));
-      table.types.push_back(type_of(driver.dialect, text_in(row, "Type")));
+      add_column(table, driver.dialect, text_in(row, "Field"), text_in(row, "Type"));
     }
     return table;
   }

@@ -13,6 +13,7 @@ struct Table {
   std::string name{};  // This is quoted for SQL.
   std::vector<std::string> columns{};
   std::vector<rows::CellType> types{};  // Each column takes the file's texts as this type.
+  std::vector<bool> is_whole{};         // These say which columns hold integers.
   bool takes_copy = false;              // PostgreSQL's COPY does what INSERT would do there.
 };
 

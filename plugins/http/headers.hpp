@@ -45,7 +45,7 @@ inline void set_header(Headers& headers, const std::string& name, std::string_vi
   const auto at = type.find(parameter);
   if (at == std::string::npos) return {};
   const auto rest = type.substr(at + parameter.size());
-  return rest.substr(0, rest.find(';'));
+  return rest.substr(0, rest.find_first_of(";,"));
 }
 
 }  // namespace http

@@ -33,7 +33,9 @@ constexpr std::size_t error_json_depth_max = 32;
 
 [[nodiscard]] std::optional<std::string> text_in(const Incoming& incoming) {
   if (is_text_type(media_type(incoming))) {
-    return files::whole_text(incoming.body, charset_in(incoming.head.headers));
+    // A name such as `binary` declares no encoding.
+    const std::string charset = charset_in(incoming.head.headers);
+    return files::whole_text(incoming.body, files::decode("", charset) ? charset : "");
   }
   return is_utf8(incoming.body) ? std::optional{incoming.body} : std::nullopt;
 }

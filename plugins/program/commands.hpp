@@ -65,12 +65,13 @@ struct Request {
   ExitCodes exit_codes;
   std::optional<std::chrono::milliseconds> timeout;
   std::optional<OutputFormat> output_format;
-  std::optional<std::string> files{};     // The program finds this folder in `STEPD_FILES`.
-  std::optional<std::string> log_file{};  // This file takes what the job's log gets.
+  std::optional<std::string> files{};           // The program finds this folder in `STEPD_FILES`.
+  std::optional<std::string> log_file{};        // This file takes what the job's log gets.
+  std::optional<std::uint32_t> attempts_max{};  // stepd copies it from `retry`; 0 is unlimited.
 };
 BOOST_DESCRIBE_STRUCT(Request, (),
                       (command, arguments, input, environment, exit_codes, timeout, output_format,
-                       files, log_file))
+                       files, log_file, attempts_max))
 
 /// A program that may be run, and what its end will mean.
 struct Permitted {

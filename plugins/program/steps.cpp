@@ -1,8 +1,10 @@
 #include "plugins/program/steps.hpp"
 
+#include <algorithm>
 #include <cerrno>
 #include <functional>
 #include <memory>
+#include <ranges>
 #include <stepd/shared_files.hpp>
 #include <string>
 #include <string_view>
@@ -169,6 +171,12 @@ struct Finished {
     permitted.order.timeout = context.facts().request_timeout(permitted.order.timeout);
   }
   add_facts(permitted.order.environment, context);
+  // The last attempt fails permanently, so that the attempts also end after a pivot.
+  const std::uint32_t attempts_max = request.attempts_max.value_or(1);
+  if ((attempts_max == 0 || context.attempt() < attempts_max) &&
+      !std::ranges::contains(permitted.exit_codes | std::views::values, Verdict::retry)) {
+    permitted.exit_codes.emplace("other", Verdict::retry);
+  }
   const auto log = prepare_files(commands.folder_of(context), request, permitted.order);
   context.throw_if_stop_requested();
   // The job's log keeps debug lines, and stepd's own log by default does not.

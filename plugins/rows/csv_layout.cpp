@@ -21,6 +21,7 @@ struct SampledRow {
   std::size_t cells = 0;
   bool has_one_text = false;  // Only its first cell is filled.
   bool precedes_blank = false;
+  bool is_like_prose = false;     // A space follows its first delimiter.
   std::vector<bool> is_figure{};  // These say for each cell whether it is like a number or a date.
   std::string first_text{};
 };
@@ -58,6 +59,7 @@ struct Trial {
                          .cells = record.size(),
                          .has_one_text = record.is_blank_from(1),
                          .first_text = excerpt(record[0])});
+        found.back().is_like_prose = record.size() > 1 && record.follows_space(1);
         for (std::size_t at = 0; at < record.size(); ++at) {
           found.back().is_figure.push_back(is_figure(record[at]));
         }
@@ -90,16 +92,17 @@ struct Trial {
 }
 
 /// The other reading takes the first line for the header, as "Name" is above "Smith, Ann". It is
-/// ruled out by a header of another kind than its rows, by a blank row that parts only the title
-/// from the table, or by a spreadsheet's padding.
+/// ruled out by a blank row that parts only the title from the table. Above three or more columns,
+/// it is also ruled out by a spreadsheet's padding, or by a header of another kind than its rows.
 [[nodiscard]] bool is_clearly_title(std::span<const SampledRow> title,
                                     std::span<const SampledRow> table) {
   if (table.size() < 2) return false;
-  if (names_figures(table)) return true;
-  const bool is_parted = title.back().precedes_blank && !table[0].precedes_blank;
-  if (is_parted && title.back().has_one_text && table.size() > title.size()) return true;
-  return (is_parted || table[0].cells > 2) && title[0].cells > 1 &&
-         !std::ranges::contains(table[0].is_figure, true);
+  const bool is_padded = title[0].cells > 1 && !std::ranges::contains(table[0].is_figure, true);
+  if (title.back().precedes_blank && !table[0].precedes_blank) {
+    return is_padded || names_figures(table) ||
+           (title.back().has_one_text && table.size() > title.size());
+  }
+  return table[0].cells > 2 && (is_padded || (names_figures(table) && !table[0].is_like_prose));
 }
 
 /// Returns nothing if the delimiter gives no table of several columns.

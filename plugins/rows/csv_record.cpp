@@ -26,7 +26,8 @@ bool CsvRecord::read(TextFile& file, const Dialect& dialect) {
   if (file.peek() == TextFile::end) return false;
   do {
     if (cells_.size() == cells_max) file.refuse(line_, "the row has over 16,384 cells: use fewer");
-    if (dialect.trims) skip_spaces(file, dialect);
+    const bool follows_space = dialect.trims && file.peek() == ' ';
+    if (follows_space) skip_spaces(file, dialect);
     const bool is_quoted = dialect.quote && file.take(*dialect.quote);
     if (is_quoted) {
       read_quoted(file, *dialect.quote);
@@ -34,7 +35,7 @@ bool CsvRecord::read(TextFile& file, const Dialect& dialect) {
     } else {
       read_plain(file, dialect);
     }
-    cells_.push_back({text_.size(), is_quoted});
+    cells_.push_back({text_.size(), is_quoted, follows_space});
   } while (file.take(dialect.delimiter));
   if (!file.take_line_end().empty() || file.peek() == TextFile::end) return true;
   file.refuse(line_,

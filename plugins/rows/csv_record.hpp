@@ -34,6 +34,8 @@ class CsvRecord final {
     return {text_.data() + start, cells_[at].end - start};
   }
   [[nodiscard]] bool is_quoted(std::size_t at) const { return cells_[at].is_quoted; }
+  /// Whether `trims` has removed a space before the cell.
+  [[nodiscard]] bool follows_space(std::size_t at) const { return cells_[at].follows_space; }
   /// Whether the cells from this one on have only white space.
   [[nodiscard]] bool is_blank_from(std::size_t first) const;
   /// Whether the row has only white space and delimiters.
@@ -43,6 +45,7 @@ class CsvRecord final {
   struct Extent {
     std::size_t end = 0;  // This is an offset in `text_`.
     bool is_quoted = false;
+    bool follows_space = false;
   };
 
   void read_plain(TextFile& file, const Dialect& dialect);

@@ -15,7 +15,6 @@ namespace {
 struct DateParts {
   std::array<std::string_view, 3> parts{};
   std::string_view rest{};
-  bool has_dots = false;
 };
 
 [[nodiscard]] bool is_digit(char letter) { return letter >= '0' && letter <= '9'; }
@@ -29,7 +28,6 @@ struct DateParts {
     if (&part != date.parts.data()) {
       const std::size_t gap = text.find_first_not_of("./-, ");
       if (gap == 0 || gap > 2) return std::nullopt;
-      date.has_dots = text.starts_with('.');
       text.remove_prefix(gap);
     }
     if (text.empty()) return std::nullopt;
@@ -67,8 +65,7 @@ std::optional<std::string> date_in(std::string_view text, DateOrder order) {
   auto [day, month, year] = date->parts;
   if (day.size() == 4 && is_digit(day[0])) {
     std::swap(day, year);
-  } else if (is_letter(day[0]) ||
-             (order == DateOrder::month_first && !date->has_dots && is_digit(month[0]))) {
+  } else if (is_letter(day[0]) || (order == DateOrder::month_first && is_digit(month[0]))) {
     std::swap(day, month);
   }
   if (!is_digit(year[0]) || (year.size() != 2 && year.size() != 4)) return std::nullopt;

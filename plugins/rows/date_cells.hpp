@@ -9,7 +9,7 @@
 namespace rows {
 
 /// Returns the date as 2024-02-01, followed by what follows it in the text, such as a time. The
-/// order applies where the text does not show it: a date with dots or a month's name always does.
+/// order applies where the text does not show it by a month's name, or by a year at its start.
 /// A year of two digits lies between 1969 and 2068, as in POSIX.
 [[nodiscard]] std::optional<std::string> date_in(std::string_view text, DateOrder order);
 

@@ -162,7 +162,7 @@ class JsonRows final : public RowReader {
     return cells_;
   }
 
-  [[nodiscard]] bool may_omit_columns() const override { return true; }
+  [[nodiscard]] bool is_json() const override { return true; }
 
   [[nodiscard]] TextFile::Position position() override {
     start();

@@ -23,6 +23,11 @@ namespace {
   if (file.peek() == '{' || file.peek() == '[') {
     file.refuse(1, "the file's start does not fit its name: set format to json, jsonl or csv");
   }
+  if (file.peek() == '<' || file.rest().starts_with("```")) {
+    file.refuse(1,
+                "the file begins like HTML, XML or Markdown: check what has written it, or set "
+                "format to csv");
+  }
   return Format::csv;
 }
 

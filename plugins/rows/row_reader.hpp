@@ -48,8 +48,8 @@ class RowReader {
   virtual void seek(const TextFile::Position& position) = 0;
 
   [[nodiscard]] virtual Skipped skipped() const { return {}; }
-  /// Whether a column that has no value in any row may be missing.
-  [[nodiscard]] virtual bool may_omit_columns() const { return false; }
+  /// JSON tells strings from other values, and may leave out a column without values.
+  [[nodiscard]] virtual bool is_json() const { return false; }
   /// Whether `1.200` has a decimal point unless other cells show otherwise, as it has in JSON and
   /// between commas.
   [[nodiscard]] virtual bool implies_decimal_point() const { return true; }

@@ -21,7 +21,8 @@ constexpr std::size_t buffered_bytes_max = 65'536;
 [[nodiscard]] RowFormat format_by_name(std::string_view file) {
   const auto ends_with = [&](const char* end) { return boost::algorithm::iends_with(file, end); };
   if (ends_with(".jsonl") || ends_with(".ndjson")) return RowFormat::jsonl;
-  for (const char* end : {".json", ".xlsx", ".xls", ".ods", ".parquet", ".xml", ".gz", ".zip"}) {
+  for (const char* end :
+       {".json", ".tsv", ".xlsx", ".xls", ".ods", ".parquet", ".xml", ".gz", ".zip"}) {
     if (!ends_with(end)) continue;
     throw stepd::Refused{"bad_field", std::string{"/file: the step cannot write the format "} +
                                           end +

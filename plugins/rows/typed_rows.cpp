@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <bitset>
+#include <limits>
 #include <utility>
 
 #include "plugins/rows/cell_types.hpp"
@@ -16,6 +17,8 @@ namespace {
 using Spellings = std::bitset<2>;
 constexpr Spellings first_spelling{0b01};
 constexpr Spellings second_spelling{0b10};
+
+constexpr std::int64_t sampled_rows_max = 1'000;
 
 /// A cell's value in each spelling.
 struct Readings {
@@ -65,6 +68,7 @@ class TypedRows final : public RowReader {
         column.possible =
             options.date_order == DateOrder::day_first ? first_spelling : second_spelling;
       }
+      column.is_sampled = !column.possible.all();
     }
   }
 
@@ -85,6 +89,7 @@ class TypedRows final : public RowReader {
   [[nodiscard]] std::span<const Cell> cells() override { return cells_; }
   [[nodiscard]] TextFile::Position position() override { return reader_->position(); }
   void seek(const TextFile::Position& position) override { reader_->seek(position); }
+  [[nodiscard]] bool is_json() const override { return reader_->is_json(); }
   [[nodiscard]] Skipped skipped() const override { return reader_->skipped(); }
   [[nodiscard]] bool implies_decimal_point() const override {
     return reader_->implies_decimal_point();
@@ -93,6 +98,7 @@ class TypedRows final : public RowReader {
  private:
   struct Column : TypedColumn {
     Spellings possible = first_spelling | second_spelling;
+    bool is_sampled = false;  // The first rows have been searched for its spelling.
     std::string converted{};  // The current row's value is kept here.
   };
 
@@ -100,8 +106,13 @@ class TypedRows final : public RowReader {
   [[nodiscard]] bool is_converted(Column& column, Cell& cell) const {
     const std::string_view text = cell.text;
     if (column.type == CellType::date) {
-      return column.misfit != TypedColumn::Misfit::refused && text.size() >= 10 && text[4] == '-' &&
-             text[7] == '-';
+      const bool is_iso = text.size() >= 10 && text[4] == '-' && text[7] == '-';
+      if (!is_iso || column.misfit == TypedColumn::Misfit::refused) return false;
+      const auto is_between = [text](std::size_t at, std::string_view highest) {
+        return text.substr(at, 2) >= "01" && text.substr(at, 2) <= highest;
+      };
+      return column.misfit == TypedColumn::Misfit::passed_on ||
+             (is_between(5, "12") && is_between(8, "28"));
     }
     const auto point = column.type == CellType::number ? point_in_plain_number(text) : std::nullopt;
     if (!point) return false;
@@ -125,19 +136,22 @@ class TypedRows final : public RowReader {
       refuse(column, text, " has a year of two digits: write four, or set date_order");
     }
     column.possible &= readings.fitting();
-    if (column.possible.all() && readings.values[0] != readings.values[1])
-      column.possible = spelling_of(column, text);
-    if (column.possible.count() != 1 &&
-        (column.possible.none() || readings.values[0] != readings.values[1])) {
-      const bool is_open = column.possible.all();
+    const bool is_ambiguous = readings.fitting().all() && readings.values[0] != readings.values[1];
+    if (is_ambiguous) settle(column, text);
+    const bool is_number = column.type == CellType::number;
+    if (column.possible.none()) {
+      refuse(column, text,
+             is_number
+                 ? " has another decimal mark than the column: correct it, or set decimal_mark"
+                 : " has another order of day and month than the column: correct it, or set "
+                   "date_order");
+    }
+    if (is_ambiguous && column.possible.all()) {
       refuse(
           column, text,
-          column.type == CellType::number
-              ? is_open ? R"( may have decimals or thousands: set decimal_mark to "." or ",")"
-                        : " has another decimal mark than the column: correct it, or decimal_mark"
-          : is_open
-              ? " may begin with the day or the month: set date_order to day_first or month_first"
-              : " has another order of day and month than the column: correct it, or date_order");
+          is_number
+              ? R"( may have decimals or thousands: set decimal_mark to "." or ",")"
+              : " may begin with the day or the month: set date_order to day_first or month_first");
     }
     column.converted = std::move(readings.values.at(column.possible[0] ? 0 : 1)).value_or("");
     cell = {column.type == CellType::number    ? Cell::Kind::number
@@ -146,28 +160,39 @@ class TypedRows final : public RowReader {
             column.converted};
   }
 
-  /// Reads the column from its first row, until a cell shows the spelling.
-  [[nodiscard]] Spellings spelling_of(const Column& column, std::string_view text) const {
-    const bool is_implied =
-        column.type == CellType::number && text.contains('.') && implies_decimal_point();
+  /// Decides the spelling for a cell that has two readings. A point between commas is a decimal
+  /// point, and a date with dots begins with the day, unless the first rows show otherwise. Any
+  /// page then gets the same answer without reading the whole file.
+  void settle(Column& column, std::string_view text) const {
+    const bool is_implied = column.type == CellType::number
+                                ? text.contains('.') && !column.is_whole && implies_decimal_point()
+                                : text.substr(0, 3).contains('.');
+    if (is_implied && !std::exchange(column.is_sampled, true)) {
+      const Spellings shown = spelling_in(column, sampled_rows_max);
+      column.possible &= shown.all() ? first_spelling : shown;
+    } else if (column.possible.all()) {
+      column.possible = spelling_in(column, std::numeric_limits<std::int64_t>::max());
+    }
+  }
+
+  /// Reads the column from its first row, until a cell fits only one spelling.
+  [[nodiscard]] Spellings spelling_in(const Column& column, std::int64_t rows) const {
     TextFile file = file_.from_start();
     const auto reader = open_plain_rows(file, options_);
     static_cast<void>(reader->columns());
-    while (reader->next()) {
-      // Only earlier rows can overrule an implied point. A later decimal comma is refused.
-      if (is_implied && reader->line() >= line()) break;
+    while (rows-- > 0 && reader->next()) {
       const Cell& cell = reader->cells()[column.index];
       if (cell.kind != Cell::Kind::text) continue;
       const Spellings fitting = Readings{column.type, trimmed(cell.text)}.fitting();
       if (fitting.count() == 1) return fitting;
     }
-    return is_implied ? first_spelling : column.possible;
+    return first_spelling | second_spelling;
   }
 
   void check_misfit(const Column& column, std::string_view text) const {
     using enum TypedColumn::Misfit;
-    const bool has_digit = text.find_first_of("0123456789") != std::string_view::npos;
-    if (column.misfit == passed_on || (column.misfit == refused_with_digits && !has_digit)) return;
+    if (column.misfit == passed_on) return;
+    if (column.misfit == refused_unless_number && point_in_plain_number(text)) return;
     const char* const fact = column.type == CellType::number    ? " is not a number"
                              : column.type == CellType::boolean ? " is not true or false"
                                                                 : " is not a date";

@@ -14,13 +14,14 @@ struct TypedColumn {
   /// What happens to a text that is no value of the type.
   enum class Misfit : std::uint8_t {
     refused,
-    refused_with_digits,  // SQLite would store `12,5 €` as a text, and sum it up as 12.
-    passed_on             // The database knows further spellings, and refuses the others.
+    refused_unless_number,  // SQLite stores anything, and has numbers for dates and booleans.
+    passed_on               // The database knows further spellings, and refuses the others.
   };
   std::size_t index = 0;
   std::size_t target = 0;  // The value goes to this cell, which may lie behind those of the file.
   CellType type = CellType::text;
   Misfit misfit = Misfit::refused;
+  bool is_whole = false;  // It holds integers, so `1.200` may well be 1200 in any file.
 };
 
 /// Returns a reader that converts the texts in these columns of `reader`, whose columns are

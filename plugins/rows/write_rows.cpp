@@ -43,7 +43,9 @@ void write_rows(RowWriter& writer, const WriteRequest& request) {
     if (!indexes.emplace(name, indexes.size()).second)
       refuse("/columns: has " + excerpt(name) + " twice: remove one");
   }
-  writer.set_columns({names.begin(), names.end()});
+  // A CSV file without a header would look cut off, so it gets one without a name.
+  writer.set_columns(names.empty() ? std::vector<std::string_view>{""}
+                                   : std::vector<std::string_view>{names.begin(), names.end()});
   for (std::size_t at = 0; at < request.rows.size(); ++at) {
     const JsonView row{request.rows[at].text()};
     std::vector<JsonView> cells;

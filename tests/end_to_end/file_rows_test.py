@@ -77,7 +77,7 @@ def _(daemon: Daemon) -> None:
     folder.gives([{"": "0", "a": " 1"}], ",a\n0, 1\n")
     folder.gives([{"mail": "a@b"}, {"mail": "c@d"}], "mail\na@b\nc@d\n")
     folder.gives([], "a,b\n")
-    folder.gives([{"a": "1", "b": "x"}, {"a": "2", "b": "y"}], "Title\na,b\n1,x\n2,y\n")
+    folder.gives([{"a": "1", "b": "x", "c": "y"}], "Title\na,b,c\n1,x,y\n")
     folder.gives([{"a": "1", "a_2": "2", "column_3": "3", "b": "4"}], "a,a,,b,\n1,2,3,4,\n")
     job = begin(daemon, "file_rows.read", folder.save("Title\n\na,b\n1,2\n,\n3,4\n"))
     wait_for_state(daemon, job, "succeeded")
@@ -116,6 +116,11 @@ def _(daemon: Daemon) -> None:
         folder.refuses([f"line {line}:", *option], content, **given)
         folder.gives(rows, content, **given | option)
     folder.refuses(["line 3:", "UTF-8"], "a\né\n".encode() + "é\n".encode("cp1252"))
+    for doubtful in ("name;\nann;\nbob;x\ncy;1\ndi;2\n", "Address\nElm Road, Ely, UK\nOak Lane, 1, 2\n"):
+        folder.refuses(["the header may be", "skip_lines"], doubtful)
+    folder.refuses(["HTML"], "<html><body>Please log in</body></html>")
+    folder.refuses(["line 1003:", "decimal mark"], "a,b\n" + "1,x\n" * 1000 + '"1,5",x\n1.200,x\n',
+                   **number)
     folder.refuses(["line 3:", "decimal mark"], "a;b\n1,5;x\n1.5;y\n", **number)
     folder.refuses(["line 3:", "day and month"], "a\n13/02/2024\n02/13/2024\n", **day)
     folder.refuses(["line 2:", "not a date"], "a\n30.02.2024\n", **day)
@@ -140,6 +145,7 @@ def _(daemon: Daemon) -> None:
             ("number", ["1.200", "1,234.5"], [1.2, 1234.5]),
             ("date", ["01/02/2024", "13/02/2024 9:30"], ["2024-02-01", "2024-02-13 9:30"]),
             ("date", ["01/02/2024", "02/13/2024"], ["2024-01-02", "2024-02-13"]),
+            ("date", ["02.01.2024", "02.13.2024"], ["2024-02-01", "2024-02-13"]),
             ("date", ["01.02.2024", "2024/2/1", "1 Feb 2024", "February 1, 2024", "2024-02-01"],
              ["2024-02-01"] * 5)):
         content = "a;b\n" + "".join(f"{cell};x\n" for cell in cells)
@@ -171,6 +177,8 @@ def _(daemon: Daemon) -> None:
     mixed = [{"b": True, "unused": 1}, [2**63 - 1, {"c": [1]}]]
     require(written("a.csv", mixed, columns=["a", "b"]) ==
             f'a,b\r\n,true\r\n{2**63 - 1},"{{""c"":[1]}}"\r\n', "lists or fields differ")
+    written("a.csv", [])
+    require(folder.page({"file": "a.csv"})["total"] == 0, "a file without rows cannot be read")
     require(written("a.csv", [], columns=["a"]) == "a\r\n", "no header")
     for more, says in (({"rows": [[1]]}, "/rows/0"), ({"rows": [[1]], "columns": ["a", "b"]}, "/rows/0"),
                        ({"rows": [], "columns": ["a", "a"]}, "twice"),

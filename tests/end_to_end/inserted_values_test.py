@@ -51,17 +51,43 @@ def _(daemon):
             ("http://${args.v}/a", server.url.removeprefix("http://"), "/a")):
         done = request(url, value)
         require(done["state"] == "succeeded" and server.requests.pop().path == path, (url, done))
-    request("${args.v}.pdf", "a#b", connection="api")
+    run(daemon, "http.request", {"url": {"$cel": f"'{server.url}/a/' + args.v"}}, "b#c")
+    require(server.requests.pop().path == "/a/b%23c", "a concatenation is not encoded")
+    request("${args.v}", "a#b.pdf", connection="api")
     require(server.requests.pop().path == "/v1/a%23b.pdf", "a connection's path is not encoded")
 
     for url, value, says in (
             ("@/a/${args.v}", "../b/c", "url_path()"), ("@/a/${args.v}", "b/c", "url_encode()"),
             ("@/a/${args.v}", "..", "folder"), ("@/a/${args.v}", "", "folder"),
+            ("@/a/${url_encode(args.v)}/c", "..", "folder"),
+            ("${args.v}/a", server.url + "/b?c=", "cut off"),
             ("@/a/${url_path(args.v)}", "b/../../c", "segment"),
             ("@/a?${args.v}", "b=1", "query"), ("@/a${args.v}", "?b=1", "query"),
             ("http://${args.v}.shop.invalid/a", server.url[7:] + "/", "host name")):
         require_not_called(request(url, value), "args.v", says)
     require(not server.requests, server.requests)
+
+
+@case("F10: a value stays one value in a request's body and in a quoted header", ("http",))
+def _(daemon):
+    server = Recorder()
+    daemon.start()
+
+    def post(kind, body, value):
+        headers = {"content-type": kind, "X-Name": {"$text": 'name="${args.v}"'}}
+        return run(daemon, "http.request", {"method": "POST", "url": server.url,
+                                            "headers": headers, "body": {"$text": body}}, value)
+
+    for kind, body, sent in (
+            ("application/json", '{"a": "${args.v}", "b": ${1 + 1}}', '{"a": "<\\"&", "b": 2}'),
+            ("application/json", "[${to_json(args.v)}]", '["<\\"&"]'),
+            ("application/x-www-form-urlencoded", "a=${args.v}", "a=%3C%22%26"),
+            ("text/xml", "<a>${args.v}</a>", "<a>&lt;&quot;&amp;</a>"),
+            ("text/plain", "a ${args.v}", 'a <"&')):
+        post(kind, body, '<"&')
+        request = server.requests.pop()
+        require(request.body == sent and request.fields["X-Name"] == 'name="<\\"&"', request)
+    require_not_called(post("application/json", '{"a": ${args.v}}', '1, "b": 2'), "to_json()")
 
 
 @case("F10: a loop, an undo, a workflow and a subscription encode their values", ("http", "demo"))
@@ -95,19 +121,21 @@ def _(daemon):
     server = SmtpServer()
     start_with(daemon, f"[plugin.mail.servers.out]\n{server.settings}")
 
-    def send(html, value):
-        return run(daemon, "mail.send", {"to": ["a@example.org"], "subject": "s",
-                                         "html": {"$text": html}}, value)
+    def send(html, value, subject="s"):
+        return run(daemon, "mail.send", {"to": ["a@example.org"], "subject": subject,
+                                         "html": {"$text": html}, "values": {"x": "y"}}, value)
 
     for html, value, sent in (
             ("<p>${args.v}</p>", "<a href='x'>&", "<p>&lt;a href=&#39;x&#39;&gt;&amp;</p>"),
             ("<p>${'<b>' + args.v + '</b>'}</p>", "<", "<p><b>&lt;</b></p>"),
+            ("<p>${args.v} {{x}}</p>", "{{x}}", "<p>&#123;&#123;x}} y</p>"),
             ("<p>${raw(args.v)}</p>", "<br>", "<p><br></p>"),
             ("<p>${args.v.map(x, html_escape(x)).join('<br>')}</p>", ["<", "b"],
              "<p>&lt;<br>b</p>")):
         require(send(html, value)["state"] == "succeeded", html)
         require(server.mails.pop().get_body().get_content().strip() == sent, html)
     require_not_called(send("<p>${args.v.join('<br>')}</p>", ["<"]), "html_escape()")
+    require_not_called(send("<p>a</p>", "{{x}}", {"$text": "Hi ${args.v}"}), "values")
 
 
 @case("F10: a value cannot change a statement or a shell's command", ("sqlite", "program"))
@@ -130,16 +158,19 @@ def _(daemon):
             ("SELECT id FROM t_1 WHERE name = '${args.v}'", "' OR ''='", []),
             ("SELECT id FROM t_1 WHERE id IN (${args.v.join(', ')})", [-1, 1], [1]),
             ("SELECT id FROM t_1 ORDER BY id ${args.v ? 'ASC' : 'DESC'}", True, [1]),
+            ("SELECT id FROM t_1 WHERE id = 0-${args.v}", -1, [1]),
+            ("SELECT id FROM t_1 WHERE ${args.v}", True, [1]),
             ("SELECT id FROM t_1 WHERE ${raw(args.v)}", "id > 1", [])):
         require(query(sql, value)["output"] == {"rows": [{"id": id} for id in ids]}, (sql, value))
     for sql, value in (("SELECT id FROM t_1 WHERE id = ${args.v}", "2 OR 1"),
                        ("SELECT id FROM t_1 WHERE id = ${args.v}", "id"),
                        ("SELECT id FROM t_1 -- Ann's\nWHERE id = ${args.v}", "2 OR 1"),
-                       ("SELECT id FROM t_1 WHERE id = 2-${args.v} AND 0", -1),
+                       ("SELECT id FROM t_1 WHERE id = ${args.v} AND 0", "1--"),
                        ("SELECT id FROM t_1 WHERE name = '${args.v}'", "\\")):
         require_not_called(query(sql, value), "params")
     require(shell("echo ${args.v}", "a-1.txt")["output"] == "a-1.txt", "a word is not inserted")
-    require_not_called(shell("echo ${args.v}", "a; echo b"), "further argument")
+    for value in "a; echo b", "", "../a":
+        require_not_called(shell("echo a/${args.v}", value), "further argument")
 
 
 if __name__ == "__main__":

@@ -73,13 +73,17 @@ def _(daemon):
             "a waiting job has lost its file")
 
 
-@case("J24: erase leaves a file that something else has replaced", ("file_rows", "wait"))
+@case("J24: a deletion leaves an export, and erase one that something else has replaced", ("file_rows", "wait"))
 def _(daemon):
     daemon.start()
-    job = writes(daemon, "ada")
-    daemon.stepctl("event", "send", "ada")
-    wait_for_state(daemon, job, "succeeded")
     file = daemon.state / "files/default/out/a.csv"
+    for who in "bob", "ada":
+        job = writes(daemon, who)
+        daemon.stepctl("event", "send", who)
+        wait_for_state(daemon, job, "succeeded")
+        if who == "bob":
+            daemon.stepctl("job", "delete", job)
+            require(file.exists(), "job delete has deleted an export")
     file.unlink()
     file.write_text("other", encoding="utf-8")
 

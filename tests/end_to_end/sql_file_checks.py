@@ -100,6 +100,10 @@ def check_load(shop: Any) -> None:
     require(found == [[7, "1,50", 1.5, None]], found)
     require_load_refused(shop, {"table": "goods", "file": saved(shop, "b.csv", "id;price\n1;1.200")},
                          "bad_file", "line 2", "decimal_mark")
+    require_load_refused(shop, {"table": "goods", "file": saved(shop, "b.csv", "id,name\n1.200,a")},
+                         "bad_file", "line 2", "decimal_mark")
+    require_load_refused(shop, {"table": "goods", "file": saved(shop, "b.csv", "id,price\n1,n/a")},
+                         "bad_file" if shop.driver == "sqlite" else "statement_refused", "line 2")
     loaded("a.csv", "id\n7\n")
 
     many = "id,name\n" + "".join(f'{number},"two\nlines"\n' for number in range(5000))

@@ -41,31 +41,37 @@ def _(daemon):
 
     status, text = post(daemon, job(doubled))
     require(status == 422 and "expressions_off" in text, text)
-    refused = daemon.stepctl("job", "submit", "-", given=json.dumps(job("Dear ${args.n}")),
-                             check=False)
-    require(refused.returncode == 1 and "$text" in refused.stderr, refused)
+    for given, says in ((json.dumps(job("Dear ${args.n}")), "$text"),
+                        (json.dumps(job("${ url_encode(args.n) }")), "$text"),
+                        (json.dumps(job(1, key="order-${args.n}")), "--key"),
+                        ("--- " + json.dumps(job("X")).replace('"X"', "{a: Hello, you}"), "comma")):
+        refused = daemon.stepctl("job", "submit", "-", given=given, check=False)
+        require(refused.returncode == 1 and says in refused.stderr, refused)
     require(not server.requests, server.requests)
 
 
 @case("J13: a wait's timeout and a script's retry are obeyed", ("program", "wait"))
 def _(daemon):
-    start_with(daemon, ANY_COMMAND)
+    start_with(daemon, ANY_COMMAND + '\n[plugin.program.commands.once]\nrun = ["sh"]\n'
+                       'arguments = true\nexit_codes = {other = "refused"}')
     retry = {"attempts_max": 3, "initial": "10ms"}
 
-    def runs(exit_codes, **more):
+    def runs(more_args, *before, **more):
         notes = daemon.place / "notes"
         notes.write_text("", encoding="utf-8")
-        args = {"command": "sh", "arguments": ["-c", f"echo >>{notes}; exit 1"], **exit_codes}
-        job = submit(daemon, {"steps": [step("it", "program.run", args, **more)]})
-        wait_for_state(daemon, job, *SETTLED)
+        args = {"command": "sh", "arguments": ["-c", f"echo >>{notes}; exit 1"], **more_args}
+        job = submit(daemon, {"steps": [*before, step("it", "program.run", args, **more)]})
+        wait_for_state(daemon, job, "parked", *SETTLED)
         return len(notes.read_text(encoding="utf-8"))
 
     wait = submit(daemon, {"steps": [step("it", "wait.event", {"key": "never"}, timeout="50ms")]})
     require(wait_for_state(daemon, wait, *SETTLED)["error"]["code"] == "timed_out", "no timeout")
     counts = [runs({}, retry=retry), runs({"exit_codes": {"2": "refused"}}, retry=retry), runs({}),
               runs({"exit_codes": {"other": "failed"}}, retry=retry),
-              runs({"exit_codes": {"24": "retry"}}, retry=retry)]
-    require(counts == [3, 3, 1, 1, 1], counts)
+              runs({"exit_codes": {"24": "retry"}}, retry=retry),
+              runs({"command": "once"}, retry=retry),
+              runs({}, step("p", "program.run", {"command": "true"}, pivot=True), retry=retry)]
+    require(counts == [3, 3, 1, 1, 1, 1, 3], counts)
 
 
 @case("J13: a misspelt field is refused before the first step, but not in a stored workflow",

@@ -58,6 +58,12 @@ void Erasure::claim_job_files() {
     if (node->id.kind == storage::RecordKind::job) first_ids_.insert(node->first_id);
   }
   files->claim_jobs(subject_.tenant, first_ids_);
+  // The exports go before the records, because a repeated erasure would not find them.
+  JobFiles::FirstIds ended = first_ids_;
+  for (const RecordNode* node : plan_.unsettled) ended.erase(node->first_id);
+  if (const std::string trouble = files->erase_exports(subject_.tenant, ended); !trouble.empty()) {
+    refuse(500, "files_not_deleted", "the records are not erased, because stepd " + trouble);
+  }
 }
 
 /// The erasure of a whole tenant includes the folders that earlier jobs have left.

@@ -196,8 +196,19 @@ void JobFolders::claim_jobs(const std::string& tenant, const FirstIds& ids) {
     }
   }
   change_claims(added, {});
-  // The sweep after a crash would keep the exports. `delete_jobs` reports a failure.
-  for (const fs::path& folder : added) static_cast<void>(on_exports(folder, &JobExports::erase));
+}
+
+std::string JobFolders::erase_exports(const std::string& tenant, const FirstIds& ids) {
+  for (const auto& [root, writers] : files_folders(*at_.config.snapshot())) {
+    for (const engine::JobId id : ids) {
+      const fs::path folder = root / tenant / engine::job_folders_name / to_text(id);
+      std::error_code unreadable;  // The deletion of the folder reports this.
+      if (!is_job_folder(folder, unreadable)) continue;
+      if (std::string failure = on_exports(folder, &JobExports::erase); !failure.empty())
+        return failure;
+    }
+  }
+  return {};
 }
 
 std::string JobFolders::delete_jobs(const std::string& tenant, const FirstIds& ids) {
@@ -206,13 +217,7 @@ std::string JobFolders::delete_jobs(const std::string& tenant, const FirstIds& i
     const auto first = engine::parse_job_id(folder.filename().string());
     return !first || !ids.contains(*first);
   });
-  std::string trouble;
-  for (const fs::path& folder : claimed) {
-    std::string failure = on_exports(folder, &JobExports::erase);
-    if (!failure.empty()) trouble = std::move(failure);
-  }
-  std::string failure = delete_among(claimed, tenant);
-  return failure.empty() ? trouble : failure;
+  return delete_among(claimed, tenant);
 }
 
 std::string JobFolders::delete_unused(std::string_view tenant) {

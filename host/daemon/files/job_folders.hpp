@@ -47,6 +47,7 @@ class JobFolders final : public http::JobFiles {
   /// Returns why a folder could not be deleted, or nothing. Throws StoreError.
   [[nodiscard]] std::string delete_unused(std::string_view tenant);
   void claim_jobs(const std::string& tenant, const FirstIds& ids) override;
+  [[nodiscard]] std::string erase_exports(const std::string& tenant, const FirstIds& ids) override;
   [[nodiscard]] std::string delete_jobs(const std::string& tenant, const FirstIds& ids) override;
   /// Says whether the other hosts share the files folders.
   [[nodiscard]] std::vector<http::Finding> findings() const;

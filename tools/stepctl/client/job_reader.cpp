@@ -1,7 +1,7 @@
 #include "tools/stepctl/client/job_reader.hpp"
 
 #include <algorithm>
-#include <array>
+#include <cctype>
 #include <cerrno>
 #include <cstdint>
 #include <iterator>
@@ -286,14 +286,15 @@ std::optional<std::string> with_member(const std::string& job, const JobMember& 
 }
 
 std::string with_expressions(std::string job) {
-  constexpr std::array signs{"\"$cel\"", "\"$text\"", "${args",   "${steps",
-                             "${job",    "${tenant",  "${now",    "${secret",
-                             "${item",   "${index",   "${output", "${previous"};
-  if (!job.contains('$') || text::child(job, "steps").empty() ||
-      !text::child(job, "kind").empty() ||
-      std::ranges::none_of(signs, [&job](const char* sign) { return job.contains(sign); })) {
+  if (!job.contains('$') || text::child(job, "steps").empty() || !text::child(job, "kind").empty())
     return job;
+  bool has_expression = job.contains(R"("$cel")") || job.contains(R"("$text")");
+  // A shell's ${HOME} or ${1} is no placeholder.
+  for (std::size_t at = 0; !has_expression && (at = job.find("${", at + 1)) != std::string::npos;) {
+    has_expression = std::isupper(static_cast<unsigned char>(job[at + 2])) == 0 &&
+                     std::isdigit(static_cast<unsigned char>(job[at + 2])) == 0;
   }
+  if (!has_expression) return job;
   return with_member(job, {"expressions", "true"}).value_or(job);
 }
 

@@ -203,6 +203,7 @@ class YamlReader final {
     text::append_quoted(document_.text, name);
     document_.text += ':';
     open_.back().has_key = true;
+    key_end_ = event.end_mark.index;
   }
 
   void scalar(const yaml_event_t& event) {
@@ -210,6 +211,9 @@ class YamlReader final {
     const bool is_plain = event.data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
     if (is_plain && value.empty() && event.data.scalar.anchor != nullptr) {
       refuse(event.start_mark, "an anchor has no value: quote a text that starts with &");
+    }
+    if (is_plain && value.empty() && key_end_ != 0 && event.start_mark.index == key_end_) {
+      refuse(event.start_mark, "a key has no colon: inside {…}, quote a value that has a comma");
     }
     if (is_plain && value.empty()) {
       document_.text += "null";
@@ -256,6 +260,7 @@ class YamlReader final {
       const bool has_bare_sign = content.find(": *") != std::string_view::npos ||
                                  content.find(": @") != std::string_view::npos;
       if (at == line && has_bare_sign) return "put a value that begins with * or @ in quotes";
+      if (at == line && content.contains("${")) return "put a value with ${…} in quotes";
       if (at + 1 >= line && content.find("\xC2\xA0") != std::string_view::npos) {
         return "replace the no-break space (U+00A0) on or before this line with a space";
       }
@@ -270,6 +275,7 @@ class YamlReader final {
   std::string_view yaml_;
   const std::string& file_;
   yaml_parser_t parser_{};
+  std::size_t key_end_ = 0;  // The latest key ends at this character.
   JobText document_;
   std::size_t line_ = 0;  // of the end of the document's text
   std::vector<Collection> open_;
