@@ -9,6 +9,9 @@ namespace stepd::expression {
 Mark mark_of(const Node& node, Syntax syntax) {
   const std::string_view name = node.function != nullptr ? node.function->name : "";
   if (name == "raw") return Mark::raw;
+  // stepd makes this key itself, so its slashes are no stranger's.
+  if (node.operation == Operation::variable && node.text == "execute_key" && syntax == Syntax::url)
+    return Mark::encoded;
   // The pattern of a time is the author's own, with any slash in it.
   const bool is_time = name == "format_time" && node.operands[1].operation == Operation::string;
   const bool is_encoded = ((syntax == Syntax::url || syntax == Syntax::form) &&

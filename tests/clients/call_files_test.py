@@ -12,6 +12,7 @@ from pathlib import Path
 from applications import NODE_MODULES, PYTHON, TREE, require_node_modules
 from case import (Daemon, case, main, require, require_in, shown, step, submit, wait_for,
                   wait_for_state)
+from stores import on_postgres
 
 # Each step writes into a private folder. With an argument, the program runs it in the kit.
 PROGRAMS = {
@@ -128,14 +129,18 @@ def _(daemon: Daemon) -> None:
     daemon.stop()
 
 
-@case("J22: a worker's step names the missing files folder, and a kit has a temporary one", ())
+@case("J22: a worker's step needs a files folder only on PostgreSQL, and a kit has its own", ())
 def _(daemon: Daemon) -> None:
     daemon.start()
     for language, program in PROGRAMS.items():
         with running(daemon, language) as job:
-            error = wait_for("it fails", lambda job=job: shown(daemon, job)["steps"][0]["error"])
-        require(error["code"] == "no_files_folder", error)
-        require_in("set files at the top", error["message"])
+            if on_postgres():
+                error = wait_for("it fails", lambda id=job: shown(daemon, id)["steps"][0]["error"])
+                require(error["code"] == "no_files_folder", error)
+                require_in("set files at the top", error["message"])
+            else:
+                written = Path(wait_for_state(daemon, job, "succeeded")["output"])
+                require(written.is_relative_to(daemon.state / "files"), written)
 
         folder, file = map(Path, subprocess.run([*program, "kit"], env=ENVIRONMENT, check=True,
                                                 capture_output=True, text=True).stdout.split())

@@ -12,7 +12,7 @@ from pathlib import Path
 TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/manual"))
 from case import case, main, require, submit, wait_for_state  # noqa: E402
-from connector import output_of, require_refused  # noqa: E402
+from connector import output_of, require_refused, start_with  # noqa: E402
 from examples import blocks_of  # noqa: E402
 
 FILES = {"plants.csv": b"name\nfern\n" * 50_000, "Łódź/empty": b""}
@@ -38,9 +38,9 @@ def tarred(files, **fields):
 
 
 def folder_of(daemon):
-    daemon.start()
-    folder = daemon.state / "files/default"
-    folder.mkdir(exist_ok=True)
+    folder = daemon.place / "files/default"
+    folder.mkdir(parents=True)
+    start_with(daemon, 'files = "files"')
     return folder
 
 

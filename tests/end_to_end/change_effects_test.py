@@ -214,7 +214,7 @@ def _(daemon):
     require_in("users unchanged", apply(daemon, users))
 
 
-@case("V1 V5: apply warns of defaults and arguments and placeholders and YAML's booleans")
+@case("V1 J13: apply refuses misspelt arguments and placeholders, and warns of a bad default")
 def _(daemon):
     daemon.start()
     schema = {"type": "object", "additionalProperties": False,
@@ -226,27 +226,23 @@ def _(daemon):
             "text": {"$text": "${args.total}"}}
     loop = {"id": "b", "for_each": "[1]", "as": "row", "step": "demo.greet",
             "args": {"name": "${{ row }}"}}
-    found, text = warnings(
-        daemon, queue(),
-        workflow(steps=[{"id": "a", "output": slips | fine}, loop], args_schema=schema,
-                 queue="accounts"),
+    status, answer = ask_apply(
+        daemon, workflow(steps=[{"id": "a", "output": slips | fine}, loop], args_schema=schema),
         {"kind": "schedule", "name": "yearly", "cron": "@yearly",
          "job": {"args": {"day": "${scheduled_at}"}, "steps": NOOP}})
-    require(found == ["bad_default args_schema/properties/total/default", "never_there queue",
-                      "never_there steps/0/output/cel", "never_there steps/0/output/ref",
-                      "placeholder_in_string job/args/day",
-                      "placeholder_in_string steps/0/output/url",
-                      "placeholder_in_string steps/1/args/name"], found)
-    require_in(['did you mean "total"', "must be at least 1", "$text"], text)
+    found = sorted(f"{each['code']} {each['pointer'].split('/', 3)[3]}" for each in answer["errors"])
+    require(status == 422 and found == [
+        "never_there steps/0/output/cel", "never_there steps/0/output/ref",
+        "placeholder_in_string job/args/day", "placeholder_in_string steps/0/output/url",
+        "placeholder_in_string steps/1/args/name"], found)
+    require_in(['did you mean \\"total', "$text"], json.dumps(answer))
 
-    yaml = "steps:\n  - id: a\n    output: [False, ~, 'TRUE', false, no]\n"
-    answer = daemon.stepctl("-q", "job", "submit", "-", given=yaml)
-    require_in(["stdin:3:14: warning: False is read as the string", "write null"], answer.stderr)
-    require(answer.stderr.count("warning") == 2, answer.stderr)
-    output = wait_for_state(daemon, answer.stdout.strip(), "succeeded")["output"]
-    require(output == ["False", "~", "TRUE", False, "no"], output)
-    require_in("stdin:5:14: warning: False", daemon.stepctl(
-        "apply", "-", given="kind: workflow\nname: flags\n" + yaml).stderr)
+    right = {"steps": [{"id": "a", "output": fine}], "args_schema": schema}
+    status, answer = ask_apply(daemon, queue(), workflow(**right, queue="accounts"))
+    require(status == 422 and answer["errors"][0]["pointer"].endswith("/queue"), answer)
+    found, text = warnings(daemon, workflow(**right))
+    require(found == ["bad_default args_schema/properties/total/default"], found)
+    require_in("must be at least 1", text)
 
 
 @case("J8: the plugins of a folder that is no longer configured execute nothing", WAITS)

@@ -9,7 +9,7 @@ from case import CASES, case, main, require, shown, step, submit, wait_for_state
 from postgres import Cluster
 from remembered_store_test import PAYMENT, require_refused
 from schedule_changes_test import start_with_zones
-from schedules_test import apply, jobs, schedule
+from schedules_test import NOOP, apply, jobs, schedule
 
 CASES.clear()  # those of the imported files
 
@@ -70,7 +70,8 @@ def _(daemon):
         whole, lacking = cluster.hosts
         whole.start()
         apply(whole, tick={"every": "1s", "zone": "Asia/Tokyo", "catch_up": "all",
-                           "overlap": "allow"})
+                           "overlap": "allow",
+                           "job": NOOP | {"args": {"at": {"$cel": "scheduled_at"}}}})
         start_with_zones(lacking, daemon.place)
 
         count = len(jobs(whole, "tick"))

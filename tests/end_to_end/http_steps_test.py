@@ -152,13 +152,16 @@ def sms(text):
       ("sms",))
 def _(daemon):
     gateway = Recorder(keep_alive=True)
-    gateway.script = OUTAGE + [(200, {}, "OK: übermittelt".encode("latin-1"))]
+    answer = "OK: übermittelt".encode("latin-1")
+    gateway.script = OUTAGE + [(200, {"Content-Type": "text/plain; charset=iso-8859-1"}, answer)]
     start_with_gateway(daemon, gateway, 'accepted = "OK"')
 
     receipt = output_of(daemon, "sms.send", sms("a"))
 
     require(receipt["text"] == "OK: übermittelt", receipt)
     require_outage_survived(gateway)
+    gateway.script = [(200, {}, answer)]
+    require(output_of(daemon, "sms.send", sms("a"))["text"] is None, "an encoding is guessed")
     gateway.script = [(403, {}, b"Not routable. Do not try again.")]
     require_refused(daemon, "sms.send", sms("a"), "http_403", "Not routable")
 

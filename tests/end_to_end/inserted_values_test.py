@@ -60,11 +60,11 @@ def _(daemon):
             ("@/a/${args.v}", "../b/c", "url_path()"), ("@/a/${args.v}", "b/c", "url_encode()"),
             ("@/a/${args.v}", "..", "folder"), ("@/a/${args.v}", "", "folder"),
             ("@/a/${url_encode(args.v)}/c", "..", "folder"),
-            ("${args.v}/a", server.url + "/b?c=", "cut off"),
             ("@/a/${url_path(args.v)}", "b/../../c", "segment"),
             ("@/a?${args.v}", "b=1", "query"), ("@/a${args.v}", "?b=1", "query"),
             ("http://${args.v}.shop.invalid/a", server.url[7:] + "/", "host name")):
         require_not_called(request(url, value), "args.v", says)
+    require_not_called(request("${args.v}/a", "/b?c=", connection="api"), "cut off")
     require(not server.requests, server.requests)
 
 

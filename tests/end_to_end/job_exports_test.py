@@ -9,6 +9,11 @@ from mail_steps_test import SmtpServer
 from recorder import Recorder
 
 
+def start(daemon, config=""):
+    (daemon.place / "files").mkdir()
+    start_with(daemon, f'files = "files"\n{config}')
+
+
 def writes(daemon, who, *later):
     """Starts a job that writes its customer's name into out/a.csv, and then waits."""
     job = submit(daemon, {"tags": {"customer": who}, "steps": [
@@ -19,7 +24,7 @@ def writes(daemon, who, *later):
 
 
 def holders_of(daemon, who):
-    folder = daemon.state / "files/default"
+    folder = daemon.place / "files/default"
     return [str(path.relative_to(folder)) for path in folder.rglob("*.csv")
             if path.is_file() and who in path.read_text(encoding="utf-8")]
 
@@ -28,7 +33,7 @@ def holders_of(daemon, who):
       ("file_rows", "http", "mail", "wait"))
 def _(daemon):
     partner, post = Recorder(), SmtpServer()
-    start_with(daemon, f"[plugin.mail.servers.out]\n{post.settings}")
+    start(daemon, f"[plugin.mail.servers.out]\n{post.settings}")
     file = {"file": "out/a.csv"}
     readers = (step("put", "http.request", {"method": "PUT", "url": partner.url,
                                             "upload": "out/a.csv"}),
@@ -54,8 +59,8 @@ def _(daemon):
 
 @case("J24: an export outlasts its job, and a replaced one only its success", ("file_rows", "wait"))
 def _(daemon):
-    start_with(daemon, '[retention]\nsucceeded = "4s"\n')
-    records = daemon.state / "files/default/stepd-jobs/exports"
+    start(daemon, '[retention]\nsucceeded = "4s"\n')
+    records = daemon.place / "files/default/stepd-jobs/exports"
     read = step("read", "file_rows.read", {"file": "out/a.csv"})
     waiting, done, last = (writes(daemon, who, read) for who in ("ada", "bob", "cyd"))
 
@@ -75,8 +80,8 @@ def _(daemon):
 
 @case("J24: a deletion leaves an export, and erase one that something else has replaced", ("file_rows", "wait"))
 def _(daemon):
-    daemon.start()
-    file = daemon.state / "files/default/out/a.csv"
+    start(daemon)
+    file = daemon.place / "files/default/out/a.csv"
     for who in "bob", "ada":
         job = writes(daemon, who)
         daemon.stepctl("event", "send", who)

@@ -409,7 +409,7 @@ def _(daemon):
         require(seconds / 2 < wait <= seconds + 1 and found["effect"] == "none", found)
     answers.append((400, {}, "X-Amzn-ErrorType: RequestTimeout"))
     upload = step("it", "http.request", {"connection": "shop", "method": "POST", "url": "/"},
-                  retry={"initial": "1h"})
+                  retry={"initial": "1h", "max": "1h"})
     found = wait_for_step(daemon, submit(daemon, {"steps": [upload]}), "it", "retrying")
     require(found["effect"] == "none", found)
     job = start((500, {"__type": "ThrottlingException"}, "Retry-After: 600"))

@@ -147,7 +147,7 @@ def _(daemon: Daemon) -> None:
                         ({"form": {}, "body": ""}, "two_bodies"),
                         ({"accept_statuses": [4]}, "bad_field"),
                         ({"retry_statuses": [4]}, "bad_field"),
-                        ({"download": "a"}, "no_files_folder")):
+                        ({"download": "../a"}, "bad_path")):
         require_refused(daemon, HTTP, {"url": server.url, **wrong}, code)
 
 
@@ -280,7 +280,8 @@ def _(daemon: Daemon) -> None:
     failure(daemon, get, "http_404")
     failure(daemon, get, "broken_answer", attempts=1)
 
-    require(sorted(each.name for each in folder.iterdir()) == ["a", "link"], "a file was left")
+    require(sorted(each.name for each in folder.iterdir()) == ["a", "link", "stepd-jobs"],
+            "a file was left")
     require([(each / "a").read_text() for each in (folder, theirs)] == ["ours", "theirs"], "lost")
 
 

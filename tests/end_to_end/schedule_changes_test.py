@@ -202,7 +202,8 @@ def _(daemon: Any) -> None:
 @case("S1: instants are caught up after a start without their zone")
 def _(daemon):
     daemon.start()
-    apply(daemon, tick={"every": "1s", "zone": "Asia/Tokyo", "catch_up": "all", "overlap": "allow"})
+    apply(daemon, tick={"every": "1s", "zone": "Asia/Tokyo", "catch_up": "all", "overlap": "allow",
+                        "job": NOOP | {"args": {"at": {"$cel": "scheduled_at"}}}})
     jobs(daemon, "tick", 1)
     daemon.stop()
 

@@ -44,7 +44,7 @@ def _(daemon):
     parent = tagged(daemon, {"account": "A-3"}, "demo.split", {"subtasks": 2})
     # Its second step fails without a call; the third only ends with the job.
     mixed = submit(daemon, {"steps": [
-        step("a", "demo.noop"), step("b", "demo.greet", {"name": {"$ref": "/steps/a/output"}}),
+        step("a", "demo.noop"), step("b", "demo.greet", {"name": {"$cel": "steps.a.output"}}),
         step("c", "demo.suspend", {"milliseconds": 3600000}, after=[])]})
     wait_for_state(daemon, mixed, "failed")
     foreign = submit(daemon, {"tags": {"account": "A-1"}, "steps": [step("it", "demo.noop")]},

@@ -98,11 +98,16 @@ def _(daemon):
 
     # The type is unknown when this workflow is stored.
     workflow["steps"] = [step("it", "wait.sleep", {"time": "1ms"}, timeout="1h")]
-    daemon.stepctl("apply", "-", given=json.dumps(workflow))
+    yearly = {"kind": "schedule", "name": "s", "cron": "@yearly",
+              "job": {"steps": workflow["steps"]}}
+    daemon.stepctl("apply", "-", given=json.dumps([workflow, yearly]))
     daemon.stop()
     shutil.copy(daemon.build / "plugins/wait.so", daemon.place / "plugins")
     daemon.start()
     wait_for_state(daemon, submit(daemon, {"workflow": "w"}), "succeeded")
+    wait_for_state(daemon, daemon.stepctl("schedule", "run", "s").stdout.strip(), "succeeded")
+    for verb in "pause", "resume", "delete":
+        daemon.stepctl("schedule", verb, "s")
 
 
 @case("a script's output is text unless it is a JSON object or list", ("program",))

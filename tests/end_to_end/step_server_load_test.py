@@ -137,7 +137,7 @@ def _(daemon):
         released.set()
 
 
-@case("A5: a heartbeat on a remote step is ignored with a warning", plugins=PLUGINS)
+@case("A5: a heartbeat on a remote step is refused", plugins=PLUGINS)
 def _(daemon):
     steps = Steps(token=False)
 
@@ -154,13 +154,12 @@ def _(daemon):
         for name in "shop.export", "manual.export":
             export = step("it", name, heartbeat="50ms", retry={"attempts_max": 1})
             answer = json.loads(post(daemon, export, step("no", "demo.noop", heartbeat="1m"))[1])
-            require([(each["code"], each["pointer"]) for each in answer["warnings"]]
-                    == [("heartbeat_ignored", "/steps/0/heartbeat")], answer)
-            first_step(daemon, answer["id"])
+            require([(each["code"], each["pointer"]) for each in answer["errors"]]
+                    == [("setting_ignored", "/steps/0/heartbeat")], answer)
 
         workflow = {"kind": "workflow", "name": "export", "steps": [export]}
-        applied = daemon.stepctl("apply", "-", given=json.dumps(workflow))
-        require_in("cannot send heartbeats", applied.stdout + applied.stderr)
+        applied = daemon.stepctl("apply", "-", given=json.dumps(workflow), check=False)
+        require_in("cannot send heartbeats", applied.stderr)
 
 
 if __name__ == "__main__":

@@ -409,7 +409,7 @@ def _(daemon):
         _, text = daemon.ask("POST", "/v1/jobs:plan", json.dumps({"name": "order", "steps": [
             step("it", "shop.ship", good),
             step("next", "shop.ship", good | {"day": {"$ref": "/steps/it/output/weight"}})]}))
-        text = json.dumps(json.loads(text).get("warnings"))
+        text = json.dumps(json.loads(text).get("errors"))
         require("weight" in text, f"the output's schema is not used: {text}")
         job = start(daemon, step("it", "shop.ship", good | {"day": "soon"}))
         error = first_step(daemon, job, "failed")["error"]

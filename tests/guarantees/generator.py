@@ -96,4 +96,7 @@ def schedule_settings(seed):
               "catch_up": chance.choice(["latest", "all", "none"]),
               "catch_up_window": chance.choice(["1d", "1d", "1s"]),
               **chance.choice([{}, {}, {"jitter": "1s"}])}
+    if (fields["catch_up"], fields["catch_up_window"]) in (("none", "1d"), ("all", "1s")):
+        # stepd refuses a window without effect.
+        del fields["catch_up_window"]
     return fields, chance.choice([None, "skip", "queue_one"]), chance.choice([0, 1.6, 1.6])

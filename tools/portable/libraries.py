@@ -19,8 +19,8 @@ NOTICE = """\
 This installation of stepd contains files or compiled code of the Debian packages below. Each has
 its licence in PACKAGE/copyright. The texts that those files cite as /usr/share/common-licenses are
 in common-licenses/. Their shared libraries in lib/stepd/libraries are unmodified, except that
-libexpat calls getentropy in place of arc4random_buf. You may replace them. Debian publishes their
-source code: apt-get source SOURCE=VERSION
+libarchive and libexpat call getentropy in place of arc4random_buf. You may replace them. Debian
+publishes their source code: apt-get source SOURCE=VERSION
 
 GCC's runtime has its own notice, in gcc/copyright.
 
@@ -87,8 +87,8 @@ def version_hash(name: bytes) -> bytes:
     return struct.pack("=I", value)
 
 
-def lower_glibc_of_expat(file: Path) -> None:
-    """Poco links libexpat, which needs glibc 2.36 only to get a hash salt from arc4random_buf.
+def lower_glibc(file: Path) -> None:
+    """libarchive and Poco's libexpat need glibc 2.36 only to get a salt from arc4random_buf.
 
     getentropy takes the same arguments and is in glibc 2.25, so this renames the imported symbol.
     """
@@ -124,8 +124,9 @@ def bundle_libraries(root: Path) -> set[str]:
     for name, file in files.items():
         if packages[file] not in SYSTEM_PACKAGES:
             copy(file, root / LIBRARIES / name)
-    for expat in (root / LIBRARIES).glob("libexpat.so*"):
-        lower_glibc_of_expat(expat)
+    for pattern in "libarchive.so*", "libexpat.so*":
+        for library in (root / LIBRARIES).glob(pattern):
+            lower_glibc(library)
     return {packages[file] for file in files.values()} - SYSTEM_PACKAGES
 
 

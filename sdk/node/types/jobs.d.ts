@@ -20,12 +20,12 @@ export interface RetryPolicy {
 }
 
 /** What `ref`, `secret`, `cel`, `text` and `literal` return. Only a job can contain one. */
-export interface Reference {
+export type Reference = {
   toJSON(): never;
-}
+};
 
 /** A value from data: a reference, or `{ one_of: PATTERN }` for `runs_on`. */
-export type Computed = Reference | Readonly<Record<string, unknown>>;
+export type Computed = Readonly<Record<string, unknown>>;
 
 export type CatchClause = StepBody & { codes?: readonly string[]; in_doubt?: boolean };
 
