@@ -146,7 +146,7 @@ bool expects_name(std::string_view sql) {
 }
 
 Inserted in_sql(const Insertion& place) {
-  const std::string value(place.value);
+  std::string value(place.value);
   const char quote = open_quote(place.before);
   if (quote != 0 && !value.contains('\\') && !value.contains('\0')) {
     return boost::algorithm::replace_all_copy(value, std::string(1, quote), std::string(2, quote));

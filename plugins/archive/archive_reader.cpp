@@ -2,7 +2,6 @@
 
 #include <archive.h>
 #include <archive_entry.h>
-#include <zlib.h>
 
 #include <cerrno>
 #include <filesystem>
@@ -16,7 +15,7 @@ namespace archives {
 
 void ArchiveReader::Free::operator()(archive* reader) const { archive_read_free(reader); }
 
-void ArchiveReader::Free::operator()(gzFile_s* file) const { gzclose(file); }
+void ArchiveReader::Free::operator()(gzFile file) const { gzclose(file); }
 
 void ArchiveReader::Free::operator()(locale_t locale) const {
   ::uselocale(LC_GLOBAL_LOCALE);

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <zlib.h>
+
 #include <clocale>
 #include <memory>
 #include <optional>
@@ -10,7 +12,6 @@
 #include "plugins/files/files.hpp"
 
 struct archive;
-struct gzFile_s;
 
 namespace archives {
 
@@ -35,7 +36,7 @@ class ArchiveReader final {
  private:
   struct Free {
     void operator()(archive* reader) const;
-    void operator()(gzFile_s* file) const;
+    void operator()(gzFile file) const;
     void operator()(locale_t locale) const;
   };
 

@@ -67,7 +67,8 @@ constexpr std::size_t files_max = 5'000;
     while (const std::size_t count = reader.read().size()) {
       context.throw_if_stop_requested();
       file.bytes += count;
-      if ((bytes += count) <= bytes_max) continue;
+      bytes += count;
+      if (bytes <= bytes_max) continue;
       throw stepd::Refused{"file_too_large",
                            "/file: the unpacked files exceed " + std::to_string(bytes_max) +
                                " bytes: raise bytes_max, or the plugin's file_bytes_max"};

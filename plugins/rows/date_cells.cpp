@@ -43,7 +43,7 @@ struct DateParts {
 /// Returns zero if the text is no number of up to four digits.
 [[nodiscard]] unsigned number_of(std::string_view text) {
   unsigned number = 0;
-  if (text.size() <= 4) std::from_chars(text.data(), std::to_address(text.end()), number);
+  if (text.size() <= 4) std::from_chars(text.data(), text.data() + text.size(), number);
   return number;
 }
 

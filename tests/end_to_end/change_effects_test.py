@@ -230,7 +230,8 @@ def _(daemon):
         daemon, workflow(steps=[{"id": "a", "output": slips | fine}, loop], args_schema=schema),
         {"kind": "schedule", "name": "yearly", "cron": "@yearly",
          "job": {"args": {"day": "${scheduled_at}"}, "steps": NOOP}})
-    found = sorted(f"{each['code']} {each['pointer'].split('/', 3)[3]}" for each in answer["errors"])
+    found = sorted(f"{each['code']} {each['pointer'].split('/', 3)[3]}"
+                   for each in answer["errors"])
     require(status == 422 and found == [
         "never_there steps/0/output/cel", "never_there steps/0/output/ref",
         "placeholder_in_string job/args/day", "placeholder_in_string steps/0/output/url",

@@ -134,7 +134,8 @@ def _(daemon):
     require(wait_for_state(daemon, job, "succeeded")["output"]["winner"] == "one", job)
 
     plan = daemon.stepctl("job", "plan", "-", given=json.dumps({
-        "steps": [gate("it")], "finally": {"timeout": "1s", "steps": [gate("never")]}}), check=False)
+        "steps": [gate("it")], "finally": {"timeout": "1s", "steps": [gate("never")]}}),
+        check=False)
     require_in(["refused", "unless a catch takes timed_out"], plan.stderr)
 
 

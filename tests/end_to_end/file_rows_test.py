@@ -116,7 +116,8 @@ def _(daemon: Daemon) -> None:
         folder.refuses([f"line {line}:", *option], content, **given)
         folder.gives(rows, content, **given | option)
     folder.refuses(["line 3:", "UTF-8"], "a\né\n".encode() + "é\n".encode("cp1252"))
-    for doubtful in ("name;\nann;\nbob;x\ncy;1\ndi;2\n", "Address\nElm Road, Ely, UK\nOak Lane, 1, 2\n"):
+    for doubtful in ("name;\nann;\nbob;x\ncy;1\ndi;2\n",
+                     "Address\nElm Road, Ely, UK\nOak Lane, 1, 2\n"):
         folder.refuses(["the header may be", "skip_lines"], doubtful)
     folder.refuses(["HTML"], "<html><body>Please log in</body></html>")
     folder.refuses(["line 1003:", "decimal mark"], "a,b\n" + "1,x\n" * 1000 + '"1,5",x\n1.200,x\n',
@@ -165,7 +166,8 @@ def _(daemon: Daemon) -> None:
     def written(name: str, rows: list[Any], **more: Any) -> str:
         output = output_of(daemon, "file_rows.write", {"file": name, "rows": rows, **more})
         content = (folder.path / name).read_bytes()
-        require(output == {"file": {"path": name, "bytes": len(content), "rows": len(rows)}}, output)
+        require(output == {"file": {"path": name, "bytes": len(content), "rows": len(rows)}},
+                output)
         return content.decode()
 
     cells = [row[0] for row in csv.reader(io.StringIO(written("a.csv", rows), newline=""))]
@@ -180,7 +182,8 @@ def _(daemon: Daemon) -> None:
     written("a.csv", [])
     require(folder.page({"file": "a.csv"})["total"] == 0, "a file without rows cannot be read")
     require(written("a.csv", [], columns=["a"]) == "a\r\n", "no header")
-    for more, says in (({"rows": [[1]]}, "/rows/0"), ({"rows": [[1]], "columns": ["a", "b"]}, "/rows/0"),
+    for more, says in (({"rows": [[1]]}, "/rows/0"),
+                       ({"rows": [[1]], "columns": ["a", "b"]}, "/rows/0"),
                        ({"rows": [], "columns": ["a", "a"]}, "twice"),
                        ({"rows": [], "file": "a.xlsx"}, "format")):
         require_refused(daemon, "file_rows.write", {"file": "a.csv"} | more, "bad_field", says)

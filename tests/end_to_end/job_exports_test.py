@@ -78,7 +78,8 @@ def _(daemon):
             "a waiting job has lost its file")
 
 
-@case("J24: a deletion leaves an export, and erase one that something else has replaced", ("file_rows", "wait"))
+@case("J24: a deletion leaves an export, and erase one that something else has replaced",
+      ("file_rows", "wait"))
 def _(daemon):
     start(daemon)
     file = daemon.place / "files/default/out/a.csv"

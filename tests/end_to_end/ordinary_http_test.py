@@ -285,5 +285,22 @@ def _(daemon: Daemon) -> None:
     require([(each / "a").read_text() for each in (folder, theirs)] == ["ours", "theirs"], "lost")
 
 
+@case("a response is decoded by its mark or its declared charset or as UTF-8", ("http",))
+def _(daemon):
+    server = Recorder()
+    daemon.start()
+
+    for kind, content, text in (
+            ("text/plain; charset=windows-1250", "Łódź".encode("cp1250"), "Łódź"),
+            ("text/plain; charset=iso-8859-1", "Ã©".encode("latin-1"), "Ã©"),
+            ("text/csv; charset=iso-8859-1", "Łódź".encode("utf-16"), "Łódź"),
+            ("text/plain; charset=binary", "Łódź".encode(), "Łódź"),
+            ("text/plain", "Łódź".encode("cp1250"), None),
+            ("application/pdf; charset=iso-8859-1", b"%PDF\xe2\xe3", None)):
+        server.script = [(200, {"Content-Type": kind}, content)]
+        output = output_of(daemon, HTTP, {"url": server.url})
+        require(output["body"] == text and (text or output["body_base64"]), (kind, output))
+
+
 if __name__ == "__main__":
     sys.exit(main())

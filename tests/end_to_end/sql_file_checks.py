@@ -98,10 +98,9 @@ def check_load(shop: Any) -> None:
     require(found == [[7, None, None, None]], found)
     found = loaded("a.csv", "a;b\n7;1,50\n", columns={"id": "a", "name": "b", "price": "b"})
     require(found == [[7, "1,50", 1.5, None]], found)
-    require_load_refused(shop, {"table": "goods", "file": saved(shop, "b.csv", "id;price\n1;1.200")},
-                         "bad_file", "line 2", "decimal_mark")
-    require_load_refused(shop, {"table": "goods", "file": saved(shop, "b.csv", "id,name\n1.200,a")},
-                         "bad_file", "line 2", "decimal_mark")
+    for doubtful in "id;price\n1;1.200", "id,name\n1.200,a":
+        require_load_refused(shop, {"table": "goods", "file": saved(shop, "b.csv", doubtful)},
+                             "bad_file", "line 2", "decimal_mark")
     require_load_refused(shop, {"table": "goods", "file": saved(shop, "b.csv", "id,price\n1,n/a")},
                          "bad_file" if shop.driver == "sqlite" else "statement_refused", "line 2")
     loaded("a.csv", "id\n7\n")
@@ -155,7 +154,8 @@ def check_dates(shop: Any) -> None:
 def check_round_trip(shop: Any) -> None:
     """A table is exported and loaded again, with several columns and with one."""
     rows = [[text, -2**63, "1.200", 0.1 + 0.2, True, "2024-02-01", "2024-02-01 09:30:00.123456"]
-            for text in [*TEXTS, "'", "'=1", " ", " a ", "a|b", "\\N", "NULL", "1.200", "01.02.2024"]]
+            for text in [*TEXTS, "'", "'=1", " ", " a ", "a|b", "\\N", "NULL", "1.200",
+                         "01.02.2024"]]
     rows += [[None] * 7, [None, 0, "-1.500", -1e300, False, None, None], [None] * 7]
     marks = ", ".join(f"${at + 1}" if shop.driver == "postgres" else "?" for at in range(7))
     drop = "DROP TEMPORARY TABLE" if shop.driver == "mariadb" else "DROP TABLE"

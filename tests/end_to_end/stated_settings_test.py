@@ -52,8 +52,8 @@ def _(daemon):
 
 @case("J13: a wait's timeout and a script's retry are obeyed", ("program", "wait"))
 def _(daemon):
-    start_with(daemon, ANY_COMMAND + '\n[plugin.program.commands.once]\nrun = ["sh"]\n'
-                       'arguments = true\nexit_codes = {other = "refused"}')
+    once = 'commands.once = {run = ["sh"], arguments = true, exit_codes = {other = "refused"}}'
+    start_with(daemon, f"{ANY_COMMAND}\n{once}")
     retry = {"attempts_max": 3, "initial": "10ms"}
 
     def runs(more_args, *before, **more):
