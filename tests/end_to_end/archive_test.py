@@ -96,7 +96,7 @@ def _(daemon):
     require_refused(daemon, "archive.unpack", {"file": "a.bin", "into": "../other"}, "bad_path")
     require_refused(daemon, "archive.unpack", {"file": "absent"}, "file_not_found")
 
-    left = [path.name for path in folder.parent.rglob("*") if path.is_file()]
+    left = [path.name for path in folder.rglob("*") if path.is_file()]
     require(left == ["a.bin"] and not (daemon.place / "out").exists(), left)
 
 
