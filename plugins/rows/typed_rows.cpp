@@ -192,7 +192,10 @@ class TypedRows final : public RowReader {
   void check_misfit(const Column& column, std::string_view text) const {
     using enum TypedColumn::Misfit;
     if (column.misfit == passed_on) return;
-    if (column.misfit == refused_unless_number && point_in_plain_number(text)) return;
+    // Five digits are a spreadsheet's count of days, and no Unix time or Julian day of today.
+    const auto digits = point_in_plain_number(text);
+    const bool is_serial = column.type == CellType::date && digits == 5;
+    if (column.misfit == refused_unless_number && digits && !is_serial) return;
     const char* const fact = column.type == CellType::number    ? " is not a number"
                              : column.type == CellType::boolean ? " is not true or false"
                                                                 : " is not a date";

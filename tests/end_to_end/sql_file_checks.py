@@ -146,6 +146,10 @@ def check_dates(shop: Any) -> None:
                     "bad_file", "line 2", "date_order")
     stated = run_sql(shop, *load("01/02/2024", date_order="day_first"))
     require(stated[2]["rows"] == DAYS[:1], stated)
+    if shop.driver == "sqlite":
+        require(run_sql(shop, *load("1706745600"))[2]["rows"] == [{"day": 1706745600}], "a time")
+        require_refused(shop.daemon, "sqlite.sql",
+                        {"database": "shop", "statements": load("45352")}, "bad_file", "not a date")
     if shop.driver == "postgres":
         styled = run_sql(shop, {"sql": "SET LOCAL DateStyle = DMY"}, *load("01/02/2024"))
         require(styled[3]["rows"] == DAYS[:1], styled)
