@@ -128,13 +128,14 @@ def _(daemon):
            "output": {"$cel": "args.id + 1"}}
     overflow = {**job, "steps": [step("it", "demo.noop", **{"if": "args.id + 2 > 0"})]}
 
-    status, warned = daemon.ask("POST", "/v1/jobs", json.dumps(job))
+    status, refused = daemon.ask("POST", "/v1/jobs", json.dumps(job))
+    _, accepted = daemon.ask("POST", "/v1/jobs", json.dumps({**job, "expressions": False}))
     evaluated = submit(daemon, {**job, "expressions": True})
     failed = submit(daemon, {**overflow, "expressions": True})
 
-    require(status == 201, warned)
-    require_in("expressions_off", warned)
-    data = wait_for_state(daemon, json.loads(warned)["id"], "succeeded")
+    require(status == 422 and "expressions_off" in refused, refused)
+    require("expressions_off" not in accepted, accepted)
+    data = wait_for_state(daemon, json.loads(accepted)["id"], "succeeded")
     require(data["output"] == job["output"], data)
     require(wait_for_state(daemon, evaluated, "succeeded")["output"] == 2**63 - 1, evaluated)
     require_in(["bad_arguments", "overflow"], json.dumps(wait_for_state(daemon, failed, "failed")))
