@@ -92,7 +92,10 @@ bool is_in_string(std::string_view text) {
 
 /// A header's quoted string has the escapes of JSON for its quote and backslash (RFC 9110, 5.6.4).
 Inserted in_json(Syntax syntax, const Insertion& place) {
-  if (is_in_string(place.before)) {
+  // A header has no escape for a line break, so the step gets it and refuses it.
+  const bool is_line_break =
+      syntax == Syntax::header && place.value.find_first_of("\r\n") != nowhere;
+  if (is_in_string(place.before) && !is_line_break) {
     const std::string quoted = text::in_quotes(place.value);
     return quoted.substr(1, quoted.size() - 2);
   }

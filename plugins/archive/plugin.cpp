@@ -93,19 +93,14 @@ class Unpack : public stepd::Step<Request, Unpacked> {
 
   Unpacked execute(stepd::Context& context, const Request& request) try {
     const files::TenantFolder folder{settings_->files, context};
-    const auto file = folder.open(request.file, "/file");
-    if (!file) {
-      throw stepd::Refused{"file_not_found",
-                           "the tenant's folder has no file " + request.file +
-                               ": pass the path that an earlier step has written"};
-    }
+    const files::Upload file = folder.open_existing(request.file);
     const auto limit = static_cast<std::uint64_t>(
         settings_->file_bytes_max.value_or(files::default_file_bytes_max));
     const std::string into = request.into ? *request.into : folder.job_folder();
     static_cast<void>(folder.create_folder(into, "/into"));
-    Unpacked all = list_files(context, {*file, request.file, request.encoding}, into,
+    Unpacked all = list_files(context, {file, request.file, request.encoding}, into,
                               std::min(limit, request.bytes_max.value_or(limit)));
-    ArchiveReader reader{*file, request.file, request.encoding};
+    ArchiveReader reader{file, request.file, request.encoding};
     const fs::path itself = folder.place_of(request.file, "/file").name;
     for (const UnpackedFile& each : all.files) {
       if (folder.place_of(each.path, "/file").name != itself) continue;

@@ -297,7 +297,7 @@ std::int64_t load_file(stepd::Context& context, Session& session, const files::T
                        const SqlStatement& statement, DateReader dates) {
   const std::string name = statement.file.value_or("");
   if (statement.sql) {
-    return copy_bytes(context, session, *statement.sql, rows::open_file(folder, name));
+    return copy_bytes(context, session, *statement.sql, folder.open_existing(name));
   }
   rows::TextFile file{context, folder, name, statement.encoding};
   Load load{.file = file, .reader = rows::open_rows(file, statement)};

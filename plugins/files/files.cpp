@@ -124,6 +124,12 @@ std::optional<Upload> TenantFolder::open(const std::string& name, const std::str
                                             "that writes it"};
 }
 
+Upload TenantFolder::open_existing(const std::string& name) const {
+  if (auto file = open(name, "/file")) return *std::move(file);
+  throw stepd::Refused{"file_not_found", "the tenant's folder has no file " + name +
+                                             ": pass the path that an earlier step has written"};
+}
+
 fs::path TenantFolder::create_folder(const std::string& name, const std::string& where) const {
   auto folder = resolved(own_folder(where), name, where, fs::file_type::directory).path();
   create_folders(folder);

@@ -73,6 +73,8 @@ class TenantFolder final {
   /// Opens the file that the job has written under this name, or else the one that is there (J24).
   /// Returns nothing if there is none.
   [[nodiscard]] std::optional<Upload> open(const std::string& name, const std::string& where) const;
+  /// The same for the argument `file`, but it refuses the step if there is none.
+  [[nodiscard]] Upload open_existing(const std::string& name) const;
   [[nodiscard]] std::filesystem::path create_folder(const std::string& name,
                                                     const std::string& where) const;
   /// Returns the value of `job.files`.

@@ -26,15 +26,9 @@ std::string excerpt(std::string_view text) {
   return quoted;
 }
 
-files::Upload open_file(const files::TenantFolder& folder, const std::string& name) {
-  if (auto file = folder.open(name, "/file")) return *std::move(file);
-  throw stepd::Refused{"file_not_found", "the tenant's folder has no file " + name +
-                                             ": pass the path that an earlier step has written"};
-}
-
 TextFile::TextFile(stepd::Context& context, const files::TenantFolder& folder, std::string name,
                    const std::optional<std::string>& encoding)
-    : context_{&context}, name_{std::move(name)}, file_{open_file(folder, name_)} {
+    : context_{&context}, name_{std::move(name)}, file_{folder.open_existing(name_)} {
   const std::string start = bytes_at(0);
   if (is_packed(start)) {
     refuse(1,

@@ -81,7 +81,4 @@ class TextFile final {
   std::size_t next_chunk_start_ = 0;
 };
 
-/// Opens the file that a job has named. Throws stepd::Refused if the tenant has no such file.
-[[nodiscard]] files::Upload open_file(const files::TenantFolder& folder, const std::string& name);
-
 }  // namespace rows

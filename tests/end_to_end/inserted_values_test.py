@@ -87,6 +87,8 @@ def _(daemon):
         post(kind, body, '<"&')
         request = server.requests.pop()
         require(request.body == sent and request.fields["X-Name"] == 'name="<\\"&"', request)
+    broken = post("text/plain", "a ${args.v}", "b\nc")
+    require(broken["state"] != "succeeded" and not server.requests, broken)
     require_not_called(post("application/json", '{"a": ${args.v}}', '1, "b": 2'), "to_json()")
 
 

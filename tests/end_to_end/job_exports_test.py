@@ -3,7 +3,8 @@
 
 import sys
 
-from case import case, main, require, step, submit, wait_for, wait_for_state, wait_for_step
+from case import (case, main, require, require_sqlite, step, submit, wait_for, wait_for_state,
+                  wait_for_step)
 from connector import start_with
 from mail_steps_test import SmtpServer
 from recorder import Recorder
@@ -76,6 +77,27 @@ def _(daemon):
     daemon.stepctl("event", "send", "ada")
     require(wait_for_state(daemon, waiting, "succeeded")["output"]["rows"] == [{"who": "ada"}],
             "a waiting job has lost its file")
+
+
+@case("J19 J24: without a setting, a succeeded job's replaced file is deleted and then refused",
+      ("file_rows", "wait"))
+def _(daemon):
+    require_sqlite("the default files folder")
+    daemon.start()
+    read = step("read", "file_rows.read", {"file": "out/a.csv"})
+    job, _ = (writes(daemon, who, read) for who in ("ada", "bob"))
+    daemon.stepctl("event", "send", "ada")
+    require(wait_for_state(daemon, job, "succeeded")["output"]["rows"] == [{"who": "ada"}], job)
+    kept = daemon.state / "files/default/stepd-jobs/exports" / job / "replaced/out/a.csv"
+    require(kept.is_file(), "the replaced file is not kept")
+
+    daemon.stop()
+    daemon.start()  # A start sweeps the folders.
+    wait_for("the replaced file is deleted", kept.is_dir)
+
+    again = daemon.stepctl("-q", "job", "rerun", job, "--from", "read").stdout.strip()
+    error = wait_for_state(daemon, again, "failed")["error"]
+    require(error["code"] == "file_replaced", error)
 
 
 @case("J24: a deletion leaves an export, and erase one that something else has replaced",

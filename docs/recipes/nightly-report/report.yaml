@@ -4,7 +4,7 @@ args_schema: {type: object, required: [name, from, to]}
 steps:
   - id: write
     step: program.run
-    args: {command: report, input: {$ref: /args}, output_format: text}
+    args: {command: report, input: {$ref: /args}}
 ---
 kind: schedule
 name: nightly
