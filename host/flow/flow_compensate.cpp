@@ -14,6 +14,7 @@
 #include "host/flow/states.hpp"
 #include "host/model/codec.hpp"
 #include "host/rules/derived_job.hpp"
+#include "host/rules/step_bodies.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::flow {
@@ -22,21 +23,41 @@ namespace {
 using engine::Outcome;
 using engine::OutcomeKind;
 
-/// A child that is stopped while it runs ends `cancelled`, whether or not it undoes an effect.
+bool has_compensated_child(storage::Reader& reader, storage::StepOfJob step);
+
+/// The end state does not always tell. A child that is stopped while it runs ends `cancelled`, and
+/// the undo of a function ends `compensated`, whether or not they undo an effect.
 bool was_compensated(storage::Reader& reader, const storage::ChildLine& child) try {
   if (!child.outcome) return false;
-  if (child.outcome->word != engine::JobWord::cancelled) {
-    return child.outcome->word == engine::JobWord::compensated;
-  }
+  const bool is_compensated = child.outcome->word == engine::JobWord::compensated;
+  const bool is_undo = is_compensated && engine::is_name_of_undo(child.key);
+  if (!is_undo && child.outcome->word != engine::JobWord::cancelled) return is_compensated;
   const auto loaded = reader.find(child.job);
-  if (!loaded) return false;
+  if (!loaded) return is_compensated;
   const engine::JobState job = engine::fold(*loaded);
-  return std::ranges::any_of(job.steps, [](const engine::StepState& step) {
-    return std::holds_alternative<engine::Compensated>(step.condition) &&
-           step.effect != engine::Effect::none;
-  });
+  for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
+    if (!std::holds_alternative<engine::Compensated>(job.steps[step].condition)) continue;
+    if (is_undo ? !engine::is_function(job, step) ||
+                      has_compensated_child(reader, {.job = job.id, .step = step})
+                : job.steps[step].effect != engine::Effect::none) {
+      return true;
+    }
+  }
+  return false;
 } catch (const engine::UnreadableRecord&) {
   return false;  // Only the name of the end state depends on this, so the rollback goes on.
+}
+
+bool has_compensated_child(storage::Reader& reader, storage::StepOfJob step) {
+  constexpr std::size_t page = 32;  // Each child comes with its output.
+  for (std::uint32_t after = 0;;) {
+    const auto children = reader.settled_children(step.job, step.step, after, page);
+    for (const storage::ChildLine& child : children) {
+      after = child.number;
+      if (was_compensated(reader, child)) return true;
+    }
+    if (children.size() < page) return false;
+  }
 }
 
 /// Undoes the children that have succeeded, the last iteration first, `parallel` at a time (F7,
@@ -90,17 +111,9 @@ class Rollback {
 
   /// Whether a function is a saga shows only now: no operation of this one was compensated (C6).
   [[nodiscard]] bool is_function_without_effect() const {
-    constexpr std::size_t page = 32;  // Each child comes with its output.
     if (call_.step().flow || call_.request.executed_in) return false;
-    for (std::uint32_t after = 0;;) {
-      const auto children =
-          call_.reader.settled_children(call_.parent(), call_.request.step_index, after, page);
-      for (const storage::ChildLine& child : children) {
-        after = child.number;
-        if (was_compensated(call_.reader, child)) return false;
-      }
-      if (children.size() < page) return true;
-    }
+    return !has_compensated_child(call_.reader,
+                                  {.job = call_.parent(), .step = call_.request.step_index});
   }
 
   [[nodiscard]] std::string key_of(std::uint32_t index) const {

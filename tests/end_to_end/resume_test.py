@@ -218,6 +218,19 @@ def _(daemon):
         service.require_effects("note hold free " * 2 + "report hold pay")
 
 
+@case("H4 C6: a function ends compensated only if a function that it called has undone an effect",
+      ("http",))
+def _(daemon):
+    with started(daemon, pay=REFUSES) as service, functions(daemon):
+        for depth in (1, 2):
+            for is_saga, state in ((False, "failed"), (True, "compensated")):
+                args = {"url": service.url, "is_saga": is_saga, "depth": depth}
+                job = shown(daemon, failed(daemon, step("f", "test.pay_later", args)))
+                require(job["state"] == state, f"{args} ends {job['state']}")
+
+        service.require_effects("note hold free " * 2)
+
+
 @case("A11 C10: SQL without undo stands and a replay keeps all keys but those of finally",
       ("http", "sqlite"), DATABASE)
 def _(daemon):

@@ -43,5 +43,22 @@ async def saga(flow: Flow, url: str, reports: bool) -> None:
         raise
 
 
+@worker.workflow("test.nested")
+async def nested(flow: Flow, url: str, is_saga: bool, depth: int) -> None:
+    if depth > 1:
+        await flow.workflow(nested, url=url, is_saga=is_saga, depth=depth - 1)
+    elif is_saga:
+        await post(flow, url, "hold",
+                   compensate=flow.compensation("http.request", method="POST", url=f"{url}/free"))
+    else:
+        await post(flow, url, "note")
+
+
+@worker.workflow("test.pay_later")
+async def pay_later(flow: Flow, url: str, is_saga: bool, depth: int) -> None:
+    await flow.workflow(nested, url=url, is_saga=is_saga, depth=depth)
+    await post(flow, url, "pay")
+
+
 if __name__ == "__main__":
     worker.run()
