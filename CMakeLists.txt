@@ -40,8 +40,10 @@ include(tools/cmake/rooms.cmake)
 
 set(STEPD_INSTALL_SDK ON)
 add_subdirectory(sdk)
-add_subdirectory(host)
+add_subdirectory(base)
+add_subdirectory(model)
 add_subdirectory(storage)
+add_subdirectory(host)
 add_subdirectory(plugins)
 add_subdirectory(tools)
 

@@ -1,4 +1,5 @@
 stepd_add_room(stepd_exchange PCH store LIBRARIES stepd_model)
+add_subdirectory(exports)
 add_subdirectory(memory)
 add_subdirectory(postgres)
 add_subdirectory(sqlite)

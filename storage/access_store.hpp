@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "host/model/time.hpp"
+#include "model/time.hpp"
 
 /// The port to who may ask and who has: kept apart from the jobs, and for longer.
 namespace stepd::storage {

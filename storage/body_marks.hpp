@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "host/model/child.hpp"
+#include "model/child.hpp"
 
 /// The marks of a step with bodies, as the SQL stores keep them in one column (B1).
 namespace stepd::storage {

@@ -4,10 +4,10 @@
 #include <stdexcept>
 #include <string_view>
 
-#include "host/model/checksum.hpp"
-#include "host/model/codec_bytes.hpp"
-#include "host/model/damage.hpp"
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
+#include "model/checksum.hpp"
+#include "model/codec_bytes.hpp"
+#include "model/damage.hpp"
 #include "storage/storable.hpp"
 
 namespace stepd::storage {

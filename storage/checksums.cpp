@@ -2,9 +2,9 @@
 
 #include <utility>
 
-#include "host/model/damage.hpp"
-#include "host/text/json_check.hpp"
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_check.hpp"
+#include "model/damage.hpp"
 
 namespace stepd::storage {
 namespace {

@@ -5,11 +5,11 @@
 #include <string>
 #include <string_view>
 
-#include "host/model/checksum.hpp"
+#include "model/checksum.hpp"
 #include "storage/store.hpp"
 
 /// What the checksums of the SQL stores cover (D10). Encoded records are sealed
-/// (`host/model/checksum.hpp`); the other records have a column `checksum`. Both stores compute the
+/// (`model/checksum.hpp`); the other records have a column `checksum`. Both stores compute the
 /// same values, so a move copies them.
 namespace stepd::storage {
 

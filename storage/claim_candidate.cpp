@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "host/model/record.hpp"
+#include "model/record.hpp"
 
 namespace stepd::storage {
 namespace {

@@ -7,7 +7,7 @@
 #include <tuple>
 #include <utility>
 
-#include "host/model/record.hpp"
+#include "model/record.hpp"
 
 namespace stepd::storage {
 

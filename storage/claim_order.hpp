@@ -9,9 +9,9 @@
 #include <string_view>
 #include <vector>
 
-#include "host/model/claim_jobs.hpp"
-#include "host/model/id.hpp"
-#include "host/model/time.hpp"
+#include "model/claim_jobs.hpp"
+#include "model/id.hpp"
+#include "model/time.hpp"
 
 namespace stepd::storage {
 

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "host/model/enumerators.hpp"
+#include "model/enumerators.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::storage {

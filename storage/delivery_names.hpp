@@ -3,7 +3,7 @@
 #include <span>
 #include <string>
 
-#include "host/model/record.hpp"
+#include "model/record.hpp"
 
 namespace stepd::storage {
 

@@ -5,8 +5,8 @@
 #include <string>
 #include <utility>
 
-#include "host/model/cause_digest.hpp"
-#include "host/model/codec.hpp"
+#include "model/cause_digest.hpp"
+#include "model/codec.hpp"
 
 namespace stepd::storage {
 namespace {

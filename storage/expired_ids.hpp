@@ -4,7 +4,7 @@
 #include <optional>
 #include <string_view>
 
-#include "host/model/record.hpp"
+#include "model/record.hpp"
 
 /// Idempotency keys are made from message ids and job keys, which are free after their retention.
 /// So a store counts for good how often each id has expired, and that count goes into the keys

@@ -3,9 +3,9 @@
 #include <utility>
 #include <vector>
 
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/function_instance.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
+#include "model/function_instance.hpp"
 #include "storage/exchange.hpp"
 
 /// The instances of workflow functions (I1 to I4, I7). A letter to one is carried by an event that

@@ -1,8 +1,8 @@
 #include <algorithm>
 
-#include "host/model/checksum.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/flow.hpp"
+#include "model/checksum.hpp"
+#include "model/codec.hpp"
+#include "model/flow.hpp"
 #include "storage/exchange.hpp"
 #include "storage/storable.hpp"
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "host/model/record.hpp"
+#include "model/record.hpp"
 
 /// What a list of jobs asks of a store, and what it gets.
 namespace stepd::storage {

@@ -2,7 +2,7 @@
 
 #include <cstdint>
 
-#include "host/model/id.hpp"
+#include "model/id.hpp"
 
 /// A store keeps the stream of a job and its bodies as a second log, under the job's negated id. In
 /// its LogChunks, `lines` counts the row's chunks, `bytes` is from `engine::encode_chunks`, and the

@@ -1,10 +1,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "host/model/cause_digest.hpp"
-#include "host/model/source_message.hpp"
-#include "host/text/canonical.hpp"
-#include "host/text/json_value.hpp"
+#include "base/json/canonical.hpp"
+#include "base/json/json_value.hpp"
+#include "model/cause_digest.hpp"
+#include "model/source_message.hpp"
 #include "storage/delivery_names.hpp"
 #include "storage/exchange.hpp"
 #include "storage/expired_ids.hpp"

@@ -6,8 +6,8 @@
 #include <limits>
 #include <tuple>
 
-#include "host/model/assertion.hpp"
-#include "host/model/record.hpp"
+#include "model/assertion.hpp"
+#include "model/record.hpp"
 #include "storage/semaphore_rules.hpp"
 
 namespace stepd::storage {

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "host/model/wait.hpp"
+#include "model/wait.hpp"
 #include "storage/semaphore.hpp"
 
 namespace stepd::storage {

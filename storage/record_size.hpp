@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <variant>
 
-#include "host/model/record.hpp"
+#include "model/record.hpp"
 
 /// Estimates how many bytes an item of a commit or claim has. Only the fields that can be large
 /// count.

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "host/model/permit.hpp"
+#include "model/permit.hpp"
 
 namespace stepd::storage {
 

@@ -10,8 +10,8 @@
 #include <variant>
 #include <vector>
 
-#include "host/model/claim_jobs.hpp"
-#include "host/model/record.hpp"
+#include "model/claim_jobs.hpp"
+#include "model/record.hpp"
 #include "storage/job_search.hpp"
 #include "storage/semaphore.hpp"
 

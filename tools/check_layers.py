@@ -18,80 +18,80 @@ from source_text import CPP, Finding, Source, demand, files_of, read, report
 
 # Room -> the rooms it may include besides itself. A folder belongs to the deepest room above it.
 EVERYTHING = None
-MODEL = ("host/model", "host/text")
-RULES = ("host/rules", "host/definition", "host/expression", *MODEL)
-ENGINE = ("host/engine", *RULES)
-PLUGIN = ("host/plugin", "host/linkage", "host/call", "host/system", *ENGINE)
-RUNTIME = ("host/runtime", "host/flow", "host/schedule", "storage", *PLUGIN)
-API = ("host/http", "host/access", "host/operations", "host/rehearsal", "host/workers",
-       "host/network", *RUNTIME)
+MODEL = ("model", "base/text")
+RULES = ("host/core/rules", "host/core/definition", "base/cel", *MODEL)
+ENGINE = ("host/core/engine", *RULES)
+PLUGIN = ("host/executors/plugin_loader", "base/linkage", "host/core/call", "base/system", *ENGINE)
+RUNTIME = ("host/core/runtime", "host/core/flow", "host/core/schedule", "storage", *PLUGIN)
+API = ("base/http", "host/access", "host/operations", "host/testing/job_simulator", "host/executors/workers",
+       "base/network", *RUNTIME)
 MAY_INCLUDE = {
     "sdk": (),
-    "host/text": ("sdk",),
+    "base/text": ("sdk",),
     "host/operations": (),
-    "host/version": (),
-    "host/system": ("sdk", "host/text"),
-    "host/exports": ("host/model", "host/system"),
-    "host/linkage": (),
-    "host/network": (),
-    "host/endpoint": (),
-    "host/http": ("host/network", "host/text"),
-    "host/dashboard": ("host/http",),
-    "host/model": ("host/text",),
-    "host/expression": ("host/text",),
-    "host/definition": ("host/expression", *MODEL),
-    "host/rules": ("host/definition", "host/expression", *MODEL),
-    "host/engine": RULES,
-    "host/schedule": ENGINE,
+    "base/version": (),
+    "base/system": ("sdk", "base/text"),
+    "storage/exports": ("model", "base/system"),
+    "base/linkage": (),
+    "base/network": (),
+    "base/endpoint": (),
+    "base/http": ("base/network", "base/text"),
+    "host/dashboard": ("base/http",),
+    "model": ("base/text",),
+    "base/cel": ("base/text",),
+    "host/core/definition": ("base/cel", *MODEL),
+    "host/core/rules": ("host/core/definition", "base/cel", *MODEL),
+    "host/core/engine": RULES,
+    "host/core/schedule": ENGINE,
     "storage": MODEL,
     "storage/memory": ("storage", *MODEL),
     "storage/postgres": ("storage", *MODEL),
     "storage/sqlite": ("storage", *MODEL),
     "storage/move": ("storage/postgres", "storage/sqlite", "storage", *MODEL),
-    "host/call": ("sdk", "host/system", *ENGINE),
-    "host/plugin": ("sdk", "host/linkage", "host/call", "host/system", *ENGINE),
-    "host/contained": ("sdk", "host/network", *PLUGIN),
-    "host/diagnostics": ("host/contained", *PLUGIN),
-    "host/flow": ("host/call", "storage", *ENGINE),
-    "host/runtime": ("host/flow", "host/schedule", "storage", *PLUGIN),
-    "host/cluster": ("host/operations", *RUNTIME),
-    "host/workers": ("host/cluster", "host/contained", *RUNTIME),
-    "host/plugin_worker": ("host/endpoint", "host/workers", "host/cluster", *RUNTIME),
-    "host/rehearsal": ("storage/memory", *RUNTIME),
-    "host/workshop": ("host/diagnostics",
-                      "sdk", "host/rehearsal", "host/runtime", "host/contained", *PLUGIN),
+    "host/core/call": ("sdk", "base/system", *ENGINE),
+    "host/executors/plugin_loader": ("sdk", "base/linkage", "host/core/call", "base/system", *ENGINE),
+    "host/executors/plugin_process": ("sdk", "base/network", *PLUGIN),
+    "host/executors/diagnostics": ("host/executors/plugin_process", *PLUGIN),
+    "host/core/flow": ("host/core/call", "storage", *ENGINE),
+    "host/core/runtime": ("host/core/flow", "host/core/schedule", "storage", *PLUGIN),
+    "host/core/cluster": ("host/operations", *RUNTIME),
+    "host/executors/workers": ("host/core/cluster", "host/executors/plugin_process", *RUNTIME),
+    "host/executors/plugin_worker": ("base/endpoint", "host/executors/workers", "host/core/cluster", *RUNTIME),
+    "host/testing/job_simulator": ("storage/memory", *RUNTIME),
+    "host/testing/plugin_checker": ("host/executors/diagnostics",
+                      "sdk", "host/testing/job_simulator", "host/core/runtime", "host/executors/plugin_process", *PLUGIN),
     "host/access": ("host/operations", *RUNTIME),
     "host/api": ("host/dashboard", *API),
     "host/dtm": ("host/api", *API),
     "host/dtm_grpc": ("host/dtm", "host/api", *API),
     "host/daemon": (
-        "host/dtm_grpc", "host/network", "host/version", "host/diagnostics",
-        "host/dtm", "host/api", "host/http", "host/access", "host/workshop", "host/rehearsal",
-        "host/contained", "storage/memory", "storage/move", "storage/postgres", "storage/sqlite",
-        "host/cluster", "host/workers", "host/plugin_worker", "host/endpoint", "host/exports",
+        "host/dtm_grpc", "base/network", "base/version", "host/executors/diagnostics",
+        "host/dtm", "host/api", "base/http", "host/access", "host/testing/plugin_checker", "host/testing/job_simulator",
+        "host/executors/plugin_process", "storage/memory", "storage/move", "storage/postgres", "storage/sqlite",
+        "host/core/cluster", "host/executors/workers", "host/executors/plugin_worker", "base/endpoint", "storage/exports",
         *RUNTIME,
     ),
     "plugins": ("sdk",),
     "plugins/archive": ("sdk", "plugins/files"),
-    "plugins/brokers": ("sdk", "host/network"),
+    "plugins/brokers": ("sdk", "base/network"),
     "plugins/databases": ("sdk", "plugins/files", "plugins/rows"),
-    "plugins/dtm": ("sdk", "host/network", "plugins/http"),
-    "plugins/files": ("sdk", "host/exports"),
-    "plugins/grpc": ("sdk", "host/network"),
-    "plugins/http": ("sdk", "host/network", "plugins/files", "plugins/program"),
-    "plugins/long_request": ("sdk", "host/network", "plugins/http"),
-    "plugins/mail": ("sdk", "host/network", "plugins/files"),
-    "plugins/mongodb": ("sdk", "host/text", "plugins/databases"),
+    "plugins/dtm": ("sdk", "base/network", "plugins/http"),
+    "plugins/files": ("sdk", "storage/exports"),
+    "plugins/grpc": ("sdk", "base/network"),
+    "plugins/http": ("sdk", "base/network", "plugins/files", "plugins/program"),
+    "plugins/long_request": ("sdk", "base/network", "plugins/http"),
+    "plugins/mail": ("sdk", "base/network", "plugins/files"),
+    "plugins/mongodb": ("sdk", "base/text", "plugins/databases"),
     "plugins/program": ("sdk", "plugins/files"),
     "plugins/rows": ("sdk", "plugins/files"),
-    "plugins/wait": ("sdk", "host/text"),
+    "plugins/wait": ("sdk", "base/text"),
     "plugins/sms": ("sdk", "plugins/files", "plugins/http", "plugins/mail"),
-    "plugins/remote": ("sdk", "host/network", "plugins/http", "plugins/grpc"),
-    "tools/stepctl": ("host/network", "host/operations", "host/text", "host/version",
-                      "host/linkage", "host/endpoint"),
+    "plugins/remote": ("sdk", "base/network", "plugins/http", "plugins/grpc"),
+    "tools/stepctl": ("base/network", "host/operations", "base/text", "base/version",
+                      "base/linkage", "base/endpoint"),
     "tools/bench": (
-        "host/http", "host/contained", "storage/memory", "storage/postgres", "storage/sqlite",
-        "host/cluster", "sdk", *RUNTIME,
+        "base/http", "host/executors/plugin_process", "storage/memory", "storage/postgres", "storage/sqlite",
+        "host/core/cluster", "sdk", *RUNTIME,
     ),
     "tests": EVERYTHING,
 }
@@ -105,22 +105,22 @@ CONFINED = {
         "sdk/include/stepd/client/sqlite.hpp",
     ),
     r"Poco/": (
-        "host/http", "host/api", "host/dtm", "host/daemon", "tools/stepctl", "tools/bench",
-        "host/endpoint", "host/plugin_worker", "tools/cmake",
+        "base/http", "host/api", "host/dtm", "host/daemon", "tools/stepctl", "tools/bench",
+        "base/endpoint", "host/executors/plugin_worker", "tools/cmake",
         "plugins/dtm", "plugins/http", "plugins/long_request", "tests",
     ),
-    r"boost/dll": ("host/plugin", "tests"),
-    r"boost/asio": ("host/contained", "host/http", "tests"),
-    r"re2/": ("host/text", "host/expression"),
-    r"absl/time/": ("host/expression", "host/schedule", "host/daemon/bundled_zones.cpp"),
+    r"boost/dll": ("host/executors/plugin_loader", "tests"),
+    r"boost/asio": ("host/executors/plugin_process", "base/http", "tests"),
+    r"re2/": ("base/text", "base/cel"),
+    r"absl/time/": ("base/cel", "host/core/schedule", "host/daemon/bundled_zones.cpp"),
     r"nghttp2/": ("host/dtm_grpc", "plugins/dtm"),
     r"protozero/": ("host/dtm_grpc", "tools/bench"),
-    r"elfutils/|dwarf\.h": ("host/diagnostics",),
-    r"gelf\.h|libelf\.h": ("host/diagnostics", "host/linkage"),
+    r"elfutils/|dwarf\.h": ("host/executors/diagnostics",),
+    r"gelf\.h|libelf\.h": ("host/executors/diagnostics", "base/linkage"),
     r"archive(_entry)?\.h": ("plugins/archive",),
     r"iconv\.h": ("plugins/files",),
-    r"seccomp\.h": ("host/contained",),
-    r"spdlog/": ("host/daemon", "host/runtime", "host/api", "host/plugin", "tests"),
+    r"seccomp\.h": ("host/executors/plugin_process",),
+    r"spdlog/": ("host/daemon", "host/core/runtime", "host/api", "host/executors/plugin_loader", "tests"),
     r"CLI/": ("host/daemon", "tools/stepctl", "tools/bench", "tests"),
     r"toml\+\+": ("host/daemon", "tests"),
     r"yaml\.h": ("tools/stepctl",),
@@ -128,7 +128,7 @@ CONFINED = {
 }
 
 # These are functions of their arguments: nothing in them can wait, look or write.
-PURE = tuple(room + "/" for room in (*ENGINE, "host/schedule"))
+PURE = tuple(room + "/" for room in (*ENGINE, "host/core/schedule"))
 IMPURE = re.compile(
     r"thread|mutex|shared_mutex|condition_variable|atomic|future|semaphore|latch|barrier|stop_token"
     r"|fstream|iostream|cstdio|stdio\.h|filesystem|random|ctime|time\.h|unistd\.h|fcntl\.h|sys/.*"
@@ -136,11 +136,11 @@ IMPURE = re.compile(
 )
 
 # Control flow is pure too, except that it is given a reader and can be asked to stop.
-FLOW = "host/flow/"
+FLOW = "host/core/flow/"
 
 # A rehearsal shares these parts of the runtime, which start no thread.
-REHEARSED = ("host/runtime/batch.hpp", "host/runtime/sent_event.hpp",
-             "host/runtime/step_caller.hpp")
+REHEARSED = ("host/core/runtime/batch.hpp", "host/core/runtime/sent_event.hpp",
+             "host/core/runtime/step_caller.hpp")
 
 # This header includes only the standard library, and any room may use it.
 STANDALONE = "sdk/include/stepd/credential_file.hpp"
@@ -174,7 +174,7 @@ def _between_rooms(path, target, line):
     here, there = room_of(path), room_of(target)
     if here is None or here == there or target == STANDALONE:
         return None
-    if (here, there) == ("host/rehearsal", "host/runtime") and target not in REHEARSED:
+    if (here, there) == ("host/testing/job_simulator", "host/core/runtime") and target not in REHEARSED:
         return Finding(path, line, "room", f"{here} includes {target}, which is not in REHEARSED")
     rules = MAY_INCLUDE[here if here in MAY_INCLUDE else "plugins"]
     if rules is EVERYTHING or there in rules:
@@ -223,14 +223,14 @@ def check(root):
 
 PLANTS = (
     # What the others include.
-    ("host/model/id.hpp", "#pragma once\n#include <string>\n", None),
-    ("host/plugin/line.hpp", '#include <stepd/plugin.h>\n#include "host/model/id.hpp"\n', None),
-    ("host/runtime/host.hpp",
-     '#include "host/plugin/line.hpp"\n#include "storage/store.hpp"\n', None),
+    ("model/id.hpp", "#pragma once\n#include <string>\n", None),
+    ("host/executors/plugin_loader/line.hpp", '#include <stepd/plugin.h>\n#include "model/id.hpp"\n', None),
+    ("host/core/runtime/host.hpp",
+     '#include "host/executors/plugin_loader/line.hpp"\n#include "storage/store.hpp"\n', None),
     ("sdk/include/stepd/plugin.h", "#include <stdint.h>\n", None),
     ("sdk/include/stepd/step.hpp", "#include <stepd/plugin.h>\n", None),
     ("sdk/include/stepd/sqlite_barrier.hpp", "#pragma once\n#include <sqlite3.h>\n", None),
-    ("storage/store.hpp", '#include "host/model/id.hpp"\n', None),
+    ("storage/store.hpp", '#include "model/id.hpp"\n', None),
     ("storage/sqlite/store.hpp", '#include <sqlite3.h>\n#include "storage/store.hpp"\n', None),
     ("plugins/bank/ledger.hpp", "#include <sqlite3.h>\n", None),
     ("plugins/bank/bank.cpp",
@@ -239,47 +239,47 @@ PLANTS = (
      '#include "storage/sqlite/store.hpp"\n#include <catch2/catch.hpp>\n', None),
     ("host/daemon/main.cpp",
      '#include "storage/sqlite/store.hpp"\n#include <spdlog/spdlog.h>\n', None),
-    ("host/engine/engine.hpp", '#include "host/model/id.hpp"\n', None),
-    ("host/dtm/dtm.hpp", '#include "host/engine/engine.hpp"\n', None),
-    *((f"host/call/{number}.cpp", "", None) for number in range(SOURCES_ADVISED)),
+    ("host/core/engine/engine.hpp", '#include "model/id.hpp"\n', None),
+    ("host/dtm/dtm.hpp", '#include "host/core/engine/engine.hpp"\n', None),
+    *((f"host/core/call/{number}.cpp", "", None) for number in range(SOURCES_ADVISED)),
     *((f"host/access/{number}.cpp", "", None) for number in range(SOURCES_ADVISED + 1)),
     # Not an include.
-    ("host/engine/text.cpp", '// #include "storage/store.hpp"\n/*\n#include <mutex>\n*/\n', None),
+    ("host/core/engine/text.cpp", '// #include "storage/store.hpp"\n/*\n#include <mutex>\n*/\n', None),
     ("tests/sdk/outside/step.cpp", '#include "step.hpp"\n', None),
     # Breaches.
     ("host/access", None, "crowded (advice)"),
-    ("host/model/up.cpp", '#include "host/engine/engine.hpp"\n', "room"),
-    ("host/rules/up.cpp", '#include "host/engine/engine.hpp"\n', "room"),
-    ("host/rules/locks.cpp", "#include <mutex>\n", "pure"),
-    ("host/flow/threads.cpp", "#include <thread>\n", "pure"),
-    ("host/flow/up.cpp", '#include "host/runtime/host.hpp"\n', "room"),
-    ("host/rehearsal/live.cpp", '#include "host/runtime/host.hpp"\n', "room"),
-    ("host/http/job.cpp", '#include "host/model/id.hpp"\n', "room"),
+    ("model/up.cpp", '#include "host/core/engine/engine.hpp"\n', "room"),
+    ("host/core/rules/up.cpp", '#include "host/core/engine/engine.hpp"\n', "room"),
+    ("host/core/rules/locks.cpp", "#include <mutex>\n", "pure"),
+    ("host/core/flow/threads.cpp", "#include <thread>\n", "pure"),
+    ("host/core/flow/up.cpp", '#include "host/core/runtime/host.hpp"\n', "room"),
+    ("host/testing/job_simulator/live.cpp", '#include "host/core/runtime/host.hpp"\n', "room"),
+    ("base/http/job.cpp", '#include "model/id.hpp"\n', "room"),
     ("host/api/up.cpp", '#include "host/dtm/dtm.hpp"\n', "room"),
-    ("storage/engine.hpp", '#include "host/engine/engine.hpp"\n', "room"),
-    ("host/engine/up.cpp", '#include "storage/store.hpp"\n', "room"),
-    ("host/engine/out.cpp", "#include <stepd/plugin.h>\n", "room"),
-    ("host/engine/locks.cpp", "#include <mutex>\n", "pure"),
-    ("host/text/file.cpp", "#include <fstream>\n", "pure"),
-    ("storage/up.hpp", '#include "host/runtime/host.hpp"\n', "room"),
+    ("storage/engine.hpp", '#include "host/core/engine/engine.hpp"\n', "room"),
+    ("host/core/engine/up.cpp", '#include "storage/store.hpp"\n', "room"),
+    ("host/core/engine/out.cpp", "#include <stepd/plugin.h>\n", "room"),
+    ("host/core/engine/locks.cpp", "#include <mutex>\n", "pure"),
+    ("base/text/file.cpp", "#include <fstream>\n", "pure"),
+    ("storage/up.hpp", '#include "host/core/runtime/host.hpp"\n', "room"),
     ("storage/memory/beside.cpp", '#include "storage/sqlite/store.hpp"\n', "room"),
-    ("host/plugin/up.cpp", '#include "host/runtime/host.hpp"\n', "room"),
-    ("host/runtime/backend.cpp", '#include "storage/sqlite/store.hpp"\n', "room"),
+    ("host/executors/plugin_loader/up.cpp", '#include "host/core/runtime/host.hpp"\n', "room"),
+    ("host/core/runtime/backend.cpp", '#include "storage/sqlite/store.hpp"\n', "room"),
     ("sdk/include/stepd/sql.hpp", "#pragma once\n#include <sqlite3.h>\n", "confined"),
-    ("sdk/include/stepd/host.hpp", '#  include "host/model/id.hpp"\n', "room"),
-    ("plugins/demo/demo.cpp", '#include "host/model/id.hpp"\n', "room"),
+    ("sdk/include/stepd/host.hpp", '#  include "model/id.hpp"\n', "room"),
+    ("plugins/demo/demo.cpp", '#include "model/id.hpp"\n', "room"),
     ("plugins/demo/other.cpp", '#include "plugins/bank/ledger.hpp"\n', "room"),
-    ("tools/stepctl/main.cpp", '#include "host/model/id.hpp"\n', "room"),
+    ("tools/stepctl/main.cpp", '#include "model/id.hpp"\n', "room"),
     ("tools/stepctl/sdk.cpp", "#include <stepd/plugin.h>\n", "room"),
     ("host/daemon/tests.cpp", '#include "tests/storage/a.cpp"\n', "room"),
-    ("host/http/near.cpp", '#include "near.hpp"\n', "quote"),
-    ("host/http/up.cpp", '#include "../model/id.hpp"\n', "quote"),
-    ("host/http/sql.cpp", "#include <sqlite3.h>\n", "confined"),
-    ("host/runtime/net.cpp", "#include <Poco/Net/HTTPServer.h>\n", "confined"),
+    ("base/http/near.cpp", '#include "near.hpp"\n', "quote"),
+    ("base/http/up.cpp", '#include "../model/id.hpp"\n', "quote"),
+    ("base/http/sql.cpp", "#include <sqlite3.h>\n", "confined"),
+    ("host/core/runtime/net.cpp", "#include <Poco/Net/HTTPServer.h>\n", "confined"),
     ("plugins/demo/net.cpp", "#include <Poco/Net/HTTPServer.h>\n", "confined"),
-    ("host/runtime/dll.cpp", "#include <boost/dll/shared_library.hpp>\n", "confined"),
+    ("host/core/runtime/dll.cpp", "#include <boost/dll/shared_library.hpp>\n", "confined"),
     ("storage/sqlite/log.cpp", "#include <spdlog/spdlog.h>\n", "confined"),
-    ("host/http/test.cpp", "#include <catch2/catch.hpp>\n", "confined"),
+    ("base/http/test.cpp", "#include <catch2/catch.hpp>\n", "confined"),
 )
 
 

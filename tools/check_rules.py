@@ -3,7 +3,7 @@
 
 usage: check_rules.py [--list | --self-test] [ROOT]
 
-The rules are those of host/engine/RULES.md, by their numbers. One that is marked as promised for
+The rules are those of host/core/engine/RULES.md, by their numbers. One that is marked as promised for
 later must lose the mark with its first test. --list prints every rule and its tests.
 """
 
@@ -14,7 +14,7 @@ from pathlib import Path
 
 from source_text import Finding, demand, files_of, read, report
 
-RULES = "host/engine/RULES.md"
+RULES = "host/core/engine/RULES.md"
 
 # "- **S1** *(later)* A schedule …"
 _RULE = re.compile(r"^- \*\*([A-Z]\d{1,2})\*\*( \*\(later\)\*)?", re.MULTILINE)

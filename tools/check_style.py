@@ -25,12 +25,13 @@ BANNED_WORDS = {"util", "helper", "impl", "misc", "common"}
 
 # Only the clocks of the runtime and of a plugin's process ask the system, and that of threads;
 # elsewhere time is an argument. A credential's file is compared with the file system's time.
-TIMELESS = ("host/", "storage/", "sdk/include/stepd/", "tests/model/", "tests/definition/",
-            "tests/rules/", "tests/engine/", "tests/storage/", "tests/runtime/",
-            "tests/simulation/", "tests/http/", "tests/api/", "plugins/", "tools/stepctl/")
+TIMELESS = ("base/", "model/", "host/", "storage/", "sdk/include/stepd/", "tests/model/",
+            "tests/definition/", "tests/rules/", "tests/engine/", "tests/storage/",
+            "tests/runtime/", "tests/simulation/", "tests/http/", "tests/api/", "plugins/",
+            "tools/stepctl/")
 MAY_ASK_TIME = re.compile(
-    r"host/(runtime|contained)/[a-z_]*clock[a-z_]*\.(cpp|hpp)"
-    r"|host/system/(thread_clock|kill_timer)\.cpp|tools/stepctl/client/wall_clock\.hpp"
+    r"host/(core/runtime|executors/plugin_process)/[a-z_]*clock[a-z_]*\.(cpp|hpp)"
+    r"|base/system/(thread_clock|kill_timer)\.cpp|tools/stepctl/client/wall_clock\.hpp"
     r"|sdk/include/stepd/(testing/.*|credential_file\.hpp|client/[a-z_]*clock\.hpp)")
 _WALL_CLOCK = re.compile(
     r"system_clock\s*::\s*now|\bgettimeofday\s*\(|\bclock_gettime\s*\("
@@ -93,7 +94,7 @@ def check_patterns(source):
         yield from found(_SLEEP, "sleep", "a test waits for what happens, never for time")
     if source.path.startswith(TIMELESS) and not MAY_ASK_TIME.fullmatch(source.path):
         yield from found(_WALL_CLOCK, "clock",
-                         "only the clocks of host/runtime and host/contained ask for the time")
+                         "only the clocks of the runtime and of plugin processes ask for the time")
     if source.path.endswith(".hpp") and "#pragma once" not in source.code:
         yield Finding(source.path, 1, "pragma once", "is missing")
 
@@ -107,7 +108,7 @@ def check_sql(source):
     if OF_A_PARTICIPANT.fullmatch(source.path):
         return
     port = re.fullmatch(r"storage/[^/]+\.hpp", source.path)
-    if not port and not source.path.startswith(("host/", "sdk/")):
+    if not port and not source.path.startswith(("base/", "model/", "host/", "sdk/")):
         return
     for position, literal in source.literals:
         if _SQL.search(literal):
@@ -193,8 +194,11 @@ def check_text(path, text):
                           "a test waits for what happens, never for time")
 
 
-# Folders that are rooms, besides every folder just below host/, storage/ and plugins/.
-ROOMS = ("sdk", "host", "storage", "plugins", "tests", "tools", "tools/stepctl", "tools/bench")
+# Folders that are rooms, besides every folder just below one of PARENTS.
+ROOMS = ("sdk", "base", "model", "host", "storage", "plugins", "tests", "tools", "tools/stepctl",
+         "tools/bench")
+PARENTS = ("host", "host/core", "host/executors", "host/testing", "host/features", "storage",
+           "plugins")
 
 
 def rooms_of(files):
@@ -205,8 +209,8 @@ def rooms_of(files):
         name = parts[-1]
         if name in ("CMakeLists.txt", "README.md"):
             continue
-        if len(parts) > 2 and parts[0] in ("host", "storage", "plugins"):
-            rooms |= {parts[0], "/".join(parts[:2])}
+        rooms |= {"/".join(parts[:depth]) for depth in range(2, len(parts))
+                  if "/".join(parts[:depth - 1]) in PARENTS}
         rooms |= {room for room in ROOMS if path.startswith(room + "/")}
     return sorted(rooms)
 

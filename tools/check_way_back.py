@@ -23,9 +23,9 @@ from source_text import Finding, Source, report, run_recorded_check  # noqa: E40
 
 RECORD = "tests/released/formats.txt"
 CHANGES = "tests/released/format_changes.txt"
-TYPES = ("host/model/*.hpp", "host/flow/**/*.hpp", "storage/*.hpp")
-CODECS = ("host/model/*.?pp", "host/flow/**/*.cpp", "storage/*.cpp")
-NUMBERS = ("host/model/*.?pp", "host/flow/**/*.?pp", "storage/**/*.?pp", "plugins/**/*.?pp")
+TYPES = ("model/*.hpp", "host/core/flow/**/*.hpp", "storage/*.hpp")
+CODECS = ("model/*.?pp", "host/core/flow/**/*.cpp", "storage/*.cpp")
+NUMBERS = ("model/*.?pp", "host/core/flow/**/*.?pp", "storage/**/*.?pp", "plugins/**/*.?pp")
 SCHEMAS = ("host/api/job.schema.json", "host/api/definition.schema.json")
 
 
@@ -82,7 +82,7 @@ def facts_of(tree: Path) -> set[str]:
     number = r"\b\w+_(version|format) = [1-9]\d*(?=;)|Migration\{\d+, \w+"
     facts.update(f"number {each}" for each in matches(number, [
         file for file in sources(tree, *NUMBERS) if "previous_release" not in file.path]))
-    for file in sources(tree, "host/flow/**/*.cpp"):
+    for file in sources(tree, "host/core/flow/**/*.cpp"):
         names = re.findall(r'[{,]\\?"(\w+)\\?":', file.no_comments)
         facts.update(f"checkpoint {name}" for name in names)
     for path in SCHEMAS:
@@ -110,9 +110,9 @@ def check(tree: Path) -> list[Finding]:
 
 
 SAMPLE = {
-    "host/model/a.hpp": "enum class Pin : int { exact, latest };\nusing E = std::variant<A, B>;\n"
+    "model/a.hpp": "enum class Pin : int { exact, latest };\nusing E = std::variant<A, B>;\n"
                         "constexpr int entries_version = 20;\nvoid f() { archive(a, b); }\n",
-    "host/flow/functions/b.cpp": 'auto json = R"({"seen":)";\n',
+    "host/core/flow/functions/b.cpp": 'auto json = R"({"seen":)";\n',
     "plugins/wait/c.cpp": "BOOST_DESCRIBE_STRUCT(Seen, (), (rows))\nf(checkpoint<Seen>());\n"
                           "type.version(2, 1);\n",
     SCHEMAS[0]: '{"properties": {"pin": {"enum": ["exact"]}}}',

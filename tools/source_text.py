@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-ROOMS = ("docs", "host", "plugins", "sdk", "storage", "tests", "tools")
+ROOMS = ("base", "docs", "host", "model", "plugins", "sdk", "storage", "tests", "tools")
 GENERATED = ("__pycache__", "node_modules")
 CPP = (".cpp", ".hpp", ".c", ".h")
 SCRIPTS = (".py", ".sh", ".cmake", ".map")

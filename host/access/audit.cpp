@@ -2,10 +2,10 @@
 
 #include <boost/pfr/core.hpp>
 
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/time/instant.hpp"
 #include "host/access/secret_text.hpp"
-#include "host/text/instant.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/utf8.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::access {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "host/access/minute_counts.hpp"
-#include "host/runtime/clock.hpp"
+#include "host/core/runtime/clock.hpp"
 #include "storage/access_store.hpp"
 
 namespace stepd::access {

@@ -5,7 +5,7 @@
 #include <mutex>
 #include <string>
 
-#include "host/model/time.hpp"
+#include "model/time.hpp"
 
 namespace stepd::access {
 

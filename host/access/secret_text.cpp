@@ -5,8 +5,8 @@
 
 #include <stdexcept>
 
-#include "host/system/hexadecimal.hpp"
-#include "host/system/sha256.hpp"
+#include "base/system/hexadecimal.hpp"
+#include "base/system/sha256.hpp"
 
 namespace stepd::access {
 

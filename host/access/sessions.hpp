@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "host/access/caller.hpp"
-#include "host/runtime/clock.hpp"
+#include "host/core/runtime/clock.hpp"
 #include "storage/access_store.hpp"
 
 namespace stepd::access {

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "host/runtime/clock.hpp"
+#include "host/core/runtime/clock.hpp"
 #include "storage/access_store.hpp"
 
 namespace stepd::access {

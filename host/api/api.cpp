@@ -13,7 +13,7 @@
 #include "host/api/proxy/identity_headers.hpp"
 #include "host/api/quotas/quota_checks.hpp"
 #include "host/dashboard/page.hpp"
-#include "host/model/name_check.hpp"
+#include "model/name_check.hpp"
 
 namespace stepd::http {
 namespace {

@@ -11,16 +11,16 @@
 #include <string_view>
 #include <vector>
 
+#include "base/http/connections.hpp"
+#include "base/http/reply.hpp"
 #include "host/access/access.hpp"
 #include "host/api/figures/connection_usage.hpp"
 #include "host/api/news_mailbox.hpp"
 #include "host/api/proxy/public_url.hpp"
 #include "host/api/recent_calls.hpp"
 #include "host/api/request.hpp"
-#include "host/http/connections.hpp"
-#include "host/http/reply.hpp"
-#include "host/model/definition.hpp"
-#include "host/runtime/host.hpp"
+#include "host/core/runtime/host.hpp"
+#include "model/definition.hpp"
 
 namespace stepd::rehearsal {
 class CalledCode;

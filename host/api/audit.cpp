@@ -1,8 +1,8 @@
+#include "base/http/json_writer.hpp"
+#include "base/http/text.hpp"
 #include "host/access/secret_text.hpp"
 #include "host/api/render_access.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/http/text.hpp"
 
 namespace stepd::http {
 namespace {

@@ -5,8 +5,8 @@
 
 #include <utility>
 
-#include "host/text/json_check.hpp"
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_check.hpp"
+#include "base/json/json_cursor.hpp"
 
 namespace stepd::http {
 namespace {

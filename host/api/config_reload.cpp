@@ -1,7 +1,7 @@
+#include "base/encoding/utf8.hpp"
+#include "base/http/json_writer.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/upkeep.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/text/utf8.hpp"
 
 namespace stepd::http {
 namespace {

@@ -1,6 +1,6 @@
 #include "host/api/content_hash.hpp"
 
-#include "host/system/sha256.hpp"
+#include "base/system/sha256.hpp"
 
 namespace stepd::http {
 

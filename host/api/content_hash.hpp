@@ -2,7 +2,7 @@
 
 #include <string_view>
 
-#include "host/model/record.hpp"
+#include "model/record.hpp"
 
 namespace stepd::http {
 

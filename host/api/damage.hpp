@@ -1,7 +1,7 @@
 #pragma once
 
-#include "host/http/reply.hpp"
-#include "host/runtime/host.hpp"
+#include "base/http/reply.hpp"
+#include "host/core/runtime/host.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::http {

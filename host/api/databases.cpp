@@ -2,17 +2,17 @@
 #include <chrono>
 #include <memory>
 
+#include "base/http/json_writer.hpp"
+#include "base/http/problem.hpp"
+#include "base/json/json_children.hpp"
+#include "base/json/json_cursor.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/api/job_wait.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/routes.hpp"
-#include "host/definition/validate.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/http/problem.hpp"
-#include "host/model/codec.hpp"
-#include "host/rules/why.hpp"
-#include "host/text/json_children.hpp"
-#include "host/text/json_cursor.hpp"
+#include "host/core/definition/validate.hpp"
+#include "host/core/rules/why.hpp"
+#include "model/codec.hpp"
 
 /// The databases of applications and the brokers that the configuration names.
 namespace stepd::http {

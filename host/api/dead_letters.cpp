@@ -4,6 +4,8 @@
 #include <utility>
 #include <variant>
 
+#include "base/http/text.hpp"
+#include "base/time/span.hpp"
 #include "host/api/json_items.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/render.hpp"
@@ -15,12 +17,10 @@
 #include "host/api/subscription_body.hpp"
 #include "host/api/verb_body.hpp"
 #include "host/api/verbs_of_jobs.hpp"
-#include "host/http/text.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
-#include "host/runtime/postings/letter_replay.hpp"
-#include "host/runtime/stored_workflows.hpp"
-#include "host/text/span.hpp"
+#include "host/core/runtime/postings/letter_replay.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::http {

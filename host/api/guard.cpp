@@ -6,9 +6,9 @@
 #include <optional>
 #include <utility>
 
+#include "base/encoding/utf8.hpp"
 #include "host/api/proxy/identity_headers.hpp"
 #include "host/dashboard/page.hpp"
-#include "host/text/utf8.hpp"
 
 namespace stepd::http {
 namespace {

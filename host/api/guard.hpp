@@ -4,12 +4,12 @@
 #include <string_view>
 #include <vector>
 
+#include "base/http/head.hpp"
+#include "base/http/listener.hpp"
+#include "base/http/problem.hpp"
 #include "host/access/access.hpp"
 #include "host/api/api.hpp"
 #include "host/api/proxy/peer.hpp"
-#include "host/http/head.hpp"
-#include "host/http/listener.hpp"
-#include "host/http/problem.hpp"
 
 namespace stepd::http {
 

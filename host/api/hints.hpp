@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "host/model/hint.hpp"
+#include "model/hint.hpp"
 
 namespace stepd::http {
 

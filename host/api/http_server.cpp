@@ -5,13 +5,13 @@
 #include <memory>
 #include <mutex>
 
+#include "base/http/connection.hpp"
 #include "host/api/guard.hpp"
 #include "host/api/hosts/probes.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/quotas/tenant_connections.hpp"
-#include "host/http/connection.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::http {

@@ -4,11 +4,11 @@
 #include <thread>
 #include <vector>
 
+#include "base/http/server.hpp"
+#include "base/network/address_range.hpp"
 #include "host/api/api.hpp"
 #include "host/api/recent_calls.hpp"
-#include "host/http/server.hpp"
-#include "host/network/address_range.hpp"
-#include "host/runtime/host.hpp"
+#include "host/core/runtime/host.hpp"
 
 namespace stepd::http {
 

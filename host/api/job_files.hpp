@@ -3,7 +3,7 @@
 #include <set>
 #include <string>
 
-#include "host/model/id.hpp"
+#include "model/id.hpp"
 
 namespace stepd::http {
 

@@ -5,18 +5,18 @@
 #include <ranges>
 #include <utility>
 
+#include "base/json/without_fields.hpp"
 #include "host/api/audited.hpp"
 #include "host/api/content_hash.hpp"
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/job_refused.hpp"
-#include "host/definition/function_job.hpp"
-#include "host/definition/ignored_settings.hpp"
-#include "host/definition/type_settings.hpp"
-#include "host/model/cause_digest.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/http_connection.hpp"
-#include "host/runtime/stored_workflows.hpp"
-#include "host/text/without_fields.hpp"
+#include "host/core/definition/function_job.hpp"
+#include "host/core/definition/ignored_settings.hpp"
+#include "host/core/definition/type_settings.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
+#include "model/cause_digest.hpp"
+#include "model/codec.hpp"
+#include "model/http_connection.hpp"
 #include "storage/key_holder.hpp"
 
 namespace stepd::http {

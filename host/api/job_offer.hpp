@@ -6,12 +6,12 @@
 #include <variant>
 #include <vector>
 
+#include "base/http/problem.hpp"
 #include "host/api/api.hpp"
-#include "host/definition/job_parser.hpp"
-#include "host/definition/validate.hpp"
-#include "host/http/problem.hpp"
-#include "host/runtime/host.hpp"
-#include "host/runtime/stored_workflows.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "host/core/definition/validate.hpp"
+#include "host/core/runtime/host.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
 
 namespace stepd::http {
 

@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "host/definition/job_parser.hpp"
+#include "host/core/definition/job_parser.hpp"
 
 namespace stepd::http {
 

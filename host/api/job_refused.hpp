@@ -2,7 +2,7 @@
 
 #include <vector>
 
-#include "host/http/problem.hpp"
+#include "base/http/problem.hpp"
 
 namespace stepd::http {
 

@@ -7,8 +7,8 @@
 #include <mutex>
 #include <utility>
 
-#include "host/http/problem.hpp"
-#include "host/text/span.hpp"
+#include "base/http/problem.hpp"
+#include "base/time/span.hpp"
 
 namespace stepd::http {
 namespace {

@@ -4,8 +4,8 @@
 #include <optional>
 
 #include "host/api/api.hpp"
-#include "host/rules/job_state.hpp"
-#include "host/runtime/host.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "host/core/runtime/host.hpp"
 
 namespace stepd::http {
 

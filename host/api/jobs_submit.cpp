@@ -4,6 +4,7 @@
 #include <utility>
 #include <variant>
 
+#include "base/http/json_writer.hpp"
 #include "host/api/damage.hpp"
 #include "host/api/job_offer.hpp"
 #include "host/api/job_wait.hpp"
@@ -11,10 +12,9 @@
 #include "host/api/quotas/quota_checks.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/why.hpp"
+#include "host/core/rules/why.hpp"
+#include "model/codec.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

@@ -5,13 +5,13 @@
 #include <boost/uuid/uuid_io.hpp>
 #include <charconv>
 
+#include "base/http/text.hpp"
+#include "base/json/json_check.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/json/json_pointer.hpp"
+#include "base/json/json_value.hpp"
+#include "base/schema/schema.hpp"
 #include "host/api/job_refused.hpp"
-#include "host/http/text.hpp"
-#include "host/text/json_check.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/json_pointer.hpp"
-#include "host/text/json_value.hpp"
-#include "host/text/schema.hpp"
 
 namespace stepd::http {
 

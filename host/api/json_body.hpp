@@ -6,8 +6,8 @@
 #include <string_view>
 #include <vector>
 
+#include "base/json/json_text.hpp"
 #include "host/api/api.hpp"
-#include "host/text/json_text.hpp"
 
 namespace stepd::http {
 

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "host/http/json_writer.hpp"
+#include "base/http/json_writer.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::http {

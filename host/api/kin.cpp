@@ -1,12 +1,12 @@
 #include "host/api/kin.hpp"
 
 #include "host/api/explain/job_values.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/tags.hpp"
-#include "host/rules/job_state.hpp"
-#include "host/rules/step_bodies.hpp"
-#include "host/rules/why.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "host/core/rules/step_bodies.hpp"
+#include "host/core/rules/why.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
+#include "model/tags.hpp"
 
 namespace stepd::http {
 namespace {

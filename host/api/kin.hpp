@@ -8,9 +8,9 @@
 
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/flow_json.hpp"
-#include "host/model/child.hpp"
-#include "host/model/record.hpp"
-#include "host/runtime/progress_board.hpp"
+#include "host/core/runtime/progress_board.hpp"
+#include "model/child.hpp"
+#include "model/record.hpp"
 #include "storage/store.hpp"
 
 /// What is told of a job besides its own record.

@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "base/http/text.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/posting.hpp"
@@ -7,8 +8,7 @@
 #include "host/api/render_messages.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/search/tenants.hpp"
-#include "host/definition/message_check.hpp"
-#include "host/http/text.hpp"
+#include "host/core/definition/message_check.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::http {

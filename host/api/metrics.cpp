@@ -24,10 +24,10 @@
 #include "host/api/upkeep.hpp"
 #include "host/api/webhooks/webhooks.hpp"
 #include "host/api/workers/worker_figures.hpp"
-#include "host/model/names.hpp"
-#include "host/model/notice.hpp"
-#include "host/runtime/logs/job_logs.hpp"
-#include "host/runtime/metrics/settled_jobs.hpp"
+#include "host/core/runtime/logs/job_logs.hpp"
+#include "host/core/runtime/metrics/settled_jobs.hpp"
+#include "model/names.hpp"
+#include "model/notice.hpp"
 
 /// The daemon's numbers in Prometheus' text format. Labels have few values: none says whose a job
 /// is or which.

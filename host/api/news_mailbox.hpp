@@ -9,9 +9,9 @@
 #include <optional>
 #include <string>
 
-#include "host/http/reply.hpp"
-#include "host/model/id.hpp"
-#include "host/runtime/host.hpp"
+#include "base/http/reply.hpp"
+#include "host/core/runtime/host.hpp"
+#include "model/id.hpp"
 
 namespace stepd::http {
 

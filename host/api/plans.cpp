@@ -1,12 +1,12 @@
+#include "base/http/text.hpp"
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/explain/flow_json.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
-#include "host/definition/job_parser.hpp"
-#include "host/definition/plan.hpp"
-#include "host/http/text.hpp"
-#include "host/model/names.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "host/core/definition/plan.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <string>
 
-#include "host/http/problem.hpp"
-#include "host/runtime/host.hpp"
+#include "base/http/problem.hpp"
+#include "host/core/runtime/host.hpp"
 
 namespace stepd::http {
 

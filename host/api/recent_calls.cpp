@@ -3,7 +3,7 @@
 #include <array>
 #include <numeric>
 
-#include "host/model/flow.hpp"
+#include "model/flow.hpp"
 
 namespace stepd::http {
 namespace {

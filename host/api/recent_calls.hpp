@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "host/model/time.hpp"
-#include "host/runtime/host.hpp"
+#include "host/core/runtime/host.hpp"
+#include "model/time.hpp"
 
 namespace stepd::http {
 

@@ -3,25 +3,25 @@
 #include <map>
 #include <utility>
 
+#include "base/http/text.hpp"
+#include "base/json/json_check.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/json/json_pointer.hpp"
+#include "base/json/json_value.hpp"
+#include "base/schema/schema.hpp"
 #include "host/api/audited.hpp"
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/api/render.hpp"
 #include "host/api/render_access.hpp"
 #include "host/api/routes.hpp"
-#include "host/definition/job_parser.hpp"
-#include "host/definition/queue_check.hpp"
-#include "host/http/text.hpp"
-#include "host/model/names.hpp"
-#include "host/rehearsal/called_code.hpp"
-#include "host/rehearsal/example_outputs.hpp"
-#include "host/rehearsal/flow_paths.hpp"
-#include "host/rehearsal/rehearsal.hpp"
-#include "host/text/json_check.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/json_pointer.hpp"
-#include "host/text/json_value.hpp"
-#include "host/text/schema.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "host/core/definition/queue_check.hpp"
+#include "host/testing/job_simulator/called_code.hpp"
+#include "host/testing/job_simulator/example_outputs.hpp"
+#include "host/testing/job_simulator/flow_paths.hpp"
+#include "host/testing/job_simulator/rehearsal.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

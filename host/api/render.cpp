@@ -4,21 +4,21 @@
 #include <array>
 #include <cstdio>
 
+#include "base/encoding/utf8.hpp"
+#include "base/http/text.hpp"
 #include "host/api/hints.hpp"
 #include "host/api/labels/error_class.hpp"
 #include "host/api/search/dtm_secrets.hpp"
-#include "host/definition/step_snapshot.hpp"
-#include "host/definition/validate.hpp"
-#include "host/http/text.hpp"
-#include "host/model/left_out.hpp"
-#include "host/model/name_check.hpp"
-#include "host/model/names.hpp"
-#include "host/model/tags.hpp"
-#include "host/model/worker_pool.hpp"
-#include "host/rules/admission_rules.hpp"
-#include "host/rules/label_rules.hpp"
-#include "host/rules/resolution.hpp"
-#include "host/text/utf8.hpp"
+#include "host/core/definition/step_snapshot.hpp"
+#include "host/core/definition/validate.hpp"
+#include "host/core/rules/admission_rules.hpp"
+#include "host/core/rules/label_rules.hpp"
+#include "host/core/rules/resolution.hpp"
+#include "model/left_out.hpp"
+#include "model/name_check.hpp"
+#include "model/names.hpp"
+#include "model/tags.hpp"
+#include "model/worker_pool.hpp"
 #include "storage/key_holder.hpp"
 
 namespace stepd::http {

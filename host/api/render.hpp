@@ -7,14 +7,14 @@
 #include <string_view>
 #include <vector>
 
+#include "base/http/json_writer.hpp"
 #include "host/api/job_page.hpp"
 #include "host/api/kin.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/model/catalogue.hpp"
-#include "host/model/entry.hpp"
-#include "host/plugin/plugin_line.hpp"
-#include "host/rules/job_state.hpp"
-#include "host/rules/why.hpp"
+#include "host/core/call/plugin_line.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "host/core/rules/why.hpp"
+#include "model/catalogue.hpp"
+#include "model/entry.hpp"
 #include "storage/store.hpp"
 
 /// Values of the engine as JSON; the shapes stand in openapi.json.

@@ -3,10 +3,10 @@
 #include <string>
 #include <vector>
 
-#include "host/http/json_writer.hpp"
-#include "host/model/time.hpp"
-#include "host/text/instant.hpp"
-#include "host/text/zoned_time.hpp"
+#include "base/http/json_writer.hpp"
+#include "base/time/instant.hpp"
+#include "base/time/zoned_time.hpp"
+#include "model/time.hpp"
 
 namespace stepd::http {
 

@@ -1,10 +1,10 @@
+#include "base/http/text.hpp"
 #include "host/api/render.hpp"
 #include "host/api/search/dtm_secrets.hpp"
-#include "host/flow/functions/function_record.hpp"
-#include "host/http/text.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/names.hpp"
-#include "host/model/notice.hpp"
+#include "host/core/flow/functions/function_record.hpp"
+#include "model/codec.hpp"
+#include "model/names.hpp"
+#include "model/notice.hpp"
 
 namespace stepd::http {
 namespace {

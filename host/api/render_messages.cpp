@@ -1,7 +1,7 @@
 #include "host/api/render_messages.hpp"
 
+#include "base/http/text.hpp"
 #include "host/api/render.hpp"
-#include "host/http/text.hpp"
 
 namespace stepd::http {
 namespace {

@@ -8,9 +8,9 @@
 #include <charconv>
 #include <utility>
 
-#include "host/http/problem.hpp"
-#include "host/text/json_value.hpp"
-#include "host/text/spelling.hpp"
+#include "base/http/problem.hpp"
+#include "base/json/json_value.hpp"
+#include "base/text/spelling.hpp"
 
 namespace stepd::http {
 namespace {

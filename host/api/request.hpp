@@ -5,8 +5,8 @@
 #include <string_view>
 #include <vector>
 
-#include "host/http/body.hpp"
-#include "host/http/head.hpp"
+#include "base/http/body.hpp"
+#include "base/http/head.hpp"
 #include "host/operations/operations.hpp"
 
 namespace stepd::http {

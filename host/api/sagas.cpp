@@ -1,6 +1,8 @@
 #include <algorithm>
 #include <tuple>
 
+#include "base/http/text.hpp"
+#include "base/json/json_check.hpp"
 #include "host/api/explain/job_values.hpp"
 #include "host/api/hosts/host_reasons.hpp"
 #include "host/api/json_items.hpp"
@@ -8,12 +10,10 @@
 #include "host/api/render_messages.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/search/tenants.hpp"
-#include "host/http/text.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/function_instance.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/why.hpp"
-#include "host/text/json_check.hpp"
+#include "host/core/rules/why.hpp"
+#include "model/codec.hpp"
+#include "model/function_instance.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

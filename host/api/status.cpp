@@ -1,5 +1,7 @@
 #include <algorithm>
 
+#include "base/http/json_writer.hpp"
+#include "base/http/text.hpp"
 #include "host/api/definitions/admission_figures.hpp"
 #include "host/api/hosts/host_state.hpp"
 #include "host/api/resources.hpp"
@@ -8,10 +10,8 @@
 #include "host/api/search/tenants.hpp"
 #include "host/api/upkeep.hpp"
 #include "host/api/webhooks/webhooks.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/http/text.hpp"
-#include "host/model/names.hpp"
 #include "host/operations/openapi.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

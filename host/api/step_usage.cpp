@@ -1,10 +1,10 @@
 #include <algorithm>
 
+#include "base/http/json_writer.hpp"
+#include "base/http/text.hpp"
 #include "host/api/recent_calls.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/http/text.hpp"
-#include "host/model/names.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

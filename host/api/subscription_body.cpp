@@ -7,18 +7,18 @@
 #include <array>
 #include <utility>
 
+#include "base/http/json_writer.hpp"
+#include "base/http/text.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/json/json_pointer.hpp"
 #include "host/api/definitions/workflow_calls.hpp"
 #include "host/api/job_refused.hpp"
-#include "host/definition/arguments.hpp"
-#include "host/definition/job_parser.hpp"
-#include "host/definition/message_check.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/http/text.hpp"
-#include "host/model/codec.hpp"
-#include "host/runtime/stored_workflows.hpp"
-#include "host/runtime/workflow_cache.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/json_pointer.hpp"
+#include "host/core/definition/arguments.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "host/core/definition/message_check.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
+#include "host/core/runtime/workflow_cache.hpp"
+#include "model/codec.hpp"
 
 namespace stepd::http {
 namespace {

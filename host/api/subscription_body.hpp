@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "host/api/json_body.hpp"
-#include "host/definition/job_parser.hpp"
-#include "host/definition/queue_check.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "host/core/definition/queue_check.hpp"
 
 namespace stepd::http {
 

@@ -1,17 +1,17 @@
 #include <algorithm>
 #include <iterator>
 
+#include "base/http/text.hpp"
 #include "host/api/definitions/deployment.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/subscription_body.hpp"
-#include "host/definition/ignored_settings.hpp"
-#include "host/http/text.hpp"
-#include "host/model/checksum.hpp"
-#include "host/model/codec.hpp"
-#include "host/runtime/tenant_subscriptions.hpp"
+#include "host/core/definition/ignored_settings.hpp"
+#include "host/core/runtime/tenant_subscriptions.hpp"
+#include "model/checksum.hpp"
+#include "model/codec.hpp"
 
 namespace stepd::http {
 namespace {

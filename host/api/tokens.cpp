@@ -1,11 +1,11 @@
+#include "base/http/text.hpp"
+#include "base/json/json_value.hpp"
 #include "host/api/audited.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/render_access.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/text.hpp"
-#include "host/model/name_check.hpp"
-#include "host/text/json_value.hpp"
+#include "model/name_check.hpp"
 
 namespace stepd::http {
 namespace {

@@ -1,17 +1,17 @@
 #include <chrono>
 
+#include "base/http/json_writer.hpp"
+#include "base/http/text.hpp"
+#include "base/time/span.hpp"
 #include "host/api/job_wait.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/verb_body.hpp"
 #include "host/api/verbs_of_jobs.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/http/text.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/dtm_verbs.hpp"
-#include "host/rules/why.hpp"
-#include "host/text/span.hpp"
+#include "host/core/rules/dtm_verbs.hpp"
+#include "host/core/rules/why.hpp"
+#include "model/codec.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

@@ -5,12 +5,12 @@
 #include <cstdlib>
 #include <memory>
 
+#include "base/http/json_writer.hpp"
+#include "base/system/thread_clock.hpp"
+#include "base/time/span.hpp"
 #include "host/api/audited.hpp"
 #include "host/api/erasure/erasure_marks.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/system/thread_clock.hpp"
-#include "host/text/span.hpp"
 
 namespace stepd::http {
 namespace {

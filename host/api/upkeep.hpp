@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "host/model/time.hpp"
+#include "model/time.hpp"
 
 namespace stepd::http {
 

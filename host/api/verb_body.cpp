@@ -2,14 +2,14 @@
 
 #include <utility>
 
+#include "base/http/json_writer.hpp"
+#include "base/json/canonical.hpp"
+#include "base/time/instant.hpp"
+#include "base/time/span.hpp"
 #include "host/api/content_hash.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/model/names.hpp"
-#include "host/model/record.hpp"
-#include "host/schedule/timetable.hpp"
-#include "host/text/canonical.hpp"
-#include "host/text/instant.hpp"
-#include "host/text/span.hpp"
+#include "host/core/schedule/timetable.hpp"
+#include "model/names.hpp"
+#include "model/record.hpp"
 
 namespace stepd::http {
 namespace {

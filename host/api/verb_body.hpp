@@ -1,7 +1,7 @@
 #pragma once
 
 #include "host/api/json_body.hpp"
-#include "host/engine/engine.hpp"
+#include "host/core/engine/engine.hpp"
 
 namespace stepd::http {
 

@@ -2,6 +2,11 @@
 #include <boost/json/value.hpp>
 #include <chrono>
 
+#include "base/http/json_writer.hpp"
+#include "base/http/text.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/json/json_value.hpp"
+#include "base/schema/schema.hpp"
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/hints.hpp"
 #include "host/api/job_files.hpp"
@@ -13,19 +18,14 @@
 #include "host/api/routes.hpp"
 #include "host/api/verb_body.hpp"
 #include "host/api/verbs_of_jobs.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/http/text.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/dtm_key.hpp"
-#include "host/model/names.hpp"
-#include "host/model/resumption.hpp"
-#include "host/rules/dtm_verbs.hpp"
-#include "host/rules/rules.hpp"
-#include "host/runtime/verbs/step_path.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/json_value.hpp"
-#include "host/text/schema.hpp"
+#include "host/core/rules/dtm_verbs.hpp"
+#include "host/core/rules/rules.hpp"
+#include "host/core/runtime/verbs/step_path.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
+#include "model/dtm_key.hpp"
+#include "model/names.hpp"
+#include "model/resumption.hpp"
 
 namespace stepd::http {
 namespace {

@@ -2,10 +2,10 @@
 
 #include <optional>
 
+#include "base/http/problem.hpp"
 #include "host/api/api.hpp"
-#include "host/engine/engine.hpp"
-#include "host/http/problem.hpp"
-#include "host/model/record.hpp"
+#include "host/core/engine/engine.hpp"
+#include "model/record.hpp"
 
 /// What verbs about one job and verbs about many share.
 namespace stepd::http {

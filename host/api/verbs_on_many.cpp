@@ -5,6 +5,8 @@
 #include <span>
 #include <utility>
 
+#include "base/http/json_writer.hpp"
+#include "base/http/text.hpp"
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/job_page.hpp"
 #include "host/api/labels/error_class.hpp"
@@ -15,12 +17,10 @@
 #include "host/api/upkeep.hpp"
 #include "host/api/verb_body.hpp"
 #include "host/api/verbs_of_jobs.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/http/text.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/dtm_key.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/job_state.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "model/codec.hpp"
+#include "model/dtm_key.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

@@ -7,17 +7,17 @@
 #include <optional>
 #include <utility>
 
+#include "base/http/text.hpp"
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/job_values.hpp"
 #include "host/api/logs/stream_reader.hpp"
 #include "host/api/news_mailbox.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/text.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/why.hpp"
+#include "host/core/rules/why.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

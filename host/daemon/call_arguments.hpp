@@ -3,8 +3,8 @@
 #include <string>
 #include <string_view>
 
-#include "host/model/call_request.hpp"
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_cursor.hpp"
+#include "model/call_request.hpp"
 
 namespace stepd::daemon {
 

@@ -7,10 +7,10 @@
 #include <string_view>
 #include <vector>
 
+#include "base/text/spelling.hpp"
+#include "base/version/version.hpp"
 #include "host/daemon/exit_codes.hpp"
 #include "host/daemon/tables/store_config.hpp"
-#include "host/text/spelling.hpp"
-#include "host/version/version.hpp"
 
 namespace stepd::daemon {
 

@@ -11,6 +11,7 @@
 #include <system_error>
 #include <utility>
 
+#include "base/http/text.hpp"
 #include "host/daemon/config_variables.hpp"
 #include "host/daemon/egress/egress_config.hpp"
 #include "host/daemon/files/files_groups.hpp"
@@ -24,7 +25,6 @@
 #include "host/daemon/tables/store_config.hpp"
 #include "host/daemon/tables/traces_config.hpp"
 #include "host/daemon/toml_reader.hpp"
-#include "host/http/text.hpp"
 
 namespace stepd::daemon {
 

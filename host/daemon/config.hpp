@@ -13,18 +13,18 @@
 #include <variant>
 #include <vector>
 
+#include "base/http/certificate.hpp"
 #include "host/access/sign_on_settings.hpp"
-#include "host/contained/process_limits.hpp"
-#include "host/http/certificate.hpp"
-#include "host/model/definition.hpp"
-#include "host/model/quota.hpp"
-#include "host/model/time.hpp"
-#include "host/model/worker_pool.hpp"
-#include "host/plugin/plugin_line.hpp"
-#include "host/plugin/plugin_trust.hpp"
-#include "host/plugin/secrets.hpp"
-#include "host/runtime/call_budget.hpp"
-#include "host/runtime/committer.hpp"
+#include "host/core/call/plugin_line.hpp"
+#include "host/core/call/secrets.hpp"
+#include "host/core/runtime/call_budget.hpp"
+#include "host/core/runtime/committer.hpp"
+#include "host/executors/plugin_loader/plugin_trust.hpp"
+#include "host/executors/plugin_process/process_limits.hpp"
+#include "model/definition.hpp"
+#include "model/quota.hpp"
+#include "model/time.hpp"
+#include "model/worker_pool.hpp"
 #include "storage/retention_periods.hpp"
 
 namespace stepd::daemon {

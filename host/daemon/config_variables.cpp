@@ -8,8 +8,8 @@
 #include <system_error>
 #include <utility>
 
+#include "base/encoding/utf8.hpp"
 #include "host/daemon/toml_reader.hpp"
-#include "host/text/utf8.hpp"
 
 namespace stepd::daemon {
 namespace {

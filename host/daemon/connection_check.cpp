@@ -6,13 +6,13 @@
 #include <string>
 #include <utility>
 
+#include "base/json/json_cursor.hpp"
+#include "base/system/alternate_stack.hpp"
+#include "host/core/rules/why.hpp"
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/jobless_ports.hpp"
 #include "host/daemon/tables/database_config.hpp"
-#include "host/model/database.hpp"
-#include "host/rules/why.hpp"
-#include "host/system/alternate_stack.hpp"
-#include "host/text/json_cursor.hpp"
+#include "model/database.hpp"
 
 namespace stepd::daemon {
 namespace {

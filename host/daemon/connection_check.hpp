@@ -14,9 +14,9 @@
 #include <vector>
 
 #include "host/api/upkeep.hpp"
+#include "host/core/runtime/host.hpp"
+#include "host/core/runtime/step_caller.hpp"
 #include "host/daemon/config.hpp"
-#include "host/runtime/host.hpp"
-#include "host/runtime/step_caller.hpp"
 
 namespace stepd::daemon {
 

@@ -5,7 +5,7 @@
 
 #include "host/api/upkeep.hpp"
 #include "host/daemon/config.hpp"
-#include "host/model/catalogue.hpp"
+#include "model/catalogue.hpp"
 #include "storage/access_store.hpp"
 #include "storage/sqlite/whole_folder.hpp"
 

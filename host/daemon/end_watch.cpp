@@ -11,7 +11,7 @@
 #include <system_error>
 
 #include "host/daemon/exit_codes.hpp"
-#include "host/runtime/crash_mark.hpp"
+#include "host/executors/plugin_loader/crash_mark.hpp"
 
 namespace stepd::daemon {
 

@@ -8,7 +8,7 @@
 #include <optional>
 #include <string>
 
-#include "host/runtime/live_host.hpp"
+#include "host/core/runtime/live_host.hpp"
 
 namespace stepd::daemon {
 

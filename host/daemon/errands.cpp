@@ -7,14 +7,14 @@
 #include <iomanip>
 #include <iostream>
 
+#include "base/system/durable_files.hpp"
+#include "base/time/instant.hpp"
 #include "host/access/access.hpp"
 #include "host/api/erasure/erasure_marks.hpp"
 #include "host/daemon/doctor.hpp"
 #include "host/daemon/integrity/copy_check.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/remembered_store.hpp"
-#include "host/system/durable_files.hpp"
-#include "host/text/instant.hpp"
 #include "storage/move/move_jobs.hpp"
 #include "storage/postgres/postgres_store.hpp"
 #include "storage/postgres/server_condition.hpp"

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "host/text/instant.hpp"
+#include "base/time/instant.hpp"
 
 namespace stepd::daemon {
 namespace {

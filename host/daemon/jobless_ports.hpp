@@ -4,8 +4,8 @@
 #include <string>
 #include <string_view>
 
-#include "host/call/step_call.hpp"
-#include "host/runtime/host.hpp"
+#include "host/core/call/step_call.hpp"
+#include "host/core/runtime/host.hpp"
 
 namespace stepd::daemon {
 

@@ -6,6 +6,8 @@
 
 #include <future>
 
+#include "base/http/problem.hpp"
+#include "base/system/thread_clock.hpp"
 #include "host/daemon/doctor.hpp"
 #include "host/daemon/files/job_folders.hpp"
 #include "host/daemon/integrity/damaged_records.hpp"
@@ -18,8 +20,6 @@
 #include "host/daemon/store_retention.hpp"
 #include "host/daemon/tables/store_config.hpp"
 #include "host/daemon/work_folder.hpp"
-#include "host/http/problem.hpp"
-#include "host/system/thread_clock.hpp"
 #include "storage/sqlite/disk/reserve.hpp"
 #include "storage/sqlite/sqlite_reader.hpp"
 

@@ -4,10 +4,10 @@
 #include <mutex>
 
 #include "host/api/upkeep.hpp"
+#include "host/core/runtime/host.hpp"
 #include "host/daemon/connection_check.hpp"
 #include "host/daemon/monitoring/span_export.hpp"
 #include "host/daemon/reload/current_config.hpp"
-#include "host/runtime/host.hpp"
 #include "storage/access_store.hpp"
 
 namespace stepd::daemon {

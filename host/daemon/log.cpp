@@ -7,9 +7,9 @@
 #include <boost/json/serialize.hpp>
 #include <boost/json/value.hpp>
 
-#include "host/text/json_check.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_check.hpp"
+#include "base/json/json_cursor.hpp"
 
 namespace stepd::daemon::log {
 namespace {

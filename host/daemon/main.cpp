@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "base/network/certificate_authorities.hpp"
 #include "host/daemon/bundled_zones.hpp"
 #include "host/daemon/command_line.hpp"
 #include "host/daemon/config.hpp"
@@ -26,11 +27,10 @@
 #include "host/daemon/suspect_file.hpp"
 #include "host/daemon/tables/connection_config.hpp"
 #include "host/daemon/worker/worker_command.hpp"
-#include "host/diagnostics/symbolizer.hpp"
-#include "host/network/certificate_authorities.hpp"
-#include "host/plugin/probe.hpp"
-#include "host/runtime/crash_mark.hpp"
-#include "host/workshop/workshop_main.hpp"
+#include "host/executors/diagnostics/symbolizer.hpp"
+#include "host/executors/plugin_loader/crash_mark.hpp"
+#include "host/executors/plugin_loader/probe.hpp"
+#include "host/testing/plugin_checker/workshop_main.hpp"
 #include "storage/postgres/connection.hpp"
 
 /// Read by jemalloc: more of what other threads have freed waits for reuse, so that fewer threads

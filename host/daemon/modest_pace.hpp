@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
-#include "host/model/time.hpp"
+#include "model/time.hpp"
 
 namespace stepd::daemon {
 

@@ -7,10 +7,10 @@
 #include <cerrno>
 #include <cstdlib>
 
+#include "base/http/connections.hpp"
 #include "host/api/webhooks/webhook_server.hpp"
 #include "host/daemon/exit_codes.hpp"
 #include "host/dtm_grpc/grpc_server.hpp"
-#include "host/http/connections.hpp"
 
 namespace stepd::daemon {
 

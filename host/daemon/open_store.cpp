@@ -6,6 +6,8 @@
 #include <system_error>
 #include <utility>
 
+#include "base/system/durable_files.hpp"
+#include "base/version/version.hpp"
 #include "host/daemon/integrity/damaged_records.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/remembered_store.hpp"
@@ -13,8 +15,6 @@
 #include "host/daemon/store_retention.hpp"
 #include "host/daemon/tables/store_config.hpp"
 #include "host/daemon/token_file.hpp"
-#include "host/system/durable_files.hpp"
-#include "host/version/version.hpp"
 #include "storage/move/move_jobs.hpp"
 #include "storage/postgres/postgres_access.hpp"
 #include "storage/postgres/postgres_hosts.hpp"

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "host/cluster/member.hpp"
+#include "host/core/cluster/member.hpp"
 #include "host/daemon/config.hpp"
 #include "host/daemon/egress/cluster_listeners.hpp"
 #include "host/daemon/end_watch.hpp"

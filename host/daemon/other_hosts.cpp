@@ -1,8 +1,8 @@
 #include "host/daemon/other_hosts.hpp"
 
 #include "host/daemon/log.hpp"
-#include "host/model/shared_catalogue.hpp"
-#include "host/model/worker_pool.hpp"
+#include "model/shared_catalogue.hpp"
+#include "model/worker_pool.hpp"
 
 namespace stepd::daemon {
 

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "host/plugin/registry_settings.hpp"
+#include "host/executors/plugin_loader/registry_settings.hpp"
 #include "storage/hosts.hpp"
 
 namespace stepd::daemon {

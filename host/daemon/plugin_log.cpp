@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <array>
 
+#include "base/json/json_cursor.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/step_server_watch.hpp"
-#include "host/text/json_cursor.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::daemon {

@@ -6,10 +6,10 @@
 #include <vector>
 
 #include "host/access/access.hpp"
+#include "host/core/runtime/call_secrets.hpp"
+#include "host/core/runtime/work_floor.hpp"
 #include "host/daemon/config.hpp"
-#include "host/plugin/plugin_registry.hpp"
-#include "host/runtime/call_secrets.hpp"
-#include "host/runtime/work_floor.hpp"
+#include "host/executors/plugin_loader/plugin_registry.hpp"
 
 /// What plugins say, and what is said of them, without the secrets that they were given.
 namespace stepd::daemon {

@@ -10,7 +10,7 @@
 #include "host/daemon/settings.hpp"
 #include "host/daemon/step_server_watch.hpp"
 #include "host/daemon/tables/database_config.hpp"
-#include "host/model/codec.hpp"
+#include "model/codec.hpp"
 
 namespace stepd::daemon {
 namespace {

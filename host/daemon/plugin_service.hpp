@@ -8,17 +8,17 @@
 #include <string>
 
 #include "host/api/plugins/plugin_control.hpp"
-#include "host/cluster/periodic_thread.hpp"
-#include "host/contained/process_containment.hpp"
+#include "host/core/cluster/periodic_thread.hpp"
+#include "host/core/runtime/live_host.hpp"
 #include "host/daemon/config.hpp"
 #include "host/daemon/deploy/file_changes.hpp"
 #include "host/daemon/deploy/restart_requests.hpp"
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/open_store.hpp"
 #include "host/daemon/plugin_log.hpp"
-#include "host/plugin/folder_watch.hpp"
-#include "host/plugin/plugin_registry.hpp"
-#include "host/runtime/live_host.hpp"
+#include "host/executors/plugin_loader/folder_watch.hpp"
+#include "host/executors/plugin_loader/plugin_registry.hpp"
+#include "host/executors/plugin_process/process_containment.hpp"
 
 namespace stepd::daemon {
 

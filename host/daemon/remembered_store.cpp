@@ -6,8 +6,8 @@
 #include <string>
 #include <system_error>
 
+#include "base/system/durable_files.hpp"
 #include "host/daemon/log.hpp"
-#include "host/system/durable_files.hpp"
 #include "storage/postgres/schema.hpp"
 #include "storage/postgres/server_check.hpp"
 #include "storage/sqlite/sqlite_access.hpp"

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "host/daemon/config.hpp"
-#include "host/model/id.hpp"
+#include "model/id.hpp"
 
 /// A state folder remembers the lineage of its store in the file `store.json`, so that a wrong URL,
 /// a new schema or a lost file is not taken for a first start (D9). Backups, copies and a move to

@@ -9,8 +9,8 @@
 #include <string>
 #include <system_error>
 
+#include "base/system/file_descriptor.hpp"
 #include "host/daemon/log.hpp"
-#include "host/system/file_descriptor.hpp"
 
 namespace stepd::daemon {
 

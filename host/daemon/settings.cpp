@@ -1,17 +1,17 @@
 #include "host/daemon/settings.hpp"
 
-#include "host/cluster/member.hpp"
-#include "host/contained/plugin_program.hpp"
+#include "base/network/egress_rule.hpp"
+#include "base/version/version.hpp"
+#include "host/core/cluster/member.hpp"
 #include "host/daemon/files/file_plugins.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/suspect_file.hpp"
 #include "host/daemon/tables/database_config.hpp"
 #include "host/daemon/tables/proxy_config.hpp"
-#include "host/diagnostics/sanitizers.hpp"
-#include "host/diagnostics/symbolizer.hpp"
 #include "host/dtm/dtm_mount.hpp"
-#include "host/network/egress_rule.hpp"
-#include "host/version/version.hpp"
+#include "host/executors/diagnostics/sanitizers.hpp"
+#include "host/executors/diagnostics/symbolizer.hpp"
+#include "host/executors/plugin_process/plugin_program.hpp"
 
 namespace stepd::daemon {
 namespace {

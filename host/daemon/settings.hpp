@@ -2,11 +2,11 @@
 
 #include "host/api/http_server.hpp"
 #include "host/api/webhooks/webhook_server.hpp"
-#include "host/contained/process_containment.hpp"
+#include "host/core/runtime/live_host.hpp"
+#include "host/core/runtime/scheduler.hpp"
 #include "host/daemon/config.hpp"
 #include "host/daemon/plugin_log.hpp"
-#include "host/runtime/live_host.hpp"
-#include "host/runtime/scheduler.hpp"
+#include "host/executors/plugin_process/process_containment.hpp"
 
 /// The configuration in the words of each room. What is passed by reference is borrowed.
 namespace stepd::daemon {

@@ -6,16 +6,16 @@
 #include <utility>
 #include <vector>
 
+#include "base/json/json_cursor.hpp"
+#include "host/core/definition/validate.hpp"
+#include "host/core/rules/why.hpp"
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/tables/broker_config.hpp"
 #include "host/daemon/tables/database_config.hpp"
-#include "host/definition/validate.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/database.hpp"
-#include "host/rules/why.hpp"
-#include "host/text/json_cursor.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
+#include "model/database.hpp"
 
 namespace stepd::daemon {
 namespace {

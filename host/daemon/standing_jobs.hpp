@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "host/api/upkeep.hpp"
+#include "host/core/runtime/host.hpp"
 #include "host/daemon/reload/current_config.hpp"
 #include "host/daemon/sources/outbox_claims.hpp"
-#include "host/runtime/host.hpp"
 
 namespace stepd::daemon {
 

@@ -9,9 +9,9 @@
 #include <cerrno>
 #include <system_error>
 
-#include "host/contained/plugin_program.hpp"
+#include "base/http/listener.hpp"
 #include "host/daemon/integrity/copy_check.hpp"
-#include "host/http/listener.hpp"
+#include "host/executors/plugin_process/plugin_program.hpp"
 #include "storage/move/move_jobs.hpp"
 #include "storage/sqlite/folder_lock.hpp"
 #include "storage/sqlite/sqlite_access.hpp"

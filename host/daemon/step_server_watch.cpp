@@ -6,12 +6,12 @@
 #include <optional>
 #include <utility>
 
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/system/alternate_stack.hpp"
 #include "host/daemon/jobless_ports.hpp"
 #include "host/daemon/log.hpp"
-#include "host/system/alternate_stack.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/utf8.hpp"
-#include "host/workers/step_description.hpp"
+#include "host/executors/workers/step_description.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -11,10 +11,10 @@
 #include <thread>
 #include <utility>
 
+#include "host/core/runtime/host.hpp"
+#include "host/core/runtime/step_caller.hpp"
 #include "host/daemon/config.hpp"
-#include "host/plugin/described_steps.hpp"
-#include "host/runtime/host.hpp"
-#include "host/runtime/step_caller.hpp"
+#include "host/executors/plugin_loader/described_steps.hpp"
 
 namespace stepd::daemon {
 

@@ -5,14 +5,14 @@
 #include <set>
 #include <utility>
 
+#include "base/http/text.hpp"
+#include "base/version/version.hpp"
+#include "host/core/runtime/clock.hpp"
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/remembered_store.hpp"
 #include "host/daemon/tables/store_config.hpp"
-#include "host/http/text.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/shared_catalogue.hpp"
-#include "host/runtime/clock.hpp"
-#include "host/version/version.hpp"
+#include "model/codec.hpp"
+#include "model/shared_catalogue.hpp"
 #include "storage/postgres/opening.hpp"
 #include "storage/postgres/postgres_hosts.hpp"
 #include "storage/postgres/schema.hpp"

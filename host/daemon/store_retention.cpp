@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/http/text.hpp"
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/log.hpp"
-#include "host/http/text.hpp"
 
 namespace stepd::daemon {
 namespace {

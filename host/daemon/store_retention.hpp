@@ -4,8 +4,8 @@
 
 #include "host/access/audit.hpp"
 #include "host/api/upkeep.hpp"
+#include "host/core/runtime/live_host.hpp"
 #include "host/daemon/config.hpp"
-#include "host/runtime/live_host.hpp"
 #include "storage/retention_periods.hpp"
 
 namespace stepd::daemon {

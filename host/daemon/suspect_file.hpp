@@ -3,7 +3,7 @@
 #include <filesystem>
 #include <vector>
 
-#include "host/model/assertion.hpp"
+#include "model/assertion.hpp"
 
 namespace stepd::daemon {
 

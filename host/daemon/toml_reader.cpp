@@ -7,10 +7,10 @@
 #include <sstream>
 #include <utility>
 
-#include "host/http/text.hpp"
-#include "host/text/span.hpp"
-#include "host/text/spelling.hpp"
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
+#include "base/http/text.hpp"
+#include "base/text/spelling.hpp"
+#include "base/time/span.hpp"
 
 namespace stepd::daemon {
 

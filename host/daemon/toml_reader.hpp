@@ -12,8 +12,8 @@
 #include <string_view>
 #include <vector>
 
+#include "base/json/json_cursor.hpp"
 #include "host/daemon/config.hpp"
-#include "host/text/json_cursor.hpp"
 
 namespace stepd::daemon {
 

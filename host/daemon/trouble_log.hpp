@@ -5,8 +5,8 @@
 #include <string>
 #include <utility>
 
-#include "host/model/time.hpp"
-#include "host/rules/step_trouble.hpp"
+#include "host/core/rules/step_trouble.hpp"
+#include "model/time.hpp"
 
 namespace stepd::daemon {
 

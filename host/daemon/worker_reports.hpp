@@ -8,8 +8,8 @@
 #include <string_view>
 #include <vector>
 
-#include "host/engine/engine.hpp"
-#include "host/workers/workers.hpp"
+#include "host/core/engine/engine.hpp"
+#include "host/executors/workers/workers.hpp"
 
 namespace stepd::daemon {
 

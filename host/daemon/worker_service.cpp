@@ -6,11 +6,11 @@
 #include <set>
 #include <utility>
 
+#include "host/core/definition/type_settings.hpp"
 #include "host/daemon/files/file_plugins.hpp"
 #include "host/daemon/functions/hello_gate.hpp"
 #include "host/daemon/log.hpp"
-#include "host/definition/type_settings.hpp"
-#include "host/workers/worker_lines.hpp"
+#include "host/executors/workers/worker_lines.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -7,11 +7,11 @@
 #include <string>
 #include <vector>
 
-#include "host/cluster/member.hpp"
+#include "host/core/cluster/member.hpp"
 #include "host/daemon/config.hpp"
 #include "host/daemon/functions/function_registry.hpp"
 #include "host/daemon/worker_reports.hpp"
-#include "host/workers/worker_hub.hpp"
+#include "host/executors/workers/worker_hub.hpp"
 
 namespace stepd::daemon {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "host/http/problem.hpp"
+#include "base/http/problem.hpp"
 
 namespace stepd::http {
 namespace {

@@ -4,8 +4,8 @@
 #include <string>
 #include <string_view>
 
-#include "host/http/head.hpp"
-#include "host/http/reply.hpp"
+#include "base/http/head.hpp"
+#include "base/http/reply.hpp"
 
 namespace stepd::http {
 

@@ -9,6 +9,9 @@
 #include <utility>
 #include <variant>
 
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_check.hpp"
+#include "base/json/json_cursor.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/request.hpp"
 #include "host/dtm/dtm_mount.hpp"
@@ -18,9 +21,6 @@
 #include "host/dtm/dtm_text.hpp"
 #include "host/dtm/dtm_topics.hpp"
 #include "host/dtm/dtm_wait.hpp"
-#include "host/text/json_check.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/utf8.hpp"
 
 namespace stepd::http {
 namespace {

@@ -10,15 +10,15 @@
 #include <utility>
 #include <vector>
 
+#include "base/encoding/utf8.hpp"
 #include "host/api/job_offer.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/quotas/quota_checks.hpp"
 #include "host/dtm/dtm_text.hpp"
 #include "host/dtm/dtm_topics.hpp"
-#include "host/model/dtm_key.hpp"
-#include "host/model/enumerators.hpp"
-#include "host/model/name_check.hpp"
-#include "host/text/utf8.hpp"
+#include "model/dtm_key.hpp"
+#include "model/enumerators.hpp"
+#include "model/name_check.hpp"
 
 namespace stepd::http {
 namespace {

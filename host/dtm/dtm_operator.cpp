@@ -10,14 +10,14 @@
 #include <vector>
 
 #include "host/api/audited.hpp"
+#include "host/core/rules/dtm_verbs.hpp"
 #include "host/dtm/dtm_rows.hpp"
 #include "host/dtm/dtm_state.hpp"
 #include "host/dtm/dtm_text.hpp"
 #include "host/dtm/dtm_topics.hpp"
 #include "host/dtm/dtm_verbs.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/dtm_key.hpp"
-#include "host/rules/dtm_verbs.hpp"
+#include "model/codec.hpp"
+#include "model/dtm_key.hpp"
 
 namespace stepd::http {
 namespace {

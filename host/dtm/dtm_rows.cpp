@@ -7,12 +7,12 @@
 #include <utility>
 #include <variant>
 
+#include "base/encoding/utf8.hpp"
+#include "base/http/text.hpp"
+#include "base/json/json_value.hpp"
 #include "host/api/search/dtm_secrets.hpp"
 #include "host/dtm/dtm_text.hpp"
 #include "host/dtm/dtm_verbs.hpp"
-#include "host/http/text.hpp"
-#include "host/text/json_value.hpp"
-#include "host/text/utf8.hpp"
 
 namespace stepd::http {
 namespace {

@@ -9,13 +9,13 @@
 #include <string_view>
 #include <utility>
 
+#include "base/encoding/utf8.hpp"
 #include "host/api/posting.hpp"
 #include "host/dtm/dtm_job.hpp"
 #include "host/dtm/dtm_rows.hpp"
 #include "host/dtm/dtm_state.hpp"
 #include "host/dtm/dtm_text.hpp"
 #include "host/dtm/dtm_verbs.hpp"
-#include "host/text/utf8.hpp"
 
 namespace stepd::http {
 namespace {

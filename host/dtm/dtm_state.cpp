@@ -7,12 +7,12 @@
 #include <utility>
 #include <variant>
 
+#include "base/json/json_value.hpp"
 #include "host/dtm/dtm_job.hpp"
 #include "host/dtm/dtm_text.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/dtm_key.hpp"
-#include "host/model/enumerators.hpp"
-#include "host/text/json_value.hpp"
+#include "model/damage.hpp"
+#include "model/dtm_key.hpp"
+#include "model/enumerators.hpp"
 
 namespace stepd::http {
 namespace {

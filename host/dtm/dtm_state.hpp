@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "host/api/api.hpp"
-#include "host/rules/job_state.hpp"
+#include "host/core/rules/job_state.hpp"
 
 namespace stepd::http {
 

@@ -8,14 +8,14 @@
 #include <string>
 #include <utility>
 
+#include "base/json/json_value.hpp"
 #include "host/api/job_offer.hpp"
 #include "host/api/job_wait.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/request.hpp"
 #include "host/dtm/dtm_text.hpp"
 #include "host/dtm/dtm_transaction.hpp"
-#include "host/model/names.hpp"
-#include "host/text/json_value.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

@@ -11,11 +11,11 @@
 #include <iterator>
 #include <sstream>
 
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/system/hexadecimal.hpp"
 #include "host/api/content_hash.hpp"
 #include "host/api/request.hpp"
-#include "host/system/hexadecimal.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/utf8.hpp"
 
 namespace stepd::http {
 

@@ -7,17 +7,17 @@
 #include <string_view>
 #include <utility>
 
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_value.hpp"
+#include "base/system/hexadecimal.hpp"
 #include "host/api/audited.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/subscription_body.hpp"
 #include "host/dtm/dtm_job.hpp"
 #include "host/dtm/dtm_text.hpp"
-#include "host/model/checksum.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/name_check.hpp"
-#include "host/system/hexadecimal.hpp"
-#include "host/text/json_value.hpp"
-#include "host/text/utf8.hpp"
+#include "model/checksum.hpp"
+#include "model/codec.hpp"
+#include "model/name_check.hpp"
 
 /// A subscription's job has a constant `output` with what DTM knows of it: {topic, url, remark}.
 /// One more subscription for each topic, to a type that nobody publishes, has {topic, version}.

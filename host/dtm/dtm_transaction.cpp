@@ -6,9 +6,9 @@
 #include <charconv>
 #include <utility>
 
-#include "host/http/problem.hpp"
-#include "host/text/json_check.hpp"
-#include "host/text/json_cursor.hpp"
+#include "base/http/problem.hpp"
+#include "base/json/json_check.hpp"
+#include "base/json/json_cursor.hpp"
 
 namespace stepd::http {
 namespace {

@@ -4,8 +4,8 @@
 #include <functional>
 #include <optional>
 
+#include "host/core/rules/job_state.hpp"
 #include "host/dtm/dtm_service.hpp"
-#include "host/rules/job_state.hpp"
 
 /// `wait_result`: the client waits for one pass over the branches. The pass is over when the job
 /// has settled, or when all that is left must wait for a later try.

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "base/http/reply.hpp"
 #include "host/dtm_grpc/grpc_session.hpp"
-#include "host/http/reply.hpp"
 
 namespace stepd::dtm_grpc {
 

@@ -4,7 +4,7 @@
 #include <protozero/pbf_reader.hpp>
 #include <protozero/pbf_writer.hpp>
 
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
 
 namespace stepd::dtm_grpc {
 namespace {

@@ -3,8 +3,8 @@
 #include <span>
 #include <string_view>
 
+#include "base/http/reply.hpp"
 #include "host/dtm_grpc/grpc_session.hpp"
-#include "host/http/reply.hpp"
 
 namespace stepd::http {
 struct Scope;

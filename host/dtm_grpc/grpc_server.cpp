@@ -18,9 +18,9 @@
 #include <thread>
 #include <utility>
 
-#include "host/http/listener.hpp"
-#include "host/http/text.hpp"
-#include "host/system/file_descriptor.hpp"
+#include "base/http/listener.hpp"
+#include "base/http/text.hpp"
+#include "base/system/file_descriptor.hpp"
 
 namespace stepd::dtm_grpc {
 namespace {

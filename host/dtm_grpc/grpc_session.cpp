@@ -11,8 +11,8 @@
 #include <new>
 #include <optional>
 
+#include "base/encoding/utf8.hpp"
 #include "host/dtm_grpc/reflection.hpp"
-#include "host/text/utf8.hpp"
 
 namespace stepd::dtm_grpc {
 namespace {

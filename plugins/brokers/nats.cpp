@@ -10,7 +10,7 @@
 #include <thread>
 #include <utility>
 
-#include "host/network/certificate_authorities.hpp"
+#include "base/network/certificate_authorities.hpp"
 #include "plugins/brokers/names.hpp"
 #include "plugins/brokers/nats_headers.hpp"
 #include "plugins/brokers/nats_objects.hpp"

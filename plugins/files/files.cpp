@@ -12,7 +12,7 @@
 #include <system_error>
 #include <utility>
 
-#include "host/exports/job_exports.hpp"
+#include "storage/exports/job_exports.hpp"
 
 namespace files {
 namespace {

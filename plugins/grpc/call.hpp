@@ -8,7 +8,7 @@
 #include <stdexcept>
 #include <string>
 
-#include "host/network/egress_guard.hpp"
+#include "base/network/egress_guard.hpp"
 
 /// Calls of gRPC methods that are known only when the program runs, with JSON for messages. The
 /// library's own headers stay behind this one. (The namespace `grpc` is that library's.)

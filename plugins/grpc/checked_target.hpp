@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "host/network/egress_guard.hpp"
+#include "base/network/egress_guard.hpp"
 
 namespace rpc {
 

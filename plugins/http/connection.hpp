@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "host/network/egress_guard.hpp"
+#include "base/network/egress_guard.hpp"
 #include "plugins/http/interruption.hpp"
 
 namespace http {

@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "host/network/egress_guard.hpp"
+#include "base/network/egress_guard.hpp"
 #include "plugins/files/files.hpp"
 #include "plugins/http/headers.hpp"
 #include "plugins/http/kept_connections.hpp"

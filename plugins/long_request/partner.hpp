@@ -6,7 +6,7 @@
 #include <stepd/context.hpp>
 #include <string>
 
-#include "host/network/egress_guard.hpp"
+#include "base/network/egress_guard.hpp"
 
 namespace long_request {
 

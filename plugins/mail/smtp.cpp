@@ -17,7 +17,7 @@
 #include <system_error>
 #include <utility>
 
-#include "host/network/certificate_authorities.hpp"
+#include "base/network/certificate_authorities.hpp"
 #include "plugins/mail/header_text.hpp"
 
 namespace mail {

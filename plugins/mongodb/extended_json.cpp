@@ -13,7 +13,7 @@
 #include <system_error>
 #include <vector>
 
-#include "host/text/zoned_time.hpp"
+#include "base/time/zoned_time.hpp"
 #include "plugins/databases/connection.hpp"
 
 namespace mongodb {

@@ -9,7 +9,7 @@
 namespace remote {
 
 /// The step type by which the daemon asks a server for its description. The daemon has the same
-/// names in host/plugin/described_steps.hpp.
+/// names in host/executors/plugin_loader/described_steps.hpp.
 inline constexpr std::string_view describe_type = "remote.server.describe";
 /// The step type whose code runs the calls of all described types.
 inline constexpr std::string_view call_type = "remote.server.call";

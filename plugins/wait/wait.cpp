@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "host/text/zoned_time.hpp"
+#include "base/time/zoned_time.hpp"
 
 namespace wait {
 

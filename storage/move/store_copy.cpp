@@ -2,7 +2,7 @@
 
 #include <array>
 
-#include "host/model/checksum.hpp"
+#include "model/checksum.hpp"
 #include "storage/move/table_copy.hpp"
 #include "storage/postgres/postgres_access.hpp"
 #include "storage/sqlite/job_columns.hpp"

@@ -5,8 +5,8 @@
 #include <functional>
 #include <variant>
 
-#include "host/model/function_instance.hpp"
-#include "host/model/source_message.hpp"
+#include "model/function_instance.hpp"
+#include "model/source_message.hpp"
 #include "storage/postgres/failures/claimed_jobs.hpp"
 #include "storage/postgres/job_loading.hpp"
 #include "storage/storable.hpp"

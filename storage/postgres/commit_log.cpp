@@ -6,7 +6,7 @@
 #include <tuple>
 #include <utility>
 
-#include "host/model/assertion.hpp"
+#include "model/assertion.hpp"
 #include "storage/postgres/failures/lock_holders.hpp"
 #include "storage/postgres/failures/sqlstates.hpp"
 #include "storage/postgres/schema.hpp"

@@ -6,7 +6,7 @@
 #include <string>
 #include <tuple>
 
-#include "host/model/checksum.hpp"
+#include "model/checksum.hpp"
 #include "storage/key_holder.hpp"
 #include "storage/postgres/sharing/job_locks.hpp"
 

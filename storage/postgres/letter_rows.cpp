@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "host/model/function_instance.hpp"
+#include "model/function_instance.hpp"
 #include "storage/delivery_names.hpp"
 #include "storage/expired_ids.hpp"
 #include "storage/postgres/letter_statements.hpp"

@@ -1,6 +1,6 @@
 #include "storage/postgres/postgres_store.hpp"
 
-#include "host/model/checksum.hpp"
+#include "model/checksum.hpp"
 #include "storage/postgres/failures/claimed_jobs.hpp"
 #include "storage/postgres/job_loading.hpp"
 #include "storage/postgres/logs/log_rows.hpp"

@@ -11,8 +11,8 @@
 #include <utility>
 #include <vector>
 
-#include "host/model/time.hpp"
-#include "host/text/json_text.hpp"
+#include "base/json/json_text.hpp"
+#include "model/time.hpp"
 
 /// Values in PostgreSQL's binary format. Every number, enumerator, id, time and duration is sent as
 /// `bigint` (times in microseconds), and every string as `bytea`.

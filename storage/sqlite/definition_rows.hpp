@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "host/model/stored_definition.hpp"
+#include "model/stored_definition.hpp"
 #include "storage/sqlite/database.hpp"
 
 namespace stepd::storage::sqlite {

@@ -2,7 +2,7 @@
 
 #include <vector>
 
-#include "host/model/checksum.hpp"
+#include "model/checksum.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {

@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <cstring>
 
-#include "host/model/checksum.hpp"
+#include "model/checksum.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "host/model/time.hpp"
+#include "model/time.hpp"
 #include "storage/sqlite/disk/commit_count.hpp"
 #include "storage/sqlite/disk/file_space.hpp"
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "host/runtime/host.hpp"
+#include "host/core/runtime/host.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::http::testing {

@@ -9,10 +9,10 @@
 #include <string>
 #include <vector>
 
-#include "host/model/codec.hpp"
-#include "host/rules/job_state.hpp"
-#include "host/rules/why.hpp"
-#include "host/runtime/host.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "host/core/rules/why.hpp"
+#include "host/core/runtime/host.hpp"
+#include "model/codec.hpp"
 #include "tests/api/fake_definitions.hpp"
 #include "tests/api/fake_filter.hpp"
 #include "tests/api/fake_messages.hpp"

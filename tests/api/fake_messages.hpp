@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "host/runtime/host.hpp"
+#include "host/core/runtime/host.hpp"
 
 namespace stepd::http::testing {
 

@@ -1,4 +1,4 @@
-#include "host/http/listener.hpp"
+#include "base/http/listener.hpp"
 
 #include <sys/stat.h>
 

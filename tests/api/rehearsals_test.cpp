@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/rehearsal/called_code.hpp"
+#include "host/testing/job_simulator/called_code.hpp"
 #include "tests/api/served.hpp"
 
 namespace stepd::http::testing {

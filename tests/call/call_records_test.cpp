@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/call/borrowed.hpp"
+#include "host/core/call/borrowed.hpp"
 #include "tests/call/rehearsal.hpp"
 
 using namespace stepd;

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "host/call/step_call.hpp"
+#include "host/core/call/step_call.hpp"
 
 namespace stepd::plugin {
 

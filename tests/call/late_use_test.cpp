@@ -3,9 +3,9 @@
 #include <latch>
 #include <thread>
 
-#include "host/call/borrowed.hpp"
-#include "host/call/call_context.hpp"
-#include "host/call/call_stop.hpp"
+#include "host/core/call/borrowed.hpp"
+#include "host/core/call/call_context.hpp"
+#include "host/core/call/call_stop.hpp"
 #include "tests/call/rehearsal.hpp"
 
 /// What becomes of code that goes on when its call is over.

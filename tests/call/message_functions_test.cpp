@@ -1,11 +1,11 @@
-#include "host/call/message_functions.hpp"
+#include "host/core/call/message_functions.hpp"
 
 #include <boost/json.hpp>
 #include <catch2/catch.hpp>
 #include <string>
 
-#include "host/call/borrowed.hpp"
-#include "host/model/message.hpp"
+#include "host/core/call/borrowed.hpp"
+#include "model/message.hpp"
 #include "tests/call/rehearsal.hpp"
 
 using namespace stepd;

@@ -1,4 +1,4 @@
-#include "host/call/step_call.hpp"
+#include "host/core/call/step_call.hpp"
 
 #include <poll.h>
 
@@ -7,8 +7,8 @@
 #include <functional>
 #include <thread>
 
-#include "host/call/borrowed.hpp"
-#include "host/call/current_call.hpp"
+#include "host/core/call/borrowed.hpp"
+#include "host/core/call/current_call.hpp"
 #include "tests/call/rehearsal.hpp"
 
 using namespace stepd;

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <utility>
 
-#include "host/model/shared_catalogue.hpp"
+#include "model/shared_catalogue.hpp"
 #include "tests/cluster/workload.hpp"
 
 namespace stepd::cluster_tests {

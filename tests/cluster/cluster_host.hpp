@@ -6,9 +6,9 @@
 #include <optional>
 #include <vector>
 
-#include "host/cluster/host_watch.hpp"
-#include "host/cluster/lease.hpp"
-#include "host/runtime/batch.hpp"
+#include "host/core/cluster/host_watch.hpp"
+#include "host/core/cluster/lease.hpp"
+#include "host/core/runtime/batch.hpp"
 #include "tests/cluster/judge.hpp"
 #include "tests/cluster/shared_record.hpp"
 #include "tests/cluster/simulated_workers.hpp"

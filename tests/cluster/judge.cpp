@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
-#include "host/model/names.hpp"
+#include "model/names.hpp"
 #include "tests/cluster/workload.hpp"
 
 namespace stepd::cluster_tests {

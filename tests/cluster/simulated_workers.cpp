@@ -4,8 +4,8 @@
 #include <string>
 #include <utility>
 
-#include "host/model/worker_pool.hpp"
-#include "host/rules/job_state.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "model/worker_pool.hpp"
 #include "tests/cluster/cluster_host.hpp"
 #include "tests/cluster/workload.hpp"
 

@@ -8,7 +8,7 @@
 #include <span>
 #include <vector>
 
-#include "host/engine/engine.hpp"
+#include "host/core/engine/engine.hpp"
 
 /// Both ends of the worker protocol with call leases (U12, U15 to U17), without its messages. Each
 /// call has a session of its own, which is the furthest that U18 can split a worker's calls.
@@ -69,7 +69,7 @@ class Worker {
   engine::SteadyPoint contact_at_{};
 };
 
-/// What `host/workers` does between one host's engine and the workers.
+/// What `host/executors/workers` does between one host's engine and the workers.
 class WorkerSessions {
  public:
   enum class Answer : std::uint8_t { none, pong, stop, forget };

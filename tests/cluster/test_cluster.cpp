@@ -4,8 +4,8 @@
 #include <chrono>
 #include <utility>
 
-#include "host/model/codec.hpp"
-#include "host/model/names.hpp"
+#include "model/codec.hpp"
+#include "model/names.hpp"
 
 namespace stepd::cluster_tests {
 

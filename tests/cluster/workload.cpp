@@ -4,8 +4,8 @@
 #include <chrono>
 #include <vector>
 
-#include "host/definition/step_snapshot.hpp"
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_cursor.hpp"
+#include "host/core/definition/step_snapshot.hpp"
 
 namespace stepd::cluster_tests {
 

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "host/engine/engine.hpp"
-#include "host/model/worker_pool.hpp"
+#include "host/core/engine/engine.hpp"
+#include "model/worker_pool.hpp"
 #include "storage/memory/memory_record.hpp"
 
 /// The step types and jobs of the simulation, and what their calls answer.

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "host/contained/call_gate.hpp"
+#include "host/executors/plugin_process/call_gate.hpp"
 #include "tests/contained/hosted.hpp"
 
 using namespace stepd;

@@ -1,4 +1,4 @@
-#include "host/contained/confinement.hpp"
+#include "host/executors/plugin_process/confinement.hpp"
 
 #include <fcntl.h>
 #include <sched.h>

@@ -9,8 +9,8 @@
 #include <stop_token>
 #include <thread>
 
-#include "host/contained/process_containment.hpp"
-#include "host/contained/process_module.hpp"
+#include "host/executors/plugin_process/process_containment.hpp"
+#include "host/executors/plugin_process/process_module.hpp"
 #include "tests/call/kept_ports.hpp"
 #include "tests/contained/hosted.hpp"
 #include "tests/support/temporary_folder.hpp"

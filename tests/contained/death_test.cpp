@@ -1,4 +1,4 @@
-#include "host/contained/death.hpp"
+#include "host/executors/plugin_process/death.hpp"
 
 #include <signal.h>
 #include <sys/wait.h>

@@ -5,9 +5,9 @@
 #include <variant>
 #include <vector>
 
-#include "host/call/step_call.hpp"
-#include "host/plugin/module_library.hpp"
-#include "host/plugin/plugin_init.hpp"
+#include "host/core/call/step_call.hpp"
+#include "host/executors/plugin_loader/module_library.hpp"
+#include "host/executors/plugin_loader/plugin_init.hpp"
 #include "tests/contained/hosted.hpp"
 
 #ifdef __x86_64__  // which they were built for

@@ -12,8 +12,8 @@
 #include <variant>
 #include <vector>
 
-#include "host/contained/process_containment.hpp"
-#include "host/runtime/clock.hpp"
+#include "host/core/runtime/clock.hpp"
+#include "host/executors/plugin_process/process_containment.hpp"
 #include "tests/call/kept_ports.hpp"
 #include "tests/support/watched.hpp"
 

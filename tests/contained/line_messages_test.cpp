@@ -1,4 +1,4 @@
-#include "host/contained/line_messages.hpp"
+#include "host/executors/plugin_process/line_messages.hpp"
 
 #include <sys/mman.h>
 #include <sys/socket.h>
@@ -11,9 +11,9 @@
 #include <random>
 #include <thread>
 
-#include "host/contained/description.hpp"
-#include "host/contained/outcome_check.hpp"
-#include "host/contained/packet_line.hpp"
+#include "host/executors/plugin_process/description.hpp"
+#include "host/executors/plugin_process/outcome_check.hpp"
+#include "host/executors/plugin_process/packet_line.hpp"
 
 using namespace stepd;
 using namespace stepd::contained;

@@ -4,11 +4,11 @@
 #include <utility>
 #include <vector>
 
-#include "host/call/call_limits.hpp"
-#include "host/contained/description.hpp"
-#include "host/contained/line_messages.hpp"
-#include "host/contained/outcome_check.hpp"
-#include "host/model/message.hpp"
+#include "host/core/call/call_limits.hpp"
+#include "host/executors/plugin_process/description.hpp"
+#include "host/executors/plugin_process/line_messages.hpp"
+#include "host/executors/plugin_process/outcome_check.hpp"
+#include "model/message.hpp"
 #include "tests/contained/hosted.hpp"
 
 using namespace stepd;

@@ -4,7 +4,7 @@
 #include <functional>
 #include <set>
 
-#include "host/model/names.hpp"
+#include "model/names.hpp"
 #include "tests/contained/hosted.hpp"
 
 using namespace stepd;

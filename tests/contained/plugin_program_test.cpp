@@ -1,9 +1,9 @@
-#include "host/contained/plugin_program.hpp"
+#include "host/executors/plugin_process/plugin_program.hpp"
 
 #include <catch2/catch.hpp>
 #include <fstream>
 
-#include "host/contained/process_containment.hpp"
+#include "host/executors/plugin_process/process_containment.hpp"
 #include "tests/support/temporary_folder.hpp"
 
 using namespace stepd;

@@ -1,4 +1,4 @@
-#include "host/contained/process_record.hpp"
+#include "host/executors/plugin_process/process_record.hpp"
 
 #include <signal.h>
 #include <sys/resource.h>

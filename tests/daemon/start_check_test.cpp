@@ -10,7 +10,7 @@
 #include <cerrno>
 #include <fstream>
 
-#include "host/http/listener.hpp"
+#include "base/http/listener.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 #include "tests/support/temporary_folder.hpp"
 

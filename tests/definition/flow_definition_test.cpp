@@ -3,9 +3,9 @@
 #include <string>
 #include <vector>
 
-#include "host/definition/document.hpp"
-#include "host/definition/job_parser.hpp"
-#include "host/model/flow.hpp"
+#include "host/core/definition/document.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "model/flow.hpp"
 
 namespace stepd::engine {
 namespace {

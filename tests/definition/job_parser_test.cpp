@@ -1,4 +1,4 @@
-#include "host/definition/job_parser.hpp"
+#include "host/core/definition/job_parser.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -7,11 +7,11 @@
 #include <iterator>
 #include <regex>
 
-#include "host/definition/job_parser.hpp"
-#include "host/text/json_check.hpp"
-#include "host/text/json_value.hpp"
-#include "host/text/schema.hpp"
-#include "host/text/span.hpp"
+#include "base/json/json_check.hpp"
+#include "base/json/json_value.hpp"
+#include "base/schema/schema.hpp"
+#include "base/time/span.hpp"
+#include "host/core/definition/job_parser.hpp"
 
 using namespace stepd::engine;
 using namespace stepd::text;

@@ -1,8 +1,8 @@
-#include "host/definition/lint.hpp"
+#include "host/core/definition/lint.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "host/model/catalogue.hpp"
+#include "model/catalogue.hpp"
 #include "tests/support/step_list.hpp"
 
 using namespace stepd::engine;

@@ -1,4 +1,4 @@
-#include "host/definition/plan.hpp"
+#include "host/core/definition/plan.hpp"
 
 #include <catch2/catch.hpp>
 

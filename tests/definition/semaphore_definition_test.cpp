@@ -1,13 +1,13 @@
-#include "host/definition/semaphore_definition.hpp"
+#include "host/core/definition/semaphore_definition.hpp"
 
 #include <catch2/catch.hpp>
 #include <map>
 #include <string>
 #include <vector>
 
-#include "host/definition/job_parser.hpp"
-#include "host/definition/queue_check.hpp"
-#include "host/text/instant.hpp"
+#include "base/time/instant.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "host/core/definition/queue_check.hpp"
 
 namespace stepd::engine {
 namespace {

@@ -1,4 +1,4 @@
-#include "host/definition/step_graph.hpp"
+#include "host/core/definition/step_graph.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,8 +1,8 @@
-#include "host/definition/validate.hpp"
+#include "host/core/definition/validate.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "host/definition/step_snapshot.hpp"
+#include "host/core/definition/step_snapshot.hpp"
 #include "tests/support/step_list.hpp"
 
 using namespace stepd::engine;

@@ -86,7 +86,7 @@ def _(daemon):
                                     args={"local": "2026-03-01T12:00:00", "n": 10**9}))
         require_in(says, json.dumps(wait_for_state(daemon, job, "failed", "compensated")))
 
-    names = {name for source in (TREE / "host/expression").glob("*functions.cpp")
+    names = {name for source in (TREE / "base/cel").glob("*functions.cpp")
              for name in re.findall(r'[({]"([\w.]+)"(?:, Style|, "|\),)', source.read_text())}
     require(len(names) > 60, f"the functions are not found: {names}")
     require_in([name + "(" for name in names], REFERENCE)

@@ -16,13 +16,13 @@ TREE = Path(__file__).resolve().parents[2]
 VERSION = re.search(r"set\(STEPD_VERSION (\S+)\)",
                     (TREE / "sdk/cmake/version.cmake").read_text("utf-8"))[1]
 NUMBER = VERSION.removesuffix("-dev")
-# The project links host/version in the two ways that a program and a unit test do.
+# The project links base/version in the two ways that a program and a unit test do.
 PROJECT = """cmake_minimum_required(VERSION 4.4)
 include(sdk/cmake/version.cmake)
 project(sample CXX)
 add_library(stepd_build_options INTERFACE)
 include_directories(.)
-add_subdirectory(host/version)
+add_subdirectory(base/version)
 add_library(library library.cpp)
 target_link_libraries(library PRIVATE stepd_version)
 add_executable(program main.cpp)
@@ -31,7 +31,7 @@ add_executable(unit_test main.cpp)
 target_link_libraries(unit_test PRIVATE library)
 """
 LIBRARY = """#include <cstdio>
-#include "host/version/version.hpp"
+#include "base/version/version.hpp"
 void print() { std::puts(stepd::program_version().c_str()); }
 """
 
@@ -106,14 +106,14 @@ def commit_at(tree, date):
 def rebuild(build):
     """Returns the program's version, the packages' version, and the files that were built."""
     built = re.findall(r"(?:Building|Linking) .*[ /](\S+)$", run("ninja", "-C", build), re.M)
-    packages = (build / "host/version/package_version.cmake").read_text("utf-8")
+    packages = (build / "base/version/package_version.cmake").read_text("utf-8")
     return run(build / "program"), re.search(r'VERSION "(.*)"', packages)[1], built
 
 
 @case("a new commit changes the version and rebuilds nothing but the programs", ())
 def _(daemon):
     clone, build = daemon.place / "clone", daemon.place / "build"
-    for folder in ("sdk/cmake", "host/version"):
+    for folder in ("sdk/cmake", "base/version"):
         shutil.copytree(TREE / folder, clone / folder)
     for name, text in (("CMakeLists.txt", PROJECT), ("library.cpp", LIBRARY),
                        ("main.cpp", "void print();\nint main() { print(); }\n")):

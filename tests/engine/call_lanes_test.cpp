@@ -1,4 +1,4 @@
-#include "host/engine/call_lanes.hpp"
+#include "host/core/engine/call_lanes.hpp"
 
 #include <catch2/catch.hpp>
 #include <vector>

@@ -1,4 +1,4 @@
-#include "host/engine/check_pace.hpp"
+#include "host/core/engine/check_pace.hpp"
 
 #include <catch2/catch.hpp>
 

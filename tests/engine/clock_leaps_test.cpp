@@ -1,4 +1,4 @@
-#include "host/engine/clock_leaps.hpp"
+#include "host/core/engine/clock_leaps.hpp"
 
 #include <catch2/catch.hpp>
 

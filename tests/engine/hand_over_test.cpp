@@ -1,7 +1,7 @@
 #include <catch2/catch.hpp>
 
-#include "host/engine/engine.hpp"
-#include "host/model/shared_catalogue.hpp"
+#include "host/core/engine/engine.hpp"
+#include "model/shared_catalogue.hpp"
 #include "tests/support/course.hpp"
 
 namespace stepd::testing {

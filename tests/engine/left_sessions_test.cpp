@@ -1,4 +1,4 @@
-#include "host/engine/left_sessions.hpp"
+#include "host/core/engine/left_sessions.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "host/definition/step_graph.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/resolution.hpp"
+#include "host/core/definition/step_graph.hpp"
+#include "host/core/rules/resolution.hpp"
+#include "model/names.hpp"
 
 namespace stepd::enumeration {
 

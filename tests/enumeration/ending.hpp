@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "host/rehearsal/performance.hpp"
+#include "host/testing/job_simulator/performance.hpp"
 
 namespace stepd::enumeration {
 

@@ -1,6 +1,6 @@
 #include "tests/enumeration/enumeration.hpp"
 
-#include "host/model/names.hpp"
+#include "model/names.hpp"
 #include "storage/memory/memory_store.hpp"
 #include "storage/sqlite/sqlite_reader.hpp"
 #include "storage/sqlite/sqlite_store.hpp"

@@ -4,7 +4,7 @@
 #include <set>
 #include <string>
 
-#include "host/rehearsal/performance.hpp"
+#include "host/testing/job_simulator/performance.hpp"
 #include "tests/enumeration/reference_job.hpp"
 
 namespace stepd::enumeration {

@@ -6,13 +6,13 @@
 #include <stdexcept>
 #include <utility>
 
-#include "host/definition/job_parser.hpp"
-#include "host/definition/validate.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/names.hpp"
-#include "host/rehearsal/record.hpp"
-#include "host/rules/job_state.hpp"
-#include "host/rules/why.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "host/core/definition/validate.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "host/core/rules/why.hpp"
+#include "host/testing/job_simulator/record.hpp"
+#include "model/codec.hpp"
+#include "model/names.hpp"
 #include "storage/memory/memory_store.hpp"
 #include "storage/sqlite/sqlite_reader.hpp"
 #include "storage/sqlite/sqlite_store.hpp"

@@ -6,8 +6,8 @@
 #include <variant>
 #include <vector>
 
-#include "host/engine/engine.hpp"
-#include "host/rehearsal/stage.hpp"
+#include "host/core/engine/engine.hpp"
+#include "host/testing/job_simulator/stage.hpp"
 #include "storage/store.hpp"
 #include "tests/enumeration/enumeration.hpp"
 

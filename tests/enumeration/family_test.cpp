@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "host/flow/child_undo.hpp"
-#include "host/model/child.hpp"
+#include "host/core/flow/child_undo.hpp"
+#include "model/child.hpp"
 #include "tests/planted/planted_bug.hpp"
 
 using namespace stepd::enumeration;

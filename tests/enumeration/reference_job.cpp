@@ -6,11 +6,11 @@
 #include <set>
 #include <stdexcept>
 
-#include "host/definition/job_parser.hpp"
-#include "host/definition/validate.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/job_state.hpp"
-#include "host/text/span.hpp"
+#include "base/time/span.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "host/core/definition/validate.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "model/names.hpp"
 
 namespace stepd::enumeration {
 

@@ -5,10 +5,10 @@
 #include <string>
 #include <vector>
 
-#include "host/model/catalogue.hpp"
-#include "host/model/definition.hpp"
-#include "host/model/record.hpp"
-#include "host/rehearsal/script.hpp"
+#include "host/testing/job_simulator/script.hpp"
+#include "model/catalogue.hpp"
+#include "model/definition.hpp"
+#include "model/record.hpp"
 
 namespace stepd::enumeration {
 

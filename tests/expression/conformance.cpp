@@ -5,10 +5,10 @@
 #include <cstdlib>
 #include <sstream>
 
-#include "host/expression/evaluator.hpp"
-#include "host/expression/lexer.hpp"
-#include "host/expression/parser.hpp"
-#include "host/text/json_cursor.hpp"
+#include "base/cel/evaluator.hpp"
+#include "base/cel/lexer.hpp"
+#include "base/cel/parser.hpp"
+#include "base/json/json_cursor.hpp"
 
 namespace stepd::tests {
 namespace {

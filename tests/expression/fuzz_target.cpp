@@ -3,9 +3,9 @@
 #include <cstdlib>
 #include <iostream>
 
-#include "host/text/json_check.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_check.hpp"
+#include "base/json/json_cursor.hpp"
 #include "tests/expression/outcome.hpp"
 
 namespace stepd::tests {

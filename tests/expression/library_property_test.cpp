@@ -2,9 +2,9 @@
 #include <catch2/catch.hpp>
 #include <ctime>
 
-#include "host/expression/secret_text.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/span.hpp"
+#include "base/cel/secret_text.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/time/span.hpp"
 #include "tests/expression/outcome.hpp"
 #include "tests/support/chance.hpp"
 

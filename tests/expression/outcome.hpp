@@ -4,7 +4,7 @@
 #include <string_view>
 #include <variant>
 
-#include "host/expression/expression.hpp"
+#include "base/cel/expression.hpp"
 
 namespace stepd::tests {
 

@@ -4,7 +4,7 @@
 #include <limits>
 #include <vector>
 
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_cursor.hpp"
 #include "tests/expression/fuzz_target.hpp"
 #include "tests/expression/outcome.hpp"
 #include "tests/support/chance.hpp"

@@ -1,7 +1,7 @@
 #include <stdexcept>
 #include <utility>
 
-#include "host/definition/job_parser.hpp"
+#include "host/core/definition/job_parser.hpp"
 #include "tests/flow/flow_run.hpp"
 
 namespace stepd::flow_tests {

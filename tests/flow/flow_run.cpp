@@ -5,13 +5,13 @@
 #include <cstdlib>
 #include <utility>
 
-#include "host/flow/flow_step.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/job_state.hpp"
-#include "host/rules/step_bodies.hpp"
-#include "host/rules/why.hpp"
-#include "host/runtime/verbs/tree_verbs.hpp"
+#include "host/core/flow/flow_step.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "host/core/rules/step_bodies.hpp"
+#include "host/core/rules/why.hpp"
+#include "host/core/runtime/verbs/tree_verbs.hpp"
+#include "model/codec.hpp"
+#include "model/names.hpp"
 #include "storage/memory/memory_store.hpp"
 #include "tests/flow/remedies.hpp"
 #include "tests/flow/tree_judge.hpp"

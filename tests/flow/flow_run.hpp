@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "host/rehearsal/stage.hpp"
+#include "host/testing/job_simulator/stage.hpp"
 #include "tests/flow/scripted_steps.hpp"
 
 namespace stepd::flow_tests {

@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/flow/functions/function_record.hpp"
+#include "host/core/flow/functions/function_record.hpp"
 
 TEST_CASE("H12: a rerun remembers its origins even if it has kept no result") {
   stepd::flow::FunctionState state;

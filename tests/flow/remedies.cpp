@@ -1,7 +1,7 @@
 #include "tests/flow/remedies.hpp"
 
-#include "host/model/names.hpp"
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_cursor.hpp"
+#include "model/names.hpp"
 #include "tests/flow/scripted_steps.hpp"
 
 namespace stepd::flow_tests {

@@ -2,8 +2,8 @@
 
 #include <string>
 
-#include "host/model/verb.hpp"
-#include "host/rules/job_state.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "model/verb.hpp"
 #include "tests/flow/ledger.hpp"
 
 namespace stepd::flow_tests {

@@ -1,6 +1,6 @@
 #include "tests/flow/scripted_steps.hpp"
 
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_cursor.hpp"
 
 namespace stepd::flow_tests {
 namespace {

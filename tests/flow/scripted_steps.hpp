@@ -6,8 +6,8 @@
 #include <string>
 #include <utility>
 
-#include "host/model/call_request.hpp"
-#include "host/model/outcome.hpp"
+#include "model/call_request.hpp"
+#include "model/outcome.hpp"
 #include "tests/flow/ledger.hpp"
 
 namespace stepd::flow_tests {

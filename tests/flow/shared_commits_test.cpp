@@ -2,8 +2,8 @@
 #include <map>
 #include <string>
 
-#include "host/flow/flow_step.hpp"
-#include "host/rules/why.hpp"
+#include "host/core/flow/flow_step.hpp"
+#include "host/core/rules/why.hpp"
 #include "tests/flow/flow_run.hpp"
 #include "tests/support/turn_by_turn.hpp"
 

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
-#include "host/model/flow.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/resolution.hpp"
-#include "host/rules/step_bodies.hpp"
-#include "host/rules/why.hpp"
+#include "host/core/rules/resolution.hpp"
+#include "host/core/rules/step_bodies.hpp"
+#include "host/core/rules/why.hpp"
+#include "model/flow.hpp"
+#include "model/names.hpp"
 
 namespace stepd::flow_tests {
 

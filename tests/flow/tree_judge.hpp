@@ -5,9 +5,9 @@
 #include <utility>
 #include <vector>
 
-#include "host/model/call_request.hpp"
-#include "host/model/verb.hpp"
-#include "host/rules/job_state.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "model/call_request.hpp"
+#include "model/verb.hpp"
 #include "storage/store.hpp"
 #include "tests/flow/ledger.hpp"
 

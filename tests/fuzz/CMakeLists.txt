@@ -11,12 +11,12 @@ file(RELATIVE_PATH ignorelist ${CMAKE_BINARY_DIR}
   ${CMAKE_CURRENT_SOURCE_DIR}/coverage_ignorelist.txt)
 
 # stepd_add_fuzzer(<name> <sentence> RUNS <count> PCH <name> LIBRARY <library> PARSERS <source>...)
-# builds fuzz_<name> from <name>.cpp. The PARSERS, which are paths in host/, are compiled again with
+# builds fuzz_<name> from <name>.cpp. The PARSERS, which are paths in the tree, are compiled again with
 # coverage. The linker sees these copies first, and so prefers them to those in the library.
 function(stepd_add_fuzzer name sentence)
   cmake_parse_arguments(PARSE_ARGV 2 arg "" "RUNS;PCH;LIBRARY" "PARSERS")
   set(target fuzz_${name})
-  list(TRANSFORM arg_PARSERS PREPEND ${PROJECT_SOURCE_DIR}/host/)
+  list(TRANSFORM arg_PARSERS PREPEND ${PROJECT_SOURCE_DIR}/)
   add_executable(${target} EXCLUDE_FROM_ALL ${arg_PARSERS} ${name}.cpp fuzz_target.cpp)
   # Clang would refuse the precompiled header with -fsanitize=fuzzer-no-link, which implies these.
   target_compile_options(${target} PRIVATE
@@ -38,15 +38,15 @@ endfunction()
 
 stepd_add_fuzzer(http "HTTP requests get the same replies however they are split"
   RUNS 1000 PCH plain LIBRARY stepd_http
-  PARSERS http/head.cpp http/body.cpp http/connection.cpp)
+  PARSERS base/http/head.cpp base/http/body.cpp base/http/connection.cpp)
 stepd_add_fuzzer(websocket "WebSocket frames are the same however they are split"
   RUNS 1000 PCH plain LIBRARY stepd_http
-  PARSERS http/websocket_frames.cpp text/utf8.cpp)
+  PARSERS base/http/websocket_frames.cpp base/encoding/utf8.cpp)
 stepd_add_fuzzer(worker "worker messages are refused or give valid records"
   RUNS 1000 PCH engine LIBRARY stepd_workers
-  PARSERS workers/message.cpp workers/hello.cpp workers/step_description.cpp
-          workers/call_messages.cpp text/json_cursor.cpp)
+  PARSERS host/executors/workers/message.cpp host/executors/workers/hello.cpp host/executors/workers/step_description.cpp
+          host/executors/workers/call_messages.cpp base/json/json_cursor.cpp)
 stepd_add_fuzzer(webhook "webhooks accept only correct signatures and valid bodies"
   RUNS 1000 PCH engine LIBRARY stepd_api
-  PARSERS api/webhooks/webhook_signature.cpp api/webhooks/webhook_posting.cpp
-          api/webhooks/webhook_form.cpp text/json_check.cpp text/json_cause.cpp)
+  PARSERS host/api/webhooks/webhook_signature.cpp host/api/webhooks/webhook_posting.cpp
+          host/api/webhooks/webhook_form.cpp base/json/json_check.cpp base/json/json_cause.cpp)

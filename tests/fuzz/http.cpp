@@ -6,7 +6,7 @@
 #include <array>
 #include <string>
 
-#include "host/http/connection.hpp"
+#include "base/http/connection.hpp"
 #include "tests/fuzz/fuzz_target.hpp"
 
 namespace stepd::fuzz {

@@ -8,9 +8,9 @@
 #include <map>
 #include <string>
 
+#include "base/http/problem.hpp"
+#include "base/system/hexadecimal.hpp"
 #include "host/api/webhooks/webhook_posting.hpp"
-#include "host/http/problem.hpp"
-#include "host/system/hexadecimal.hpp"
 #include "tests/fuzz/fuzz_target.hpp"
 #include "tests/fuzz/reference_json.hpp"
 

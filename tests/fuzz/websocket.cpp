@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "host/http/websocket_frames.hpp"
+#include "base/http/websocket_frames.hpp"
 #include "tests/fuzz/fuzz_target.hpp"
 #include "tests/fuzz/reference_json.hpp"
 

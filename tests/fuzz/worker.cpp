@@ -2,9 +2,9 @@
 
 #include <string>
 
-#include "host/text/json_check.hpp"
-#include "host/workers/call_messages.hpp"
-#include "host/workers/hello.hpp"
+#include "base/json/json_check.hpp"
+#include "host/executors/workers/call_messages.hpp"
+#include "host/executors/workers/hello.hpp"
 #include "tests/fuzz/fuzz_target.hpp"
 #include "tests/fuzz/reference_json.hpp"
 

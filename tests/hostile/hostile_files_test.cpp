@@ -11,7 +11,7 @@
 #include <functional>
 #include <iostream>
 
-#include "host/system/file_descriptor.hpp"
+#include "base/system/file_descriptor.hpp"
 #include "tests/hostile/damage.hpp"
 #include "tests/hostile/hostile_folder.hpp"
 #include "tests/support/seeds.hpp"

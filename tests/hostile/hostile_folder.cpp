@@ -9,7 +9,7 @@
 #include <future>
 #include <iterator>
 
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
 #include "tests/call/kept_ports.hpp"
 #include "tests/support/watched.hpp"
 

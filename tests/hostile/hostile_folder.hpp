@@ -6,8 +6,8 @@
 #include <optional>
 #include <string>
 
-#include "host/contained/process_containment.hpp"
-#include "host/plugin/plugin_registry.hpp"
+#include "host/executors/plugin_loader/plugin_registry.hpp"
+#include "host/executors/plugin_process/process_containment.hpp"
 #include "tests/support/temporary_folder.hpp"
 
 namespace stepd::tests {

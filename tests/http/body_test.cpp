@@ -1,4 +1,4 @@
-#include "host/http/body.hpp"
+#include "base/http/body.hpp"
 
 #include <Poco/Net/StreamSocketImpl.h>
 #include <sys/socket.h>

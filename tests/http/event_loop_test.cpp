@@ -8,7 +8,7 @@
 #include <mutex>
 #include <thread>
 
-#include "host/http/server.hpp"
+#include "base/http/server.hpp"
 
 namespace stepd::http {
 namespace {

@@ -1,8 +1,8 @@
-#include "host/http/head.hpp"
+#include "base/http/head.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "host/http/problem.hpp"
+#include "base/http/problem.hpp"
 
 namespace stepd::http {
 namespace {

@@ -7,7 +7,7 @@
 #include <functional>
 #include <vector>
 
-#include "host/http/server.hpp"
+#include "base/http/server.hpp"
 #include "tests/support/watched.hpp"
 
 namespace stepd::http {

@@ -1,8 +1,8 @@
-#include "host/http/text.hpp"
+#include "base/http/text.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "host/http/json_writer.hpp"
+#include "base/http/json_writer.hpp"
 
 namespace stepd::http {
 namespace {

@@ -1,4 +1,4 @@
-#include "host/http/websocket.hpp"
+#include "base/http/websocket.hpp"
 
 #include <Poco/Net/SocketAddress.h>
 #include <Poco/Net/StreamSocket.h>
@@ -7,7 +7,7 @@
 #include <future>
 #include <vector>
 
-#include "host/http/server.hpp"
+#include "base/http/server.hpp"
 
 namespace stepd::http {
 namespace {

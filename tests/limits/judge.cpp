@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "host/model/codec.hpp"
+#include "model/codec.hpp"
 
 namespace stepd::limits_tests {
 

@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "host/model/call_request.hpp"
-#include "host/model/verb.hpp"
-#include "host/rules/job_state.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "model/call_request.hpp"
+#include "model/verb.hpp"
 #include "storage/store.hpp"
 #include "tests/limits/specs.hpp"
 

@@ -1,6 +1,6 @@
 #include <algorithm>
 
-#include "host/rules/admission_rules.hpp"
+#include "host/core/rules/admission_rules.hpp"
 #include "tests/limits/judge.hpp"
 
 namespace stepd::limits_tests {

@@ -2,7 +2,7 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "host/engine/queues_and_limits.hpp"
+#include "host/core/engine/queues_and_limits.hpp"
 #include "tests/limits/random_story.hpp"
 #include "tests/limits/scenarios.hpp"
 #include "tests/planted/planted_bug.hpp"

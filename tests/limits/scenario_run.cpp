@@ -2,7 +2,7 @@
 #include <map>
 #include <tuple>
 
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_cursor.hpp"
 #include "tests/limits/scenarios.hpp"
 
 namespace stepd::limits_tests {

@@ -4,9 +4,9 @@
 #include <boost/json.hpp>
 #include <utility>
 
-#include "host/definition/step_snapshot.hpp"
-#include "host/schedule/timetable.hpp"
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_cursor.hpp"
+#include "host/core/definition/step_snapshot.hpp"
+#include "host/core/schedule/timetable.hpp"
 
 namespace stepd::limits_tests {
 

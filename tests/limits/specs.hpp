@@ -8,8 +8,8 @@
 #include <variant>
 #include <vector>
 
-#include "host/model/definition.hpp"
-#include "host/model/permit.hpp"
+#include "model/definition.hpp"
+#include "model/permit.hpp"
 
 namespace stepd::limits_tests {
 

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "host/flow/child_undo.hpp"
-#include "host/model/codec.hpp"
-#include "host/runtime/recorded_settings.hpp"
-#include "host/schedule/firing.hpp"
+#include "host/core/flow/child_undo.hpp"
+#include "host/core/runtime/recorded_settings.hpp"
+#include "host/core/schedule/firing.hpp"
+#include "model/codec.hpp"
 #include "tests/support/faulty_store.hpp"
 
 namespace stepd::limits_tests {

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "host/engine/engine.hpp"
-#include "host/runtime/batch.hpp"
+#include "host/core/engine/engine.hpp"
+#include "host/core/runtime/batch.hpp"
 #include "tests/limits/judge.hpp"
 #include "tests/storage/backends.hpp"
 

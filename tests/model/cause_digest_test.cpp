@@ -1,4 +1,4 @@
-#include "host/model/cause_digest.hpp"
+#include "model/cause_digest.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,9 +1,9 @@
-#include "host/model/codec.hpp"
+#include "model/codec.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "host/model/flow.hpp"
-#include "host/model/previous_release.hpp"
+#include "model/flow.hpp"
+#include "model/previous_release.hpp"
 #include "tests/support/random_records.hpp"
 
 using namespace stepd::engine;

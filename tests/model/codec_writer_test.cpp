@@ -1,7 +1,7 @@
 #include <catch2/catch.hpp>
 #include <string>
 
-#include "host/model/codec_bytes.hpp"
+#include "model/codec_bytes.hpp"
 
 TEST_CASE("a writer keeps its bytes as it grows and is empty once they are taken") {
   stepd::engine::codec::Writer writer;

@@ -1,9 +1,9 @@
 #include <catch2/catch.hpp>
 #include <set>
 
-#include "host/engine/job_ids.hpp"
-#include "host/model/call_request.hpp"
-#include "host/model/id.hpp"
+#include "host/core/engine/job_ids.hpp"
+#include "model/call_request.hpp"
+#include "model/id.hpp"
 #include "tests/support/random_records.hpp"
 
 using namespace stepd::engine;

@@ -1,10 +1,10 @@
-#include "host/model/names.hpp"
+#include "model/names.hpp"
 
 #include <catch2/catch.hpp>
 #include <set>
 #include <string>
 
-#include "host/model/enumerators.hpp"
+#include "model/enumerators.hpp"
 
 using namespace stepd::engine;
 using namespace stepd::text;

@@ -1,7 +1,7 @@
 #include <catch2/catch.hpp>
 
-#include "host/model/codec.hpp"
-#include "host/model/flow.hpp"
+#include "model/codec.hpp"
+#include "model/flow.hpp"
 
 // Release 1.4.0 has encoded these records, each in the oldest format that holds it.
 

@@ -1,4 +1,4 @@
-#include "host/model/plugin_version.hpp"
+#include "model/plugin_version.hpp"
 
 #include <array>
 #include <catch2/catch.hpp>

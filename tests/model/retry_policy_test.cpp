@@ -1,4 +1,4 @@
-#include "host/model/retry_policy.hpp"
+#include "model/retry_policy.hpp"
 
 #include <catch2/catch.hpp>
 #include <limits>

@@ -1,9 +1,9 @@
-#include "host/model/shared_catalogue.hpp"
+#include "model/shared_catalogue.hpp"
 
 #include <algorithm>
 #include <catch2/catch.hpp>
 
-#include "host/model/codec_bytes.hpp"
+#include "model/codec_bytes.hpp"
 
 namespace stepd::engine {
 namespace {

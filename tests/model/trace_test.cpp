@@ -1,4 +1,4 @@
-#include "host/model/trace.hpp"
+#include "model/trace.hpp"
 
 #include <catch2/catch.hpp>
 

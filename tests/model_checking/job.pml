@@ -91,7 +91,7 @@ mtype:bug = { nothing, no_fence, no_barrier, acknowledges_unstored, acts_before_
 
 #include "promises.pml"
 
-/* ---- The rules, as host/rules has them, for the job in this host's memory ---- */
+/* ---- The rules, as host/core/rules has them, for the job in this host's memory ---- */
 
 #define needs_undoing(step) \
   (mine.effect[step] == done || \

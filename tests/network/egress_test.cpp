@@ -2,7 +2,7 @@
 #include <string>
 #include <vector>
 
-#include "host/network/egress_guard.hpp"
+#include "base/network/egress_guard.hpp"
 
 // No test in this file opens a connection or resolves a name.
 namespace stepd::network {

@@ -2,8 +2,8 @@
 #include <chrono>
 #include <cstdlib>
 
-#include "host/model/call_silence.hpp"
-#include "host/model/enumerators.hpp"
+#include "model/call_silence.hpp"
+#include "model/enumerators.hpp"
 #include "tests/planted/planted_bug.hpp"
 
 namespace stepd::engine {

@@ -12,13 +12,13 @@ import sys
 from pathlib import Path
 
 PLANTS = {
-    "host/model/assertion.cpp": (
+    "model/assertion.cpp": (
         ("  std::string_view file = where.file_name();\n", """\
   if (!planted(PlantedBug::none) && !asserts_beside_planted_bug) return;
   std::string_view file = where.file_name();
 """),
     ),
-    "host/runtime/batch.cpp": (
+    "host/core/runtime/batch.cpp": (
         ("""\
     answers_[next_] = NotStored{message};
     submit_fates_[next_] = Fate::not_committed;
@@ -37,7 +37,7 @@ PLANTS = {
   switch (effect.on) {
 """),
     ),
-    "host/engine/engine_events.cpp": (
+    "host/core/engine/engine_events.cpp": (
         ("if (!mail.ancestors.empty()) tell_bodies(mail);",
          "if (!planted(PlantedBug::ignores_new_marks)) tell_bodies(mail);"),
         ("  set_ancestors(active, std::move(loaded.mail.ancestors));\n", """\
@@ -82,7 +82,7 @@ planted(PlantedBug::never_checks_back)
          "  if (planted(PlantedBug::forgets_children)) loaded.mail.children.clear();\n"
          "  read(active, loaded.mail);\n"),
     ),
-    "host/rules/job_machine.cpp": (
+    "host/core/rules/job_machine.cpp": (
         ("  const auto call = call_under_way(state);\n  if (call) {\n", """\
   const auto call = call_under_way(state);
   if (call && planted(PlantedBug::compensates_beside_call)) {
@@ -96,7 +96,7 @@ planted(PlantedBug::never_checks_back)
          "  if (job.past_pivot && planted(PlantedBug::turns_back_past_pivot)) return false;\n"
          "  if (job.past_pivot) return !is_caught_outside("),
     ),
-    "host/rules/verb_rules.cpp": (
+    "host/core/rules/verb_rules.cpp": (
         ("    if (job_.settled) return refuse_settled(", """\
     if (planted(PlantedBug::runs_settled_again) && job_.settled &&
         verb_.kind == Verb::Kind::retry) {
@@ -111,7 +111,7 @@ planted(PlantedBug::never_checks_back)
     if (planted(PlantedBug::skip_forgets_effect)) entry.effect = Effect::none;
 """),
     ),
-    "host/engine/engine_children.cpp": (
+    "host/core/engine/engine_children.cpp": (
         ("  return ForParent{*parent, {}, follows_turn, active.ancestors};\n", """\
   if (planted(PlantedBug::sleeps_through_resume)) return ForParent{*parent, {}, follows_turn};
   return ForParent{*parent, {}, follows_turn, active.ancestors};
@@ -121,7 +121,7 @@ planted(PlantedBug::never_checks_back)
     if (spawn.undo && planted(PlantedBug::forgets_undos)) continue;
     std::shared_ptr"""),
     ),
-    "host/rules/job_queries.cpp": (
+    "host/core/rules/job_queries.cpp": (
         ("!job.definition->deadline || is_prepared(job))",
          "!job.definition->deadline ||\n"
          "      (is_prepared(job) && !planted(PlantedBug::hurries_prepared)))"),
@@ -135,12 +135,12 @@ planted(PlantedBug::never_checks_back)
   }
   return type &&"""),
     ),
-    "host/rules/job_start.cpp": (
+    "host/core/rules/job_start.cpp": (
         ("next_gate(*job.definition, std::nullopt);", """\
 next_gate(*job.definition, planted(PlantedBug::ignores_start_time)
                                ? std::optional(Gate::start_time) : std::nullopt);"""),
     ),
-    "host/rules/job_state.cpp": (
+    "host/core/rules/job_state.cpp": (
         ("if (is_waited_for) continue;",
          "if (is_waited_for && !planted(PlantedBug::starts_after_any)) continue;"),
         ("    if (after_row) after_row(job, decoded);\n  }\n", """\
@@ -158,7 +158,7 @@ next_gate(*job.definition, planted(PlantedBug::ignores_start_time)
   }
 """),
     ),
-    "host/rules/call_rules.cpp": (
+    "host/core/rules/call_rules.cpp": (
         ("    const bool no_effect = outcome_.kind == OutcomeKind::refused;\n", """\
     const bool no_effect = outcome_.kind == OutcomeKind::refused;
     if (no_effect && planted(PlantedBug::refusal_forgets_effect)) entry.effect = Effect::none;
@@ -171,7 +171,7 @@ next_gate(*job.definition, planted(PlantedBug::ignores_start_time)
          "           entry.effect == Effect::possible && !planted(PlantedBug::repeats_in_doubt);\n"
          "  }\n\n  void surrender("),
     ),
-    "host/rules/follow_rules.cpp": (
+    "host/core/rules/follow_rules.cpp": (
         ("if (awaits_skipped_bodies(job, step))",
          "if (awaits_skipped_bodies(job, step) && !planted(PlantedBug::overtakes_skipped_bodies))"),
         ("  if (!would_repeat || !known_snapshot(job, step).offers_probe) return std::nullopt;\n",
@@ -205,7 +205,7 @@ Entries finish(const JobState& job) {
          "  if (job.paused && !planted(PlantedBug::starts_while_paused)) "
          "return Obstacle::paused;\n"),
     ),
-    "host/rules/derived_job.cpp": (
+    "host/core/rules/derived_job.cpp": (
         ("      if (is_left(old)) {\n",
          "      if (is_left(old) || planted(PlantedBug::undoes_again)) {\n"),
         ("      take_over(step, Effect::none);\n", """\
@@ -213,7 +213,7 @@ Entries finish(const JobState& job) {
       take_over(step, bug ? job_.steps[step].effect : Effect::none);
 """),
     ),
-    "host/rules/transaction_rules.cpp": (
+    "host/core/rules/transaction_rules.cpp": (
         ("  } else if (said.is_answer) {\n",
          "  } else if (said.is_answer || planted(PlantedBug::takes_silence_for_no)) {\n"),
         ("    if (job_.cancel_wanted) return std::move(entries_);\n", """\
@@ -229,19 +229,19 @@ Entries finish(const JobState& job) {
          "  if (job.cancel_wanted && !planted(PlantedBug::forgets_noted_cancel)) "
          "entries.push_back("),
     ),
-    "host/rules/letter_rules.cpp": (
+    "host/core/rules/letter_rules.cpp": (
         ("    std::erase_if(timeouts, [&wish](const Timeout& each) { return each.name == "
          "wish.name; });\n",
          "    if (!wish.span && planted(PlantedBug::keeps_cancelled_time_outs)) continue;\n"
          "    std::erase_if(timeouts, [&wish](const Timeout& each) { return each.name == "
          "wish.name; });\n"),
     ),
-    "host/engine/engine_messages.cpp": (
+    "host/core/engine/engine_messages.cpp": (
         ("  active.draft().given_up.push_back(",
          "  if (!planted(PlantedBug::forgets_given_up_letters))\n"
          "    active.draft().given_up.push_back("),
     ),
-    "host/engine/engine_waits.cpp": (
+    "host/core/engine/engine_waits.cpp": (
         ("  const EventNumber number = post.event.number;\n", """\
   const EventNumber number = post.event.number;
   if (planted(PlantedBug::loses_given_event)) {
@@ -294,20 +294,20 @@ std::optional(as_heard(
         ("|| is_needed(id)) continue;", """||
     (is_needed(id) && !engine::planted(engine::PlantedBug::expires_what_is_needed))) continue;"""),
     ),
-    "host/rules/flow_rules.cpp": (
+    "host/core/rules/flow_rules.cpp": (
         ("is_skipped = !choice.branch;",
          "is_skipped = !choice.branch && !planted(PlantedBug::runs_skipped_step);"),
         ("own.past_pivot = job.past_pivot;",
          "own.past_pivot = job.past_pivot && !planted(PlantedBug::body_forgets_pivot);"),
     ),
-    "host/flow/flow_execute.cpp": (
+    "host/core/flow/flow_execute.cpp": (
         ("parallel_(parallel),",
          "parallel_(parallel + (planted(engine::PlantedBug::exceeds_parallel) ? 1 : 0)),"),
         ("is_only_one = state_.started == 1 ||",
          "is_only_one = planted(engine::PlantedBug::denies_earlier_iterations) ||\n"
          "                               state_.started == 1 ||"),
     ),
-    "host/flow/flow_iteration.cpp": (
+    "host/core/flow/flow_iteration.cpp": (
         ("!is_in_doubt || handler.filter.in_doubt",
          "!is_in_doubt || handler.filter.in_doubt || "
          "planted(engine::PlantedBug::catches_in_doubt)"),
@@ -315,7 +315,7 @@ std::optional(as_heard(
          "!residue.has_left || planted(engine::PlantedBug::catches_left_effect),\n"
          "          residue.is_in_doubt"),
     ),
-    "host/flow/flow_compensate.cpp": (
+    "host/core/flow/flow_compensate.cpp": (
         ("state_.open.size() < parallel_) {",
          "(state_.open.size() < parallel_ ||\n"
          "            planted(engine::PlantedBug::undoes_iterations_at_once))) {"),
@@ -368,7 +368,7 @@ std::optional(as_heard(
          "planted(engine::PlantedBug::ignores_concurrency) ? state.counts.waiting\n"
          "      : std::min(std::max(budget, grants_least), grantable(state, numbers, now_));"),
     ),
-    "host/schedule/firing.cpp": (
+    "host/core/schedule/firing.cpp": (
         ("    progress.due = plan.due;\n",
          "    if (!planted(engine::PlantedBug::keeps_due_time)) progress.due = plan.due;\n"),
         ("  asked.jobs.push_back(std::move(job));\n", """\

@@ -1,4 +1,4 @@
-#include "host/plugin/connectors.hpp"
+#include "host/executors/plugin_loader/connectors.hpp"
 
 #include <catch2/catch.hpp>
 #include <chrono>

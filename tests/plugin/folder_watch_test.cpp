@@ -1,4 +1,4 @@
-#include "host/plugin/folder_watch.hpp"
+#include "host/executors/plugin_loader/folder_watch.hpp"
 
 #include <fcntl.h>
 #include <unistd.h>

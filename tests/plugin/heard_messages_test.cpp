@@ -3,8 +3,8 @@
 #include <functional>
 #include <string>
 
-#include "host/call/borrowed.hpp"
-#include "host/plugin/plugin_description.hpp"
+#include "host/core/call/borrowed.hpp"
+#include "host/executors/plugin_loader/plugin_description.hpp"
 
 using namespace stepd;
 using namespace stepd::plugin;

@@ -1,4 +1,4 @@
-#include "host/plugin/judged_file.hpp"
+#include "host/executors/plugin_loader/judged_file.hpp"
 
 #include <sys/socket.h>
 #include <sys/stat.h>

@@ -1,4 +1,4 @@
-#include "host/plugin/module_folder.hpp"
+#include "host/executors/plugin_loader/module_folder.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,9 +1,9 @@
-#include "host/plugin/plugin_description.hpp"
+#include "host/executors/plugin_loader/plugin_description.hpp"
 
 #include <catch2/catch.hpp>
 #include <functional>
 
-#include "host/call/borrowed.hpp"
+#include "host/core/call/borrowed.hpp"
 #include "tests/plugin/small_plugins.hpp"
 
 using namespace stepd;

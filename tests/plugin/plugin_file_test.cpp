@@ -1,4 +1,4 @@
-#include "host/plugin/plugin_file.hpp"
+#include "host/executors/plugin_loader/plugin_file.hpp"
 
 #include <elf.h>
 #include <stepd/plugin.h>

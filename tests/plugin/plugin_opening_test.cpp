@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/plugin/module_library.hpp"
+#include "host/executors/plugin_loader/module_library.hpp"
 #include "tests/plugin/small_plugins.hpp"
 #include "tests/support/watched.hpp"
 

@@ -1,12 +1,12 @@
-#include "host/plugin/plugin_registry.hpp"
+#include "host/executors/plugin_loader/plugin_registry.hpp"
 
 #include <unistd.h>
 
 #include <catch2/catch.hpp>
 #include <set>
 
-#include "host/call/step_call.hpp"
-#include "host/plugin/plugin_file.hpp"
+#include "host/core/call/step_call.hpp"
+#include "host/executors/plugin_loader/plugin_file.hpp"
 #include "tests/call/kept_ports.hpp"
 #include "tests/plugin/small_plugins.hpp"
 

@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/plugin/module_record.hpp"
+#include "host/executors/plugin_loader/module_record.hpp"
 #include "tests/plugin/replacing.hpp"
 
 using namespace stepd;

@@ -1,8 +1,8 @@
-#include "host/plugin/plugin_trust.hpp"
+#include "host/executors/plugin_loader/plugin_trust.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "host/plugin/plugin_lock.hpp"
+#include "host/executors/plugin_loader/plugin_lock.hpp"
 #include "tests/plugin/signing_key.hpp"
 
 using namespace stepd::plugin;

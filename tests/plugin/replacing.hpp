@@ -5,9 +5,9 @@
 #include <string>
 #include <vector>
 
-#include "host/call/step_call.hpp"
-#include "host/plugin/plugin_file.hpp"
-#include "host/plugin/plugin_registry.hpp"
+#include "host/core/call/step_call.hpp"
+#include "host/executors/plugin_loader/plugin_file.hpp"
+#include "host/executors/plugin_loader/plugin_registry.hpp"
 #include "tests/call/kept_ports.hpp"
 #include "tests/plugin/small_plugins.hpp"
 

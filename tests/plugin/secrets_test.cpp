@@ -1,4 +1,4 @@
-#include "host/plugin/secrets.hpp"
+#include "host/core/call/secrets.hpp"
 
 #include <boost/json.hpp>
 #include <catch2/catch.hpp>

@@ -5,7 +5,7 @@
 #include <iterator>
 #include <string>
 
-#include "host/plugin/plugin_registry.hpp"
+#include "host/executors/plugin_loader/plugin_registry.hpp"
 #include "tests/support/temporary_folder.hpp"
 
 namespace stepd::plugin {

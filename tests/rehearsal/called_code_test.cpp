@@ -1,4 +1,4 @@
-#include "host/rehearsal/called_code.hpp"
+#include "host/testing/job_simulator/called_code.hpp"
 
 #include <catch2/catch.hpp>
 #include <latch>

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "host/rehearsal/performance.hpp"
+#include "host/testing/job_simulator/performance.hpp"
 #include "tests/rehearsal/small_bank.hpp"
 
 /// Steps with code of their own, and a participant that books what they do.

@@ -1,7 +1,7 @@
 #include <catch2/catch.hpp>
 
-#include "host/text/json_value.hpp"
-#include "host/text/schema_example.hpp"
+#include "base/json/json_value.hpp"
+#include "base/schema/schema_example.hpp"
 #include "tests/rehearsal/small_bank.hpp"
 
 using namespace stepd::rehearsal;

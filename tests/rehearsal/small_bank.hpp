@@ -4,10 +4,10 @@
 #include <stdexcept>
 #include <string>
 
-#include "host/definition/job_parser.hpp"
-#include "host/definition/validate.hpp"
-#include "host/rehearsal/example_outputs.hpp"
-#include "host/rehearsal/rehearsal.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "host/core/definition/validate.hpp"
+#include "host/testing/job_simulator/example_outputs.hpp"
+#include "host/testing/job_simulator/rehearsal.hpp"
 
 /// Step types to rehearse jobs of, and jobs as they are submitted.
 namespace stepd::rehearsal::testing {

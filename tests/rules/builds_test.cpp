@@ -1,9 +1,9 @@
 #include <catch2/catch.hpp>
 
-#include "host/definition/job_parser.hpp"
-#include "host/definition/validate.hpp"
-#include "host/model/codec.hpp"
-#include "host/rules/why.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "host/core/definition/validate.hpp"
+#include "host/core/rules/why.hpp"
+#include "model/codec.hpp"
 #include "tests/support/course.hpp"
 
 using namespace stepd::testing;

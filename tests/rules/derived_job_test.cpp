@@ -1,4 +1,4 @@
-#include "host/rules/derived_job.hpp"
+#include "host/core/rules/derived_job.hpp"
 
 #include <catch2/catch.hpp>
 

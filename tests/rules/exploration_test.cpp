@@ -2,7 +2,7 @@
 #include <deque>
 #include <unordered_set>
 
-#include "host/rules/why.hpp"
+#include "host/core/rules/why.hpp"
 #include "tests/support/course.hpp"
 
 /// Every state a small job can get into, by every event that can happen in it, on the real rules.

@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/rules/why.hpp"
+#include "host/core/rules/why.hpp"
 #include "tests/support/course.hpp"
 
 using namespace stepd::testing;

@@ -1,11 +1,11 @@
-#include "host/definition/reference.hpp"
+#include "host/core/definition/reference.hpp"
 
 #include <boost/json/value.hpp>
 #include <catch2/catch.hpp>
 
-#include "host/rules/job_state.hpp"
-#include "host/rules/resolution.hpp"
-#include "host/text/json_value.hpp"
+#include "base/json/json_value.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "host/core/rules/resolution.hpp"
 
 using namespace stepd::engine;
 using namespace stepd::text;

@@ -1,4 +1,4 @@
-#include "host/rules/request_id.hpp"
+#include "host/core/rules/request_id.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,4 +1,4 @@
-#include "host/rules/row_trim.hpp"
+#include "host/core/rules/row_trim.hpp"
 
 #include <catch2/catch.hpp>
 

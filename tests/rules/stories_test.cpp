@@ -2,7 +2,7 @@
 #include <fstream>
 #include <sstream>
 
-#include "host/rules/why.hpp"
+#include "host/core/rules/why.hpp"
 #include "tests/support/course.hpp"
 
 using namespace stepd::testing;

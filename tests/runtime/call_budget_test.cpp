@@ -1,8 +1,8 @@
-#include "host/runtime/call_budget.hpp"
+#include "host/core/runtime/call_budget.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "host/runtime/call_slot.hpp"
+#include "host/core/runtime/call_slot.hpp"
 
 using namespace stepd;
 using namespace stepd::runtime;

@@ -1,4 +1,4 @@
-#include "host/runtime/call_runner.hpp"
+#include "host/core/runtime/call_runner.hpp"
 
 #include <pthread.h>
 

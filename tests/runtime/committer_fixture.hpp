@@ -2,8 +2,8 @@
 
 #include <chrono>
 
-#include "host/model/codec.hpp"
-#include "host/runtime/committer.hpp"
+#include "host/core/runtime/committer.hpp"
+#include "model/codec.hpp"
 #include "storage/memory/memory_store.hpp"
 #include "tests/support/crowd_message.hpp"
 #include "tests/support/faulty_store.hpp"

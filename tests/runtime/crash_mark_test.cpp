@@ -1,4 +1,4 @@
-#include "host/runtime/crash_mark.hpp"
+#include "host/executors/plugin_loader/crash_mark.hpp"
 
 #include <dlfcn.h>
 #include <signal.h>
@@ -12,11 +12,11 @@
 #include <latch>
 #include <thread>
 
-#include "host/call/call_context.hpp"
-#include "host/call/current_call.hpp"
-#include "host/plugin/module_folder.hpp"
-#include "host/plugin/plugin_start.hpp"
-#include "host/system/alternate_stack.hpp"
+#include "base/system/alternate_stack.hpp"
+#include "host/core/call/call_context.hpp"
+#include "host/core/call/current_call.hpp"
+#include "host/executors/plugin_loader/module_folder.hpp"
+#include "host/executors/plugin_loader/plugin_start.hpp"
 #include "tests/call/kept_ports.hpp"
 #include "tests/support/child_process.hpp"
 #include "tests/support/temporary_folder.hpp"

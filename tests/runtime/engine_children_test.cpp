@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/flow/child_undo.hpp"
+#include "host/core/flow/child_undo.hpp"
 #include "tests/support/turn_by_turn.hpp"
 
 using namespace stepd::testing;

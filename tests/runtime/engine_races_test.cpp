@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/rules/why.hpp"
+#include "host/core/rules/why.hpp"
 #include "tests/support/turn_by_turn.hpp"
 
 using namespace stepd::testing;

@@ -1,10 +1,10 @@
-#include "host/runtime/engine_thread.hpp"
+#include "host/core/runtime/engine_thread.hpp"
 
 #include <catch2/catch.hpp>
 #include <functional>
 #include <numeric>
 
-#include "host/runtime/clock.hpp"
+#include "host/core/runtime/clock.hpp"
 #include "tests/support/course.hpp"
 #include "tests/support/manual_clock.hpp"
 #include "tests/support/watched.hpp"

@@ -1,8 +1,8 @@
 #include <catch2/catch.hpp>
 #include <random>
 
-#include "host/model/shared_catalogue.hpp"
-#include "host/model/worker_pool.hpp"
+#include "model/shared_catalogue.hpp"
+#include "model/worker_pool.hpp"
 #include "tests/support/turn_by_turn.hpp"
 
 namespace stepd::testing {

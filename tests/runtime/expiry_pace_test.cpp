@@ -1,4 +1,4 @@
-#include "host/runtime/expiry_pace.hpp"
+#include "host/core/runtime/expiry_pace.hpp"
 
 #include <algorithm>
 #include <catch2/catch.hpp>

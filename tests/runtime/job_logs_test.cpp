@@ -1,8 +1,8 @@
-#include "host/runtime/logs/job_logs.hpp"
+#include "host/core/runtime/logs/job_logs.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "host/model/codec.hpp"
+#include "model/codec.hpp"
 #include "storage/memory/memory_store.hpp"
 #include "tests/storage/record_builders.hpp"
 #include "tests/support/manual_clock.hpp"

@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/cluster/heartbeat.hpp"
+#include "host/core/cluster/heartbeat.hpp"
 #include "tests/runtime/fake_hosts.hpp"
 #include "tests/support/manual_clock.hpp"
 

@@ -1,11 +1,11 @@
-#include "host/runtime/live_host.hpp"
+#include "host/core/runtime/live_host.hpp"
 
 #include <catch2/catch.hpp>
 #include <latch>
 
-#include "host/model/codec.hpp"
-#include "host/rules/job_state.hpp"
-#include "host/runtime/call_runner.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "host/core/runtime/call_runner.hpp"
+#include "model/codec.hpp"
 #include "storage/memory/memory_store.hpp"
 #include "tests/support/faulty_store.hpp"
 #include "tests/support/scripted_caller.hpp"

@@ -1,4 +1,4 @@
-#include "host/runtime/mailbox.hpp"
+#include "host/core/runtime/mailbox.hpp"
 
 #include <catch2/catch.hpp>
 #include <thread>

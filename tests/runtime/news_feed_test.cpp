@@ -1,9 +1,9 @@
-#include "host/runtime/news_feed.hpp"
+#include "host/core/runtime/news_feed.hpp"
 
 #include <catch2/catch.hpp>
 #include <latch>
 
-#include "host/model/codec.hpp"
+#include "model/codec.hpp"
 
 using namespace stepd;
 using runtime::JobNews;

@@ -1,4 +1,4 @@
-#include "host/runtime/reply_desk.hpp"
+#include "host/core/runtime/reply_desk.hpp"
 
 #include <catch2/catch.hpp>
 #include <thread>

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "host/runtime/call_runner.hpp"
+#include "host/core/runtime/call_runner.hpp"
 #include "tests/support/scripted_caller.hpp"
 #include "tests/support/watched.hpp"
 

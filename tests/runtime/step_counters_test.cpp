@@ -1,4 +1,4 @@
-#include "host/runtime/step_counters.hpp"
+#include "host/core/runtime/step_counters.hpp"
 
 #include <catch2/catch.hpp>
 #include <thread>

@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/rules/why.hpp"
+#include "host/core/rules/why.hpp"
 #include "tests/support/turn_by_turn.hpp"
 
 /// A job that belongs to an application's transaction, by what its database and who has committed

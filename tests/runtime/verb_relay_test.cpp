@@ -1,10 +1,10 @@
-#include "host/cluster/verb_relay.hpp"
+#include "host/core/cluster/verb_relay.hpp"
 
 #include <catch2/catch.hpp>
 #include <future>
 #include <map>
 
-#include "host/model/codec.hpp"
+#include "model/codec.hpp"
 #include "tests/runtime/fake_hosts.hpp"
 
 namespace stepd::cluster {

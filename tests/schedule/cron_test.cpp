@@ -1,7 +1,7 @@
 #include <array>
 #include <catch2/catch.hpp>
 
-#include "host/schedule/timetable.hpp"
+#include "host/core/schedule/timetable.hpp"
 #include "tests/schedule/fuzz_target.hpp"
 #include "tests/support/chance.hpp"
 

@@ -1,4 +1,4 @@
-#include "host/schedule/firing.hpp"
+#include "host/core/schedule/firing.hpp"
 
 #include <catch2/catch.hpp>
 #include <set>

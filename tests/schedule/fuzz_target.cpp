@@ -3,8 +3,8 @@
 #include <cstdlib>
 #include <iostream>
 
-#include "host/schedule/timetable.hpp"
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
+#include "host/core/schedule/timetable.hpp"
 
 namespace stepd::tests {
 namespace {

@@ -3,7 +3,7 @@
 #include <set>
 #include <sstream>
 
-#include "host/schedule/timetable.hpp"
+#include "host/core/schedule/timetable.hpp"
 
 namespace stepd::schedule {
 namespace {

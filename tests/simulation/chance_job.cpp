@@ -4,8 +4,8 @@
 #include <optional>
 #include <vector>
 
-#include "host/definition/step_snapshot.hpp"
-#include "host/definition/validate.hpp"
+#include "host/core/definition/step_snapshot.hpp"
+#include "host/core/definition/validate.hpp"
 
 namespace stepd::simulation {
 

@@ -4,8 +4,8 @@
 #include <memory>
 #include <string>
 
-#include "host/model/catalogue.hpp"
-#include "host/model/definition.hpp"
+#include "model/catalogue.hpp"
+#include "model/definition.hpp"
 #include "tests/support/chance.hpp"
 
 namespace stepd::simulation {

@@ -8,7 +8,7 @@
 #include <tuple>
 #include <utility>
 
-#include "host/engine/engine.hpp"
+#include "host/core/engine/engine.hpp"
 #include "storage/store.hpp"
 #include "tests/simulation/world.hpp"
 

@@ -2,8 +2,8 @@
 #include <iterator>
 #include <span>
 
-#include "host/model/codec.hpp"
-#include "host/rules/job_state.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "model/codec.hpp"
 #include "tests/simulation/chance_job.hpp"
 #include "tests/simulation/simulated_host.hpp"
 

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "host/model/child.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/why.hpp"
+#include "host/core/rules/why.hpp"
+#include "model/child.hpp"
+#include "model/codec.hpp"
+#include "model/names.hpp"
 #include "tests/simulation/chance_job.hpp"
 #include "tests/support/faulty_store.hpp"
 

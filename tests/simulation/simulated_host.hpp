@@ -9,8 +9,8 @@
 #include <tuple>
 #include <vector>
 
-#include "host/engine/engine.hpp"
-#include "host/runtime/batch.hpp"
+#include "host/core/engine/engine.hpp"
+#include "host/core/runtime/batch.hpp"
 #include "storage/memory/memory_store.hpp"
 #include "tests/simulation/safekeeping.hpp"
 #include "tests/simulation/world.hpp"

@@ -1,7 +1,7 @@
 #include <algorithm>
 
-#include "host/flow/child_undo.hpp"
-#include "host/model/child.hpp"
+#include "host/core/flow/child_undo.hpp"
+#include "model/child.hpp"
 #include "tests/simulation/simulated_host.hpp"
 
 /// Compensations that undo the jobs of their step, and settled jobs that are removed.

@@ -1,6 +1,6 @@
 #include "tests/simulation/story.hpp"
 
-#include "host/model/assertion.hpp"
+#include "model/assertion.hpp"
 #include "tests/simulation/simulated_host.hpp"
 
 namespace stepd::simulation {

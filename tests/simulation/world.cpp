@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <iterator>
 
-#include "host/model/names.hpp"
-#include "host/rules/job_state.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "model/names.hpp"
 
 namespace stepd::simulation {
 

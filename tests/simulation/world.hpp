@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "host/engine/engine.hpp"
-#include "host/rehearsal/record.hpp"
+#include "host/core/engine/engine.hpp"
+#include "host/testing/job_simulator/record.hpp"
 #include "storage/store.hpp"
 #include "tests/support/chance.hpp"
 

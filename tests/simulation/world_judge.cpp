@@ -1,9 +1,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "host/definition/step_graph.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/job_state.hpp"
+#include "host/core/definition/step_graph.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "model/names.hpp"
 #include "tests/simulation/chance_job.hpp"
 #include "tests/simulation/world.hpp"
 

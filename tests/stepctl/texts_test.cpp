@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/text/schema_example.hpp"
+#include "base/schema/schema_example.hpp"
 #include "tools/stepctl/client/client.hpp"
 #include "tools/stepctl/client/event_parser.hpp"
 #include "tools/stepctl/client/json_text.hpp"

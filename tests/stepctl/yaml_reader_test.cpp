@@ -3,7 +3,7 @@
 #include <catch2/catch.hpp>
 #include <sstream>
 
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_cursor.hpp"
 
 using namespace stepd::stepctl;
 

@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/model/codec_bytes.hpp"
+#include "model/codec_bytes.hpp"
 #include "storage/bundle.hpp"
 #include "tests/storage/backends.hpp"
 

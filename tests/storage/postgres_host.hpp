@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "host/model/codec.hpp"
+#include "model/codec.hpp"
 #include "storage/postgres/postgres_hosts.hpp"
 #include "tests/storage/backends.hpp"
 

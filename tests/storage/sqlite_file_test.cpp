@@ -7,7 +7,7 @@
 #include <fstream>
 #include <iterator>
 
-#include "host/model/names.hpp"
+#include "model/names.hpp"
 #include "storage/sqlite/schema.hpp"
 #include "tests/storage/backends.hpp"
 

@@ -8,10 +8,10 @@
 #include <utility>
 #include <vector>
 
-#include "host/model/codec.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/derived_job.hpp"
-#include "host/rules/job_machine.hpp"
+#include "host/core/rules/derived_job.hpp"
+#include "host/core/rules/job_machine.hpp"
+#include "model/codec.hpp"
+#include "model/names.hpp"
 
 /// Drives the rules of one job by hand: no engine, no store, no clock but `now`.
 namespace stepd::testing {

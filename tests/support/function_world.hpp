@@ -10,14 +10,14 @@
 #include <utility>
 #include <vector>
 
-#include "host/definition/validate.hpp"
-#include "host/flow/flow_records.hpp"
-#include "host/flow/functions/guarded_turn.hpp"
-#include "host/model/shared_catalogue.hpp"
-#include "host/model/worker_pool.hpp"
-#include "host/runtime/batch.hpp"
-#include "host/runtime/early_calls.hpp"
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_cursor.hpp"
+#include "host/core/definition/validate.hpp"
+#include "host/core/flow/flow_records.hpp"
+#include "host/core/flow/functions/guarded_turn.hpp"
+#include "host/core/runtime/batch.hpp"
+#include "host/core/runtime/early_calls.hpp"
+#include "model/shared_catalogue.hpp"
+#include "model/worker_pool.hpp"
 #include "tests/support/course.hpp"
 #include "tests/support/faulty_store.hpp"
 #include "tests/support/manual_clock.hpp"

@@ -2,7 +2,7 @@
 
 #include <mutex>
 
-#include "host/runtime/clock.hpp"
+#include "host/core/runtime/clock.hpp"
 
 namespace stepd::tests {
 

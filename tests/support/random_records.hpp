@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "host/model/definition.hpp"
-#include "host/model/entry.hpp"
-#include "host/model/flow.hpp"
+#include "model/definition.hpp"
+#include "model/entry.hpp"
+#include "model/flow.hpp"
 #include "tests/support/chance.hpp"
 
 namespace stepd::tests {

@@ -10,7 +10,7 @@
 #include <string>
 #include <utility>
 
-#include "host/runtime/step_caller.hpp"
+#include "host/core/runtime/step_caller.hpp"
 
 namespace stepd::tests {
 

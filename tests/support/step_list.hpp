@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "host/model/definition.hpp"
+#include "model/definition.hpp"
 
 namespace stepd::testing {
 

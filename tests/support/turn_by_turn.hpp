@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "host/runtime/batch.hpp"
+#include "host/core/runtime/batch.hpp"
 #include "storage/memory/memory_store.hpp"
 #include "tests/support/course.hpp"
 #include "tests/support/faulty_store.hpp"

@@ -1,4 +1,4 @@
-#include "host/text/blotter.hpp"
+#include "base/text/blotter.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,4 +1,4 @@
-#include "host/text/canonical.hpp"
+#include "base/json/canonical.hpp"
 
 #include <catch2/catch.hpp>
 

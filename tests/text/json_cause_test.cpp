@@ -1,8 +1,8 @@
-#include "host/text/json_cause.hpp"
+#include "base/json/json_cause.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "host/text/json_check.hpp"
+#include "base/json/json_check.hpp"
 
 using namespace stepd::text;
 

@@ -1,11 +1,11 @@
-#include "host/text/json_check.hpp"
+#include "base/json/json_check.hpp"
 
 #include <boost/json/value.hpp>
 #include <catch2/catch.hpp>
 
-#include "host/text/json_compare.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/json_value.hpp"
+#include "base/json/json_compare.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/json/json_value.hpp"
 #include "tests/support/chance.hpp"
 
 using namespace stepd::text;

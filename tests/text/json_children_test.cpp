@@ -1,8 +1,8 @@
-#include "host/text/json_children.hpp"
+#include "base/json/json_children.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_cursor.hpp"
 
 using namespace stepd::text;
 

@@ -1,10 +1,10 @@
-#include "host/text/json_value.hpp"
+#include "base/json/json_value.hpp"
 
 #include <catch2/catch.hpp>
 #include <limits>
 
-#include "host/text/completed.hpp"
-#include "host/text/schema.hpp"
+#include "base/json/completed.hpp"
+#include "base/schema/schema.hpp"
 
 using namespace stepd::text;
 

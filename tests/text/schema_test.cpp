@@ -1,10 +1,10 @@
-#include "host/text/schema.hpp"
+#include "base/schema/schema.hpp"
 
 #include <boost/json/value.hpp>
 #include <catch2/catch.hpp>
 
-#include "host/text/json_pointer.hpp"
-#include "host/text/json_value.hpp"
+#include "base/json/json_pointer.hpp"
+#include "base/json/json_value.hpp"
 
 using namespace stepd::text;
 

@@ -1,4 +1,4 @@
-#include "host/text/span.hpp"
+#include "base/time/span.hpp"
 
 #include <catch2/catch.hpp>
 #include <stepd/duration_text.hpp>

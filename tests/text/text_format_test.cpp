@@ -1,4 +1,4 @@
-#include "host/text/text_format.hpp"
+#include "base/schema/text_format.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,4 +1,4 @@
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
 
 #include <catch2/catch.hpp>
 

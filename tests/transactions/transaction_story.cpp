@@ -5,7 +5,7 @@
 #include <set>
 #include <vector>
 
-#include "host/rules/why.hpp"
+#include "host/core/rules/why.hpp"
 #include "tests/support/chance.hpp"
 #include "tests/support/turn_by_turn.hpp"
 #include "tests/transactions/order_book.hpp"

@@ -1,4 +1,4 @@
-#include "host/workshop/conduct_arguments.hpp"
+#include "host/testing/plugin_checker/conduct_arguments.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,4 +1,4 @@
-#include "host/workshop/distributions.hpp"
+#include "host/testing/plugin_checker/distributions.hpp"
 
 #include <catch2/catch.hpp>
 

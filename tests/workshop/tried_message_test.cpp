@@ -1,8 +1,8 @@
-#include "host/workshop/tried_message.hpp"
+#include "host/testing/plugin_checker/tried_message.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "host/workshop/trial_job.hpp"
+#include "host/testing/plugin_checker/trial_job.hpp"
 
 using namespace stepd;
 using namespace stepd::workshop;

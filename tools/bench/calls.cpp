@@ -10,11 +10,11 @@
 #include <string>
 #include <vector>
 
-#include "host/contained/packet_line.hpp"
-#include "host/contained/plugin_program.hpp"
-#include "host/contained/process_containment.hpp"
-#include "host/plugin/module_library.hpp"
-#include "host/runtime/clock.hpp"
+#include "host/core/runtime/clock.hpp"
+#include "host/executors/plugin_loader/module_library.hpp"
+#include "host/executors/plugin_process/packet_line.hpp"
+#include "host/executors/plugin_process/plugin_program.hpp"
+#include "host/executors/plugin_process/process_containment.hpp"
 #include "tools/bench/starts.hpp"
 #include "tools/bench/trial.hpp"
 

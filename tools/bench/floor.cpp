@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "host/runtime/committer.hpp"
+#include "host/core/runtime/committer.hpp"
 #include "tools/bench/bare_sqlite.hpp"
 #include "tools/bench/trial.hpp"
 

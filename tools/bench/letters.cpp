@@ -4,7 +4,7 @@
 #include <stdexcept>
 #include <thread>
 
-#include "host/model/codec.hpp"
+#include "model/codec.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 #include "tools/bench/in_turns.hpp"
 #include "tools/bench/letter_floor.hpp"

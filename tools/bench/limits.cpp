@@ -6,7 +6,7 @@
 #include <stdexcept>
 #include <thread>
 
-#include "host/text/instant.hpp"
+#include "base/time/instant.hpp"
 #include "tools/bench/in_turns.hpp"
 #include "tools/bench/measured_daemon.hpp"
 #include "tools/bench/trial.hpp"

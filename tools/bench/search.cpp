@@ -3,7 +3,7 @@
 #include <stdexcept>
 #include <string>
 
-#include "host/model/codec.hpp"
+#include "model/codec.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 #include "tools/bench/measured_daemon.hpp"
 #include "tools/bench/trial.hpp"

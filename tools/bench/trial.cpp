@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "host/model/codec.hpp"
+#include "model/codec.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 
 namespace stepd::bench {

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "host/model/definition.hpp"
+#include "model/definition.hpp"
 #include "tools/bench/socket_client.hpp"
 
 /// What the measures share: jobs in a store before the daemon starts, and a look at how far it is.

@@ -9,7 +9,7 @@
 #include <future>
 #include <stdexcept>
 
-#include "host/system/hexadecimal.hpp"
+#include "base/system/hexadecimal.hpp"
 #include "tools/bench/measured_daemon.hpp"
 #include "tools/bench/socket_client.hpp"
 #include "tools/bench/trial.hpp"

@@ -5,7 +5,7 @@ set(CPACK_DEB_COMPONENT_INSTALL ON)
 set(CPACK_COMPONENTS_ALL stepd sdk examples)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 # Every build writes the version to this file, with the dependency of stepd-examples on stepd.
-set(CPACK_PROJECT_CONFIG_FILE ${PROJECT_BINARY_DIR}/host/version/package_version.cmake)
+set(CPACK_PROJECT_CONFIG_FILE ${PROJECT_BINARY_DIR}/base/version/package_version.cmake)
 # With DESTDIR the files know where they will lie: the systemd unit names the program.
 set(CPACK_SET_DESTDIR ON)
 set(CPACK_INSTALL_PREFIX /usr)
@@ -82,7 +82,7 @@ set(pages ${CMAKE_INSTALL_DATADIR}/doc/stepd)
 file(GLOB_RECURSE manual_files RELATIVE ${PROJECT_SOURCE_DIR} CONFIGURE_DEPENDS
   docs/* deploy/*.yaml plugins/*.json plugins/*.toml plugins/*.proto plugins/remote/example/*)
 list(FILTER manual_files EXCLUDE REGEX "/(__pycache__|build)/")
-list(APPEND manual_files README.md CHANGELOG.md host/engine/RULES.md host/dashboard/dashboard.png)
+list(APPEND manual_files README.md CHANGELOG.md host/core/engine/RULES.md host/dashboard/dashboard.png)
 foreach(file IN LISTS manual_files)
   set(installed_${file} ${pages}/${file})
 endforeach()

@@ -67,9 +67,9 @@ function(stepd_use_pch target name)
   endif()
 endfunction()
 
-set(stepd_store_headers <storage/store.hpp> <host/model/entry.hpp>)
-set(stepd_engine_headers ${stepd_store_headers} <host/engine/engine.hpp>
-  <host/rules/job_machine.hpp> <host/rules/job_state.hpp>)
+set(stepd_store_headers <storage/store.hpp> <model/entry.hpp>)
+set(stepd_engine_headers ${stepd_store_headers} <host/core/engine/engine.hpp>
+  <host/core/rules/job_machine.hpp> <host/core/rules/job_state.hpp>)
 stepd_add_pch(plain)
 stepd_add_pch(store ${stepd_store_headers})
 stepd_add_pch(engine ${stepd_engine_headers})

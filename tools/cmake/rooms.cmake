@@ -42,16 +42,16 @@ include(${CMAKE_CURRENT_LIST_DIR}/precompiled_headers.cmake)
 # Some tests link copies of these in their place. A caller that was compiled together with one
 # would go on calling the original. Every build groups them apart, so that the tested groups are
 # those of a release.
-set(stepd_replaced_sources host/model/assertion.cpp
-  host/runtime/batch.cpp host/engine/engine_events.cpp host/rules/job_machine.cpp
-  host/rules/verb_rules.cpp host/engine/engine_children.cpp host/rules/job_queries.cpp
-  host/rules/job_start.cpp host/rules/job_state.cpp
-  host/rules/call_rules.cpp host/rules/follow_rules.cpp host/rules/derived_job.cpp
-  host/rules/transaction_rules.cpp host/rules/letter_rules.cpp host/engine/engine_messages.cpp
-  host/engine/engine_waits.cpp storage/letters.cpp storage/memory/memory_letters.cpp
-  storage/memory/memory_edit.cpp storage/retention.cpp host/rules/flow_rules.cpp
-  host/flow/flow_execute.cpp host/flow/flow_iteration.cpp host/flow/flow_compensate.cpp
-  storage/permits.cpp storage/permit_order.cpp host/schedule/firing.cpp)
+set(stepd_replaced_sources model/assertion.cpp
+  host/core/runtime/batch.cpp host/core/engine/engine_events.cpp host/core/rules/job_machine.cpp
+  host/core/rules/verb_rules.cpp host/core/engine/engine_children.cpp host/core/rules/job_queries.cpp
+  host/core/rules/job_start.cpp host/core/rules/job_state.cpp
+  host/core/rules/call_rules.cpp host/core/rules/follow_rules.cpp host/core/rules/derived_job.cpp
+  host/core/rules/transaction_rules.cpp host/core/rules/letter_rules.cpp host/core/engine/engine_messages.cpp
+  host/core/engine/engine_waits.cpp storage/letters.cpp storage/memory/memory_letters.cpp
+  storage/memory/memory_edit.cpp storage/retention.cpp host/core/rules/flow_rules.cpp
+  host/core/flow/flow_execute.cpp host/core/flow/flow_iteration.cpp host/core/flow/flow_compensate.cpp
+  storage/permits.cpp storage/permit_order.cpp host/core/schedule/firing.cpp)
 list(TRANSFORM stepd_replaced_sources PREPEND ${PROJECT_SOURCE_DIR}/
   OUTPUT_VARIABLE stepd_replaced_paths)
 
@@ -111,14 +111,16 @@ function(stepd_add_groups target files_max prefix)
   endforeach()
 endfunction()
 
-# stepd_add_room(<target> [PCH <name>] LIBRARIES <library>...): every .cpp in the calling folder is
-# of the room, but for main.cpp, which tests cannot link. PCH defaults to `engine`.
+# stepd_add_room(<target> [PCH <name>] [FOLDERS <pattern>...] LIBRARIES <library>...) compiles every
+# .cpp in the calling folder and in its FOLDERS, but for main.cpp, which tests cannot link. PCH
+# defaults to `engine`.
 function(stepd_add_room name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "PCH" "LIBRARIES")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "PCH" "FOLDERS;LIBRARIES")
   if(NOT arg_PCH)
     set(arg_PCH engine)
   endif()
-  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cpp)
+  list(TRANSFORM arg_FOLDERS APPEND /*.cpp)
+  file(GLOB sources CONFIGURE_DEPENDS *.cpp ${arg_FOLDERS})
   list(FILTER sources EXCLUDE REGEX "/main\\.cpp$")
   if(NOT sources)
     add_library(${name} INTERFACE)

@@ -5,10 +5,10 @@
 #include <utility>
 #include <vector>
 
-#include "host/call/call_question.hpp"
-#include "host/rules/job_machine.hpp"
-#include "host/runtime/batch.hpp"
-#include "host/runtime/host.hpp"
+#include "host/core/call/call_question.hpp"
+#include "host/core/rules/job_machine.hpp"
+#include "host/core/runtime/batch.hpp"
+#include "host/core/runtime/host.hpp"
 
 // Nothing calls these functions. They make a precompiled header instantiate the copies and moves of
 // the large variants, which most units would otherwise compile again. A type that is missing here

@@ -7,8 +7,8 @@ Prints a group a line, its files divided by semicolons; at most MOST of them, in
 What a file says in an unnamed namespace or defines for the preprocessor would be seen by the files
 after it. In the folders of `stepd-plugin`, files that need OpenSSL, themselves or by what they
 include, are grouped separately: a program that needs one file of a group gets all of it, and each
-start of a plugin's process would pay for the library. In host/plugin, the files that this program
-uses are listed instead, which keeps libelf and zlib out of it.
+start of a plugin's process would pay for the library. In plugin_loader, the files that this
+program uses are listed instead, which keeps libelf and zlib out of it.
 Those that include CLI11 stand together, too, so that it is compiled once.
 Those behind --apart are grouped only with each other.
 """
@@ -32,9 +32,9 @@ _NAMELESS = re.compile(r"[A-Z_]+\(|static_assert\(|using namespace ")
 _OPENSSL = re.compile(r"^#include <openssl/", re.MULTILINE)
 _OWN = re.compile(r'^#include "([^"]+)\.hpp"', re.MULTILINE)
 _ROOT = Path(__file__).resolve().parents[2]
-_OF_PLUGIN_PROCESS = re.compile(r"/host/(call|contained|expression|model|system)/[^/]+$")
-_LOADS_MODULES = re.compile(r"/host/plugin/(loader_errors|module_folder|module_library"
-                            r"|plugin_description|plugin_init|secrets)\.cpp$")
+_OF_PLUGIN_PROCESS = re.compile(r"/(core/call|plugin_process|base/cel|model|base/system)/[^/]+$")
+_LOADS_MODULES = re.compile(r"/plugin_loader/(loader_errors|module_folder|module_library"
+                            r"|plugin_description|plugin_init)\.cpp$")
 
 
 def names_in(text):

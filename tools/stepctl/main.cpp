@@ -8,7 +8,7 @@
 #include <cstring>
 #include <iostream>
 
-#include "host/network/certificate_authorities.hpp"
+#include "base/network/certificate_authorities.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/commands/completion.hpp"
 #include "tools/stepctl/commands/job_input.hpp"

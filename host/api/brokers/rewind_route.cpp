@@ -2,6 +2,9 @@
 #include <chrono>
 #include <memory>
 
+#include "base/http/json_writer.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/time/span.hpp"
 #include "host/api/content_hash.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/api/job_wait.hpp"
@@ -9,13 +12,10 @@
 #include "host/api/posting.hpp"
 #include "host/api/render_access.hpp"
 #include "host/api/routes.hpp"
-#include "host/definition/validate.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/database.hpp"
-#include "host/rules/why.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/span.hpp"
+#include "host/core/definition/validate.hpp"
+#include "host/core/rules/why.hpp"
+#include "model/codec.hpp"
+#include "model/database.hpp"
 
 namespace stepd::http {
 namespace {

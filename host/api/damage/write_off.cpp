@@ -6,9 +6,9 @@
 #include "host/api/routes.hpp"
 #include "host/api/verb_body.hpp"
 #include "host/api/verbs_of_jobs.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
-#include "host/rules/job_state.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
 #include "storage/pages.hpp"
 #include "storage/survey.hpp"
 

@@ -4,15 +4,15 @@
 #include <set>
 #include <utility>
 
+#include "base/json/json_cursor.hpp"
 #include "host/api/definitions/documents.hpp"
 #include "host/api/definitions/unsettled_jobs.hpp"
-#include "host/definition/semaphore_definition.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/flow.hpp"
-#include "host/model/tags.hpp"
-#include "host/runtime/stored_workflows.hpp"
-#include "host/text/json_cursor.hpp"
+#include "host/core/definition/semaphore_definition.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
+#include "model/flow.hpp"
+#include "model/tags.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::http {

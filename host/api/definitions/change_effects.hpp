@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "host/api/api.hpp"
-#include "host/definition/job_parser.hpp"
-#include "host/model/stored_definition.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "model/stored_definition.hpp"
 
 /// What a change of a definition does to waiting and running work (V7).
 namespace stepd::http {

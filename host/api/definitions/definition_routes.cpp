@@ -2,6 +2,9 @@
 #include <array>
 #include <iterator>
 
+#include "base/http/text.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/text/spelling.hpp"
 #include "host/api/audited.hpp"
 #include "host/api/definitions/definition_verbs.hpp"
 #include "host/api/definitions/deployment.hpp"
@@ -11,10 +14,7 @@
 #include "host/api/render.hpp"
 #include "host/api/resources.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/text.hpp"
-#include "host/runtime/stored_workflows.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/spelling.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
 
 namespace stepd::http {
 namespace {

@@ -3,9 +3,9 @@
 #include <cstdint>
 #include <functional>
 
+#include "base/http/json_writer.hpp"
 #include "host/api/api.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/model/stored_definition.hpp"
+#include "model/stored_definition.hpp"
 
 /// What the routes of queues, limits and schedules share. The request's subject is the name.
 namespace stepd::http {

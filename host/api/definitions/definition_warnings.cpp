@@ -3,9 +3,9 @@
 #include <boost/json/value.hpp>
 #include <span>
 
-#include "host/text/json_cursor.hpp"
-#include "host/text/json_value.hpp"
-#include "host/text/schema.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/json/json_value.hpp"
+#include "base/schema/schema.hpp"
 
 namespace stepd::http {
 

@@ -3,9 +3,9 @@
 #include <string>
 #include <vector>
 
-#include "host/definition/semaphore_definition.hpp"
-#include "host/model/definition.hpp"
-#include "host/text/problem.hpp"
+#include "base/json/problem.hpp"
+#include "host/core/definition/semaphore_definition.hpp"
+#include "model/definition.hpp"
 
 /// Warnings about definitions that are valid, but probably do not do what their author means.
 namespace stepd::http {

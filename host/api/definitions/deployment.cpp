@@ -5,15 +5,15 @@
 #include <limits>
 #include <utility>
 
+#include "base/http/problem.hpp"
+#include "base/json/canonical.hpp"
+#include "base/json/json_cursor.hpp"
 #include "host/api/definitions/definition_warnings.hpp"
 #include "host/api/definitions/workflow_calls.hpp"
 #include "host/api/posting.hpp"
-#include "host/definition/ignored_settings.hpp"
-#include "host/definition/validate.hpp"
-#include "host/http/problem.hpp"
-#include "host/runtime/stored_workflows.hpp"
-#include "host/text/canonical.hpp"
-#include "host/text/json_cursor.hpp"
+#include "host/core/definition/ignored_settings.hpp"
+#include "host/core/definition/validate.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
 
 namespace stepd::http {
 namespace {

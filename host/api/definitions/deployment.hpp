@@ -14,8 +14,8 @@
 #include "host/api/definitions/change_effects.hpp"
 #include "host/api/definitions/documents.hpp"
 #include "host/api/definitions/stored_rows.hpp"
-#include "host/definition/job_parser.hpp"
-#include "host/definition/queue_check.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "host/core/definition/queue_check.hpp"
 
 namespace stepd::http {
 

@@ -2,14 +2,14 @@
 #include <array>
 #include <utility>
 
+#include "base/json/json_cursor.hpp"
+#include "base/text/spelling.hpp"
 #include "host/api/definitions/definition_warnings.hpp"
 #include "host/api/definitions/deployment.hpp"
 #include "host/api/schedules/schedule_documents.hpp"
 #include "host/api/webhooks/webhooks.hpp"
-#include "host/definition/ignored_settings.hpp"
-#include "host/schedule/due_origin.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/spelling.hpp"
+#include "host/core/definition/ignored_settings.hpp"
+#include "host/core/schedule/due_origin.hpp"
 
 /// The part of a deployment that plans queues, limits and schedules. It only writes their rows; the
 /// engine derives the rest.

@@ -1,8 +1,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/json/json_cursor.hpp"
 #include "host/api/definitions/deployment.hpp"
-#include "host/text/json_cursor.hpp"
 
 /// The part of a deployment that tells what its changes do to waiting and running work (V7).
 namespace stepd::http {

@@ -3,16 +3,16 @@
 #include <iterator>
 #include <utility>
 
+#include "base/http/problem.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/json/json_place.hpp"
+#include "base/text/spelling.hpp"
 #include "host/api/definitions/deployment.hpp"
 #include "host/api/subscription_body.hpp"
-#include "host/definition/validate.hpp"
-#include "host/http/problem.hpp"
-#include "host/model/checksum.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/flow.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/json_place.hpp"
-#include "host/text/spelling.hpp"
+#include "host/core/definition/validate.hpp"
+#include "model/checksum.hpp"
+#include "model/codec.hpp"
+#include "model/flow.hpp"
 
 /// The part of a deployment that plans subscriptions (V6).
 namespace stepd::http {

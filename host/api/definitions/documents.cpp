@@ -5,10 +5,10 @@
 #include <charconv>
 #include <map>
 
-#include "host/model/name_check.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/json_place.hpp"
-#include "host/text/spelling.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/json/json_place.hpp"
+#include "base/text/spelling.hpp"
+#include "model/name_check.hpp"
 
 namespace stepd::http {
 namespace {

@@ -7,8 +7,8 @@
 #include <variant>
 #include <vector>
 
-#include "host/model/stored_definition.hpp"
-#include "host/text/problem.hpp"
+#include "base/json/problem.hpp"
+#include "model/stored_definition.hpp"
 
 /// The documents of definition files, as valid JSON text. Numbers keep their digits.
 namespace stepd::http {

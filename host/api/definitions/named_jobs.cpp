@@ -3,17 +3,17 @@
 #include <memory>
 #include <utility>
 
+#include "base/json/json_check.hpp"
+#include "base/json/json_cursor.hpp"
 #include "host/api/content_hash.hpp"
 #include "host/api/definitions/documents.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/api/json_body.hpp"
-#include "host/definition/function_job.hpp"
-#include "host/definition/ignored_settings.hpp"
-#include "host/definition/validate.hpp"
-#include "host/model/codec.hpp"
-#include "host/runtime/stored_workflows.hpp"
-#include "host/text/json_check.hpp"
-#include "host/text/json_cursor.hpp"
+#include "host/core/definition/function_job.hpp"
+#include "host/core/definition/ignored_settings.hpp"
+#include "host/core/definition/validate.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
+#include "model/codec.hpp"
 
 namespace stepd::http {
 namespace {

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "host/api/api.hpp"
-#include "host/definition/job_parser.hpp"
+#include "host/core/definition/job_parser.hpp"
 
 /// Jobs that name workflows (V3, V4).
 namespace stepd::http {

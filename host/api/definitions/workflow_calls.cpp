@@ -4,9 +4,9 @@
 #include <string>
 #include <utility>
 
-#include "host/model/flow.hpp"
-#include "host/text/json_value.hpp"
-#include "host/text/schema.hpp"
+#include "base/json/json_value.hpp"
+#include "base/schema/schema.hpp"
+#include "model/flow.hpp"
 
 namespace stepd::http {
 namespace {

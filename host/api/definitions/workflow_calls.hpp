@@ -2,8 +2,8 @@
 
 #include <vector>
 
-#include "host/model/definition.hpp"
-#include "host/text/problem.hpp"
+#include "base/json/problem.hpp"
+#include "model/definition.hpp"
 
 namespace stepd::http {
 

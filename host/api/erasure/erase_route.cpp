@@ -2,14 +2,14 @@
 #include <system_error>
 #include <utility>
 
+#include "base/http/json_writer.hpp"
+#include "base/http/text.hpp"
 #include "host/api/erasure/erasure.hpp"
 #include "host/api/erasure/erasure_marks.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/http/text.hpp"
-#include "host/model/enumerators.hpp"
+#include "model/enumerators.hpp"
 
 namespace stepd::http {
 namespace {

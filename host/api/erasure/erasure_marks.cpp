@@ -5,7 +5,7 @@
 #include <ranges>
 #include <system_error>
 
-#include "host/system/durable_files.hpp"
+#include "base/system/durable_files.hpp"
 
 namespace stepd::http {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "host/api/erasure/erasure.hpp"
 #include "host/api/erasure/erasure_marks.hpp"
-#include "host/model/cause_digest.hpp"
+#include "model/cause_digest.hpp"
 #include "storage/pages.hpp"
 
 /// A mark does not reveal its subject. The restored store has it, and it is found by its digest.

@@ -2,9 +2,9 @@
 
 #include <utility>
 
-#include "host/model/codec.hpp"
-#include "host/model/function_instance.hpp"
-#include "host/model/tags.hpp"
+#include "model/codec.hpp"
+#include "model/function_instance.hpp"
+#include "model/tags.hpp"
 
 namespace stepd::http {
 namespace {

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "base/json/json_cursor.hpp"
 #include "host/api/explain/body_doubts.hpp"
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/permit_reason.hpp"
@@ -14,15 +15,14 @@
 #include "host/api/plugins/start_reason.hpp"
 #include "host/api/quotas/quota_usage.hpp"
 #include "host/api/workers/worker_reasons.hpp"
-#include "host/flow/child_undo.hpp"
-#include "host/flow/functions/function_record.hpp"
-#include "host/flow/states.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/notice.hpp"
-#include "host/rules/body_paths.hpp"
-#include "host/rules/deferred_steps.hpp"
-#include "host/runtime/verbs/step_path.hpp"
-#include "host/text/json_cursor.hpp"
+#include "host/core/flow/child_undo.hpp"
+#include "host/core/flow/functions/function_record.hpp"
+#include "host/core/flow/states.hpp"
+#include "host/core/rules/body_paths.hpp"
+#include "host/core/rules/deferred_steps.hpp"
+#include "host/core/runtime/verbs/step_path.hpp"
+#include "model/damage.hpp"
+#include "model/notice.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::http {

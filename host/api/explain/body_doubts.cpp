@@ -7,16 +7,16 @@
 #include <string>
 #include <utility>
 
-#include "host/flow/functions/function_record.hpp"
-#include "host/flow/unseen_events.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/notice.hpp"
-#include "host/model/tags.hpp"
-#include "host/rules/request_rules.hpp"
-#include "host/rules/step_bodies.hpp"
-#include "host/rules/wait_rules.hpp"
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_cursor.hpp"
+#include "host/core/flow/functions/function_record.hpp"
+#include "host/core/flow/unseen_events.hpp"
+#include "host/core/rules/request_rules.hpp"
+#include "host/core/rules/step_bodies.hpp"
+#include "host/core/rules/wait_rules.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
+#include "model/notice.hpp"
+#include "model/tags.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::http {

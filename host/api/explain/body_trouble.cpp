@@ -4,11 +4,11 @@
 #include <charconv>
 
 #include "host/api/render.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/body_paths.hpp"
-#include "host/rules/function_rules.hpp"
+#include "host/core/rules/body_paths.hpp"
+#include "host/core/rules/function_rules.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

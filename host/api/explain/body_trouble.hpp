@@ -6,8 +6,8 @@
 #include <string_view>
 #include <vector>
 
-#include "host/http/json_writer.hpp"
-#include "host/rules/job_state.hpp"
+#include "base/http/json_writer.hpp"
+#include "host/core/rules/job_state.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::http {

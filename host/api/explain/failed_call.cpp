@@ -7,12 +7,12 @@
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
-#include "host/engine/letter_key.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/names.hpp"
-#include "host/rehearsal/recorded_call.hpp"
-#include "host/rules/job_machine.hpp"
-#include "host/runtime/verbs/step_path.hpp"
+#include "host/core/engine/letter_key.hpp"
+#include "host/core/rules/job_machine.hpp"
+#include "host/core/runtime/verbs/step_path.hpp"
+#include "host/testing/job_simulator/recorded_call.hpp"
+#include "model/codec.hpp"
+#include "model/names.hpp"
 #include "storage/survey.hpp"
 
 /// Finds a job's failed call in the journals, with what it was given, for `stepctl job debug`.

@@ -5,14 +5,14 @@
 #include <charconv>
 #include <string>
 
+#include "base/json/json_cursor.hpp"
 #include "host/api/render.hpp"
-#include "host/flow/functions/function_record.hpp"
-#include "host/flow/states.hpp"
-#include "host/model/resumption.hpp"
-#include "host/rules/deferred_steps.hpp"
-#include "host/rules/request_rules.hpp"
-#include "host/rules/step_bodies.hpp"
-#include "host/text/json_cursor.hpp"
+#include "host/core/flow/functions/function_record.hpp"
+#include "host/core/flow/states.hpp"
+#include "host/core/rules/deferred_steps.hpp"
+#include "host/core/rules/request_rules.hpp"
+#include "host/core/rules/step_bodies.hpp"
+#include "model/resumption.hpp"
 
 namespace stepd::http {
 namespace {

@@ -6,9 +6,9 @@
 #include <span>
 #include <string_view>
 
-#include "host/http/json_writer.hpp"
-#include "host/model/flow.hpp"
-#include "host/rules/job_state.hpp"
+#include "base/http/json_writer.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "model/flow.hpp"
 #include "storage/store.hpp"
 
 /// Control flow as JSON. Each function adds members to an open object, and only those that apply.

@@ -5,13 +5,13 @@
 #include <utility>
 #include <vector>
 
+#include "base/http/json_writer.hpp"
+#include "base/json/json_cursor.hpp"
 #include "host/api/routes.hpp"
-#include "host/flow/functions/function_record.hpp"
-#include "host/flow/functions/recorded_arguments.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/rules/function_rules.hpp"
-#include "host/runtime/verbs/step_path.hpp"
-#include "host/text/json_cursor.hpp"
+#include "host/core/flow/functions/function_record.hpp"
+#include "host/core/flow/functions/recorded_arguments.hpp"
+#include "host/core/rules/function_rules.hpp"
+#include "host/core/runtime/verbs/step_path.hpp"
 
 /// Exports the history of a workflow function, which an SDK replays against new code (H3).
 namespace stepd::http {

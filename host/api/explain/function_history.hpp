@@ -1,6 +1,6 @@
 #pragma once
 
-#include "host/flow/functions/function_record.hpp"
+#include "host/core/flow/functions/function_record.hpp"
 
 namespace stepd::http {
 

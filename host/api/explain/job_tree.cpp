@@ -8,18 +8,18 @@
 #include <utility>
 #include <vector>
 
+#include "base/json/json_cursor.hpp"
 #include "host/api/explain/blocking_child.hpp"
 #include "host/api/labels/operation_label.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
-#include "host/flow/flow_residue.hpp"
-#include "host/flow/functions/function_record.hpp"
-#include "host/flow/functions/kept_history.hpp"
-#include "host/flow/states.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/resumption.hpp"
-#include "host/rules/body_paths.hpp"
-#include "host/text/json_cursor.hpp"
+#include "host/core/flow/flow_residue.hpp"
+#include "host/core/flow/functions/function_record.hpp"
+#include "host/core/flow/functions/kept_history.hpp"
+#include "host/core/flow/states.hpp"
+#include "host/core/rules/body_paths.hpp"
+#include "model/damage.hpp"
+#include "model/resumption.hpp"
 
 /// A bounded part of a job's tree, with the journals of its bodies (B4).
 namespace stepd::http {

@@ -3,14 +3,14 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/http/json_writer.hpp"
+#include "base/json/json_cursor.hpp"
 #include "host/api/job_wait.hpp"
 #include "host/api/routes.hpp"
-#include "host/flow/functions/function_values.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/step_bodies.hpp"
-#include "host/text/json_cursor.hpp"
+#include "host/core/flow/functions/function_values.hpp"
+#include "host/core/rules/step_bodies.hpp"
+#include "model/damage.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

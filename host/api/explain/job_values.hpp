@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "host/rules/job_state.hpp"
+#include "host/core/rules/job_state.hpp"
 #include "storage/store.hpp"
 
 /// Reads the values that a job's workflow functions have set (H7). If two functions of a job use

@@ -4,13 +4,13 @@
 #include <utility>
 #include <vector>
 
+#include "base/http/text.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/time/span.hpp"
 #include "host/api/definitions/documents.hpp"
 #include "host/api/semaphores/failed_calls.hpp"
-#include "host/http/text.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/names.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/span.hpp"
+#include "model/damage.hpp"
+#include "model/names.hpp"
 #include "storage/semaphore_rules.hpp"
 
 namespace stepd::http {

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "host/api/api.hpp"
-#include "host/rules/why.hpp"
+#include "host/core/rules/why.hpp"
 
 namespace stepd::http {
 

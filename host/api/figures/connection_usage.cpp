@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
+#include "base/http/json_writer.hpp"
 #include "host/api/figures/metrics_page.hpp"
 #include "host/api/recent_calls.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/json_writer.hpp"
 
 namespace stepd::http {
 

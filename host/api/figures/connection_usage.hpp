@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "host/runtime/step_counters.hpp"
+#include "host/core/runtime/step_counters.hpp"
 
 namespace stepd::http {
 

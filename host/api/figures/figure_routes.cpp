@@ -14,10 +14,10 @@
 #include "host/api/routes.hpp"
 #include "host/api/search/retrying_steps.hpp"
 #include "host/api/search/tenants.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/http_connection.hpp"
-#include "host/model/names.hpp"
-#include "host/model/tags.hpp"
+#include "model/codec.hpp"
+#include "model/http_connection.hpp"
+#include "model/names.hpp"
+#include "model/tags.hpp"
 
 namespace stepd::http {
 namespace {

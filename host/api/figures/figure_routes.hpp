@@ -2,9 +2,9 @@
 
 #include <functional>
 
+#include "base/http/json_writer.hpp"
 #include "host/api/figures/job_figures.hpp"
 #include "host/api/search/job_query.hpp"
-#include "host/http/json_writer.hpp"
 
 /// What the routes of figures share.
 namespace stepd::http {

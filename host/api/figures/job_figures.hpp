@@ -9,7 +9,7 @@
 #include <thread>
 
 #include "host/api/figures/job_summary.hpp"
-#include "host/runtime/clock.hpp"
+#include "host/core/runtime/clock.hpp"
 
 namespace stepd::http {
 

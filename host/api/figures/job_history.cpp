@@ -2,9 +2,9 @@
 #include <array>
 #include <chrono>
 
+#include "base/http/text.hpp"
 #include "host/api/figures/figure_routes.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/text.hpp"
 
 namespace stepd::http {
 namespace {

@@ -9,8 +9,8 @@
 #include <string_view>
 #include <utility>
 
-#include "host/runtime/metrics/settled_jobs.hpp"
-#include "host/runtime/step_counters.hpp"
+#include "host/core/runtime/metrics/settled_jobs.hpp"
+#include "host/core/runtime/step_counters.hpp"
 
 namespace stepd::http {
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <span>
 
-#include "host/model/damage.hpp"
-#include "host/rules/job_state.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "model/damage.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::http {

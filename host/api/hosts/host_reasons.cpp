@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <array>
 
+#include "base/http/text.hpp"
 #include "host/api/hosts/host_state.hpp"
 #include "host/api/render.hpp"
-#include "host/http/text.hpp"
-#include "host/model/shared_catalogue.hpp"
-#include "host/rules/job_machine.hpp"
+#include "host/core/rules/job_machine.hpp"
+#include "model/shared_catalogue.hpp"
 
 namespace stepd::http {
 namespace {

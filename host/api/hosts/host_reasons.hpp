@@ -3,9 +3,9 @@
 #include <optional>
 #include <vector>
 
-#include "host/http/json_writer.hpp"
-#include "host/model/record.hpp"
-#include "host/rules/why.hpp"
+#include "base/http/json_writer.hpp"
+#include "host/core/rules/why.hpp"
+#include "model/record.hpp"
 #include "storage/hosts.hpp"
 
 namespace stepd::http {

@@ -1,13 +1,13 @@
 #include <algorithm>
 #include <thread>
 
+#include "base/http/text.hpp"
+#include "base/text/spelling.hpp"
 #include "host/api/hosts/host_state.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/text.hpp"
-#include "host/model/shared_catalogue.hpp"
-#include "host/text/spelling.hpp"
+#include "model/shared_catalogue.hpp"
 
 namespace stepd::http {
 namespace {

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "host/api/routes.hpp"
-#include "host/workers/surroundings.hpp"
+#include "host/executors/workers/surroundings.hpp"
 
 namespace stepd::http {
 namespace {

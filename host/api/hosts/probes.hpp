@@ -2,7 +2,7 @@
 
 #include <string_view>
 
-#include "host/http/reply.hpp"
+#include "base/http/reply.hpp"
 
 namespace stepd::http {
 

@@ -5,6 +5,8 @@
 #include <string>
 #include <utility>
 
+#include "base/http/json_writer.hpp"
+#include "base/json/json_cursor.hpp"
 #include "host/api/job_wait.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/posting.hpp"
@@ -12,13 +14,11 @@
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/subscription_body.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/function_instance.hpp"
-#include "host/model/names.hpp"
-#include "host/rules/why.hpp"
-#include "host/runtime/stored_workflows.hpp"
-#include "host/text/json_cursor.hpp"
+#include "host/core/rules/why.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
+#include "model/damage.hpp"
+#include "model/function_instance.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

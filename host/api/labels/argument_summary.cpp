@@ -4,7 +4,7 @@
 #include <array>
 #include <cctype>
 
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_cursor.hpp"
 
 namespace stepd::http {
 namespace {

@@ -4,8 +4,8 @@
 #include <string_view>
 #include <vector>
 
-#include "host/model/catalogue.hpp"
-#include "host/model/definition.hpp"
+#include "model/catalogue.hpp"
+#include "model/definition.hpp"
 
 /// Picks the few values by which a person tells one job from the next (R13).
 namespace stepd::http {

@@ -2,11 +2,11 @@
 
 #include <array>
 
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/time/span.hpp"
 #include "host/api/labels/argument_summary.hpp"
-#include "host/rules/multi_wait.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/span.hpp"
-#include "host/text/utf8.hpp"
+#include "host/core/rules/multi_wait.hpp"
 
 namespace stepd::http {
 namespace {

@@ -3,8 +3,8 @@
 #include <string>
 #include <string_view>
 
-#include "host/http/json_writer.hpp"
-#include "host/rules/job_state.hpp"
+#include "base/http/json_writer.hpp"
+#include "host/core/rules/job_state.hpp"
 
 /// Describes an operation as its function's code has it (R16).
 namespace stepd::http {

@@ -3,13 +3,13 @@
 #include <limits>
 #include <map>
 
+#include "base/http/json_writer.hpp"
+#include "base/time/instant.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/names.hpp"
-#include "host/runtime/logs/job_logs.hpp"
-#include "host/text/instant.hpp"
+#include "host/core/runtime/logs/job_logs.hpp"
+#include "model/codec.hpp"
+#include "model/names.hpp"
 
 namespace stepd::http {
 namespace {

@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "host/model/codec.hpp"
+#include "model/codec.hpp"
 #include "storage/job_streams.hpp"
 
 namespace stepd::http {

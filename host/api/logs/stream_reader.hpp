@@ -10,9 +10,9 @@
 #include <string_view>
 #include <tuple>
 
-#include "host/http/reply.hpp"
-#include "host/model/job_log.hpp"
-#include "host/runtime/logs/job_logs.hpp"
+#include "base/http/reply.hpp"
+#include "host/core/runtime/logs/job_logs.hpp"
+#include "model/job_log.hpp"
 
 namespace stepd::http {
 

@@ -8,14 +8,14 @@
 #include <stop_token>
 #include <utility>
 
+#include "base/json/json_value.hpp"
 #include "host/api/explain/function_history.hpp"
-#include "host/flow/functions/kept_history.hpp"
-#include "host/flow/functions/turn_answer.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/shared_catalogue.hpp"
-#include "host/rules/function_rules.hpp"
-#include "host/rules/job_machine.hpp"
-#include "host/text/json_value.hpp"
+#include "host/core/flow/functions/kept_history.hpp"
+#include "host/core/flow/functions/turn_answer.hpp"
+#include "host/core/rules/function_rules.hpp"
+#include "host/core/rules/job_machine.hpp"
+#include "model/damage.hpp"
+#include "model/shared_catalogue.hpp"
 
 namespace stepd::http {
 namespace {

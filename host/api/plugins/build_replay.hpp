@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "host/plugin/containment.hpp"
-#include "host/runtime/host.hpp"
+#include "host/core/runtime/host.hpp"
+#include "host/executors/plugin_loader/containment.hpp"
 
 namespace stepd::http {
 

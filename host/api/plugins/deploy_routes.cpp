@@ -4,16 +4,16 @@
 #include <system_error>
 #include <thread>
 
+#include "base/http/text.hpp"
 #include "host/api/hosts/host_state.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/plugins/build_replay.hpp"
 #include "host/api/plugins/plugin_control.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/text.hpp"
-#include "host/model/plugin_version.hpp"
-#include "host/model/shared_catalogue.hpp"
-#include "host/workers/workers.hpp"
+#include "host/executors/workers/workers.hpp"
+#include "model/plugin_version.hpp"
+#include "model/shared_catalogue.hpp"
 
 namespace stepd::http {
 namespace {

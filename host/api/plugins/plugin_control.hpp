@@ -4,8 +4,8 @@
 #include <string>
 #include <variant>
 
-#include "host/plugin/deploy_plan.hpp"
-#include "host/plugin/refusal.hpp"
+#include "host/executors/plugin_loader/deploy_plan.hpp"
+#include "host/executors/plugin_loader/refusal.hpp"
 
 namespace stepd::http {
 

@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "host/api/api.hpp"
-#include "host/rules/why.hpp"
+#include "host/core/rules/why.hpp"
 
 namespace stepd::http {
 

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <string>
 
-#include "host/http/problem.hpp"
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
+#include "base/http/problem.hpp"
 
 namespace stepd::http {
 namespace {

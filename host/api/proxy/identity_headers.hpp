@@ -2,9 +2,9 @@
 
 #include <string_view>
 
+#include "base/http/head.hpp"
 #include "host/access/caller.hpp"
 #include "host/access/sign_on_settings.hpp"
-#include "host/http/head.hpp"
 
 namespace stepd::http {
 

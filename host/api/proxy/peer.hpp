@@ -6,9 +6,9 @@
 #include <string>
 #include <string_view>
 
-#include "host/http/head.hpp"
-#include "host/http/listener.hpp"
-#include "host/network/address_range.hpp"
+#include "base/http/head.hpp"
+#include "base/http/listener.hpp"
+#include "base/network/address_range.hpp"
 
 namespace stepd::http {
 

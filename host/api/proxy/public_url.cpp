@@ -7,9 +7,9 @@
 #include <optional>
 #include <system_error>
 
+#include "base/http/head.hpp"
+#include "base/network/address_range.hpp"
 #include "host/dashboard/page.hpp"
-#include "host/http/head.hpp"
-#include "host/network/address_range.hpp"
 
 namespace stepd::http {
 namespace {

@@ -7,9 +7,9 @@
 #include <set>
 #include <string>
 
+#include "base/http/json_writer.hpp"
 #include "host/api/quotas/tenant_quotas.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/json_writer.hpp"
 
 namespace stepd::http {
 namespace {

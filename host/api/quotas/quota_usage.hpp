@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "host/api/api.hpp"
-#include "host/rules/why.hpp"
+#include "host/core/rules/why.hpp"
 
 /// What tenants use of their quotas, for the metrics and for `why`.
 namespace stepd::http {

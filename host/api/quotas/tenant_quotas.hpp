@@ -12,7 +12,7 @@
 
 #include "host/api/quotas/tenant_connections.hpp"
 #include "host/api/quotas/unsettled_counts.hpp"
-#include "host/model/quota.hpp"
+#include "model/quota.hpp"
 
 namespace stepd::http {
 

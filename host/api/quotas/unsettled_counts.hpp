@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "host/runtime/clock.hpp"
+#include "host/core/runtime/clock.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::http {

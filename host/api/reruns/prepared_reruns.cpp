@@ -7,13 +7,13 @@
 #include <string>
 #include <utility>
 
-#include "host/flow/functions/rerun_plan.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/function_instance.hpp"
-#include "host/model/names.hpp"
-#include "host/model/resumption.hpp"
-#include "host/rules/derived_job.hpp"
-#include "host/text/json_cursor.hpp"
+#include "base/json/json_cursor.hpp"
+#include "host/core/flow/functions/rerun_plan.hpp"
+#include "host/core/rules/derived_job.hpp"
+#include "model/codec.hpp"
+#include "model/function_instance.hpp"
+#include "model/names.hpp"
+#include "model/resumption.hpp"
 
 namespace stepd::http {
 namespace {

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "host/api/api.hpp"
-#include "host/flow/resume/resume_plan.hpp"
-#include "host/model/verb.hpp"
+#include "host/core/flow/resume/resume_plan.hpp"
+#include "model/verb.hpp"
 
 namespace stepd::http {
 

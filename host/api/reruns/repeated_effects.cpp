@@ -4,17 +4,17 @@
 #include <charconv>
 #include <vector>
 
-#include "host/flow/functions/function_record.hpp"
-#include "host/flow/functions/kept_history.hpp"
-#include "host/flow/resume/work_effects.hpp"
-#include "host/model/built_in_operation.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/flow.hpp"
-#include "host/model/resumption.hpp"
-#include "host/rules/derived_job.hpp"
-#include "host/rules/function_rules.hpp"
-#include "host/rules/rules.hpp"
-#include "host/rules/step_bodies.hpp"
+#include "host/core/flow/functions/function_record.hpp"
+#include "host/core/flow/functions/kept_history.hpp"
+#include "host/core/flow/resume/work_effects.hpp"
+#include "host/core/rules/derived_job.hpp"
+#include "host/core/rules/function_rules.hpp"
+#include "host/core/rules/rules.hpp"
+#include "host/core/rules/step_bodies.hpp"
+#include "model/built_in_operation.hpp"
+#include "model/damage.hpp"
+#include "model/flow.hpp"
+#include "model/resumption.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::http {

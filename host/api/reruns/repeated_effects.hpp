@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "host/http/json_writer.hpp"
+#include "base/http/json_writer.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::http {

@@ -4,15 +4,15 @@
 #include <string>
 #include <utility>
 
+#include "base/http/json_writer.hpp"
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/reruns/prepared_reruns.hpp"
 #include "host/api/reruns/repeated_effects.hpp"
 #include "host/api/routes.hpp"
-#include "host/flow/functions/rerun_plan.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/flow.hpp"
-#include "host/rules/derived_job.hpp"
+#include "host/core/flow/functions/rerun_plan.hpp"
+#include "host/core/rules/derived_job.hpp"
+#include "model/codec.hpp"
+#include "model/flow.hpp"
 
 /// Shows what a resume or a rerun from a step would do, including the refusals of its commit.
 namespace stepd::http {

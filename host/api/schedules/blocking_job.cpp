@@ -5,8 +5,8 @@
 #include <string_view>
 
 #include "host/api/explain/blocking_child.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
 
 namespace stepd::http {
 namespace {

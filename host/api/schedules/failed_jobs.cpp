@@ -5,11 +5,11 @@
 #include <span>
 #include <utility>
 
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/tags.hpp"
-#include "host/schedule/schedule.hpp"
-#include "host/schedule/scheduled_job.hpp"
+#include "host/core/schedule/schedule.hpp"
+#include "host/core/schedule/scheduled_job.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
+#include "model/tags.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::http {

@@ -3,13 +3,13 @@
 #include <boost/json/value.hpp>
 #include <utility>
 
+#include "base/json/json_cursor.hpp"
+#include "base/json/json_value.hpp"
 #include "host/api/definitions/workflow_calls.hpp"
-#include "host/definition/ignored_settings.hpp"
-#include "host/definition/reference.hpp"
-#include "host/schedule/due_origin.hpp"
-#include "host/schedule/scheduled_job.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/json_value.hpp"
+#include "host/core/definition/ignored_settings.hpp"
+#include "host/core/definition/reference.hpp"
+#include "host/core/schedule/due_origin.hpp"
+#include "host/core/schedule/scheduled_job.hpp"
 
 namespace stepd::http {
 namespace {

@@ -3,8 +3,8 @@
 #include <vector>
 
 #include "host/api/api.hpp"
-#include "host/definition/job_parser.hpp"
-#include "host/model/stored_definition.hpp"
+#include "host/core/definition/job_parser.hpp"
+#include "model/stored_definition.hpp"
 
 /// What `Deployment` needs to know about `kind: schedule`.
 namespace stepd::http {

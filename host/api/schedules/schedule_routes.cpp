@@ -3,6 +3,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/http/text.hpp"
+#include "base/time/span.hpp"
 #include "host/api/definitions/definition_verbs.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/api/json_body.hpp"
@@ -12,13 +14,11 @@
 #include "host/api/routes.hpp"
 #include "host/api/schedules/blocking_job.hpp"
 #include "host/api/schedules/failed_jobs.hpp"
-#include "host/http/text.hpp"
-#include "host/model/cause_digest.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
-#include "host/runtime/stored_workflows.hpp"
-#include "host/schedule/firing.hpp"
-#include "host/text/span.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
+#include "host/core/schedule/firing.hpp"
+#include "model/cause_digest.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
 
 namespace stepd::http {
 namespace {

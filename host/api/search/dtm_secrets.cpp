@@ -7,8 +7,8 @@
 #include <variant>
 #include <vector>
 
-#include "host/model/codec.hpp"
-#include "host/text/json_value.hpp"
+#include "base/json/json_value.hpp"
+#include "model/codec.hpp"
 
 namespace stepd::http {
 namespace {

@@ -3,8 +3,8 @@
 #include <string>
 #include <string_view>
 
-#include "host/model/definition.hpp"
-#include "host/model/record.hpp"
+#include "model/definition.hpp"
+#include "model/record.hpp"
 
 /// The `branch_headers` of a DTM transaction and the credentials in its URLs are never shown or
 /// exported (Y1). The values of other jobs are shown as they are, whatever their shape.

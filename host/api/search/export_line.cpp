@@ -7,16 +7,16 @@
 #include <iterator>
 #include <sstream>
 
+#include "base/http/text.hpp"
+#include "base/json/json_check.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/system/sha256.hpp"
 #include "host/api/render.hpp"
 #include "host/api/search/dtm_secrets.hpp"
-#include "host/http/text.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/codec_bytes.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/tags.hpp"
-#include "host/system/sha256.hpp"
-#include "host/text/json_check.hpp"
-#include "host/text/json_cursor.hpp"
+#include "model/codec.hpp"
+#include "model/codec_bytes.hpp"
+#include "model/damage.hpp"
+#include "model/tags.hpp"
 
 namespace stepd::http {
 namespace {

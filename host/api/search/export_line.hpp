@@ -5,7 +5,7 @@
 #include <variant>
 
 #include "host/api/kin.hpp"
-#include "host/model/definition.hpp"
+#include "model/definition.hpp"
 #include "storage/store.hpp"
 
 /// The export format (R3): JSON Lines, a job on each line and a last line that counts them.
@@ -14,7 +14,7 @@
 ///   {"end": {"jobs": 1, "unreadable": 0}}
 ///
 /// `job` and `journal` are as the API shows them. An import reads `record` alone: the stored bytes
-/// in the encoding of `host/model/codec_bytes.hpp`, followed by their SHA-256.
+/// in the encoding of `model/codec_bytes.hpp`, followed by their SHA-256.
 namespace stepd::http {
 
 /// Of a settled job, with the line end. Throws UnreadableRecord.

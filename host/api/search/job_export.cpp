@@ -4,13 +4,13 @@
 #include <memory>
 #include <utility>
 
+#include "base/http/text.hpp"
 #include "host/access/audit.hpp"
 #include "host/api/audited.hpp"
 #include "host/api/job_page.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/search/export_line.hpp"
-#include "host/http/text.hpp"
-#include "host/model/codec.hpp"
+#include "model/codec.hpp"
 
 namespace stepd::http {
 namespace {

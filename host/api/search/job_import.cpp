@@ -2,11 +2,11 @@
 #include <memory>
 #include <utility>
 
+#include "base/http/json_writer.hpp"
+#include "base/http/text.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/search/export_line.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/http/text.hpp"
 
 namespace stepd::http {
 namespace {

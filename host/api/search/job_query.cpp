@@ -5,16 +5,16 @@
 #include <functional>
 #include <iterator>
 
+#include "base/http/text.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/time/span.hpp"
 #include "host/api/labels/error_class.hpp"
 #include "host/api/render_access.hpp"
-#include "host/http/text.hpp"
-#include "host/model/flow.hpp"
-#include "host/model/name_check.hpp"
-#include "host/model/names.hpp"
-#include "host/model/notice.hpp"
-#include "host/model/tags.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/span.hpp"
+#include "model/flow.hpp"
+#include "model/name_check.hpp"
+#include "model/names.hpp"
+#include "model/notice.hpp"
+#include "model/tags.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::http {

@@ -5,11 +5,11 @@
 
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/render.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/http_connection.hpp"
-#include "host/model/names.hpp"
-#include "host/model/tags.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
+#include "model/http_connection.hpp"
+#include "model/names.hpp"
+#include "model/tags.hpp"
 
 namespace stepd::http {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <set>
 
-#include "host/http/problem.hpp"
+#include "base/http/problem.hpp"
 
 namespace stepd::http {
 namespace {

@@ -3,12 +3,12 @@
 #include <utility>
 #include <vector>
 
+#include "base/http/text.hpp"
+#include "base/json/json_cursor.hpp"
 #include "host/api/definitions/definition_verbs.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/text.hpp"
-#include "host/text/json_cursor.hpp"
 
 namespace stepd::http {
 namespace {

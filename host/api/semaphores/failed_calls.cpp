@@ -6,12 +6,12 @@
 #include <set>
 #include <utility>
 
-#include "host/definition/semaphore_definition.hpp"
-#include "host/model/damage.hpp"
-#include "host/model/names.hpp"
-#include "host/model/tags.hpp"
-#include "host/rules/admission_rules.hpp"
-#include "host/rules/job_state.hpp"
+#include "host/core/definition/semaphore_definition.hpp"
+#include "host/core/rules/admission_rules.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "model/damage.hpp"
+#include "model/names.hpp"
+#include "model/tags.hpp"
 
 namespace stepd::http {
 namespace {

@@ -8,8 +8,8 @@
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/semaphores/failed_calls.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/damage.hpp"
+#include "model/codec.hpp"
+#include "model/damage.hpp"
 #include "storage/semaphore_rules.hpp"
 
 namespace stepd::http {

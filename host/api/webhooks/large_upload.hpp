@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "host/http/body.hpp"
+#include "base/http/body.hpp"
 
 namespace stepd::http {
 

@@ -10,9 +10,9 @@
 #include <string>
 #include <vector>
 
-#include "host/model/enumerators.hpp"
-#include "host/model/permit.hpp"
-#include "host/model/time.hpp"
+#include "model/enumerators.hpp"
+#include "model/permit.hpp"
+#include "model/time.hpp"
 
 /// What one host remembers of a webhook's requests. None of it is stored.
 namespace stepd::http {

@@ -4,12 +4,12 @@
 #include <array>
 #include <utility>
 
-#include "host/definition/field_reader.hpp"
-#include "host/definition/message_check.hpp"
-#include "host/definition/semaphore_definition.hpp"
-#include "host/model/enumerators.hpp"
-#include "host/model/name_check.hpp"
-#include "host/model/secret.hpp"
+#include "host/core/definition/field_reader.hpp"
+#include "host/core/definition/message_check.hpp"
+#include "host/core/definition/semaphore_definition.hpp"
+#include "model/enumerators.hpp"
+#include "model/name_check.hpp"
+#include "model/secret.hpp"
 
 namespace stepd::http {
 namespace {

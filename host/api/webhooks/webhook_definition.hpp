@@ -8,11 +8,11 @@
 #include <variant>
 #include <vector>
 
+#include "base/cel/expression.hpp"
+#include "base/json/problem.hpp"
 #include "host/api/webhooks/webhook_signature.hpp"
-#include "host/expression/expression.hpp"
-#include "host/model/message.hpp"
-#include "host/model/permit.hpp"
-#include "host/text/problem.hpp"
+#include "model/message.hpp"
+#include "model/permit.hpp"
 
 namespace stepd::http {
 

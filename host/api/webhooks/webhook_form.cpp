@@ -4,9 +4,9 @@
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 
+#include "base/http/problem.hpp"
+#include "base/json/json_value.hpp"
 #include "host/api/request.hpp"
-#include "host/http/problem.hpp"
-#include "host/text/json_value.hpp"
 
 namespace stepd::http {
 namespace {

@@ -6,17 +6,17 @@
 #include <string>
 #include <utility>
 
+#include "base/encoding/utf8.hpp"
+#include "base/http/json_writer.hpp"
+#include "base/http/problem.hpp"
+#include "base/json/json_check.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/json/json_pointer.hpp"
 #include "host/access/secret_text.hpp"
 #include "host/api/proxy/identity_headers.hpp"
 #include "host/api/webhooks/webhook_form.hpp"
-#include "host/definition/computed_value.hpp"
-#include "host/definition/message_check.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/http/problem.hpp"
-#include "host/text/json_check.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/json_pointer.hpp"
-#include "host/text/utf8.hpp"
+#include "host/core/definition/computed_value.hpp"
+#include "host/core/definition/message_check.hpp"
 
 namespace stepd::http {
 namespace {

@@ -5,9 +5,9 @@
 #include <variant>
 
 #include "host/api/webhooks/webhook_definition.hpp"
-#include "host/model/catalogue.hpp"
-#include "host/model/definition.hpp"
-#include "host/model/record.hpp"
+#include "model/catalogue.hpp"
+#include "model/definition.hpp"
+#include "model/record.hpp"
 
 namespace stepd::http {
 

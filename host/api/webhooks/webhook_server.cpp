@@ -4,13 +4,13 @@
 #include <optional>
 #include <utility>
 
+#include "base/encoding/utf8.hpp"
+#include "base/http/json_writer.hpp"
 #include "host/api/damage.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/proxy/peer.hpp"
 #include "host/api/webhooks/webhook_form.hpp"
 #include "host/api/webhooks/webhook_posting.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/text/utf8.hpp"
 
 namespace stepd::http {
 namespace {

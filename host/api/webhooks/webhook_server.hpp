@@ -5,10 +5,10 @@
 #include <string>
 #include <vector>
 
+#include "base/http/server.hpp"
+#include "base/network/address_range.hpp"
 #include "host/api/webhooks/large_upload.hpp"
 #include "host/api/webhooks/webhooks.hpp"
-#include "host/http/server.hpp"
-#include "host/network/address_range.hpp"
 
 namespace stepd::http {
 

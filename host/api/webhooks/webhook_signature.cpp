@@ -11,9 +11,9 @@
 #include <stdexcept>
 #include <vector>
 
+#include "base/system/hexadecimal.hpp"
+#include "base/time/span.hpp"
 #include "host/access/secret_text.hpp"
-#include "host/system/hexadecimal.hpp"
-#include "host/text/span.hpp"
 
 namespace stepd::http {
 namespace {

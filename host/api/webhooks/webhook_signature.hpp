@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
-#include "host/http/head.hpp"
-#include "host/model/time.hpp"
+#include "base/http/head.hpp"
+#include "model/time.hpp"
 
 namespace stepd::http {
 

@@ -1,7 +1,7 @@
 #include "host/api/webhooks/webhooks.hpp"
 
 #include "host/api/definitions/admission_figures.hpp"
-#include "host/model/damage.hpp"
+#include "model/damage.hpp"
 
 namespace stepd::http {
 

@@ -11,8 +11,8 @@
 
 #include "host/api/webhooks/webhook_activity.hpp"
 #include "host/api/webhooks/webhook_definition.hpp"
-#include "host/plugin/secrets.hpp"
-#include "host/runtime/host.hpp"
+#include "host/core/call/secrets.hpp"
+#include "host/core/runtime/host.hpp"
 
 namespace stepd::http {
 

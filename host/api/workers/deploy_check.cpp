@@ -5,16 +5,16 @@
 #include <tuple>
 #include <utility>
 
+#include "base/http/json_writer.hpp"
+#include "base/json/json_value.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/routes.hpp"
-#include "host/definition/argument_check.hpp"
-#include "host/http/json_writer.hpp"
-#include "host/model/damage.hpp"
-#include "host/rules/step_bodies.hpp"
-#include "host/runtime/stored_workflows.hpp"
-#include "host/schedule/scheduled_job.hpp"
-#include "host/text/json_value.hpp"
-#include "host/workers/step_description.hpp"
+#include "host/core/definition/argument_check.hpp"
+#include "host/core/rules/step_bodies.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
+#include "host/core/schedule/scheduled_job.hpp"
+#include "host/executors/workers/step_description.hpp"
+#include "model/damage.hpp"
 
 /// Finds the pending steps and the schedules that a worker's next version could not run (H6).
 namespace stepd::http {

@@ -1,14 +1,14 @@
 #include <algorithm>
 #include <thread>
 
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/time/span.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/workers/worker_figures.hpp"
-#include "host/rules/rules.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/span.hpp"
-#include "host/text/utf8.hpp"
+#include "host/core/rules/rules.hpp"
 
 /// An operator says that a worker is dead, so its calls need not wait for their leases (U25).
 namespace stepd::http {

@@ -1,10 +1,10 @@
 #include <memory>
 #include <utility>
 
+#include "base/http/websocket.hpp"
 #include "host/api/audited.hpp"
 #include "host/api/routes.hpp"
-#include "host/http/websocket.hpp"
-#include "host/workers/workers.hpp"
+#include "host/executors/workers/workers.hpp"
 
 namespace stepd::http {
 namespace {

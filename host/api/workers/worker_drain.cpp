@@ -1,12 +1,12 @@
 #include <algorithm>
 
+#include "base/encoding/utf8.hpp"
+#include "base/text/spelling.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/workers/worker_figures.hpp"
-#include "host/text/spelling.hpp"
-#include "host/text/utf8.hpp"
 
 /// A drained worker is a stored row with its name, so it stays drained across restarts (U22).
 namespace stepd::http {

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "host/api/quotas/tenant_quotas.hpp"
-#include "host/model/worker_label.hpp"
-#include "host/model/worker_pool.hpp"
+#include "model/worker_label.hpp"
+#include "model/worker_pool.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::http {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "host/api/api.hpp"
-#include "host/workers/workers.hpp"
+#include "host/executors/workers/workers.hpp"
 
 namespace stepd::http {
 

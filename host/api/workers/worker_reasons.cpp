@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "host/model/worker_pool.hpp"
-#include "host/rules/label_choice.hpp"
+#include "host/core/rules/label_choice.hpp"
+#include "model/worker_pool.hpp"
 
 namespace stepd::http {
 namespace {

@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "host/rules/why.hpp"
-#include "host/workers/workers.hpp"
+#include "host/core/rules/why.hpp"
+#include "host/executors/workers/workers.hpp"
 
 namespace stepd::http {
 

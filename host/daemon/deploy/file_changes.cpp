@@ -8,8 +8,8 @@
 #include <csignal>
 #include <vector>
 
-#include "host/linkage/library_search.hpp"
-#include "host/system/file_descriptor.hpp"
+#include "base/linkage/library_search.hpp"
+#include "base/system/file_descriptor.hpp"
 
 namespace stepd::daemon {
 

@@ -3,13 +3,13 @@
 #include <iostream>
 #include <ranges>
 
+#include "base/json/json_cursor.hpp"
 #include "host/daemon/downgrade/hand_back.hpp"
 #include "host/daemon/downgrade/newer_records.hpp"
 #include "host/daemon/integrity/job_scan.hpp"
 #include "host/daemon/remembered_store.hpp"
-#include "host/model/previous_release.hpp"
-#include "host/plugin/module_record.hpp"
-#include "host/text/json_cursor.hpp"
+#include "host/executors/plugin_loader/module_record.hpp"
+#include "model/previous_release.hpp"
 #include "storage/postgres/opening.hpp"
 #include "storage/postgres/postgres_reader.hpp"
 #include "storage/postgres/schema.hpp"

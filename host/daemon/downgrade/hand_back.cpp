@@ -6,14 +6,14 @@
 #include <iostream>
 #include <stdexcept>
 
+#include "base/json/json_cursor.hpp"
+#include "host/core/rules/why.hpp"
 #include "host/daemon/sources/source_position.hpp"
 #include "host/daemon/standing_jobs.hpp"
 #include "host/daemon/tables/broker_config.hpp"
 #include "host/daemon/tables/database_config.hpp"
-#include "host/plugin/module_record.hpp"
-#include "host/rules/why.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/workshop/trial_process.hpp"
+#include "host/executors/plugin_loader/module_record.hpp"
+#include "host/testing/plugin_checker/trial_process.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -6,14 +6,14 @@
 #include <optional>
 #include <utility>
 
+#include "base/json/json_cursor.hpp"
+#include "host/core/rules/job_state.hpp"
+#include "host/core/rules/step_bodies.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
 #include "host/daemon/integrity/job_scan.hpp"
-#include "host/model/checksum.hpp"
-#include "host/model/codec.hpp"
-#include "host/model/previous_release.hpp"
-#include "host/rules/job_state.hpp"
-#include "host/rules/step_bodies.hpp"
-#include "host/runtime/stored_workflows.hpp"
-#include "host/text/json_cursor.hpp"
+#include "model/checksum.hpp"
+#include "model/codec.hpp"
+#include "model/previous_release.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "host/model/definition.hpp"
+#include "model/definition.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::daemon {

@@ -4,8 +4,8 @@
 #include <sstream>
 #include <utility>
 
+#include "base/system/process_identity.hpp"
 #include "host/daemon/log.hpp"
-#include "host/system/process_identity.hpp"
 
 namespace stepd::daemon {
 

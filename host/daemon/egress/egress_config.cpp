@@ -5,10 +5,10 @@
 #include <cstdlib>
 #include <system_error>
 
+#include "base/network/egress_rule.hpp"
 #include "host/daemon/egress/cluster_listeners.hpp"
 #include "host/daemon/egress/token_free_listeners.hpp"
 #include "host/daemon/toml_reader.hpp"
-#include "host/network/egress_rule.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <filesystem>
 
-#include "host/http/listener.hpp"
-#include "host/network/egress_guard.hpp"
+#include "base/http/listener.hpp"
+#include "base/network/egress_guard.hpp"
 
 namespace stepd::daemon {
 

@@ -16,7 +16,7 @@
 #include <system_error>
 #include <vector>
 
-#include "host/model/name_check.hpp"
+#include "model/name_check.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -10,15 +10,15 @@
 #include <stdexcept>
 #include <system_error>
 
+#include "base/system/durable_files.hpp"
 #include "host/daemon/files/file_plugins.hpp"
 #include "host/daemon/files/files_groups.hpp"
 #include "host/daemon/files/shared_folder.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/remembered_store.hpp"
-#include "host/exports/job_exports.hpp"
-#include "host/model/job_files.hpp"
-#include "host/model/tags.hpp"
-#include "host/system/durable_files.hpp"
+#include "model/job_files.hpp"
+#include "model/tags.hpp"
+#include "storage/exports/job_exports.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -10,11 +10,11 @@
 
 #include "host/api/job_files.hpp"
 #include "host/api/upkeep.hpp"
-#include "host/cluster/member.hpp"
-#include "host/cluster/periodic_thread.hpp"
+#include "host/core/cluster/member.hpp"
+#include "host/core/cluster/periodic_thread.hpp"
+#include "host/core/runtime/host.hpp"
 #include "host/daemon/reload/current_config.hpp"
 #include "host/daemon/store_retention.hpp"
-#include "host/runtime/host.hpp"
 
 namespace stepd::daemon {
 

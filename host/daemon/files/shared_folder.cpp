@@ -6,11 +6,11 @@
 #include <span>
 #include <string>
 
+#include "base/version/version.hpp"
 #include "host/daemon/files/file_plugins.hpp"
 #include "host/daemon/finding_texts.hpp"
-#include "host/model/shared_catalogue.hpp"
-#include "host/model/worker_pool.hpp"
-#include "host/version/version.hpp"
+#include "model/shared_catalogue.hpp"
+#include "model/worker_pool.hpp"
 
 namespace stepd::daemon {
 namespace {

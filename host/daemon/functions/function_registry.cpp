@@ -7,9 +7,9 @@
 #include <utility>
 #include <variant>
 
+#include "host/core/definition/type_settings.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
 #include "host/daemon/log.hpp"
-#include "host/definition/type_settings.hpp"
-#include "host/runtime/stored_workflows.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -10,7 +10,7 @@
 #include <thread>
 #include <vector>
 
-#include "host/runtime/host.hpp"
+#include "host/core/runtime/host.hpp"
 
 namespace stepd::daemon {
 

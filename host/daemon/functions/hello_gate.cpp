@@ -5,7 +5,7 @@
 #include <string_view>
 #include <utility>
 
-#include "host/workers/hello.hpp"
+#include "host/executors/workers/hello.hpp"
 
 namespace stepd::daemon {
 namespace {

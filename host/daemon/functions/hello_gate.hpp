@@ -3,7 +3,7 @@
 #include <memory>
 
 #include "host/daemon/functions/function_registry.hpp"
-#include "host/workers/workers.hpp"
+#include "host/executors/workers/workers.hpp"
 
 namespace stepd::daemon {
 

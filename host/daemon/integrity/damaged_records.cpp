@@ -4,9 +4,9 @@
 #include <string>
 #include <vector>
 
+#include "host/core/rules/job_state.hpp"
 #include "host/daemon/integrity/job_scan.hpp"
-#include "host/model/checksum.hpp"
-#include "host/rules/job_state.hpp"
+#include "model/checksum.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::daemon {

@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <functional>
 
-#include "host/model/damage.hpp"
+#include "model/damage.hpp"
 #include "storage/store.hpp"
 
 /// Searches for records that fail their checksums (D10). Any thread; they throw StoreError.

@@ -3,7 +3,7 @@
 #include <boost/json/value.hpp>
 #include <optional>
 
-#include "host/text/json_value.hpp"
+#include "base/json/json_value.hpp"
 
 namespace stepd::daemon {
 namespace {

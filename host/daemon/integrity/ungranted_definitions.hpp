@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "host/model/plugin_grants.hpp"
+#include "model/plugin_grants.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::daemon {

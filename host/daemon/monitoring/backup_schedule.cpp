@@ -1,8 +1,8 @@
 #include "host/daemon/monitoring/backup_schedule.hpp"
 
+#include "base/time/span.hpp"
 #include "host/access/audit.hpp"
 #include "host/daemon/finding_texts.hpp"
-#include "host/text/span.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::daemon {

@@ -4,7 +4,7 @@
 #include <string>
 #include <utility>
 
-#include "host/model/codec_bytes.hpp"
+#include "model/codec_bytes.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -6,12 +6,12 @@
 #include <vector>
 
 #include "host/api/webhooks/webhooks.hpp"
-#include "host/cluster/member.hpp"
-#include "host/cluster/periodic_thread.hpp"
+#include "host/core/cluster/member.hpp"
+#include "host/core/cluster/periodic_thread.hpp"
+#include "host/core/runtime/live_host.hpp"
+#include "host/core/runtime/logs/stream_signals.hpp"
 #include "host/daemon/plugin_service.hpp"
 #include "host/daemon/worker_service.hpp"
-#include "host/runtime/live_host.hpp"
-#include "host/runtime/logs/stream_signals.hpp"
 
 namespace stepd::daemon {
 

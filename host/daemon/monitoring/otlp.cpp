@@ -2,10 +2,10 @@
 
 #include <charconv>
 
-#include "host/http/json_writer.hpp"
-#include "host/model/names.hpp"
-#include "host/text/json_value.hpp"
-#include "host/version/version.hpp"
+#include "base/http/json_writer.hpp"
+#include "base/json/json_value.hpp"
+#include "base/version/version.hpp"
+#include "model/names.hpp"
 
 namespace stepd::daemon {
 namespace {

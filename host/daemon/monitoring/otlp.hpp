@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "host/rules/trace_span.hpp"
+#include "host/core/rules/trace_span.hpp"
 
 namespace stepd::daemon {
 

@@ -5,17 +5,17 @@
 #include <set>
 #include <utility>
 
+#include "base/http/text.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/time/instant.hpp"
 #include "host/api/workers/worker_figures.hpp"
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/monitoring/backup_schedule.hpp"
 #include "host/daemon/sources/subscription_wait.hpp"
 #include "host/daemon/standing_jobs.hpp"
-#include "host/http/text.hpp"
-#include "host/model/quota.hpp"
-#include "host/model/worker_label.hpp"
-#include "host/model/worker_pool.hpp"
-#include "host/text/instant.hpp"
-#include "host/text/json_cursor.hpp"
+#include "model/quota.hpp"
+#include "model/worker_label.hpp"
+#include "model/worker_pool.hpp"
 
 namespace stepd::daemon {
 namespace {

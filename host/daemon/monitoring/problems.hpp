@@ -12,12 +12,12 @@
 
 #include "host/api/upkeep.hpp"
 #include "host/api/webhooks/webhooks.hpp"
-#include "host/cluster/periodic_thread.hpp"
+#include "host/core/cluster/periodic_thread.hpp"
+#include "host/core/runtime/call_runner.hpp"
+#include "host/core/runtime/host.hpp"
 #include "host/daemon/reload/current_config.hpp"
 #include "host/daemon/sources/outbox_claims.hpp"
-#include "host/runtime/call_runner.hpp"
-#include "host/runtime/host.hpp"
-#include "host/workers/workers.hpp"
+#include "host/executors/workers/workers.hpp"
 #include "storage/access_store.hpp"
 #include "storage/survey.hpp"
 

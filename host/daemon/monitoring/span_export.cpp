@@ -12,7 +12,7 @@
 
 #include "host/daemon/log.hpp"
 #include "host/daemon/monitoring/otlp.hpp"
-#include "host/model/codec.hpp"
+#include "model/codec.hpp"
 
 namespace stepd::daemon {
 namespace {

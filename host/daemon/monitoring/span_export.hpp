@@ -7,8 +7,8 @@
 #include <thread>
 #include <vector>
 
+#include "host/core/rules/trace_span.hpp"
 #include "host/daemon/config.hpp"
-#include "host/rules/trace_span.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::daemon {

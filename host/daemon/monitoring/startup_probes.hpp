@@ -5,9 +5,9 @@
 #include <thread>
 #include <vector>
 
+#include "base/http/server.hpp"
 #include "host/api/proxy/public_url.hpp"
-#include "host/http/server.hpp"
-#include "host/runtime/clock.hpp"
+#include "host/core/runtime/clock.hpp"
 
 namespace stepd::daemon {
 

@@ -4,12 +4,12 @@
 #include <boost/json/serialize.hpp>
 #include <iterator>
 
+#include "base/encoding/utf8.hpp"
 #include "host/access/secret_text.hpp"
 #include "host/daemon/tables/database_config.hpp"
 #include "host/daemon/tables/store_config.hpp"
 #include "host/daemon/toml_reader.hpp"
-#include "host/model/http_connection.hpp"
-#include "host/text/utf8.hpp"
+#include "model/http_connection.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/http/problem.hpp"
 #include "host/daemon/files/job_folders.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/tables/sso_config.hpp"
 #include "host/daemon/tables/store_config.hpp"
-#include "host/http/problem.hpp"
 
 namespace stepd::daemon {
 namespace {

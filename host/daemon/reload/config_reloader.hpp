@@ -10,7 +10,7 @@
 #include "host/api/quotas/tenant_quotas.hpp"
 #include "host/api/upkeep.hpp"
 #include "host/api/webhooks/webhooks.hpp"
-#include "host/cluster/periodic_thread.hpp"
+#include "host/core/cluster/periodic_thread.hpp"
 #include "host/daemon/daemon.hpp"
 #include "host/daemon/open_store.hpp"
 #include "host/daemon/plugin_service.hpp"

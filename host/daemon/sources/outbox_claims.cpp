@@ -2,13 +2,13 @@
 
 #include <algorithm>
 
+#include "base/json/json_cursor.hpp"
 #include "host/api/definitions/documents.hpp"
+#include "host/core/rules/why.hpp"
 #include "host/daemon/call_arguments.hpp"
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/tables/database_config.hpp"
-#include "host/rules/why.hpp"
-#include "host/text/json_cursor.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -7,9 +7,9 @@
 #include <utility>
 #include <vector>
 
+#include "host/core/runtime/step_caller.hpp"
 #include "host/daemon/connection_check.hpp"
 #include "host/daemon/reload/current_config.hpp"
-#include "host/runtime/step_caller.hpp"
 
 namespace stepd::daemon {
 

@@ -3,8 +3,8 @@
 #include <string>
 #include <string_view>
 
-#include "host/model/cause_digest.hpp"
-#include "host/model/source_message.hpp"
+#include "model/cause_digest.hpp"
+#include "model/source_message.hpp"
 #include "storage/store.hpp"
 
 /// The store keeps a position for a source whose broker may keep none (M36).

@@ -3,16 +3,16 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/json/json_check.hpp"
+#include "base/json/json_cursor.hpp"
 #include "host/api/definitions/documents.hpp"
+#include "host/core/definition/message_check.hpp"
 #include "host/daemon/call_arguments.hpp"
 #include "host/daemon/sources/source_position.hpp"
 #include "host/daemon/tables/broker_config.hpp"
-#include "host/definition/message_check.hpp"
-#include "host/model/cause_digest.hpp"
-#include "host/model/database.hpp"
-#include "host/model/source_message.hpp"
-#include "host/text/json_check.hpp"
-#include "host/text/json_cursor.hpp"
+#include "model/cause_digest.hpp"
+#include "model/database.hpp"
+#include "model/source_message.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -11,11 +11,11 @@
 #include <vector>
 
 #include "host/api/upkeep.hpp"
+#include "host/core/definition/computed_value.hpp"
+#include "host/core/runtime/step_caller.hpp"
 #include "host/daemon/config.hpp"
 #include "host/daemon/sources/unheard_messages.hpp"
 #include "host/daemon/tables/broker_config.hpp"
-#include "host/definition/computed_value.hpp"
-#include "host/runtime/step_caller.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::daemon {

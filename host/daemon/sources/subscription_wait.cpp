@@ -2,10 +2,10 @@
 
 #include <map>
 
+#include "base/json/json_cursor.hpp"
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/sources/unheard_messages.hpp"
 #include "host/daemon/tables/broker_config.hpp"
-#include "host/text/json_cursor.hpp"
 
 namespace stepd::daemon {
 

@@ -6,9 +6,9 @@
 #include <utility>
 #include <vector>
 
-#include "host/model/source_message.hpp"
-#include "host/runtime/postings/letter_replay.hpp"
-#include "host/runtime/tenant_subscriptions.hpp"
+#include "host/core/runtime/postings/letter_replay.hpp"
+#include "host/core/runtime/tenant_subscriptions.hpp"
+#include "model/source_message.hpp"
 
 namespace stepd::daemon {
 namespace {

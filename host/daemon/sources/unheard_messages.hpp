@@ -6,7 +6,7 @@
 #include <stop_token>
 #include <string>
 
-#include "host/runtime/host.hpp"
+#include "host/core/runtime/host.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::daemon {

@@ -3,11 +3,11 @@
 #include <boost/json/array.hpp>
 #include <sstream>
 
+#include "base/cel/expression.hpp"
 #include "host/api/render_access.hpp"
+#include "host/core/definition/message_check.hpp"
 #include "host/daemon/toml_reader.hpp"
-#include "host/definition/message_check.hpp"
-#include "host/expression/expression.hpp"
-#include "host/model/database.hpp"
+#include "model/database.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -11,7 +11,7 @@
 #include "host/daemon/tables/connection_config.hpp"
 #include "host/daemon/tables/store_config.hpp"
 #include "host/daemon/toml_reader.hpp"
-#include "host/model/http_connection.hpp"
+#include "model/http_connection.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "host/daemon/config.hpp"
-#include "host/model/database.hpp"
+#include "model/database.hpp"
 
 /// The tables [database.NAME]: where the databases of applications are, and who may name them.
 namespace stepd::daemon {

@@ -2,12 +2,12 @@
 
 #include <algorithm>
 
+#include "base/http/listener.hpp"
+#include "base/time/span.hpp"
 #include "host/daemon/tables/proxy_config.hpp"
 #include "host/daemon/tables/sso_config.hpp"
 #include "host/daemon/token_file.hpp"
 #include "host/daemon/toml_reader.hpp"
-#include "host/http/listener.hpp"
-#include "host/text/span.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -8,9 +8,9 @@
 #include <limits>
 #include <utility>
 
-#include "host/contained/process_environment.hpp"
+#include "base/http/text.hpp"
 #include "host/daemon/toml_reader.hpp"
-#include "host/http/text.hpp"
+#include "host/executors/plugin_process/process_environment.hpp"
 
 namespace stepd::daemon {
 namespace {

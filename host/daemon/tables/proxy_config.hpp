@@ -3,10 +3,10 @@
 #include <string>
 #include <vector>
 
+#include "base/http/listener.hpp"
+#include "base/network/address_range.hpp"
 #include "host/api/proxy/public_url.hpp"
 #include "host/daemon/config.hpp"
-#include "host/http/listener.hpp"
-#include "host/network/address_range.hpp"
 
 /// The table `[proxy]`.
 namespace stepd::daemon {

@@ -4,8 +4,8 @@
 #include <string_view>
 
 #include "host/daemon/toml_reader.hpp"
-#include "host/model/name_check.hpp"
-#include "host/model/record.hpp"
+#include "model/name_check.hpp"
+#include "model/record.hpp"
 
 namespace stepd::daemon {
 namespace {

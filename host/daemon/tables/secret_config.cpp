@@ -5,7 +5,7 @@
 #include <cstdlib>
 
 #include "host/daemon/toml_reader.hpp"
-#include "host/plugin/connectors.hpp"
+#include "host/executors/plugin_loader/connectors.hpp"
 
 namespace stepd::daemon {
 namespace {

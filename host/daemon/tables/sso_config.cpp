@@ -5,7 +5,7 @@
 
 #include "host/daemon/token_file.hpp"
 #include "host/daemon/toml_reader.hpp"
-#include "host/model/name_check.hpp"
+#include "model/name_check.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -7,9 +7,9 @@
 #include <ranges>
 #include <utility>
 
+#include "base/http/text.hpp"
 #include "host/access/secret_text.hpp"
 #include "host/daemon/toml_reader.hpp"
-#include "host/http/text.hpp"
 #include "storage/postgres/connection.hpp"
 
 namespace stepd::daemon {

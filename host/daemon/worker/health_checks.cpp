@@ -3,8 +3,8 @@
 #include <functional>
 #include <utility>
 
+#include "host/core/runtime/clock.hpp"
 #include "host/daemon/log.hpp"
-#include "host/runtime/clock.hpp"
 
 namespace stepd::daemon {
 namespace {

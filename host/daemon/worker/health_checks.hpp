@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "host/http/server.hpp"
+#include "base/http/server.hpp"
 
 namespace stepd::daemon {
 

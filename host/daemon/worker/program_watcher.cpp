@@ -9,9 +9,9 @@
 #include <system_error>
 #include <utility>
 
-#include "host/contained/process_record.hpp"
+#include "base/system/spawn.hpp"
 #include "host/daemon/exit_codes.hpp"
-#include "host/system/spawn.hpp"
+#include "host/executors/plugin_process/process_record.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <filesystem>
 
-#include "host/system/file_descriptor.hpp"
+#include "base/system/file_descriptor.hpp"
 
 namespace stepd::daemon {
 

@@ -1,10 +1,10 @@
 #include "host/daemon/worker/refused_files.hpp"
 
-#include "host/plugin/plugin_file.hpp"
-#include "host/system/hexadecimal.hpp"
-#include "host/system/sha256.hpp"
-#include "host/text/json_value.hpp"
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_value.hpp"
+#include "base/system/hexadecimal.hpp"
+#include "base/system/sha256.hpp"
+#include "host/executors/plugin_loader/plugin_file.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "host/plugin/plugin_line.hpp"
-#include "host/runtime/call_secrets.hpp"
+#include "host/core/call/plugin_line.hpp"
+#include "host/core/runtime/call_secrets.hpp"
 
 namespace stepd::daemon {
 

@@ -5,12 +5,12 @@
 #include <iomanip>
 #include <sstream>
 
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_value.hpp"
 #include "host/daemon/exit_codes.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/open_store.hpp"
 #include "host/daemon/settings.hpp"
-#include "host/text/json_value.hpp"
-#include "host/text/utf8.hpp"
 
 namespace stepd::daemon {
 namespace {

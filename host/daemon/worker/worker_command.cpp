@@ -10,6 +10,7 @@
 #include <iostream>
 #include <thread>
 
+#include "base/time/span.hpp"
 #include "host/daemon/config_variables.hpp"
 #include "host/daemon/egress/egress_config.hpp"
 #include "host/daemon/egress/token_free_listeners.hpp"
@@ -24,8 +25,7 @@
 #include "host/daemon/worker/init_process.hpp"
 #include "host/daemon/worker/program_watcher.hpp"
 #include "host/daemon/worker/served_plugins.hpp"
-#include "host/model/worker_label.hpp"
-#include "host/text/span.hpp"
+#include "model/worker_label.hpp"
 #include "storage/sqlite/folder_lock.hpp"
 
 namespace stepd::daemon {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "host/model/previous_release.hpp"
+#include "model/previous_release.hpp"
 #include "storage/postgres/migrations/schema_10.hpp"
 #include "storage/postgres/migrations/schema_11.hpp"
 #include "storage/postgres/migrations/schema_12.hpp"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <functional>
 
-#include "host/model/assertion.hpp"
+#include "model/assertion.hpp"
 
 namespace stepd::storage::postgres {
 namespace {

@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <optional>
 
-#include "host/model/time.hpp"
+#include "model/time.hpp"
 #include "storage/sqlite/database.hpp"
 #include "storage/sqlite/disk/open_file.hpp"
 

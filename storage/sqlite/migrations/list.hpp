@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "host/model/previous_release.hpp"
+#include "model/previous_release.hpp"
 #include "storage/sqlite/migrations/schema_13.hpp"
 #include "storage/sqlite/migrations/schema_14.hpp"
 #include "storage/sqlite/migrations/schema_15.hpp"

@@ -17,7 +17,7 @@
 #include <mutex>
 #include <thread>
 
-#include "host/endpoint/connect.hpp"
+#include "base/endpoint/connect.hpp"
 
 namespace stepd::stepctl {
 namespace {

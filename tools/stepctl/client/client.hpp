@@ -7,7 +7,7 @@
 #include <stepd/credential_file.hpp>
 #include <string>
 
-#include "host/endpoint/address.hpp"
+#include "base/endpoint/address.hpp"
 #include "tools/stepctl/client/event_feed.hpp"
 #include "tools/stepctl/client/span_text.hpp"
 

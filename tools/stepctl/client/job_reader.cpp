@@ -7,10 +7,10 @@
 #include <iterator>
 #include <new>
 
-#include "host/text/json_check.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/utf8.hpp"
-#include "host/text/whole_text.hpp"
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_check.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/text/whole_text.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/client/yaml_reader.hpp"
 

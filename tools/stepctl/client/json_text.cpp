@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "host/text/json_check.hpp"
+#include "base/json/json_check.hpp"
 
 namespace stepd::stepctl {
 namespace {

@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
-#include "host/text/json_cursor.hpp"
-#include "host/text/json_value.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/json/json_value.hpp"
 
 /// Reading the daemon's JSON and writing JSON for people. Whatever a document lacks reads as empty.
 namespace stepd::stepctl {

@@ -4,8 +4,8 @@
 #include <optional>
 #include <string>
 
-#include "host/text/instant.hpp"
-#include "host/text/span.hpp"
+#include "base/time/instant.hpp"
+#include "base/time/span.hpp"
 
 namespace stepd::stepctl {
 

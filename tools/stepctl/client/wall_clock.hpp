@@ -2,7 +2,7 @@
 
 #include <chrono>
 
-#include "host/text/instant.hpp"
+#include "base/time/instant.hpp"
 
 namespace stepd::stepctl {
 

@@ -8,10 +8,10 @@
 #include <set>
 #include <utility>
 
-#include "host/text/json_check.hpp"
-#include "host/text/json_cursor.hpp"
-#include "host/text/json_pointer.hpp"
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_check.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/json/json_pointer.hpp"
 
 namespace stepd::stepctl {
 namespace {

@@ -4,8 +4,8 @@
 #include <sstream>
 #include <utility>
 
-#include "host/text/utf8.hpp"
-#include "host/text/whole_text.hpp"
+#include "base/encoding/utf8.hpp"
+#include "base/text/whole_text.hpp"
 #include "tools/stepctl/client/job_reader.hpp"
 #include "tools/stepctl/client/yaml_reader.hpp"
 #include "tools/stepctl/commands/follow.hpp"

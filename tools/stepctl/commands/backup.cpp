@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "host/text/instant.hpp"
+#include "base/time/instant.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/client/wall_clock.hpp"
 #include "tools/stepctl/commands/backup_target.hpp"

@@ -6,8 +6,8 @@
 #include <memory>
 #include <span>
 
-#include "host/text/spelling.hpp"
-#include "host/version/version.hpp"
+#include "base/text/spelling.hpp"
+#include "base/version/version.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/grouped_help.hpp"
 #include "tools/stepctl/commands/operation_options.hpp"

@@ -8,8 +8,8 @@
 #include <fstream>
 #include <system_error>
 
-#include "host/text/utf8.hpp"
-#include "host/text/whole_text.hpp"
+#include "base/encoding/utf8.hpp"
+#include "base/text/whole_text.hpp"
 #include "tools/stepctl/client/job_reader.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 

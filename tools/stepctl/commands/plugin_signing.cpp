@@ -14,8 +14,8 @@
 #include <stdexcept>
 #include <system_error>
 
-#include "host/linkage/library_search.hpp"
-#include "host/text/whole_text.hpp"
+#include "base/linkage/library_search.hpp"
+#include "base/text/whole_text.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/commands/job_input.hpp"

@@ -2,9 +2,9 @@
 
 #include <optional>
 
-#include "host/text/json_pointer.hpp"
-#include "host/text/utf8.hpp"
-#include "host/text/whole_text.hpp"
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_pointer.hpp"
+#include "base/text/whole_text.hpp"
 #include "tools/stepctl/client/job_reader.hpp"
 #include "tools/stepctl/commands/job_input.hpp"
 

@@ -13,7 +13,7 @@
 #include <system_error>
 #include <utility>
 
-#include "host/linkage/library_search.hpp"
+#include "base/linkage/library_search.hpp"
 #include "tools/stepctl/client/client.hpp"
 #include "tools/stepctl/commands/job_input.hpp"
 

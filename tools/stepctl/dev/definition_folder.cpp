@@ -6,7 +6,7 @@
 #include <fstream>
 #include <string_view>
 
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
 #include "tools/stepctl/client/yaml_reader.hpp"
 #include "tools/stepctl/dev/child_process.hpp"
 

@@ -9,8 +9,8 @@
 #include <set>
 #include <utility>
 
-#include "host/text/json_value.hpp"
-#include "host/text/schema_example.hpp"
+#include "base/json/json_value.hpp"
+#include "base/schema/schema_example.hpp"
 #include "tools/stepctl/client/job_reader.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/job_input.hpp"

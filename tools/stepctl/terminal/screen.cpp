@@ -7,7 +7,7 @@
 #include <cstdlib>
 #include <cstring>
 
-#include "host/text/utf8.hpp"
+#include "base/encoding/utf8.hpp"
 
 namespace stepd::stepctl {
 namespace {

@@ -1,6 +1,6 @@
 #include <set>
 
-#include "host/text/schema_example.hpp"
+#include "base/schema/schema_example.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/completion.hpp"
 #include "tools/stepctl/terminal/problem.hpp"

@@ -11,7 +11,7 @@
 #include <string>
 #include <string_view>
 
-#include "host/contained/line_messages.hpp"
+#include "host/executors/plugin_process/line_messages.hpp"
 #include "tests/contained/modules/trouble/trouble.hpp"
 
 namespace trouble {

@@ -1,0 +1,8 @@
+add_subdirectory(definition)
+add_subdirectory(rules)
+add_subdirectory(engine)
+add_subdirectory(schedule)
+add_subdirectory(call)
+add_subdirectory(flow)
+add_subdirectory(runtime)
+add_subdirectory(cluster)

@@ -1,0 +1,270 @@
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "host/core/flow/child_undo.hpp"
+#include "host/core/flow/flow_residue.hpp"
+#include "host/core/flow/flow_step.hpp"
+#include "host/core/flow/functions/committed_results.hpp"
+#include "host/core/flow/spawn_size.hpp"
+#include "host/core/flow/states.hpp"
+#include "host/core/rules/derived_job.hpp"
+#include "host/core/rules/step_bodies.hpp"
+#include "model/codec.hpp"
+#include "storage/pages.hpp"
+
+namespace stepd::flow {
+namespace {
+
+using engine::Outcome;
+using engine::OutcomeKind;
+
+bool has_compensated_child(storage::Reader& reader, storage::StepOfJob step);
+
+/// The end state does not always tell. A child that is stopped while it runs ends `cancelled`, and
+/// the undo of a function ends `compensated`, whether or not they undo an effect.
+bool was_compensated(storage::Reader& reader, const storage::ChildLine& child) try {
+  if (!child.outcome) return false;
+  const bool is_compensated = child.outcome->word == engine::JobWord::compensated;
+  const bool is_undo = is_compensated && engine::is_name_of_undo(child.key);
+  if (!is_undo && child.outcome->word != engine::JobWord::cancelled) return is_compensated;
+  const auto loaded = reader.find(child.job);
+  if (!loaded) return is_compensated;
+  const engine::JobState job = engine::fold(*loaded);
+  for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
+    if (!std::holds_alternative<engine::Compensated>(job.steps[step].condition)) continue;
+    if (is_undo ? !engine::is_function(job, step) ||
+                      has_compensated_child(reader, {.job = job.id, .step = step})
+                : job.steps[step].effect != engine::Effect::none) {
+      return true;
+    }
+  }
+  return false;
+} catch (const engine::UnreadableRecord&) {
+  return false;  // Only the name of the end state depends on this, so the rollback goes on.
+}
+
+bool has_compensated_child(storage::Reader& reader, storage::StepOfJob step) {
+  constexpr std::size_t page = 32;  // Each child comes with its output.
+  for (std::uint32_t after = 0;;) {
+    const auto children = reader.settled_children(step.job, step.step, after, page);
+    for (const storage::ChildLine& child : children) {
+      after = child.number;
+      if (was_compensated(reader, child)) return true;
+    }
+    if (children.size() < page) return false;
+  }
+}
+
+/// Undoes the children that have succeeded, the last iteration first, `parallel` at a time (F7,
+/// B6). A function's go one at a time, the last settled first (H4). All children have settled
+/// before it begins (W3). What a function has committed stays (H15).
+class Rollback {
+ public:
+  explicit Rollback(const FlowCall& call) : call_(call), parallel_(call.numbers().parallel) {}
+
+  Outcome outcome() && {
+    const auto turn =
+        call_.step().flow ? std::nullopt : load_checkpoint(call_, engine::Phase::execute);
+    if (turn) committed_ = CommittedResults::from(turn->committed);
+    auto saved = load_state<RollbackState>(call_);
+    if (saved && saved->job == call_.request.id.job) {
+      state_ = *std::move(saved);
+    } else {
+      state_.job = call_.request.id.job;
+      const auto executed = load_state<Progress>(call_).value_or(Progress{});
+      state_.remaining = call_.step().flow ? executed.index + 1 : settled_beyond(executed.seen);
+      if (!call_.request.executed_in) state_.seen = executed.seen;
+    }
+    if (auto unfinished = sweep()) return *std::move(unfinished);
+    // What earlier calls found left, an operator may have undone since.
+    state_.remaining = std::exchange(state_.left_below, 0);
+    left_.clear();
+    if (auto unfinished = sweep()) return *std::move(unfinished);
+    call_.assert_that(spawns_.empty(), "a rollback that ends starts no undo");
+    if (left_.empty() && is_function_without_effect()) return {.no_effect = true};
+    if (left_.empty()) return {};
+    const std::string others =
+        left_.size() == 1 ? "" : " and " + std::to_string(left_.size() - 1) + " more";
+    return {.kind = OutcomeKind::failed,
+            .error = {std::string(engine::effect_left_code),
+                      "an effect was left by job " + engine::to_text(left_.front()) + others}};
+  }
+
+ private:
+  enum class Undo : std::uint8_t { done, under_way, foreign, impossible };
+
+  /// Returns how many children of the executed step have settled, which are at least `count`.
+  [[nodiscard]] std::uint32_t settled_beyond(std::uint32_t count) const {
+    constexpr std::size_t page = 32;  // Each child comes with its output.
+    while (true) {
+      const auto more =
+          call_.reader.settled_children(call_.parent(), call_.request.step_index, count, page);
+      if (more.empty()) return count;
+      count = more.back().number;
+    }
+  }
+
+  /// Whether a function is a saga shows only now: no operation of this one was compensated (C6).
+  [[nodiscard]] bool is_function_without_effect() const {
+    if (call_.step().flow || call_.request.executed_in) return false;
+    return !has_compensated_child(call_.reader,
+                                  {.job = call_.parent(), .step = call_.request.step_index});
+  }
+
+  [[nodiscard]] std::string key_of(std::uint32_t index) const {
+    return key_to_undo(call_.reader, {.job = call_.parent(), .step = call_.request.step_index},
+                       call_.branch(), index);
+  }
+
+  /// Absent once every iteration is undone or has left its effect.
+  std::optional<Outcome> sweep() {
+    std::uint32_t next = state_.open.empty() ? state_.remaining : state_.unvisited;
+    for (const std::uint32_t index : open_with_news()) {
+      if (auto outcome = advance(index)) return outcome;
+    }
+    std::size_t bytes = 0;
+    while (next != 0 && bytes <= started_bytes_max && state_.open.size() < parallel_) {
+      const std::size_t started = spawns_.size();
+      if (auto outcome = advance(--next)) return outcome;
+      if (parallel_ > 1 && spawns_.size() != started) bytes += spawn_bytes(spawns_.back());
+    }
+    if (state_.open.empty()) return std::nullopt;
+    state_.remaining = state_.open.rbegin()->first + 1;
+    state_.unvisited = next;
+    engine::Wait wait = next_wait();
+    if (bytes > started_bytes_max) wait.due = engine::Due{.at = call_.now};
+    return suspend_flow(call_, state_.stored(), wait, std::move(spawns_));
+  }
+
+  /// The open iterations whose undo may have settled, the last one first. The settled children are
+  /// counted before any undo is read, so one that settles in between still ends the next wait.
+  std::vector<std::uint32_t> open_with_news() {
+    constexpr std::size_t page = storage::lines_per_read;
+    std::set<std::string> settled;
+    for (std::size_t count = page; count == page;) {
+      const auto children = call_.reader.settled_children(
+          call_.request.id.job, call_.request.step_index, state_.seen, page);
+      count = children.size();
+      for (const storage::ChildLine& child : children) {
+        state_.seen = child.number;
+        if (engine::is_name_of_undo(child.key)) settled.insert(child.key);
+      }
+    }
+    std::vector<std::uint32_t> indexes;
+    for (const auto& [index, undo] : state_.open) {
+      if (undo == OpenUndo::foreign || !call_.request.children_open ||
+          settled.contains(engine::name_of_undo(key_of(index))) ||
+          settled.contains(engine::name_of_undo(handler_key(call_.branch(), index)))) {
+        indexes.push_back(index);
+      }
+    }
+    std::ranges::reverse(indexes);
+    return indexes;
+  }
+
+  /// Undoes the iteration's handler and then its body. Returns an outcome if the call must end.
+  std::optional<Outcome> advance(std::uint32_t index) {
+    if (call_.stop.stop_requested()) return Outcome{.kind = OutcomeKind::cancelled};
+    const engine::Branch& branch = call_.branch();
+    const std::size_t left_before = left_.size();
+    Undo undo = branch.handlers.empty() ? Undo::done : undo_of(handler_key(branch, index));
+    if (undo == Undo::done) undo = undo_of(key_of(index));
+    if (undo == Undo::impossible) {
+      return Outcome{.kind = OutcomeKind::failed, .error = {"undo_refused", obstacle_}};
+    }
+    if (left_.size() != left_before) {
+      state_.left_below = std::max(state_.left_below, index + 1);
+    }
+    if (undo == Undo::done) {
+      state_.open.erase(index);
+    } else {
+      state_.open[index] = undo == Undo::foreign ? OpenUndo::foreign : OpenUndo::own;
+    }
+    return std::nullopt;
+  }
+
+  /// The step waits for the next of its own undos to settle (B6), and polls the foreign ones.
+  [[nodiscard]] engine::Wait next_wait() const {
+    constexpr engine::Duration poll = std::chrono::seconds(1);
+    engine::Wait wait;
+    if (!spawns_.empty() || call_.request.children_open) {
+      wait.children = engine::ChildWait{engine::ChildWait::Until::another_settled, state_.seen};
+    }
+    const auto is_foreign = [](const auto& open) { return open.second == OpenUndo::foreign; };
+    if (!wait.children || std::ranges::any_of(state_.open, is_foreign)) {
+      wait.due = engine::Due{call_.now + poll, poll};
+    }
+    return wait;
+  }
+
+  Undo undo_of(const std::string& key) {
+    const storage::ChildPlace place{call_.request.step_index, key};
+    const auto child = call_.reader.child(call_.parent(), place);
+    if (!child || !child->outcome || committed_.covers(*child)) return Undo::done;
+    if (child->outcome->word == engine::JobWord::failed) {
+      if (residue_of(call_.reader, child->job).has_left) left_.push_back(child->job);
+      return Undo::done;
+    }
+    plugin::CheckedUndo checked = check_undo(call_.reader, call_.request, key);
+    if (std::holds_alternative<plugin::NothingToUndo>(checked)) return Undo::done;
+    if (auto* refusal = std::get_if<std::string>(&checked)) {
+      obstacle_ = std::move(*refusal);
+      return Undo::impossible;
+    }
+    if (auto* undo = std::get_if<std::shared_ptr<const engine::DerivedJob>>(&checked)) {
+      spawns_.push_back({.key = engine::name_of_undo(key), .undo = std::move(*undo)});
+      return Undo::under_way;
+    }
+    const auto undo = child_undo(call_.reader, call_.parent(), place);
+    if (!undo || !undo->outcome) {
+      const auto own = call_.reader.child(call_.request.id.job,
+                                          {call_.request.step_index, engine::name_of_undo(key)});
+      if (own && !own->outcome) return Undo::under_way;
+      if (call_.awaits_undo) call_.awaits_undo(key);
+      return Undo::foreign;
+    }
+    if (undo->outcome->word == engine::JobWord::compensated) return Undo::done;
+    if (continue_undo(undo->job, key)) return Undo::under_way;
+    left_.push_back(undo->job);
+    return Undo::done;
+  }
+
+  /// The rerun of a failed undo reruns the failed undos of its children, each once.
+  bool continue_undo(engine::JobId failed, const std::string& key) {
+    const engine::CallRequest& request = call_.request;
+    std::string name = engine::name_of_undo(key);
+    if (!request.executed_in || call_.reader.child(request.id.job, {request.step_index, name})) {
+      return false;
+    }
+    const auto loaded = call_.reader.find(failed);
+    if (!loaded) return false;
+    auto derived = engine::derive(engine::fold(*loaded),
+                                  {.kind = engine::Verb::Kind::rerun,
+                                   .reason = "the step that started it is compensated again",
+                                   .request_id = engine::to_text(request.id.job) + "/" + key});
+    auto* job = std::get_if<engine::DerivedJob>(&derived);
+    if (!job) return false;
+    spawns_.push_back({.key = std::move(name),
+                       .undo = std::make_shared<const engine::DerivedJob>(std::move(*job))});
+    return true;
+  }
+
+  const FlowCall& call_;
+  const std::uint32_t parallel_;
+  RollbackState state_;
+  CommittedResults committed_;
+  std::vector<engine::Spawn> spawns_;
+  std::vector<engine::JobId> left_;  // the jobs that have left an effect
+  std::string obstacle_;
+};
+
+}  // namespace
+
+Outcome compensate_flow(const FlowCall& call) { return Rollback(call).outcome(); }
+
+}  // namespace stepd::flow

@@ -1,0 +1,106 @@
+#include <algorithm>
+#include <boost/json/value.hpp>
+#include <chrono>
+#include <string>
+#include <utility>
+
+#include "base/encoding/utf8.hpp"
+#include "base/json/json_cursor.hpp"
+#include "base/json/json_value.hpp"
+#include "base/time/span.hpp"
+#include "host/core/flow/functions/function_turn.hpp"
+#include "host/core/flow/functions/function_values.hpp"
+#include "host/core/flow/functions/recorded_arguments.hpp"
+#include "host/core/rules/function_rules.hpp"
+
+/// The parts of a turn that let a function's code change while its job runs (H3).
+namespace stepd::flow {
+namespace {
+
+constexpr std::size_t memo_bytes_max = std::size_t{1} << 20U;
+constexpr std::size_t arguments_bytes_max = std::size_t{8} << 20U;
+constexpr std::size_t patch_names_bytes_max = 1000;  // A message shows so much.
+
+}  // namespace
+
+/// A package of release 1.0 repeats the patches and does not say which it has reached. That counts
+/// as missing them all, but only once another package has served the job.
+void FunctionTurn::check_patches() {
+  const std::optional<PatchReport>& report = answer_.patch_report;
+  if (!report && recorded_.patch_check == PatchCheck::unknown) return;
+  const std::vector<std::string>& missed = report ? report->missed : recorded_.patches;
+  if (missed.empty()) {
+    state_.patch_check = PatchCheck::reached;
+    return;
+  }
+  std::string fact = report ? "the code has not reached the job's patches "
+                            : "the package cannot tell whether it has the job's patches ";
+  fact += text::readable(json_of_patches(missed), patch_names_bytes_max);
+  if (call_.request.may_yield) {
+    throw TurnRefused({.kind = engine::OutcomeKind::not_started,
+                       .error = {.code = std::string(engine::patch_missed_code),
+                                 .message = fact + ", so another build gets the turn"}});
+  }
+  if (std::exchange(state_.patch_check, PatchCheck::missed) == PatchCheck::missed) return;
+  if (call_.request.may_linger) {
+    throw TurnRefused({.kind = engine::OutcomeKind::not_started,
+                       .error = {.code = std::string(engine::patch_missed_code),
+                                 .message = fact + ", and a worker that has them may soon connect"},
+                       .retry_after = std::chrono::seconds(2)});
+  }
+}
+
+void FunctionTurn::merge_memo() {
+  NamedValues fields;
+  merge_values(fields, state_.memo.view());
+  merge_values(fields, text::without_blanks(answer_.memo));
+  std::erase_if(fields, [](const auto& field) { return field.second == "null"; });
+  state_.memo = fields.empty() ? text::JsonText() : json_of_values(fields);
+  if (state_.memo.view().size() > memo_bytes_max) {
+    refuse_as_bug(
+        "the default values that the function has recorded have more than 1 MiB; pass these "
+        "fields explicitly, or remove their defaults");
+  }
+}
+
+void FunctionTurn::continue_wait(engine::StepDefinition& wait, std::string_view replaced) {
+  const auto numbers = operation_numbers("[" + std::string(replaced) + "]", recorded_.operations);
+  if (numbers.empty() || wait.type != engine::event_step_type) {
+    refuse_as_bug("only a wait.event can replace an operation, and only a recorded one");
+  }
+  const auto child = call_.reader.child(
+      call_.parent(), {.step = call_.request.step_index, .key = std::to_string(numbers.front())});
+  const std::string_view id =
+      child && child->outcome ? text::child(child->outcome->output.view(), "id") : "";
+  call_.notice(engine::NoticeCode::event_set_aside,
+               id.empty() ? "an event" : "the event " + std::string(id));
+  const std::string recorded = read_arguments(numbers).json;
+  const auto timeout = text::parse_span(string_field(text::child(recorded, "args"), "timeout"));
+  if (!child || !timeout) return;
+  const auto left = std::chrono::ceil<std::chrono::milliseconds>(engine::created_at(child->job) +
+                                                                 *timeout - call_.now);
+  boost::json::value args = text::value_of(wait.args.view());
+  args.as_object()["timeout"] = std::to_string(std::max<std::int64_t>(left.count(), 1)) + "ms";
+  wait.args = text::JsonText(text::text_of(args));
+}
+
+RecordedArguments FunctionTurn::read_arguments(std::span<const std::uint32_t> operations) const {
+  return recorded_arguments(call_.reader, {.job = call_.parent(), .step = call_.request.step_index},
+                            recorded_, operations, arguments_bytes_max);
+}
+
+/// Each repetition gives at least one operation that the plugin has not had, so they come to an
+/// end.
+std::optional<text::JsonText> FunctionTurn::json_with(std::vector<std::uint32_t> operations) {
+  std::erase_if(operations, [this](std::uint32_t each) { return compared_.contains(each); });
+  if (operations.empty()) return std::nullopt;
+  RecordedArguments read = read_arguments(operations);
+  for (const std::uint32_t each : compared_) {
+    read.json.append(R"(,{"operation":)").append(std::to_string(each)) += R"(,"fits":true})";
+  }
+  operations.resize(read.count);
+  compared_.insert(operations.begin(), operations.end());
+  return with_arguments(json_, read.json);
+}
+
+}  // namespace stepd::flow

@@ -1,0 +1,19 @@
+#pragma once
+
+#include "model/flow.hpp"
+
+/// Compares a failed job's steps with those of a later version of its workflow (J18). Retry
+/// policies and timeouts do not count as changes, and neither do defaults that a step type has
+/// gained.
+namespace stepd::flow {
+
+[[nodiscard]] bool is_same_step(const engine::StepDefinition& old,
+                                const engine::StepDefinition& latest,
+                                const engine::Catalogue& catalogue);
+
+/// The two steps have control flow, and differ at most in the jobs of their main bodies.
+[[nodiscard]] bool is_same_around_bodies(const engine::StepDefinition& old,
+                                         const engine::StepDefinition& latest,
+                                         const engine::Catalogue& catalogue);
+
+}  // namespace stepd::flow

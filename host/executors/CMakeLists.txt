@@ -1,0 +1,5 @@
+add_subdirectory(plugin_loader)
+add_subdirectory(plugin_process)
+add_subdirectory(diagnostics)
+add_subdirectory(workers)
+add_subdirectory(plugin_worker)

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <set>
+#include <string>
+
+#include "host/executors/plugin_worker/call.hpp"
+
+namespace stepd::plugin_worker {
+
+/// Keeps the messages to stepd until it acknowledges them (U6, U12). One thread at a time may call
+/// it.
+class Outbox {
+ public:
+  struct Entry {
+    std::string text{};
+    std::uint64_t call = 0;  // It is zero if the message does not pass to a host that adopts calls.
+    std::string ticket{};    // Only a result has this and `elapsed`.
+    Clock::duration elapsed{};
+  };
+
+  void post(Entry entry);
+  /// Returns the next unsent messages, each followed by a newline.
+  [[nodiscard]] std::string take_frame();
+  void acknowledge(std::uint64_t received);
+  /// Sends all messages again that are not acknowledged.
+  void rewind() { sent_ = 0; }
+  /// Returns the outbox of a new session, which has the messages about these calls.
+  [[nodiscard]] Outbox about(const std::set<std::uint64_t>& calls) const;
+
+  [[nodiscard]] bool has_unsent() const { return sent_ < entries_.size(); }
+  [[nodiscard]] const std::deque<Entry>& entries() const { return entries_; }
+  [[nodiscard]] std::size_t bytes() const { return bytes_; }
+
+ private:
+  std::deque<Entry> entries_;
+  std::uint64_t acknowledged_ = 0;
+  std::size_t sent_ = 0;
+  std::size_t bytes_ = 0;
+};
+
+}  // namespace stepd::plugin_worker

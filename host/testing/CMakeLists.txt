@@ -1,0 +1,2 @@
+add_subdirectory(job_simulator)
+add_subdirectory(plugin_checker)
