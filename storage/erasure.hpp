@@ -9,7 +9,7 @@
 
 #include "storage/retention.hpp"
 
-/// The stores' part in erasing a customer (D15). `host/api/erasure` decides what is erased.
+/// The stores' part in erasing a customer (D15). `host/features/erasure` decides what is erased.
 namespace stepd::storage {
 
 enum class RecordKind : std::uint8_t { job, message, event };

@@ -16,61 +16,62 @@ from pathlib import Path
 
 from source_text import CPP, Finding, Source, demand, files_of, read, report
 
-# Room -> the rooms it may include besides itself. A folder belongs to the deepest room above it.
+# Each layer may include those before it. docs/architecture.md draws them.
+LAYERS = ("sdk", "base", "model", "storage", "host/operations", "host/core", "host/executors",
+          "host/testing", "host/config", "host/features", "host/api", "host/daemon")
+
+# Room -> the rooms it may include besides itself, which narrows what its layer may. A folder
+# belongs to the deepest room above it.
 EVERYTHING = None
-MODEL = ("model", "base/text")
+TEXT = ("base/encoding", "base/json", "base/schema", "base/text", "base/time")
+MODEL = ("model", *TEXT)
 RULES = ("host/core/rules", "host/core/definition", "base/cel", *MODEL)
 ENGINE = ("host/core/engine", *RULES)
-PLUGIN = ("host/executors/plugin_loader", "base/linkage", "host/core/call", "base/system", *ENGINE)
-RUNTIME = ("host/core/runtime", "host/core/flow", "host/core/schedule", "storage", *PLUGIN)
-API = ("base/http", "host/access", "host/operations", "host/testing/job_simulator", "host/executors/workers",
-       "base/network", *RUNTIME)
+CALL = ("host/core/call", "base/system", *ENGINE)
+LOADER = ("host/executors/plugin_loader", "base/linkage", *CALL)
+PROCESS = ("host/executors/plugin_process", *LOADER)
+RUNTIME = ("host/core/runtime", "host/core/flow", "host/core/schedule", "storage", *CALL)
+WORKERS = ("host/executors/workers", "host/core/cluster", *PROCESS, *RUNTIME)
 MAY_INCLUDE = {
+    **{layer: EVERYTHING for layer in ("host/config", "host/features", "host/api", "host/daemon")},
     "sdk": (),
-    "base/text": ("sdk",),
-    "host/operations": (),
+    "base/encoding": (),
+    "base/time": ("sdk",),
+    "base/json": ("base/encoding",),
+    "base/text": ("base/encoding", "base/json"),
+    "base/schema": TEXT,
+    "base/cel": TEXT,
+    "base/system": ("sdk", *TEXT),
     "base/version": (),
-    "base/system": ("sdk", "base/text"),
-    "storage/exports": ("model", "base/system"),
     "base/linkage": (),
     "base/network": (),
     "base/endpoint": (),
-    "base/http": ("base/network", "base/text"),
-    "host/dashboard": ("base/http",),
-    "model": ("base/text",),
-    "base/cel": ("base/text",),
-    "host/core/definition": ("base/cel", *MODEL),
-    "host/core/rules": ("host/core/definition", "base/cel", *MODEL),
-    "host/core/engine": RULES,
-    "host/core/schedule": ENGINE,
+    "base/http": ("base/network", *TEXT),
+    "model": TEXT,
     "storage": MODEL,
+    "storage/exports": ("base/system", *MODEL),
     "storage/memory": ("storage", *MODEL),
     "storage/postgres": ("storage", *MODEL),
     "storage/sqlite": ("storage", *MODEL),
     "storage/move": ("storage/postgres", "storage/sqlite", "storage", *MODEL),
-    "host/core/call": ("sdk", "base/system", *ENGINE),
-    "host/executors/plugin_loader": ("sdk", "base/linkage", "host/core/call", "base/system", *ENGINE),
-    "host/executors/plugin_process": ("sdk", "base/network", *PLUGIN),
-    "host/executors/diagnostics": ("host/executors/plugin_process", *PLUGIN),
+    "host/operations": TEXT,
+    "host/core/definition": ("base/cel", *MODEL),
+    "host/core/rules": RULES,
+    "host/core/engine": RULES,
+    "host/core/schedule": ENGINE,
+    "host/core/call": ("sdk", *CALL),
     "host/core/flow": ("host/core/call", "storage", *ENGINE),
-    "host/core/runtime": ("host/core/flow", "host/core/schedule", "storage", *PLUGIN),
+    "host/core/runtime": RUNTIME,
     "host/core/cluster": ("host/operations", *RUNTIME),
-    "host/executors/workers": ("host/core/cluster", "host/executors/plugin_process", *RUNTIME),
-    "host/executors/plugin_worker": ("base/endpoint", "host/executors/workers", "host/core/cluster", *RUNTIME),
+    "host/executors/plugin_loader": ("sdk", "host/core/runtime", *LOADER),
+    "host/executors/plugin_process": ("sdk", "base/network", *LOADER),
+    "host/executors/diagnostics": PROCESS,
+    "host/executors/workers": WORKERS,
+    "host/executors/plugin_worker": ("base/endpoint", *WORKERS),
     "host/testing/job_simulator": ("storage/memory", *RUNTIME),
-    "host/testing/plugin_checker": ("host/executors/diagnostics",
-                      "sdk", "host/testing/job_simulator", "host/core/runtime", "host/executors/plugin_process", *PLUGIN),
-    "host/access": ("host/operations", *RUNTIME),
-    "host/api": ("host/dashboard", *API),
-    "host/dtm": ("host/api", *API),
-    "host/dtm_grpc": ("host/dtm", "host/api", *API),
-    "host/daemon": (
-        "host/dtm_grpc", "base/network", "base/version", "host/executors/diagnostics",
-        "host/dtm", "host/api", "base/http", "host/access", "host/testing/plugin_checker", "host/testing/job_simulator",
-        "host/executors/plugin_process", "storage/memory", "storage/move", "storage/postgres", "storage/sqlite",
-        "host/core/cluster", "host/executors/workers", "host/executors/plugin_worker", "base/endpoint", "storage/exports",
-        *RUNTIME,
-    ),
+    "host/testing/plugin_checker": ("sdk", "host/executors/diagnostics", "host/core/runtime",
+                                    "host/testing/job_simulator", *PROCESS),
+    "host/api/dashboard": ("base/http",),
     "plugins": ("sdk",),
     "plugins/archive": ("sdk", "plugins/files"),
     "plugins/brokers": ("sdk", "base/network"),
@@ -81,18 +82,16 @@ MAY_INCLUDE = {
     "plugins/http": ("sdk", "base/network", "plugins/files", "plugins/program"),
     "plugins/long_request": ("sdk", "base/network", "plugins/http"),
     "plugins/mail": ("sdk", "base/network", "plugins/files"),
-    "plugins/mongodb": ("sdk", "base/text", "plugins/databases"),
+    "plugins/mongodb": ("sdk", "plugins/databases", *TEXT),
     "plugins/program": ("sdk", "plugins/files"),
     "plugins/rows": ("sdk", "plugins/files"),
-    "plugins/wait": ("sdk", "base/text"),
+    "plugins/wait": ("sdk", *TEXT),
     "plugins/sms": ("sdk", "plugins/files", "plugins/http", "plugins/mail"),
     "plugins/remote": ("sdk", "base/network", "plugins/http", "plugins/grpc"),
-    "tools/stepctl": ("base/network", "host/operations", "base/text", "base/version",
-                      "base/linkage", "base/endpoint"),
-    "tools/bench": (
-        "base/http", "host/executors/plugin_process", "storage/memory", "storage/postgres", "storage/sqlite",
-        "host/core/cluster", "sdk", *RUNTIME,
-    ),
+    "tools/stepctl": ("base/network", "base/version", "base/linkage", "base/endpoint",
+                      "host/operations", *TEXT),
+    "tools/bench": ("base/http", "storage/memory", "storage/postgres", "storage/sqlite",
+                    "host/core/cluster", "sdk", *PROCESS, *RUNTIME),
     "tests": EVERYTHING,
 }
 
@@ -105,24 +104,24 @@ CONFINED = {
         "sdk/include/stepd/client/sqlite.hpp",
     ),
     r"Poco/": (
-        "base/http", "host/api", "host/dtm", "host/daemon", "tools/stepctl", "tools/bench",
-        "base/endpoint", "host/executors/plugin_worker", "tools/cmake",
+        "base/http", "base/endpoint", "host/executors/plugin_worker", "host/features", "host/api",
+        "host/daemon", "tools/stepctl", "tools/bench", "tools/cmake",
         "plugins/dtm", "plugins/http", "plugins/long_request", "tests",
     ),
     r"boost/dll": ("host/executors/plugin_loader", "tests"),
     r"boost/asio": ("host/executors/plugin_process", "base/http", "tests"),
-    r"re2/": ("base/text", "base/cel"),
+    r"re2/": ("base/schema", "base/cel"),
     r"absl/time/": ("base/cel", "host/core/schedule", "host/daemon/bundled_zones.cpp"),
-    r"nghttp2/": ("host/dtm_grpc", "plugins/dtm"),
-    r"protozero/": ("host/dtm_grpc", "tools/bench"),
+    r"nghttp2/": ("host/features/dtm/grpc", "plugins/dtm"),
+    r"protozero/": ("host/features/dtm/grpc", "tools/bench"),
     r"elfutils/|dwarf\.h": ("host/executors/diagnostics",),
     r"gelf\.h|libelf\.h": ("host/executors/diagnostics", "base/linkage"),
     r"archive(_entry)?\.h": ("plugins/archive",),
     r"iconv\.h": ("plugins/files",),
     r"seccomp\.h": ("host/executors/plugin_process",),
-    r"spdlog/": ("host/daemon", "host/core/runtime", "host/api", "host/executors/plugin_loader", "tests"),
+    r"spdlog/": ("host/config", "host/daemon", "tests"),
     r"CLI/": ("host/daemon", "tools/stepctl", "tools/bench", "tests"),
-    r"toml\+\+": ("host/daemon", "tests"),
+    r"toml\+\+": ("host/config", "host/features", "host/daemon", "tests"),
     r"yaml\.h": ("tools/stepctl",),
     r"catch2/": ("tests",),
 }
@@ -138,9 +137,13 @@ IMPURE = re.compile(
 # Control flow is pure too, except that it is given a reader and can be asked to stop.
 FLOW = "host/core/flow/"
 
-# A rehearsal shares these parts of the runtime, which start no thread.
-REHEARSED = ("host/core/runtime/batch.hpp", "host/core/runtime/sent_event.hpp",
-             "host/core/runtime/step_caller.hpp")
+# These rooms may include only some parts of the runtime, which start no thread.
+OF_RUNTIME = {
+    "host/testing/job_simulator": (
+        "host/core/runtime/batch.hpp", "host/core/runtime/sent_event.hpp",
+        "host/core/runtime/step_caller.hpp"),
+    "host/executors/plugin_loader": ("host/core/runtime/step_caller.hpp",),
+}
 
 # This header includes only the standard library, and any room may use it.
 STANDALONE = "sdk/include/stepd/credential_file.hpp"
@@ -159,7 +162,7 @@ def room_of(path):
     parts = path.split("/")
     if parts[0] == "plugins" and len(parts) > 2:
         return "/".join(parts[:2])
-    for depth in (2, 1):
+    for depth in (3, 2, 1):
         room = "/".join(parts[:depth])
         if room in MAY_INCLUDE and len(parts) > depth:
             return room
@@ -170,12 +173,22 @@ def _within(path, places):
     return any(path == place or path.startswith(place + "/") for place in places)
 
 
+def _between_layers(path, target, line):
+    here, there = (next((layer for layer in LAYERS if _within(each, [layer])), None)
+                   for each in (path, target))
+    if here is None or there in LAYERS[:LAYERS.index(here) + 1]:
+        return None
+    return Finding(path, line, "layer", f"{here} includes {target}, which is in no layer below it")
+
+
 def _between_rooms(path, target, line):
     here, there = room_of(path), room_of(target)
+    if upward := _between_layers(path, target, line):
+        return upward
     if here is None or here == there or target == STANDALONE:
         return None
-    if (here, there) == ("host/testing/job_simulator", "host/core/runtime") and target not in REHEARSED:
-        return Finding(path, line, "room", f"{here} includes {target}, which is not in REHEARSED")
+    if there == "host/core/runtime" and target not in OF_RUNTIME.get(here, [target]):
+        return Finding(path, line, "room", f"{here} includes {target}, which is not in OF_RUNTIME")
     rules = MAY_INCLUDE[here if here in MAY_INCLUDE else "plugins"]
     if rules is EVERYTHING or there in rules:
         return None
@@ -214,6 +227,8 @@ def check(root):
     for path in files_of(root):
         if not path.endswith(CPP) or path.startswith(APART):
             continue
+        if _within(path, ("base", "host")) and room_of(path) is None:
+            findings.append(Finding(path, 0, "room", "has no room; add one to MAY_INCLUDE"))
         source = Source(path, read(root, path))
         for match in _INCLUDE.finditer(source.no_comments):
             line = source.line_of(match.start())
@@ -224,9 +239,9 @@ def check(root):
 PLANTS = (
     # What the others include.
     ("model/id.hpp", "#pragma once\n#include <string>\n", None),
-    ("host/executors/plugin_loader/line.hpp", '#include <stepd/plugin.h>\n#include "model/id.hpp"\n', None),
+    ("host/core/call/line.hpp", '#include <stepd/plugin.h>\n#include "model/id.hpp"\n', None),
     ("host/core/runtime/host.hpp",
-     '#include "host/executors/plugin_loader/line.hpp"\n#include "storage/store.hpp"\n', None),
+     '#include "host/core/call/line.hpp"\n#include "storage/store.hpp"\n', None),
     ("sdk/include/stepd/plugin.h", "#include <stdint.h>\n", None),
     ("sdk/include/stepd/step.hpp", "#include <stepd/plugin.h>\n", None),
     ("sdk/include/stepd/sqlite_barrier.hpp", "#pragma once\n#include <sqlite3.h>\n", None),
@@ -240,38 +255,41 @@ PLANTS = (
     ("host/daemon/main.cpp",
      '#include "storage/sqlite/store.hpp"\n#include <spdlog/spdlog.h>\n', None),
     ("host/core/engine/engine.hpp", '#include "model/id.hpp"\n', None),
-    ("host/dtm/dtm.hpp", '#include "host/core/engine/engine.hpp"\n', None),
-    *((f"host/core/call/{number}.cpp", "", None) for number in range(SOURCES_ADVISED)),
-    *((f"host/access/{number}.cpp", "", None) for number in range(SOURCES_ADVISED + 1)),
+    *((f"host/core/cluster/{number}.cpp", "", None) for number in range(SOURCES_ADVISED)),
+    *((f"host/features/access/{number}.cpp", "", None) for number in range(SOURCES_ADVISED + 1)),
     # Not an include.
-    ("host/core/engine/text.cpp", '// #include "storage/store.hpp"\n/*\n#include <mutex>\n*/\n', None),
+    ("host/core/engine/text.cpp",
+     '// #include "storage/store.hpp"\n/*\n#include <mutex>\n*/\n', None),
     ("tests/sdk/outside/step.cpp", '#include "step.hpp"\n', None),
     # Breaches.
-    ("host/access", None, "crowded (advice)"),
-    ("model/up.cpp", '#include "host/core/engine/engine.hpp"\n', "room"),
+    ("host/features/access", None, "crowded (advice)"),
+    ("model/up.cpp", '#include "host/core/engine/engine.hpp"\n', "layer"),
     ("host/core/rules/up.cpp", '#include "host/core/engine/engine.hpp"\n', "room"),
     ("host/core/rules/locks.cpp", "#include <mutex>\n", "pure"),
     ("host/core/flow/threads.cpp", "#include <thread>\n", "pure"),
     ("host/core/flow/up.cpp", '#include "host/core/runtime/host.hpp"\n', "room"),
-    ("host/testing/job_simulator/live.cpp", '#include "host/core/runtime/host.hpp"\n', "room"),
-    ("base/http/job.cpp", '#include "model/id.hpp"\n', "room"),
-    ("host/api/up.cpp", '#include "host/dtm/dtm.hpp"\n', "room"),
-    ("storage/engine.hpp", '#include "host/core/engine/engine.hpp"\n', "room"),
+    ("host/testing/job_simulator/live.cpp",
+     '#include "host/core/runtime/host.hpp"\n', "room"),
+    ("base/http/job.cpp", '#include "model/id.hpp"\n', "layer"),
+    ("host/features/jobs/up.cpp", '#include "host/daemon/main.cpp"\n', "layer"),
+    ("host/core/runtime/up.cpp", '#include "host/executors/plugin_loader/up.cpp"\n', "layer"),
+    ("host/elsewhere/new.cpp", "", "room"),
+    ("storage/engine.hpp", '#include "host/core/engine/engine.hpp"\n', "layer"),
     ("host/core/engine/up.cpp", '#include "storage/store.hpp"\n', "room"),
     ("host/core/engine/out.cpp", "#include <stepd/plugin.h>\n", "room"),
     ("host/core/engine/locks.cpp", "#include <mutex>\n", "pure"),
     ("base/text/file.cpp", "#include <fstream>\n", "pure"),
-    ("storage/up.hpp", '#include "host/core/runtime/host.hpp"\n', "room"),
+    ("storage/up.hpp", '#include "host/core/runtime/host.hpp"\n', "layer"),
     ("storage/memory/beside.cpp", '#include "storage/sqlite/store.hpp"\n', "room"),
     ("host/executors/plugin_loader/up.cpp", '#include "host/core/runtime/host.hpp"\n', "room"),
     ("host/core/runtime/backend.cpp", '#include "storage/sqlite/store.hpp"\n', "room"),
     ("sdk/include/stepd/sql.hpp", "#pragma once\n#include <sqlite3.h>\n", "confined"),
-    ("sdk/include/stepd/host.hpp", '#  include "model/id.hpp"\n', "room"),
+    ("sdk/include/stepd/host.hpp", '#  include "model/id.hpp"\n', "layer"),
     ("plugins/demo/demo.cpp", '#include "model/id.hpp"\n', "room"),
     ("plugins/demo/other.cpp", '#include "plugins/bank/ledger.hpp"\n', "room"),
     ("tools/stepctl/main.cpp", '#include "model/id.hpp"\n', "room"),
     ("tools/stepctl/sdk.cpp", "#include <stepd/plugin.h>\n", "room"),
-    ("host/daemon/tests.cpp", '#include "tests/storage/a.cpp"\n', "room"),
+    ("host/daemon/tests.cpp", '#include "tests/storage/a.cpp"\n', "layer"),
     ("base/http/near.cpp", '#include "near.hpp"\n', "quote"),
     ("base/http/up.cpp", '#include "../model/id.hpp"\n', "quote"),
     ("base/http/sql.cpp", "#include <sqlite3.h>\n", "confined"),

@@ -3,8 +3,8 @@
 
 usage: check_rules.py [--list | --self-test] [ROOT]
 
-The rules are those of host/core/engine/RULES.md, by their numbers. One that is marked as promised for
-later must lose the mark with its first test. --list prints every rule and its tests.
+The rules are those of host/core/engine/RULES.md, by their numbers. One that is marked as promised
+for later must lose the mark with its first test. --list prints every rule and its tests.
 """
 
 import re

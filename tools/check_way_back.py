@@ -26,7 +26,7 @@ CHANGES = "tests/released/format_changes.txt"
 TYPES = ("model/*.hpp", "host/core/flow/**/*.hpp", "storage/*.hpp")
 CODECS = ("model/*.?pp", "host/core/flow/**/*.cpp", "storage/*.cpp")
 NUMBERS = ("model/*.?pp", "host/core/flow/**/*.?pp", "storage/**/*.?pp", "plugins/**/*.?pp")
-SCHEMAS = ("host/api/job.schema.json", "host/api/definition.schema.json")
+SCHEMAS = ("host/features/jobs/job.schema.json", "host/features/definitions/definition.schema.json")
 
 
 def sources(tree: Path, *patterns: str) -> list[Source]:

@@ -5,14 +5,14 @@
 #include <optional>
 #include <utility>
 
-#include "host/api/audited.hpp"
-#include "host/api/damage.hpp"
-#include "host/api/functions.hpp"
-#include "host/api/hosts/probes.hpp"
-#include "host/api/plugins/plugin_control.hpp"
-#include "host/api/proxy/identity_headers.hpp"
-#include "host/api/quotas/quota_checks.hpp"
-#include "host/dashboard/page.hpp"
+#include "host/api/dashboard/page.hpp"
+#include "host/features/audited.hpp"
+#include "host/features/damage.hpp"
+#include "host/features/functions.hpp"
+#include "host/features/hosts/probes.hpp"
+#include "host/features/plugins/plugin_control.hpp"
+#include "host/features/proxy/identity_headers.hpp"
+#include "host/features/quotas/quota_checks.hpp"
 #include "model/name_check.hpp"
 
 namespace stepd::http {
@@ -168,28 +168,6 @@ Answer answer_by(const Scope& scope, const Route& route, const Head& head, Body&
 }
 
 }  // namespace
-
-std::optional<engine::TraceLink> trace_in(const Head& head) {
-  auto trace = engine::parse_traceparent(head.field("traceparent").value_or(""));
-  if (!trace) return std::nullopt;
-  std::string state;  // the standard allows it in several fields
-  for (const Field& field : head.fields) {
-    if (!same_name(field.name, "tracestate") || field.value.empty()) continue;
-    state.append(state.empty() ? "" : ",").append(field.value);
-  }
-  trace->state = engine::tracestate_to_keep(state);
-  return trace;
-}
-
-ApiSettings settings_within(const engine::Limits& limits) {
-  ApiSettings settings;
-  settings.limits = limits;
-  // Blanks and what else the job has come on top, and letters may be sent as escapes.
-  const std::uint64_t bytes = 2 * std::uint64_t{limits.args_bytes_max};
-  settings.job_bytes_max = std::max(settings.job_bytes_max, bytes);
-  settings.batch_bytes_max = std::max(settings.batch_bytes_max, bytes);
-  return settings;
-}
 
 const std::vector<Route>& routes() {
   static const std::vector<Route> all = [] {

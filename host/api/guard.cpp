@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "base/encoding/utf8.hpp"
-#include "host/api/proxy/identity_headers.hpp"
-#include "host/dashboard/page.hpp"
+#include "host/api/dashboard/page.hpp"
+#include "host/features/proxy/identity_headers.hpp"
 
 namespace stepd::http {
 namespace {

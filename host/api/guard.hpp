@@ -7,9 +7,9 @@
 #include "base/http/head.hpp"
 #include "base/http/listener.hpp"
 #include "base/http/problem.hpp"
-#include "host/access/access.hpp"
-#include "host/api/api.hpp"
-#include "host/api/proxy/peer.hpp"
+#include "host/features/access/access.hpp"
+#include "host/features/proxy/peer.hpp"
+#include "host/features/scope.hpp"
 
 namespace stepd::http {
 

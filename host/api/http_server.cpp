@@ -6,10 +6,11 @@
 #include <mutex>
 
 #include "base/http/connection.hpp"
+#include "host/api/dashboard/page.hpp"
 #include "host/api/guard.hpp"
-#include "host/api/hosts/probes.hpp"
-#include "host/api/posting.hpp"
-#include "host/api/quotas/tenant_connections.hpp"
+#include "host/features/hosts/probes.hpp"
+#include "host/features/posting.hpp"
+#include "host/features/quotas/tenant_connections.hpp"
 #include "model/codec.hpp"
 #include "model/damage.hpp"
 #include "storage/store.hpp"
@@ -73,10 +74,24 @@ Handler handler_of(const Api& api, access::Access& access, const HttpSettings& s
                         std::optional<std::string_view> body) { return api.lane_of(head, body); },
       .now = [&api] { return api.now().wall; },
       .route_path =
-          [url = guarded.public_url](std::string_view path) { return url.route_path(path); }};
+          [url = guarded.public_url](std::string_view path) { return route_path(url, path); }};
+}
+
+bool is_served(std::string_view path) {
+  return path.starts_with("/v1/") || path.starts_with("/api/") || path == "/metrics" ||
+         page_file_at(path) != nullptr;
 }
 
 }  // namespace
+
+/// A prefix may equal the start of one of stepd's own paths, as /jobs does. It is therefore removed
+/// only if stepd serves what remains.
+std::string_view route_path(const PublicUrl& url, std::string_view path) {
+  if (url.prefix.empty() || !path.starts_with(url.prefix)) return path;
+  const std::string_view rest = path.substr(url.prefix.size());
+  if (rest.empty()) return "/";
+  return is_served(rest) ? rest : path;
+}
 
 HttpServer::HttpServer(runtime::Host& host, access::Access& access, const HttpSettings& settings)
     : host_(host),

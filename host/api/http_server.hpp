@@ -7,8 +7,8 @@
 #include "base/http/server.hpp"
 #include "base/network/address_range.hpp"
 #include "host/api/api.hpp"
-#include "host/api/recent_calls.hpp"
 #include "host/core/runtime/host.hpp"
+#include "host/features/monitoring/recent_calls.hpp"
 
 namespace stepd::http {
 
@@ -16,6 +16,9 @@ struct HttpSettings : ServerSettings {
   ApiSettings api{};
   std::vector<network::AddressRange> trusted_proxies{};
 };
+
+/// Returns the path as the routes know it, whether or not the proxy has removed the prefix.
+[[nodiscard]] std::string_view route_path(const PublicUrl& url, std::string_view path);
 
 /// stepd's routes behind an HTTP server. `start`, `stop` and `addresses` are those of Server.
 class HttpServer {

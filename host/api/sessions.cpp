@@ -1,6 +1,6 @@
-#include "host/api/audited.hpp"
-#include "host/api/render_access.hpp"
-#include "host/api/routes.hpp"
+#include "host/features/access/render_access.hpp"
+#include "host/features/audited.hpp"
+#include "host/features/routes.hpp"
 
 /// How a browser gets in (X9). A full disk keeps nobody from looking at it, so these are noted in
 /// the audit and not announced.

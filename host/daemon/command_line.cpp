@@ -10,7 +10,7 @@
 #include "base/text/spelling.hpp"
 #include "base/version/version.hpp"
 #include "host/daemon/exit_codes.hpp"
-#include "host/daemon/tables/store_config.hpp"
+#include "host/features/hosts/store_config.hpp"
 
 namespace stepd::daemon {
 

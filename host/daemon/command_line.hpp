@@ -5,8 +5,8 @@
 #include <string>
 #include <variant>
 
-#include "host/daemon/config.hpp"
-#include "host/daemon/errands.hpp"
+#include "host/config/config.hpp"
+#include "host/features/backup/errands.hpp"
 
 namespace stepd::daemon {
 

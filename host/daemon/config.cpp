@@ -1,4 +1,4 @@
-#include "host/daemon/config.hpp"
+#include "host/config/config.hpp"
 
 #include <unistd.h>
 
@@ -12,19 +12,19 @@
 #include <utility>
 
 #include "base/http/text.hpp"
-#include "host/daemon/config_variables.hpp"
-#include "host/daemon/egress/egress_config.hpp"
-#include "host/daemon/files/files_groups.hpp"
-#include "host/daemon/tables/broker_config.hpp"
-#include "host/daemon/tables/connection_config.hpp"
-#include "host/daemon/tables/database_config.hpp"
-#include "host/daemon/tables/door_config.hpp"
-#include "host/daemon/tables/process_config.hpp"
-#include "host/daemon/tables/quota_config.hpp"
-#include "host/daemon/tables/secret_config.hpp"
-#include "host/daemon/tables/store_config.hpp"
-#include "host/daemon/tables/traces_config.hpp"
-#include "host/daemon/toml_reader.hpp"
+#include "host/config/config_variables.hpp"
+#include "host/config/toml_reader.hpp"
+#include "host/features/access/door_config.hpp"
+#include "host/features/access/secret_config.hpp"
+#include "host/features/connectors/broker_config.hpp"
+#include "host/features/connectors/connection_config.hpp"
+#include "host/features/connectors/database_config.hpp"
+#include "host/features/egress/egress_config.hpp"
+#include "host/features/files/files_groups.hpp"
+#include "host/features/hosts/store_config.hpp"
+#include "host/features/monitoring/traces_config.hpp"
+#include "host/features/plugins/process_config.hpp"
+#include "host/features/quotas/quota_config.hpp"
 
 namespace stepd::daemon {
 

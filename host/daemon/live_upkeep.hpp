@@ -3,11 +3,11 @@
 #include <atomic>
 #include <mutex>
 
-#include "host/api/upkeep.hpp"
+#include "host/config/current_config.hpp"
 #include "host/core/runtime/host.hpp"
-#include "host/daemon/connection_check.hpp"
-#include "host/daemon/monitoring/span_export.hpp"
-#include "host/daemon/reload/current_config.hpp"
+#include "host/features/connectors/connection_check.hpp"
+#include "host/features/doctor/upkeep.hpp"
+#include "host/features/monitoring/span_export.hpp"
 #include "storage/access_store.hpp"
 
 namespace stepd::daemon {

@@ -8,9 +8,9 @@
 #include <cstdlib>
 
 #include "base/http/connections.hpp"
-#include "host/api/webhooks/webhook_server.hpp"
 #include "host/daemon/exit_codes.hpp"
-#include "host/dtm_grpc/grpc_server.hpp"
+#include "host/features/dtm/grpc/grpc_server.hpp"
+#include "host/features/webhooks/webhook_server.hpp"
 
 namespace stepd::daemon {
 

@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string>
 
-#include "host/daemon/config.hpp"
+#include "host/config/config.hpp"
 
 /// Open files, as whoever starts this process has left them.
 namespace stepd::daemon {

@@ -7,10 +7,10 @@
 #include <string>
 #include <vector>
 
+#include "host/config/config.hpp"
 #include "host/core/cluster/member.hpp"
-#include "host/daemon/config.hpp"
-#include "host/daemon/egress/cluster_listeners.hpp"
 #include "host/daemon/end_watch.hpp"
+#include "host/features/egress/cluster_listeners.hpp"
 #include "storage/access_store.hpp"
 #include "storage/erasure.hpp"
 #include "storage/hosts.hpp"

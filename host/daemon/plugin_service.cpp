@@ -5,11 +5,11 @@
 #include <utility>
 #include <vector>
 
-#include "host/daemon/log.hpp"
-#include "host/daemon/other_hosts.hpp"
+#include "host/config/log.hpp"
 #include "host/daemon/settings.hpp"
-#include "host/daemon/step_server_watch.hpp"
-#include "host/daemon/tables/database_config.hpp"
+#include "host/features/connectors/database_config.hpp"
+#include "host/features/hosts/other_hosts.hpp"
+#include "host/features/plugins/step_server_watch.hpp"
 #include "model/codec.hpp"
 
 namespace stepd::daemon {

@@ -7,18 +7,18 @@
 #include <set>
 #include <string>
 
-#include "host/api/plugins/plugin_control.hpp"
+#include "host/config/config.hpp"
 #include "host/core/cluster/periodic_thread.hpp"
 #include "host/core/runtime/live_host.hpp"
-#include "host/daemon/config.hpp"
-#include "host/daemon/deploy/file_changes.hpp"
-#include "host/daemon/deploy/restart_requests.hpp"
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/open_store.hpp"
-#include "host/daemon/plugin_log.hpp"
 #include "host/executors/plugin_loader/folder_watch.hpp"
 #include "host/executors/plugin_loader/plugin_registry.hpp"
 #include "host/executors/plugin_process/process_containment.hpp"
+#include "host/features/plugins/file_changes.hpp"
+#include "host/features/plugins/plugin_control.hpp"
+#include "host/features/plugins/plugin_log.hpp"
+#include "host/features/plugins/restart_requests.hpp"
 
 namespace stepd::daemon {
 

@@ -10,7 +10,7 @@
 #include <system_error>
 
 #include "base/system/file_descriptor.hpp"
-#include "host/daemon/log.hpp"
+#include "host/config/log.hpp"
 
 namespace stepd::daemon {
 

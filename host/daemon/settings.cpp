@@ -2,16 +2,16 @@
 
 #include "base/network/egress_rule.hpp"
 #include "base/version/version.hpp"
+#include "host/config/log.hpp"
 #include "host/core/cluster/member.hpp"
-#include "host/daemon/files/file_plugins.hpp"
-#include "host/daemon/log.hpp"
 #include "host/daemon/suspect_file.hpp"
-#include "host/daemon/tables/database_config.hpp"
-#include "host/daemon/tables/proxy_config.hpp"
-#include "host/dtm/dtm_mount.hpp"
 #include "host/executors/diagnostics/sanitizers.hpp"
 #include "host/executors/diagnostics/symbolizer.hpp"
 #include "host/executors/plugin_process/plugin_program.hpp"
+#include "host/features/connectors/database_config.hpp"
+#include "host/features/dtm/dtm_mount.hpp"
+#include "host/features/files/file_plugins.hpp"
+#include "host/features/proxy/proxy_config.hpp"
 
 namespace stepd::daemon {
 namespace {

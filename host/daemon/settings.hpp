@@ -1,12 +1,12 @@
 #pragma once
 
 #include "host/api/http_server.hpp"
-#include "host/api/webhooks/webhook_server.hpp"
+#include "host/config/config.hpp"
 #include "host/core/runtime/live_host.hpp"
 #include "host/core/runtime/scheduler.hpp"
-#include "host/daemon/config.hpp"
-#include "host/daemon/plugin_log.hpp"
 #include "host/executors/plugin_process/process_containment.hpp"
+#include "host/features/plugins/plugin_log.hpp"
+#include "host/features/webhooks/webhook_server.hpp"
 
 /// The configuration in the words of each room. What is passed by reference is borrowed.
 namespace stepd::daemon {

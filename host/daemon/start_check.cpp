@@ -10,8 +10,8 @@
 #include <system_error>
 
 #include "base/http/listener.hpp"
-#include "host/daemon/integrity/copy_check.hpp"
 #include "host/executors/plugin_process/plugin_program.hpp"
+#include "host/features/doctor/integrity/copy_check.hpp"
 #include "storage/move/move_jobs.hpp"
 #include "storage/sqlite/folder_lock.hpp"
 #include "storage/sqlite/sqlite_access.hpp"

@@ -2,7 +2,7 @@
 
 #include <vector>
 
-#include "host/daemon/config.hpp"
+#include "host/config/config.hpp"
 
 namespace stepd::daemon {
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <system_error>
 
-#include "host/daemon/log.hpp"
+#include "host/config/log.hpp"
 
 namespace stepd::daemon {
 namespace {

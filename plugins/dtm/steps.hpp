@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <stepd/plugin.hpp>
 
-/// The steps of DTM transactions. The daemon makes jobs of them (host/dtm/dtm_job.hpp).
+/// The steps of DTM transactions. The daemon makes jobs of them (host/features/dtm/dtm_job.hpp).
 namespace dtm {
 
 /// Version 2 has added optional arguments.

@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "host/access/secret_text.hpp"
+#include "host/features/access/secret_text.hpp"
 #include "tests/api/served.hpp"
 
 namespace stepd::http {

@@ -2,6 +2,7 @@
 #include <set>
 
 #include "host/api/api.hpp"
+#include "host/features/scope.hpp"
 #include "host/operations/operations.hpp"
 #include "tests/api/served.hpp"
 

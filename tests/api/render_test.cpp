@@ -1,4 +1,4 @@
-#include "host/api/render.hpp"
+#include "host/features/jobs/render.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -14,7 +14,7 @@
 #include <string_view>
 
 #include "host/api/http_server.hpp"
-#include "host/api/upkeep.hpp"
+#include "host/features/doctor/upkeep.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
 #include "storage/survey.hpp"
 #include "tests/api/fake_host.hpp"

@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/api/recent_calls.hpp"
+#include "host/features/monitoring/recent_calls.hpp"
 #include "tests/api/served.hpp"
 
 using namespace stepd;

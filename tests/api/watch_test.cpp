@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "host/api/news_mailbox.hpp"
+#include "host/features/jobs/news_mailbox.hpp"
 #include "tests/api/served.hpp"
 
 namespace stepd::http {

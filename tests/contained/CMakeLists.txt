@@ -2,7 +2,8 @@
 # wrong on purpose: it is built without them.
 file(GLOB trouble CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/modules/trouble/*.cpp)
 # One of them speaks as its process does. The archive of re2 does not fit into a module.
-add_library(trouble_module MODULE ${trouble} ${PROJECT_SOURCE_DIR}/host/executors/plugin_process/line_messages.cpp)
+add_library(trouble_module MODULE ${trouble}
+  ${PROJECT_SOURCE_DIR}/host/executors/plugin_process/line_messages.cpp)
 target_compile_options(trouble_module PRIVATE -O0 -fno-sanitize=all)
 target_link_options(trouble_module PRIVATE -fno-sanitize=all LINKER:--exclude-libs,ALL)
 stepd_provide_json()  # the system's does not fit into a module

@@ -1,8 +1,8 @@
-#include "host/daemon/tables/broker_config.hpp"
+#include "host/features/connectors/broker_config.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "host/daemon/tables/database_config.hpp"
+#include "host/features/connectors/database_config.hpp"
 #include "tests/support/temporary_folder.hpp"
 
 namespace stepd::daemon {

@@ -1,4 +1,4 @@
-#include "host/daemon/log.hpp"
+#include "host/config/log.hpp"
 
 #include <catch2/catch.hpp>
 

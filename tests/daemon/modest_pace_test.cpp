@@ -1,4 +1,4 @@
-#include "host/daemon/modest_pace.hpp"
+#include "host/features/backup/modest_pace.hpp"
 
 #include <catch2/catch.hpp>
 

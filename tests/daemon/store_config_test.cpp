@@ -1,4 +1,4 @@
-#include "host/daemon/tables/store_config.hpp"
+#include "host/features/hosts/store_config.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,4 +1,4 @@
-#include "host/daemon/token_file.hpp"
+#include "host/features/access/token_file.hpp"
 
 #include <catch2/catch.hpp>
 #include <fstream>

@@ -1,4 +1,4 @@
-#include "host/daemon/trouble_log.hpp"
+#include "host/features/monitoring/trouble_log.hpp"
 
 #include <spdlog/sinks/ostream_sink.h>
 #include <spdlog/spdlog.h>

@@ -358,7 +358,7 @@ def require_translated_findings(daemon, browser):
     page.picture(daemon.build / "results" / "dashboard" / "doctor-zh-360.png")
     chinese = page.value("import('/dashboard/words_zh_doctor.js').then((words) => words.default)")
     page.close()
-    source = Path(__file__).resolve().parents[2] / "host/daemon/finding_texts.hpp"
+    source = Path(__file__).resolve().parents[2] / "host/features/doctor/finding_texts.hpp"
     english = {}
     joined = re.sub(r'"\s+"', "", source.read_text())
     for texts in re.findall(r'FindingText \w+\{(.*?")\};', joined, re.DOTALL):

@@ -27,7 +27,7 @@ std::string content_of(const std::filesystem::path& file) {
 }
 
 boost::json::value job_schema() {
-  const std::string text = content_of(source_folder / "host/api/job.schema.json");
+  const std::string text = content_of(source_folder / "host/features/jobs/job.schema.json");
   REQUIRE(find_fault(text, 100) == std::nullopt);
   return value_of(text);
 }

@@ -1,5 +1,5 @@
 # All is well for half an hour, and then each thing goes wrong.
-rule_files: [../../host/daemon/monitoring/alerts.yml]
+rule_files: [../../host/features/monitoring/alerts.yml]
 tests:
   - interval: 1m
     input_series:

@@ -16,7 +16,7 @@ from case import (
 from stores import on_postgres
 
 HERE = Path(__file__).resolve().parent
-MONITORING = HERE.parents[1] / "host/daemon/monitoring"
+MONITORING = HERE.parents[1] / "host/features/monitoring"
 
 
 def promtool(*words, given=None):

@@ -109,7 +109,7 @@ def repeated_code(_: Daemon) -> None:
 @case("the job format page lists the fields of the schema", ("bank",), BANK)
 def job_format(daemon: Daemon) -> None:
     text = page("docs/reference/job-format.md")
-    schema = json.loads(page("host/api/job.schema.json"))
+    schema = json.loads(page("host/features/jobs/job.schema.json"))
     for title, part in (("Job", schema), ("Step", schema["$defs"]["step"]),
                         ("Retry policy", schema["$defs"]["retry"]),
                         ("Transaction", schema["properties"]["transaction"])):

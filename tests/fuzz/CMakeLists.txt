@@ -11,7 +11,7 @@ file(RELATIVE_PATH ignorelist ${CMAKE_BINARY_DIR}
   ${CMAKE_CURRENT_SOURCE_DIR}/coverage_ignorelist.txt)
 
 # stepd_add_fuzzer(<name> <sentence> RUNS <count> PCH <name> LIBRARY <library> PARSERS <source>...)
-# builds fuzz_<name> from <name>.cpp. The PARSERS, which are paths in the tree, are compiled again with
+# builds fuzz_<name> from <name>.cpp. The PARSERS, paths in the tree, are compiled again with
 # coverage. The linker sees these copies first, and so prefers them to those in the library.
 function(stepd_add_fuzzer name sentence)
   cmake_parse_arguments(PARSE_ARGV 2 arg "" "RUNS;PCH;LIBRARY" "PARSERS")
@@ -44,9 +44,10 @@ stepd_add_fuzzer(websocket "WebSocket frames are the same however they are split
   PARSERS base/http/websocket_frames.cpp base/encoding/utf8.cpp)
 stepd_add_fuzzer(worker "worker messages are refused or give valid records"
   RUNS 1000 PCH engine LIBRARY stepd_workers
-  PARSERS host/executors/workers/message.cpp host/executors/workers/hello.cpp host/executors/workers/step_description.cpp
-          host/executors/workers/call_messages.cpp base/json/json_cursor.cpp)
+  PARSERS host/executors/workers/message.cpp host/executors/workers/hello.cpp
+          host/executors/workers/step_description.cpp host/executors/workers/call_messages.cpp
+          base/json/json_cursor.cpp)
 stepd_add_fuzzer(webhook "webhooks accept only correct signatures and valid bodies"
   RUNS 1000 PCH engine LIBRARY stepd_api
-  PARSERS host/api/webhooks/webhook_signature.cpp host/api/webhooks/webhook_posting.cpp
-          host/api/webhooks/webhook_form.cpp base/json/json_check.cpp base/json/json_cause.cpp)
+  PARSERS host/features/webhooks/webhook_signature.cpp host/features/webhooks/webhook_posting.cpp
+          host/features/webhooks/webhook_form.cpp base/json/json_check.cpp base/json/json_cause.cpp)

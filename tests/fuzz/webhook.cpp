@@ -10,7 +10,7 @@
 
 #include "base/http/problem.hpp"
 #include "base/system/hexadecimal.hpp"
-#include "host/api/webhooks/webhook_posting.hpp"
+#include "host/features/webhooks/webhook_posting.hpp"
 #include "tests/fuzz/fuzz_target.hpp"
 #include "tests/fuzz/reference_json.hpp"
 

@@ -87,7 +87,7 @@ def _(daemon):
 def _(daemon):
     text = "".join((TREE / f"docs/reference/{name}.md").read_text(encoding="utf-8")
                    for name in ("metrics", "alerts"))
-    metrics = (TREE / "host/api/metrics.cpp").read_text(encoding="utf-8")
+    metrics = (TREE / "host/features/monitoring/metrics.cpp").read_text(encoding="utf-8")
     known = {f"stepd_{name}" for name in re.findall(r'page\.\w+\(\s*"(\w+)"', metrics)}
     named = set(re.findall(r"`(stepd_\w+)`", text))
     require(named and named <= known, f"these do not exist: {named - known}")

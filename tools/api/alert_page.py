@@ -7,7 +7,7 @@ from pathlib import Path
 from .reference_pages import grid, page
 
 TREE = Path(__file__).resolve().parents[2]
-RULES = "host/daemon/monitoring/alerts.yml"
+RULES = "host/features/monitoring/alerts.yml"
 
 
 def alert_row(rule: str) -> list[str]:

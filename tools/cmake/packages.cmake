@@ -82,7 +82,8 @@ set(pages ${CMAKE_INSTALL_DATADIR}/doc/stepd)
 file(GLOB_RECURSE manual_files RELATIVE ${PROJECT_SOURCE_DIR} CONFIGURE_DEPENDS
   docs/* deploy/*.yaml plugins/*.json plugins/*.toml plugins/*.proto plugins/remote/example/*)
 list(FILTER manual_files EXCLUDE REGEX "/(__pycache__|build)/")
-list(APPEND manual_files README.md CHANGELOG.md host/core/engine/RULES.md host/dashboard/dashboard.png)
+list(APPEND manual_files README.md CHANGELOG.md host/core/engine/RULES.md
+  host/api/dashboard/dashboard.png)
 foreach(file IN LISTS manual_files)
   set(installed_${file} ${pages}/${file})
 endforeach()

@@ -42,16 +42,17 @@ include(${CMAKE_CURRENT_LIST_DIR}/precompiled_headers.cmake)
 # Some tests link copies of these in their place. A caller that was compiled together with one
 # would go on calling the original. Every build groups them apart, so that the tested groups are
 # those of a release.
-set(stepd_replaced_sources model/assertion.cpp
-  host/core/runtime/batch.cpp host/core/engine/engine_events.cpp host/core/rules/job_machine.cpp
-  host/core/rules/verb_rules.cpp host/core/engine/engine_children.cpp host/core/rules/job_queries.cpp
-  host/core/rules/job_start.cpp host/core/rules/job_state.cpp
-  host/core/rules/call_rules.cpp host/core/rules/follow_rules.cpp host/core/rules/derived_job.cpp
-  host/core/rules/transaction_rules.cpp host/core/rules/letter_rules.cpp host/core/engine/engine_messages.cpp
+set(stepd_replaced_sources model/assertion.cpp host/core/runtime/batch.cpp
+  host/core/engine/engine_events.cpp host/core/rules/job_machine.cpp host/core/rules/verb_rules.cpp
+  host/core/engine/engine_children.cpp host/core/rules/job_queries.cpp host/core/rules/job_start.cpp
+  host/core/rules/job_state.cpp host/core/rules/call_rules.cpp host/core/rules/follow_rules.cpp
+  host/core/rules/derived_job.cpp host/core/rules/transaction_rules.cpp
+  host/core/rules/letter_rules.cpp host/core/engine/engine_messages.cpp
   host/core/engine/engine_waits.cpp storage/letters.cpp storage/memory/memory_letters.cpp
   storage/memory/memory_edit.cpp storage/retention.cpp host/core/rules/flow_rules.cpp
-  host/core/flow/flow_execute.cpp host/core/flow/flow_iteration.cpp host/core/flow/flow_compensate.cpp
-  storage/permits.cpp storage/permit_order.cpp host/core/schedule/firing.cpp)
+  host/core/flow/flow_execute.cpp host/core/flow/flow_iteration.cpp
+  host/core/flow/flow_compensate.cpp storage/permits.cpp storage/permit_order.cpp
+  host/core/schedule/firing.cpp)
 list(TRANSFORM stepd_replaced_sources PREPEND ${PROJECT_SOURCE_DIR}/
   OUTPUT_VARIABLE stepd_replaced_paths)
 

@@ -5,10 +5,10 @@
 #include <iterator>
 
 #include "base/encoding/utf8.hpp"
-#include "host/access/secret_text.hpp"
-#include "host/daemon/tables/database_config.hpp"
-#include "host/daemon/tables/store_config.hpp"
-#include "host/daemon/toml_reader.hpp"
+#include "host/config/toml_reader.hpp"
+#include "host/features/access/secret_text.hpp"
+#include "host/features/connectors/database_config.hpp"
+#include "host/features/hosts/store_config.hpp"
 #include "model/http_connection.hpp"
 
 namespace stepd::daemon {

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "host/api/upkeep.hpp"
-#include "host/daemon/config.hpp"
+#include "host/config/config.hpp"
+#include "host/features/doctor/upkeep.hpp"
 
 namespace stepd::daemon {
 

@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "base/http/problem.hpp"
-#include "host/daemon/files/job_folders.hpp"
-#include "host/daemon/log.hpp"
-#include "host/daemon/tables/sso_config.hpp"
-#include "host/daemon/tables/store_config.hpp"
+#include "host/config/log.hpp"
+#include "host/features/access/sso_config.hpp"
+#include "host/features/files/job_folders.hpp"
+#include "host/features/hosts/store_config.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -7,17 +7,17 @@
 #include <string>
 #include <vector>
 
-#include "host/api/quotas/tenant_quotas.hpp"
-#include "host/api/upkeep.hpp"
-#include "host/api/webhooks/webhooks.hpp"
+#include "host/config/current_config.hpp"
 #include "host/core/cluster/periodic_thread.hpp"
 #include "host/daemon/daemon.hpp"
 #include "host/daemon/open_store.hpp"
 #include "host/daemon/plugin_service.hpp"
-#include "host/daemon/reload/current_config.hpp"
 #include "host/daemon/reload/secret_watch.hpp"
-#include "host/daemon/standing_jobs.hpp"
-#include "host/daemon/step_server_watch.hpp"
+#include "host/features/connectors/standing_jobs.hpp"
+#include "host/features/doctor/upkeep.hpp"
+#include "host/features/plugins/step_server_watch.hpp"
+#include "host/features/quotas/tenant_quotas.hpp"
+#include "host/features/webhooks/webhooks.hpp"
 
 namespace stepd::daemon {
 

@@ -1,6 +1,6 @@
 #include "host/daemon/reload/secret_watch.hpp"
 
-#include "host/daemon/log.hpp"
+#include "host/config/log.hpp"
 
 namespace stepd::daemon {
 

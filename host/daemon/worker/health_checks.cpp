@@ -3,8 +3,8 @@
 #include <functional>
 #include <utility>
 
+#include "host/config/log.hpp"
 #include "host/core/runtime/clock.hpp"
-#include "host/daemon/log.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -7,8 +7,8 @@
 
 #include "base/encoding/utf8.hpp"
 #include "base/json/json_value.hpp"
+#include "host/config/log.hpp"
 #include "host/daemon/exit_codes.hpp"
-#include "host/daemon/log.hpp"
 #include "host/daemon/open_store.hpp"
 #include "host/daemon/settings.hpp"
 

@@ -5,14 +5,14 @@
 #include <optional>
 #include <thread>
 
-#include "host/daemon/deploy/restart_requests.hpp"
 #include "host/daemon/open_files.hpp"
-#include "host/daemon/plugin_log.hpp"
 #include "host/daemon/reload/secret_watch.hpp"
 #include "host/daemon/worker/refused_files.hpp"
 #include "host/executors/plugin_loader/folder_watch.hpp"
 #include "host/executors/plugin_process/process_containment.hpp"
 #include "host/executors/plugin_worker/connection.hpp"
+#include "host/features/plugins/plugin_log.hpp"
+#include "host/features/plugins/restart_requests.hpp"
 
 namespace stepd::daemon {
 

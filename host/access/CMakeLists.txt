@@ -1,1 +1,0 @@
-stepd_add_room(stepd_access LIBRARIES stepd_operations stepd_runtime OpenSSL::Crypto)

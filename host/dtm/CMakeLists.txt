@@ -1,1 +1,0 @@
-stepd_add_room(stepd_dtm_api LIBRARIES stepd_api)

@@ -1,0 +1,149 @@
+#include <algorithm>
+#include <system_error>
+#include <utility>
+
+#include "base/http/json_writer.hpp"
+#include "base/http/text.hpp"
+#include "host/features/erasure/erasure.hpp"
+#include "host/features/erasure/erasure_marks.hpp"
+#include "host/features/json_body.hpp"
+#include "host/features/posting.hpp"
+#include "host/features/routes.hpp"
+#include "model/enumerators.hpp"
+
+namespace stepd::http {
+namespace {
+
+/// An empty value, as an unset shell variable leaves it, must not select the whole tenant.
+DataSubject data_subject_in(const JsonBody& body, const std::string& tenant) {
+  constexpr std::size_t bytes_max = 4096;
+  DataSubject subject{tenant, body.text("tag", bytes_max), body.text("correlation", bytes_max)};
+  const std::array given{!subject.tag.empty(), !subject.correlation.empty(),
+                         body.member("all") == "true"};
+  if (std::ranges::count(given, true) != 1) {
+    invalid("wrong_value", "", "must say what to erase: give one of tag, correlation and all");
+  }
+  const std::size_t sign = subject.tag.find('=');
+  if (!subject.tag.empty() && (sign == 0 || sign >= subject.tag.size() - 1)) {
+    invalid("wrong_value", "/tag", "is not NAME=VALUE, such as customer=C-17");
+  }
+  return subject;
+}
+
+void write_left_records(JsonWriter& json, std::string_view name,
+                        const ErasurePlan::Records& records) {
+  constexpr std::size_t listed_max = 1000;
+  json.key(name);
+  json.begin_object();
+  json.member("count", records.size());
+  json.key("records");
+  json.begin_array();
+  for (const RecordNode* node : std::span(records).first(std::min(records.size(), listed_max))) {
+    const auto [kind, number] = node->id;
+    json.begin_object();
+    json.member("kind",
+                engine::enumerators<storage::RecordKind>.at(static_cast<std::size_t>(kind)));
+    json.member("id", kind == storage::RecordKind::job ? engine::to_text(engine::JobId{number})
+                                                       : node->name);
+    json.end_object();
+  }
+  json.end_array();
+  json.end_object();
+}
+
+class ErasureRequest final : public Pending {
+ public:
+  ErasureRequest(const Scope& scope, DataSubject subject, std::optional<std::int64_t> expected)
+      : scope_(scope),
+        subject_(std::move(subject)),
+        expected_(expected),
+        erasure_(scope.host, scope.settings, subject_) {}
+
+  std::optional<Answer> poll(const Turn& turn) override {
+    if (turn.is_last) refuse(503, "ending", "the erasure was interrupted: repeat it");
+    if (is_planned_ && !erasure_.erase_more()) return reply();
+    if (!is_planned_ && !erasure_.plan_more()) {
+      if (!expected_) return reply();
+      begin();
+    }
+    turn.wake();
+    return std::nullopt;
+  }
+
+  [[nodiscard]] Lane lane() const override { return Lane::request; }
+
+ private:
+  /// The mark comes first, and also if nothing matches, because a backup may have more (D19).
+  void begin() try {
+    is_planned_ = true;
+    if (std::cmp_not_equal(plan_.erased.size(), expected_.value_or(0))) {
+      refuse(409, "count_differs",
+             "the number of records to erase is " + std::to_string(plan_.erased.size()) + ", not " +
+                 std::to_string(expected_.value_or(0)) +
+                 "; nothing was erased: ask again with the new count");
+    }
+    unmarked_ = scope_->settings.erasure_marks->add(mark_of(scope_->host, subject_));
+  } catch (const std::system_error& error) {
+    throw Refusal(not_stored(scope_->host, std::string("nothing was erased: ") + error.what()));
+  }
+
+  /// The summary goes into the audit and the log, so it must not have the subject's value.
+  Reply reply() {
+    std::map<storage::RecordKind, std::size_t> counts;
+    std::size_t dead_letters = 0;
+    std::size_t keys = 0;
+    for (const RecordNode* node : plan_.erased) {
+      ++counts[node->id.kind];
+      dead_letters += node->dead_letters;
+      if (node->has_key) ++keys;
+    }
+    Reply reply;
+    JsonWriter json(reply.body);
+    json.begin_object();
+    json.member("carried_out", expected_.has_value());
+    json.member("matched", plan_.erased.size());
+    std::string summary = subject_.correlation.empty() ? "by=tenant" : "by=correlation";
+    if (!subject_.tag.empty()) summary = "by=tag";
+    for (const auto& [name, count] : {std::pair{"jobs", counts[storage::RecordKind::job]},
+                                      {"messages", counts[storage::RecordKind::message]},
+                                      {"events", counts[storage::RecordKind::event]},
+                                      {"dead_letters", dead_letters}}) {
+      json.member(name, count);
+      summary.append(" ").append(name).append("=").append(std::to_string(count));
+    }
+    summary += " left=" + std::to_string(plan_.unsettled.size() + plan_.shared.size());
+    json.member("keys_kept", keys);
+    write_left_records(json, "unsettled", plan_.unsettled);
+    write_left_records(json, "shared", plan_.shared);
+    json.member("files_wiped", erasure_.are_files_wiped());
+    json.key("unmarked_backups");
+    json.begin_array();
+    for (const std::string& folder : unmarked_) json.text(folder);
+    json.end_array();
+    json.member("summary", summary);
+    json.end_object();
+    if (expected_) {
+      scope_->settings.note("records erased " + summary + " tenant=" + subject_.tenant +
+                            " actor=" + in_quotes(scope_->caller.actor));
+    }
+    return reply;
+  }
+
+  const KeptScope scope_;
+  const DataSubject subject_;
+  const std::optional<std::int64_t> expected_;
+  Erasure erasure_;
+  const ErasurePlan& plan_ = erasure_.plan();
+  bool is_planned_ = false;
+  std::vector<std::string> unmarked_;
+};
+
+}  // namespace
+
+Answer erase_data(const Scope& scope, Request& request) {
+  const JsonBody body = json_body_of(scope, request);
+  return Later{std::make_shared<ErasureRequest>(scope, data_subject_in(body, request.tenant),
+                                                body.whole_number("expect"))};
+}
+
+}  // namespace stepd::http

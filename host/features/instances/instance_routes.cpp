@@ -1,0 +1,233 @@
+#include <algorithm>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "base/http/json_writer.hpp"
+#include "base/json/json_cursor.hpp"
+#include "host/core/rules/why.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
+#include "host/features/job_wait.hpp"
+#include "host/features/jobs/render.hpp"
+#include "host/features/json_body.hpp"
+#include "host/features/messages/subscription_body.hpp"
+#include "host/features/posting.hpp"
+#include "host/features/quotas/quota_checks.hpp"
+#include "host/features/routes.hpp"
+#include "model/damage.hpp"
+#include "model/function_instance.hpp"
+#include "model/names.hpp"
+
+namespace stepd::http {
+namespace {
+
+/// A request waits for the reply to this message until `end`.
+struct ReplyWait {
+  std::string tenant;
+  std::string message;
+  engine::SteadyPoint end{};
+};
+
+/// A send has one delivery. Of a published message's, only that to a function can be answered.
+std::optional<storage::LetterLine> delivery_of(storage::Reader& reader, const std::string& tenant,
+                                               const std::string& message) {
+  auto letters = reader.letters(tenant, message, engine::message_limits::letters_told_max);
+  if (letters.empty()) return std::nullopt;
+  const auto is_to_function = [&reader](const storage::LetterLine& letter) {
+    return runtime::function_row(reader, {.name = letter.subscriber}).has_value();
+  };
+  const auto found =
+      letters.size() == 1 ? letters.end() : std::ranges::find_if(letters, is_to_function);
+  return std::move(found == letters.end() ? letters.front() : *found);
+}
+
+/// A resumed job may still answer an event that its origin has read (I4).
+engine::JobId newest_run_of(storage::Reader& reader, engine::JobId job) {
+  constexpr std::size_t derived_max = 100;
+  engine::JobId newest = job;
+  for (const storage::DerivedLine& made : reader.derived(job, derived_max)) {
+    if (made.kind == engine::Origin::Kind::rerun) newest = made.job;
+  }
+  return newest == job ? job : newest_run_of(reader, newest);
+}
+
+/// Returns an empty text if there is no reply.
+text::JsonText reply_to(storage::Reader& reader, const ReplyWait& wait) {
+  const auto reply = reader.message(wait.tenant, engine::id_of_reply_to(wait.message));
+  if (reply && reply->damaged) throw engine::damage_of_message(reply->id);
+  return reply ? reply->body : text::JsonText();
+}
+
+/// An error reply is a refusal, which the clients raise.
+Reply answer_with(const text::JsonText& reply) {
+  const std::string_view error = text::child(reply.view(), "error");
+  if (error.empty()) return Reply{.body = reply.text()};
+  const auto [code, message] = text::fields_named(error, "code", "message");
+  const bool has_message = message.starts_with('"') && message.size() > 2;
+  refuse(422, text::unquoted(code), text::unquoted(has_message ? message : code));
+}
+
+std::optional<engine::JobState> state_of(storage::Reader& reader, engine::JobId job) {
+  const auto loaded = engine::unless_damaged(reader.find(job));
+  return loaded ? std::optional(engine::fold(*loaded)) : std::nullopt;
+}
+
+/// Returns the newest job of the series in which this one has continued as new. That job may have
+/// been given the event's id, to answer it later (I7).
+std::optional<engine::JobId> heir_of(storage::Reader& reader, const engine::JobState& job) {
+  const engine::MessageLink* link = engine::function_instance_of(*job.definition);
+  if (link == nullptr || engine::successor_arguments(job.steps.front().output.view()).empty()) {
+    return std::nullopt;
+  }
+  const auto line = reader.instance(job.definition->tenant, {link->subscriber, link->correlation});
+  const auto heir = line && line->job != job.id ? state_of(reader, line->job) : std::nullopt;
+  const engine::MessageLink* other =
+      heir ? engine::function_instance_of(*heir->definition) : nullptr;
+  return heir && other != nullptr && other->id == link->id ? std::optional(heir->id) : std::nullopt;
+}
+
+/// Returns a text that follows a sentence about the job, or an empty one if it has not rolled back.
+std::string cause_of_end(const std::optional<engine::JobState>& job) {
+  if (!job || !job->settled || !job->cause) return {};
+  return "; it is " + std::string(name_of(*job->settled)) + ": " + in_words(*job, *job->cause);
+}
+
+bool may_bring_reply(const engine::Entry& entry) {
+  return std::holds_alternative<engine::CallEnded>(entry) ||
+         std::holds_alternative<engine::Settled>(entry);
+}
+
+std::optional<Answer> answer_if_replied(const ReplyWait& wait, const Scope& scope) {
+  const text::JsonText reply = reply_to(scope.host.reader(), wait);
+  if (reply.empty()) return std::nullopt;
+  require_access(scope);
+  return answer_with(reply);
+}
+
+/// The job `settled` is known to have settled. The delivery is read after that, so it names the
+/// successor if it has moved on (I3).
+Answer await_reply(const Scope& scope, const ReplyWait& wait,
+                   std::optional<engine::JobId> settled) {
+  storage::Reader& reader = scope.host.reader();
+  const auto letter = delivery_of(reader, wait.tenant, wait.message);
+  if (!letter && !settled && !reader.message(wait.tenant, wait.message)) {
+    refuse(404, "no_such_message",
+           "there is no message " + text::in_quotes(wait.message) +
+               "; use the id of a send (see: GET /v1/messages)");
+  }
+  if (const text::JsonText reply = reply_to(reader, wait); !reply.empty()) {
+    return answer_with(reply);
+  }
+  const std::string fact = "the message " + text::in_quotes(wait.message) + " has no reply";
+  if (letter && letter->state == storage::LetterState::dead) {
+    // A replay would start the instance without its state, so the resume comes first (I4).
+    const std::string cause = letter->job ? cause_of_end(state_of(reader, *letter->job)) : "";
+    std::string resume;
+    if (letter->job && !cause.empty()) {
+      resume =
+          "job " + engine::to_text(*letter->job) + " has ended" + cause + "; resume that job, or ";
+    }
+    refuse(404, "no_such_value",
+           fact + ", because nobody has read it: " + resume + "replay or discard dead letter " +
+               std::to_string(letter->number.value) + " (see: GET /v1/dead-letters)");
+  }
+  if (!letter || !letter->job) {
+    refuse(404, "no_such_value", fact + ", because it went to no instance, or has expired");
+  }
+  engine::JobId id = newest_run_of(reader, *letter->job);
+  if (const auto first = settled ? state_of(reader, id) : std::nullopt) {
+    id = heir_of(reader, *first).value_or(id);
+  }
+  const std::string job = engine::to_text(id);
+  if (id == settled) {
+    refuse(404, "no_such_value",
+           fact + ": job " + job + " has ended without one" + cause_of_end(state_of(reader, id)) +
+               " (see: GET /v1/jobs/" + job + ")");
+  }
+  const auto found = std::make_shared<text::JsonText>();  // Both functions own it.
+  const auto is_decided = [&host = scope.host, wait, found](const engine::JobState& state) {
+    if (!state.settled) *found = reply_to(host.reader(), wait);
+    return state.settled || !found->empty();
+  };
+  const auto go_on = [wait, id, found, pending = fact + " from job " + job + " yet"](
+                         const Scope& kept,
+                         const std::optional<engine::JobState>& state) -> Answer {
+    require_access(kept);
+    if (!state || state->settled) return await_reply(kept, wait, id);
+    const text::JsonText reply = found->empty() ? reply_to(kept.host.reader(), wait) : *found;
+    if (reply.empty()) refuse(404, "value_not_set", pending + "; wait for it");
+    return answer_with(reply);
+  };
+  return after_job(scope,
+                   {.job = id,
+                    .longest = std::max(wait.end - scope.host.now().steady, engine::Duration{}),
+                    .is_as_wanted = is_decided,
+                    .is_news = may_bring_reply,
+                    .shortcut = std::bind_front(answer_if_replied, wait)},
+                   go_on);
+}
+
+engine::Publish send_in(const Scope& scope, Request& request) {
+  constexpr std::size_t bytes_max = engine::message_limits::body_bytes_max;
+  const JsonBody body = json_body_of(scope, request, bytes_max);
+  engine::Publish send{.id = body.name("id"),
+                       .type = body.needed_name("key"),
+                       .correlation = body.needed_name("instance"),
+                       .to = request.subject,
+                       .body = body.json("data", bytes_max)};
+  if (send.id.empty()) send.id = fresh_id();
+  if (send.body.empty()) send.body = text::JsonText("null");
+  // The wait that takes the event has an output with its id and data.
+  constexpr std::size_t envelope_bytes = 64;
+  const std::size_t needed = envelope_bytes + text::in_quotes(send.id).size();
+  const std::size_t limit = scope.settings.limits.output_bytes_max;
+  if (send.body.view().size() + needed > limit) {
+    invalid("too_large", "/data",
+            "has " + std::to_string(send.body.view().size()) +
+                " bytes, but an event with this id holds " +
+                std::to_string(limit - std::min(limit, needed)) +
+                "; store it elsewhere, and send a reference");
+  }
+  return send;
+}
+
+}  // namespace
+
+Answer send_to_instance(const Scope& scope, Request& request) {
+  const engine::Publish send = send_in(scope, request);
+  engine::Subscription function = recipient_of_send(scope, request.tenant, {.function = send.to});
+  const auto reservation = reserve_instance(scope, request.tenant, send);
+  const runtime::EventAnswer answer = scope.host.send_to(std::move(function), send);
+  refuse_unrecorded(scope.host, answer);
+  if (std::holds_alternative<runtime::EventIdTaken>(answer)) {
+    refuse(409, "message_id_taken",
+           "the id " + text::in_quotes(send.id) +
+               " names a message with another function, instance, key or data already; give each "
+               "send its own id (see: GET /v1/messages)");
+  }
+  const bool is_repeat = std::get<runtime::MessageAccepted>(answer).repeated;
+  const auto letter = delivery_of(scope.host.reader(), request.tenant, send.id);
+  Reply reply{.status = is_repeat ? 200 : 201};
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("id", send.id);
+  json.member("instance", send.correlation);
+  write_job_id(json, "job",
+               letter && letter->state != storage::LetterState::dead ? letter->job : std::nullopt);
+  json.member("repeated", is_repeat);
+  json.end_object();
+  return reply;
+}
+
+Answer show_reply(const Scope& scope, Request& request) {
+  const engine::Duration longest = wait_of(request.query).value_or(engine::Duration{});
+  return await_reply(scope,
+                     {.tenant = request.tenant,
+                      .message = request.subject,
+                      .end = scope.host.now().steady + longest},
+                     std::nullopt);
+}
+
+}  // namespace stepd::http

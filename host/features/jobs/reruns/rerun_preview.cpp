@@ -1,0 +1,150 @@
+#include <algorithm>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "base/http/json_writer.hpp"
+#include "host/core/flow/functions/rerun_plan.hpp"
+#include "host/core/rules/derived_job.hpp"
+#include "host/features/definitions/named_jobs.hpp"
+#include "host/features/jobs/reruns/prepared_reruns.hpp"
+#include "host/features/jobs/reruns/repeated_effects.hpp"
+#include "host/features/routes.hpp"
+#include "model/codec.hpp"
+#include "model/flow.hpp"
+
+/// Shows what a resume or a rerun from a step would do, including the refusals of its commit.
+namespace stepd::http {
+namespace {
+
+using engine::JobState;
+using engine::Refused;
+using engine::Verb;
+
+std::optional<std::string> objection_of_store(storage::Reader& reader, const engine::LoadedJob& job,
+                                              bool resumes) {
+  const std::string name = "job " + engine::to_text(job.id);
+  if (job.imported_at) return name + " was imported, and cannot be rerun";
+  const auto derived = reader.derived(job.id, 1);
+  if (!resumes || derived.empty() || derived.front().kind != engine::Origin::Kind::rerun)
+    return std::nullopt;
+  return name + " has already been rerun by job " + engine::to_text(derived.front().job);
+}
+
+std::optional<std::string> objection_to_start(storage::Reader& reader, const JobState& job,
+                                              const std::string& from) {
+  Verb verb{.kind = Verb::Kind::rerun, .step = from};
+  if (job.settled && from.find('[') != std::string::npos) {
+    auto planned = flow::plan_rerun(reader, job, from);
+    if (const auto* refused = std::get_if<Refused>(&planned)) return refused->message;
+    verb.kept = std::get<engine::KeptOperations>(std::move(planned));
+  }
+  if (const auto refused = objection_to_rerun(job, verb)) return refused->message;
+  const auto made = std::get<engine::DerivedJob>(engine::derive(job, verb));
+  if (made.derivation.goes_on) {
+    const auto next = reader.undo_of(job.id);
+    return next ? std::optional("job " + engine::to_text(*next) + " has already resumed this undo")
+                : std::nullopt;
+  }
+  for (const engine::JobId source : made.derivation.relies_on) {
+    if (reader.find(source) && !reader.undo_of(source)) continue;
+    return "what the rerun would keep ran in job " + engine::to_text(source) +
+           ", which has been undone or removed; rerun the whole job (--again), which repeats its "
+           "effects";
+  }
+  return std::nullopt;
+}
+
+/// Returns null for a workflow function, which has no versions. Throws Refusal.
+std::shared_ptr<const engine::JobDefinition> latest_version_of(const Scope& scope,
+                                                               const engine::LoadedJob& job) {
+  return with_latest_workflow(scope, job, {.kind = Verb::Kind::rerun, .from_failure = true})
+      .replacement;
+}
+
+void add_workflow_versions(std::set<std::pair<std::string, std::uint32_t>>& versions,
+                           const engine::JobDefinition& job) {
+  if (job.workflow) versions.emplace(job.workflow->name, job.workflow->version);
+  for (const engine::PlacedBody& each : engine::placed_bodies(job)) {
+    add_workflow_versions(versions, *each.body->job);
+  }
+}
+
+/// `why` does not read the bodies of such a job.
+bool has_many_bodies(const JobState& job) {
+  constexpr std::uint32_t examined_max = 300;
+  return std::ranges::any_of(job.steps, [](const engine::StepState& step) {
+    return step.children.settled > examined_max;
+  });
+}
+
+void write_paths(JsonWriter& json, std::string_view name, const flow::PathList& list) {
+  json.key(name);
+  json.begin_array();
+  for (const std::string& path : list.paths()) json.text(path);
+  json.end_array();
+}
+
+}  // namespace
+
+bool is_resumable(const Scope& scope, const engine::LoadedJob& loaded, const JobState& job) try {
+  if (!job.settled || !job.backward || objection_of_store(scope.host.reader(), loaded, true))
+    return false;
+  if (has_many_bodies(job)) {
+    return !objection_to_rerun(job, {.kind = Verb::Kind::rerun, .from_failure = true});
+  }
+  return std::holds_alternative<flow::ResumePlan>(resume_plan_of(scope, loaded, job));
+} catch (const engine::UnreadableRecord&) {
+  return false;
+}
+
+bool is_resumable_with_latest(const Scope& scope, const engine::LoadedJob& loaded,
+                              const JobState& job) try {
+  const auto latest = job.definition->workflow ? latest_version_of(scope, loaded) : nullptr;
+  if (!latest) return false;
+  std::set<std::pair<std::string, std::uint32_t>> before;
+  std::set<std::pair<std::string, std::uint32_t>> now;
+  add_workflow_versions(before, *job.definition);
+  add_workflow_versions(now, *latest);
+  return before != now &&
+         (has_many_bodies(job) || std::holds_alternative<flow::ResumePlan>(
+                                      resume_plan_of(scope, loaded, job, latest.get())));
+} catch (const Refusal&) {
+  return false;
+}
+
+Answer show_rerun_plan(const Scope& scope, Request& request) {
+  const engine::LoadedJob loaded = find_job(scope, request);
+  std::optional<std::string> from = request.query.one("from");
+  if (!from && request.query.truth("whole").value_or(false)) from.emplace();
+  std::optional<std::string> refusal = objection_of_store(scope.host.reader(), loaded, !from);
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("id", engine::to_text(loaded.id));
+  if (refusal && !loaded.imported_at) json.member("already_rerun", true);
+  if (!refusal && from)
+    refusal = objection_to_start(scope.host.reader(), engine::fold(loaded), *from);
+  if (from && request.query.truth("with_repeats").value_or(false))
+    write_repeated_effects(json, scope.host.reader(), loaded, *from);
+  if (!refusal && !from) {
+    const JobState job = engine::fold(loaded);
+    const bool uses_latest = request.query.truth("latest").value_or(false);
+    const auto latest = uses_latest ? latest_version_of(scope, loaded) : nullptr;
+    const auto planned = resume_plan_of(scope, loaded, job, latest.get());
+    if (const auto* plan = std::get_if<flow::ResumePlan>(&planned)) {
+      write_paths(json, "kept", plan->report.kept);
+      write_paths(json, "same_key", plan->report.same_key);
+      write_paths(json, "new_key", plan->report.new_key);
+      write_paths(json, "cleanups", plan->report.cleanups);
+    } else {
+      refusal = std::get<Refused>(planned).message;
+    }
+  }
+  json.member_or_null("refusal", refusal.value_or(""));
+  json.end_object();
+  return reply;
+}
+
+}  // namespace stepd::http

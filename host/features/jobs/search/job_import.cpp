@@ -1,0 +1,134 @@
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "base/http/json_writer.hpp"
+#include "base/http/text.hpp"
+#include "host/features/jobs/search/export_line.hpp"
+#include "host/features/posting.hpp"
+#include "host/features/routes.hpp"
+
+namespace stepd::http {
+namespace {
+
+constexpr std::size_t export_line_bytes_max = std::size_t{256} << 20U;
+
+/// Reads lines and stores their jobs a few at a time, so that no commit holds up running jobs (R3).
+class JobImporter final : public Pending {
+ public:
+  JobImporter(const Scope& scope, Request& request)
+      : scope_(scope), tenant_(request.tenant), body_(request.body, export_line_bytes_max) {}
+
+  std::optional<Answer> poll(const Turn&) override {
+    while (const auto line = body_.next()) add(*line);
+    if (!body_.has_ended()) return std::nullopt;
+    return finish();
+  }
+  [[nodiscard]] Lane lane() const override { return Lane::request; }
+
+ private:
+  void add(const BodyLines::Line& line) {
+    ++lines_;
+    if (line.too_long) return skip(lines_, {"line_too_long", "it has more than 256 MiB"});
+    if (line.text.find_first_not_of(" \t\r") == std::string_view::npos) return;
+    auto read = read_export_line(line.text, scope_->settings.limits, scope_->host.now().wall);
+    if (auto* skipped = std::get_if<SkippedLine>(&read)) return skip(lines_, std::move(*skipped));
+    auto* job = std::get_if<engine::ImportedJob>(&read);
+    if (job == nullptr) return;
+    if (job->tenant != tenant_) {
+      return skip(lines_, {"wrong_tenant", "job " + engine::to_text(job->id) +
+                                               " belongs to tenant " + in_quotes(job->tenant) +
+                                               ", not " + tenant_ + ": import it as that tenant"});
+    }
+    places_.emplace_back(lines_, job->id);
+    jobs_.push_back(std::move(*job));
+    bytes_ += line.text.size();
+    constexpr std::size_t jobs_in_commit = 64;
+    constexpr std::size_t bytes_at_once = std::size_t{2} << 20U;
+    if (jobs_.size() == jobs_in_commit || bytes_ >= bytes_at_once) store();
+  }
+
+  [[nodiscard]] Reply finish() {
+    store();
+    std::ranges::sort(problems_, {}, &decltype(problems_)::value_type::first);
+    Reply reply;
+    JsonWriter json(reply.body);
+    json.begin_object();
+    json.member("imported", imported_);
+    json.member("repeated", repeated_);
+    json.member("skipped", skipped_);
+    json.key("problems");
+    json.begin_array();
+    for (const auto& [line, problem] : problems_) {
+      json.begin_object();
+      json.member("line", line);
+      json.member("code", problem.code);
+      json.member("detail", problem.detail);
+      json.end_object();
+    }
+    json.end_array();
+    json.end_object();
+    return reply;
+  }
+
+  void store() {
+    if (jobs_.empty()) return;
+    const runtime::EventAnswer answer = scope_->host.import_jobs(std::exchange(jobs_, {}));
+    refuse_unrecorded(scope_->host, answer);
+    const auto& fates = std::get<storage::JobsImported>(answer).jobs;
+    for (std::size_t at = 0; at < places_.size(); ++at) {
+      count(places_[at].first, places_[at].second, fates.at(at));
+    }
+    places_.clear();
+    bytes_ = 0;
+  }
+
+  void count(std::uint64_t line, engine::JobId id, storage::Imported fate) {
+    const std::string job = "job " + engine::to_text(id);
+    switch (fate) {
+      case storage::Imported::stored:
+        ++imported_;
+        break;
+      case storage::Imported::repeated:
+        ++repeated_;
+        break;
+      case storage::Imported::id_taken:
+        return skip(line, {"id_taken", "the id of " + job +
+                                           " belongs to a job with other content: import it into "
+                                           "another store"});
+      case storage::Imported::id_busy:
+        return skip(line, {"id_busy", "a job with the id of " + job +
+                                          " is still being created or removed: import it later"});
+      case storage::Imported::foreign_link:
+        return skip(line, {"foreign_link", "the parent or origin of " + job +
+                                               " has the id of another tenant's job: import it "
+                                               "into another store"});
+    }
+  }
+
+  void skip(std::uint64_t line, SkippedLine problem) {
+    constexpr std::size_t problems_max = 1000;
+    ++skipped_;
+    if (problems_.size() < problems_max) problems_.emplace_back(line, std::move(problem));
+  }
+
+  const KeptScope scope_;
+  const std::string tenant_;
+  BodyLines body_;
+  std::vector<engine::ImportedJob> jobs_;                        // not stored yet
+  std::vector<std::pair<std::uint64_t, engine::JobId>> places_;  // their lines and ids
+  std::size_t bytes_ = 0;                                        // of those lines
+  std::vector<std::pair<std::uint64_t, SkippedLine>> problems_;
+  std::uint64_t lines_ = 0;
+  std::uint64_t imported_ = 0;
+  std::uint64_t repeated_ = 0;
+  std::uint64_t skipped_ = 0;
+};
+
+}  // namespace
+
+Answer import_jobs(const Scope& scope, Request& request) {
+  return Later{std::make_shared<JobImporter>(scope, request)};
+}
+
+}  // namespace stepd::http

@@ -1,0 +1,227 @@
+#include <algorithm>
+#include <climits>
+#include <set>
+#include <system_error>
+#include <thread>
+
+#include "base/http/text.hpp"
+#include "host/executors/workers/workers.hpp"
+#include "host/features/hosts/host_state.hpp"
+#include "host/features/jobs/render.hpp"
+#include "host/features/json_body.hpp"
+#include "host/features/plugins/build_replay.hpp"
+#include "host/features/plugins/plugin_control.hpp"
+#include "host/features/routes.hpp"
+#include "model/plugin_version.hpp"
+#include "model/shared_catalogue.hpp"
+
+namespace stepd::http {
+namespace {
+
+PluginControl& plugin_control(const Scope& scope) {
+  if (scope.settings.plugins != nullptr) return *scope.settings.plugins;
+  refuse(503, "plugins_fixed", "the plugins of this server cannot be changed");
+}
+
+/// The build of a plugin that takes calls on one host.
+struct BuildOnHost {
+  std::string host{};
+  std::string version{};
+  engine::ModuleHash module{};
+};
+
+std::vector<BuildOnHost> builds_on_other_hosts(const Scope& scope, const std::string& id) {
+  std::vector<BuildOnHost> builds;
+  storage::Hosts* hosts = scope.host.hosts();
+  if (hosts == nullptr) return builds;
+  const storage::HostList list = hosts->list();
+  for (const storage::HostLine& host : list.hosts) {
+    if (host.epoch == scope.host.epoch()) continue;
+    const auto announced = hosts->catalogue(host.epoch);
+    if (!announced) continue;
+    const engine::Catalogue catalogue = engine::decode_catalogue(*announced);
+    for (const auto& [name, type] : catalogue.types) {
+      if (!type.plugin.starts_with(id + " ") || type.is_of_workers()) continue;
+      builds.push_back({reference_to(host, list), type.plugin.substr(id.size() + 1), type.module});
+      break;
+    }
+  }
+  return builds;
+}
+
+/// The other hosts learn of a reinstatement within a second, and then have to load the build.
+std::vector<BuildOnHost> once_hosts_agree(const Scope& scope, const std::string& id,
+                                          engine::ModuleHash module) {
+  constexpr std::chrono::milliseconds between_looks(250);
+  constexpr int looks_max = 24;
+  const auto agrees = [module](const BuildOnHost& build) { return build.module == module; };
+  std::vector<BuildOnHost> builds = builds_on_other_hosts(scope, id);
+  for (int looks = 0; looks < looks_max && !std::ranges::all_of(builds, agrees); ++looks) {
+    std::this_thread::sleep_for(between_looks);
+    builds = builds_on_other_hosts(scope, id);
+  }
+  return builds;
+}
+
+/// A reinstated build can fail to load for another reason, which leaves the earlier one running.
+void refuse_if_deployed_build_is_refused(const std::vector<plugin::PluginLine>& lines) {
+  const auto loaded =
+      std::ranges::find(lines, plugin::Standing::loaded, &plugin::PluginLine::standing);
+  for (const plugin::PluginLine& line : lines) {
+    if (line.standing != plugin::Standing::refused) continue;
+    if (loaded == lines.end() || line.file == loaded->file ||
+        engine::compare_versions(line.version, loaded->version) > 0) {
+      refuse(409, "plugin_refused", "no rollback is in force now, but " + line.refused);
+    }
+  }
+}
+
+void write_replay(JsonWriter& json, const BuildReplay& replay) {
+  json.member("replayed", replay.functions);
+  json.key("unfit");
+  json.begin_array();
+  for (const UnfitFunction& each : replay.unfit) {
+    json.begin_object();
+    json.member("job", engine::to_text(each.job));
+    json.member("tenant", each.tenant);
+    json.member("step", each.step);
+    json.member("step_type", each.type);
+    json.member("message", each.message);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+void write_names(JsonWriter& json, std::string_view key, const std::set<std::string>& names) {
+  json.key(key);
+  json.begin_array();
+  for (const std::string& name : names) json.text(name);
+  json.end_array();
+}
+
+}  // namespace
+
+Answer check_plugin(const Scope& scope, Request& request) {
+  const JsonBody body = json_body_of(scope, request);
+  const std::filesystem::path file = body.needed("file", PATH_MAX);
+  PluginControl& plugins = plugin_control(scope);
+  if (file.is_absolute() || std::count(file.begin(), file.end(), "..") != 0) {
+    invalid("bad_value", "/file",
+            "must be a relative path within " + plugins.staging_folder().string());
+  }
+  std::optional<BuildReplay> replay;
+  std::set<std::string> types;
+  const plugin::Preview preview = [&](const plugin::ContainedPlugin& build) {
+    for (const plugin::StepModule& step : build.description.steps) types.insert(step.type.name);
+    replay = replay_in(build, scope.host);
+  };
+  const auto checked = plugins.check(plugins.staging_folder() / file,
+                                     body.member("replay") == "true" ? preview : nullptr);
+  if (const auto* refusal = std::get_if<plugin::Refusal>(&checked)) {
+    refuse(409, "plugin_refused", refusal->sentence);
+  }
+  const auto& plan = std::get<plugin::DeployPlan>(checked);
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("id", plan.id);
+  json.member("version", plan.version);
+  json.member("module", to_text(plan.module));
+  json.member("file", plan.target.string());
+  if (replay) {
+    write_names(json, "step_types", types);
+    write_replay(json, *replay);
+  }
+  json.end_object();
+  return reply;
+}
+
+Answer rescan_plugins(const Scope& scope, Request& request) {
+  static_cast<void>(request.body.all(1024));
+  plugin_control(scope).rescan();
+  return list_plugins(scope, request);
+}
+
+Answer restart_plugin(const Scope& scope, Request& request) {
+  static_cast<void>(json_body_of(scope, request));
+  const std::string& id = request.subject;
+  bool is_here = false;
+  for (const plugin::PluginLine& line : scope.host.plugins()) {
+    if (line.id != id || line.standing == plugin::Standing::refused) continue;
+    if (line.in_process) {
+      refuse(409, "plugin_in_process",
+             "plugin " + id + " runs in_process, so only a restart of stepd restarts it");
+    }
+    is_here = true;
+  }
+  std::set<std::string> hosts;
+  for (BuildOnHost& build : builds_on_other_hosts(scope, id)) hosts.insert(std::move(build.host));
+  std::set<std::string> names;
+  workers::Workers* workers = scope.settings.workers;
+  if (workers != nullptr) {
+    for (const workers::WorkerLine& line : workers->list()) {
+      if (line.plugin.name == id) names.insert(line.name);
+    }
+  }
+  if (!is_here && hosts.empty() && names.empty()) {
+    refuse(404, "no_such_plugin",
+           "no host or worker runs a plugin " + in_quotes(id) + " (see: GET /v1/plugins)");
+  }
+  if (const std::string fault = is_here ? plugin_control(scope).restart(id) : ""; !fault.empty()) {
+    refuse(409, "plugin_refused", "the old processes go on, because plugin " + id + " " + fault);
+  }
+  if (workers != nullptr) workers->restart_plugin(id);
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("id", id);
+  json.member("restarted", is_here);
+  write_names(json, "other_hosts", hosts);
+  write_names(json, "workers", names);
+  json.end_object();
+  return reply;
+}
+
+Answer reinstate_plugin(const Scope& scope, Request& request) {
+  static_cast<void>(json_body_of(scope, request));
+  const std::string& id = request.subject;
+  if (std::ranges::count(scope.host.plugins(), id, &plugin::PluginLine::id) == 0 &&
+      builds_on_other_hosts(scope, id).empty()) {
+    refuse(404, "no_such_plugin",
+           "there is no plugin " + in_quotes(id) + " (see: GET /v1/plugins)");
+  }
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("id", id);
+  try {
+    json.member("changed", plugin_control(scope).reinstate(id));
+  } catch (const std::system_error& error) {
+    refuse(507, "not_stored", std::string(error.what()) + "; make room, and try again");
+  }
+  std::vector<plugin::PluginLine> lines = scope.host.plugins();
+  std::erase_if(lines, [&id](const plugin::PluginLine& line) { return line.id != id; });
+  refuse_if_deployed_build_is_refused(lines);
+  engine::ModuleHash loaded;
+  json.key("plugins");
+  json.begin_array();
+  for (const plugin::PluginLine& line : lines) {
+    if (line.standing == plugin::Standing::loaded) loaded = line.module;
+    write_plugin(json, line);
+  }
+  json.end_array();
+  json.key("other_hosts");
+  json.begin_array();
+  for (const BuildOnHost& build : once_hosts_agree(scope, id, loaded)) {
+    json.begin_object();
+    json.member("host", build.host);
+    json.member("version", build.version);
+    json.member("module", to_text(build.module));
+    json.end_object();
+  }
+  json.end_array();
+  json.end_object();
+  return reply;
+}
+
+}  // namespace stepd::http

@@ -1,0 +1,29 @@
+#include "host/features/scope.hpp"
+
+#include <algorithm>
+
+namespace stepd::http {
+
+std::optional<engine::TraceLink> trace_in(const Head& head) {
+  auto trace = engine::parse_traceparent(head.field("traceparent").value_or(""));
+  if (!trace) return std::nullopt;
+  std::string state;  // the standard allows it in several fields
+  for (const Field& field : head.fields) {
+    if (!same_name(field.name, "tracestate") || field.value.empty()) continue;
+    state.append(state.empty() ? "" : ",").append(field.value);
+  }
+  trace->state = engine::tracestate_to_keep(state);
+  return trace;
+}
+
+ApiSettings settings_within(const engine::Limits& limits) {
+  ApiSettings settings;
+  settings.limits = limits;
+  // Blanks and what else the job has come on top, and letters may be sent as escapes.
+  const std::uint64_t bytes = 2 * std::uint64_t{limits.args_bytes_max};
+  settings.job_bytes_max = std::max(settings.job_bytes_max, bytes);
+  settings.batch_bytes_max = std::max(settings.batch_bytes_max, bytes);
+  return settings;
+}
+
+}  // namespace stepd::http

@@ -1,0 +1,212 @@
+#include <boost/json/value.hpp>
+#include <map>
+#include <set>
+#include <string>
+#include <tuple>
+#include <utility>
+
+#include "base/http/json_writer.hpp"
+#include "base/json/json_value.hpp"
+#include "host/core/definition/argument_check.hpp"
+#include "host/core/rules/step_bodies.hpp"
+#include "host/core/runtime/stored_workflows.hpp"
+#include "host/core/schedule/scheduled_job.hpp"
+#include "host/executors/workers/step_description.hpp"
+#include "host/features/json_body.hpp"
+#include "host/features/routes.hpp"
+#include "model/damage.hpp"
+
+/// Finds the pending steps and the schedules that a worker's next version could not run (H6).
+namespace stepd::http {
+namespace {
+
+/// One step that would be stranded. Exactly one of `job` and `schedule` is set.
+struct StrandedStep {
+  std::string job{};
+  std::string schedule{};
+  std::string step{};
+  std::string type{};
+  std::string message{};
+  friend auto operator<=>(const StrandedStep&, const StrandedStep&) = default;
+};
+
+/// A rollback would call the compensation of the step's type.
+bool needs_own_undo(const engine::JobState& job, engine::StepIndex step) {
+  const engine::StepCondition& condition = job.steps[step].condition;
+  return needs_compensation(job, step) && !has_bodies(job, step) && !job.past_pivot &&
+         !std::holds_alternative<engine::Compensated>(condition) &&
+         !std::holds_alternative<engine::Left>(condition);
+}
+
+class DeployCheck {
+ public:
+  DeployCheck(const JsonBody& body, const engine::Catalogue& catalogue) : catalogue_(catalogue) {
+    const boost::json::value steps = text::value_of(body.member("steps"));
+    for (const auto& entry : steps.as_object()) {
+      try {
+        engine::StepType type = workers::read_worker_type(entry.key(), entry.value());
+        types_.emplace(std::string(entry.key()), std::move(type));
+      } catch (const workers::InvalidType& error) {
+        invalid("wrong_value", "/steps", error.what());
+      }
+    }
+    if (!body.member("removed").starts_with('[')) return;
+    const boost::json::value removed = text::value_of(body.member("removed"));
+    for (const boost::json::value& name : removed.as_array()) removed_.emplace(name.as_string());
+  }
+
+  /// A function that has started an operation is left to the replay of its history.
+  void add_job(const engine::JobState& job) {
+    const engine::JobDefinition& definition = *job.definition;
+    if (definition.pin == engine::Pin::exact) return;
+    owner_ = {.job = to_text(definition.enclosure ? definition.enclosure->outermost : job.id)};
+    for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
+      const engine::StepState& state = job.steps[step];
+      const bool is_ahead =
+          std::holds_alternative<engine::Pending>(state.condition) ||
+          (job.progress.active.contains(step) && state.phase == engine::Phase::execute);
+      if (definition.steps[step].compensation) {
+        add_bodies(definition.steps[step]);
+      } else if (needs_own_undo(job, step)) {
+        add_step(definition, definition.steps[step], state.args, engine::Phase::compensate);
+      }
+      if (!is_ahead || (is_function(job, step) && state.children.spawned_in_row != 0)) continue;
+      add_step(definition, definition.steps[step], state.args);
+    }
+  }
+
+  void add_schedule(const std::string& name, const engine::JobDefinition& job) {
+    owner_ = {.schedule = name};
+    for (const engine::StepDefinition& step : job.steps) add_step(job, step, {});
+  }
+
+  [[nodiscard]] const std::set<StrandedStep>& found() const { return found_; }
+
+ private:
+  void add_bodies(const engine::StepDefinition& step) {
+    for (const engine::JobDefinition* body : body_jobs(step)) {
+      for (const engine::StepDefinition& inner : body->steps) add_step(*body, inner, {});
+    }
+  }
+
+  /// Nobody offers a removed type once its workers have stopped, so its prefix must tell.
+  [[nodiscard]] bool is_removed(const std::string& type) const {
+    if (removed_.contains(type)) return true;
+    const engine::StepType* known = catalogue_.find(type);
+    if (types_.contains(type) || (known != nullptr && known->pool != engine::PoolState::vacant)) {
+      return false;
+    }
+    const std::string prefix = type.substr(0, type.find('.') + 1);
+    const auto next = types_.lower_bound(prefix);
+    return next != types_.end() && next->first.starts_with(prefix);
+  }
+
+  /// Returns an empty text if the code can run this phase of the step.
+  [[nodiscard]] std::string objection(const engine::JobDefinition& job,
+                                      const engine::StepDefinition& step,
+                                      const text::JsonText& resolved, engine::Phase phase) const {
+    if (is_removed(step.type)) return "this code lacks the step type; keep it";
+    const auto type = types_.find(step.type);
+    if (type == types_.end()) return {};
+    if (phase == engine::Phase::compensate && type->second.kind != engine::StepKind::saga) {
+      return "this code lacks the compensation; keep it";
+    }
+    const auto problem = first_misfit(job, step, type->second.args_schema, resolved);
+    if (!problem) return {};
+    return "this code does not accept its arguments (" + problem->pointer + " " +
+           problem->message.substr(0, problem->message.find(';')) + "); keep accepting them";
+  }
+
+  void add_step(const engine::JobDefinition& job, const engine::StepDefinition& step,
+                const text::JsonText& resolved, engine::Phase phase = engine::Phase::execute) {
+    add_bodies(step);
+    const std::string reason = objection(job, step, resolved, phase);
+    if (reason.empty()) return;
+    StrandedStep stranded = owner_;
+    stranded.message =
+        (phase == engine::Phase::execute ? "would not run: " : "could not be undone: ") + reason;
+    stranded.step = step.id;
+    stranded.type = step.type;
+    found_.insert(std::move(stranded));
+  }
+
+  const engine::Catalogue& catalogue_;
+  std::map<std::string, engine::StepType> types_;
+  std::set<std::string> removed_;
+  StrandedStep owner_;
+  std::set<StrandedStep> found_;
+};
+
+/// Returns how many schedules it has checked.
+std::size_t check_schedules(DeployCheck& check, const Scope& scope, const std::string& tenant) {
+  storage::Reader& reader = scope.host.reader();
+  // The defaults of today's step types must not be filled in, because later firings lack them.
+  engine::Catalogue catalogue = *scope.host.catalogue();
+  catalogue.types.clear();
+  const schedule::JobContext context{
+      .catalogue = catalogue,
+      .defaults = scope.settings.defaults,
+      .limits = scope.settings.limits,
+      .workflows = [&](const auto& name) { return runtime::find_workflow(reader, tenant, name); }};
+  std::size_t count = 0;
+  const auto rows = reader.definitions_of_kind(engine::DefinitionKind::schedule);
+  reader.read_each(rows.size(), [&](std::size_t at) {
+    const engine::StoredDefinition& row = rows[at];
+    if (row.key.tenant != tenant || row.damaged) return;
+    const auto parsed = schedule::parse_schedule(row.content.view());
+    if (!parsed.problems.empty()) return;
+    const schedule::Firing firing{.scheduled_at = row.progress.due.value_or(scope.host.now().wall)};
+    check.add_schedule(row.key.name, job_of(row.key, parsed.schedule, firing, context).definition);
+    ++count;
+  });
+  return count;
+}
+
+void write_stranded(JsonWriter& json, const std::set<StrandedStep>& found) {
+  json.begin_array();
+  for (const StrandedStep& each : found) {
+    json.begin_object();
+    json.member_or_null("job", each.job);
+    json.member_or_null("schedule", each.schedule);
+    json.member("step", each.step);
+    json.member("step_type", each.type);
+    json.member("message", each.message);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+}  // namespace
+
+Answer check_step_types(const Scope& scope, Request& request) {
+  constexpr std::size_t page_jobs = 1000;
+  constexpr std::size_t steps_bytes_max = std::size_t{4} << 20U;
+  const JsonBody body = json_body_of(scope, request, steps_bytes_max);
+  const std::string cursor = body.name("after");
+  const std::optional<engine::JobId> after = engine::parse_job_id(cursor);
+  if (!after && !cursor.empty()) invalid("wrong_value", "/after", "must be the `next` of a page");
+  const auto catalogue = scope.host.catalogue();
+  DeployCheck check(body, *catalogue);
+  const std::size_t schedules = after ? 0 : check_schedules(check, scope, request.tenant);
+  storage::JobFilter filter{};
+  filter.tenant = request.tenant;
+  for (std::uint8_t word = 0; !engine::is_settled(engine::JobWord{word}); ++word) {
+    filter.words.push_back(engine::JobWord{word});
+  }
+  const auto lines = scope.host.reader().page(filter, after, page_jobs);
+  scope.host.reader().read_each(lines.size(), [&](std::size_t at) {
+    const auto job = engine::unless_damaged(scope.host.reader().find(lines[at].id));
+    if (job) check.add_job(engine::fold(*job));
+  });
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("checked", schedules + lines.size());
+  json.key("problems");
+  write_stranded(json, check.found());
+  json.member_or_null("next", lines.size() == page_jobs ? engine::to_text(lines.back().id) : "");
+  json.end_object();
+  return reply;
+}
+
+}  // namespace stepd::http
