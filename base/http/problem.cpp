@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "base/http/json_writer.hpp"
+#include "base/json/json_writer.hpp"
 
 namespace stepd::http {
 

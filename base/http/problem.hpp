@@ -5,9 +5,12 @@
 #include <string_view>
 #include <vector>
 
+#include "base/json/json_writer.hpp"
 #include "base/json/problem.hpp"
 
 namespace stepd::http {
+
+using text::JsonWriter;
 
 /// A problem document (RFC 9457): why a request was not carried out, and what to do.
 struct Problem {

@@ -4,7 +4,7 @@
 #include <Poco/DateTimeFormatter.h>
 #include <Poco/Timestamp.h>
 
-#include "base/http/json_writer.hpp"
+#include "base/json/json_writer.hpp"
 
 namespace stepd::http {
 

@@ -143,12 +143,9 @@ class AdmittedSource final : public Source {
 };
 
 Answer answer_by(const Scope& scope, const Route& route, const Head& head, Body& body) {
-  Request request{.operation = route.operation,
-                  .head = head,
-                  .body = body,
-                  .query = Query(head.query, route.operation),
-                  .tenant = {},
-                  .subject = percent_decoded(*operations::subject_in(head.path, route.operation))};
+  Query query(head.query, route.operation);
+  std::string subject = percent_decoded(*operations::subject_in(head.path, route.operation));
+  Request request{{route.operation, {}, std::move(subject)}, head, body, std::move(query)};
   request.tenant = tenant_of(scope, head, request.query);
   // Who finds a token lying about revokes it whole, and the audit is not to have it.
   if (route.operation.id == "revoke_token") {
@@ -172,9 +169,8 @@ Answer answer_by(const Scope& scope, const Route& route, const Head& head, Body&
 const std::vector<Route>& routes() {
   static const std::vector<Route> all = [] {
     std::vector<Route> made;
-    for (const operations::Operation& each : operations::all()) {
-      const auto serving = std::ranges::find(served, each.id, &Served::operation);
-      made.push_back({each, serving->answer});
+    for (const Served& each : served_operations()) {
+      made.push_back({operations::operation(each.operation), each.answer});
     }
     return made;
   }();

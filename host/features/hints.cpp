@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
-#include "base/http/json_writer.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/operations/operations.hpp"
 
 namespace stepd::http {

@@ -3,11 +3,10 @@
 #include <string>
 #include <vector>
 
+#include "base/http/problem.hpp"
 #include "model/hint.hpp"
 
 namespace stepd::http {
-
-class JsonWriter;
 
 /// The message, and behind it the requests that its hints come to. In their place `stepctl` shows
 /// its commands. If an operation has no required field, a hint's `values` name the fields that it

@@ -34,6 +34,13 @@ std::string code_of(const text::Problem& problem) {
   return problem.pointer == "/filter/state" ? "wrong_value" : "missing_member";
 }
 
+std::string not_empty(std::string_view field, std::string value) {
+  if (value.empty()) {
+    invalid("missing_member", text::pointer_to("", field), "is required and must not be empty");
+  }
+  return value;
+}
+
 }  // namespace
 
 JsonBody::JsonBody(std::string_view text, const engine::Limits& limits)
@@ -64,31 +71,15 @@ void JsonBody::check(const boost::json::value& schema,
 std::string JsonBody::text(std::string_view name, std::size_t bytes_max) const {
   const std::string_view value = member(name);
   if (value.empty() || value == "null") return {};
-  std::string text = text::unquoted(value);
-  if (text.size() > bytes_max) {
-    invalid("too_long", text::pointer_to("", name),
-            "has " + std::to_string(text.size()) + " bytes; at most " + std::to_string(bytes_max) +
-                " are taken");
-  }
-  return text;
+  return checked_text(name, text::unquoted(value), bytes_max);
 }
 
 std::string JsonBody::needed(std::string_view member, std::size_t bytes_max) const {
-  std::string value = text(member, bytes_max);
-  if (value.empty()) {
-    invalid("missing_member", text::pointer_to("", member), "is required and must not be empty");
-  }
-  return value;
+  return not_empty(member, text(member, bytes_max));
 }
 
 text::JsonText JsonBody::json(std::string_view name, std::size_t bytes_max) const {
-  const std::string_view text = member(name);
-  if (text.size() > bytes_max) {
-    invalid("too_large", text::pointer_to("", name),
-            "has " + std::to_string(text.size()) + " bytes; at most " + std::to_string(bytes_max) +
-                " are kept");
-  }
-  return text::JsonText(text::without_blanks(text));
+  return checked_json(name, member(name), bytes_max);
 }
 
 std::optional<std::int64_t> JsonBody::whole_number(std::string_view name) const {
@@ -116,6 +107,35 @@ JsonBody json_body_of(const Scope& scope, Request& request, std::size_t member_b
                 scope.settings.limits);
   body.check(request.operation.body);
   return body;
+}
+
+std::string checked_text(std::string_view field, std::optional<std::string> value,
+                         std::size_t bytes_max) {
+  if (value && value->size() > bytes_max) {
+    invalid("too_long", text::pointer_to("", field),
+            "has " + std::to_string(value->size()) + " bytes; at most " +
+                std::to_string(bytes_max) + " are taken");
+  }
+  return std::move(value).value_or("");
+}
+
+std::string checked_name(const Scope& scope, std::string_view field,
+                         std::optional<std::string> value) {
+  return checked_text(field, std::move(value), scope.settings.limits.name_bytes_max);
+}
+
+std::string required_name(const Scope& scope, std::string_view field,
+                          std::optional<std::string> value) {
+  return not_empty(field, checked_name(scope, field, std::move(value)));
+}
+
+text::JsonText checked_json(std::string_view field, std::string_view json, std::size_t bytes_max) {
+  if (json.size() > bytes_max) {
+    invalid("too_large", text::pointer_to("", field),
+            "has " + std::to_string(json.size()) + " bytes; at most " + std::to_string(bytes_max) +
+                " are kept");
+  }
+  return text::JsonText(text::without_blanks(json));
 }
 
 std::string fresh_id() { return boost::uuids::to_string(boost::uuids::random_generator()()); }

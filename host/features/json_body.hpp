@@ -54,6 +54,26 @@ class JsonBody {
 [[nodiscard]] JsonBody json_body_of(const Scope& scope, Request& request,
                                     std::size_t member_bytes_max);
 
+/// Reads the body of a typed request.
+template <class Body>
+void read_body(const Scope& scope, Request& request, Body& body) try {
+  read(json_body_of(scope, request).whole(), body);
+} catch (const api::NotWhole& error) {
+  invalid("wrong_type", "/" + error.field, "must be a whole number");
+}
+
+/// These return a field of a typed body, and refuse one that is too long. An absent one is empty.
+[[nodiscard]] std::string checked_text(std::string_view field, std::optional<std::string> value,
+                                       std::size_t bytes_max);
+[[nodiscard]] std::string checked_name(const Scope& scope, std::string_view field,
+                                       std::optional<std::string> value);
+/// It also refuses a name that is absent or empty.
+[[nodiscard]] std::string required_name(const Scope& scope, std::string_view field,
+                                        std::optional<std::string> value);
+/// It removes the blanks.
+[[nodiscard]] text::JsonText checked_json(std::string_view field, std::string_view json,
+                                          std::size_t bytes_max);
+
 /// For what the sender gave no id of its own.
 [[nodiscard]] std::string fresh_id();
 

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/http/json_writer.hpp"
+#include "base/http/problem.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::http {

@@ -7,7 +7,7 @@
 
 #include "base/http/body.hpp"
 #include "base/http/head.hpp"
-#include "host/operations/operations.hpp"
+#include "host/operations/field_types.hpp"
 
 namespace stepd::http {
 
@@ -28,6 +28,16 @@ class Query {
     return static_cast<std::size_t>(number("limit").value());
   }
 
+  /// These fill the fields of a typed request.
+  void read(std::string_view name, std::optional<std::string>& field) const { field = one(name); }
+  void read(std::string_view name, std::string& field) const { field = one(name).value_or(""); }
+  void read(std::string_view name, std::vector<std::string>& field) const { field = all(name); }
+  void read(std::string_view name, std::optional<bool>& field) const { field = truth(name); }
+  void read(std::string_view name, std::uint64_t& field) const { field = number(name).value_or(0); }
+  void read(std::string_view name, std::optional<std::uint64_t>& field) const {
+    field = number(name);
+  }
+
  private:
   struct Parameter {
     std::string name;
@@ -42,13 +52,11 @@ class Query {
 /// Undoes percent-encoding; refuses what is not encoded properly.
 [[nodiscard]] std::string percent_decoded(std::string_view text);
 
-struct Request {
-  const operations::Operation& operation;
+/// A request as it has arrived. Only the functions of `raw` operations get it.
+struct Request : api::Target {
   const Head& head;
   Body& body;
   Query query;
-  std::string tenant;
-  std::string subject;  // what stands for the {…} of the operation's path
 };
 
 }  // namespace stepd::http

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "host/features/functions.hpp"
+#include "host/features/responses.hpp"
 
 /// What the functions of the operations share; they stand in a file for each group, and are
 /// declared by functions.hpp.
@@ -21,13 +22,13 @@ template <typename Line>
 }
 
 /// What a request is about; refuses with 404 what is no id.
-[[nodiscard]] engine::JobId job_id_in(const Request& request);
+[[nodiscard]] engine::JobId job_id_in(const api::Target& request);
 
 /// The job a request is about, as far as it is on disk. Refuses with 404 what is no id, or names no
 /// job of the tenant. The refusal names the job's tenant only to a caller who may see that tenant.
-[[nodiscard]] engine::LoadedJob find_job(const Scope& scope, const Request& request);
+[[nodiscard]] engine::LoadedJob find_job(const Scope& scope, const api::Target& request);
 
 /// Who asks, as the query says; for the log, where nothing is left that could keep it.
-[[nodiscard]] std::string actor_of(const Scope& scope, const Request& request);
+[[nodiscard]] std::string actor_of(const Scope& scope, const std::optional<std::string>& parameter);
 
 }  // namespace stepd::http

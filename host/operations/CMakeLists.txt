@@ -1,12 +1,22 @@
-stepd_add_room(stepd_operations PCH plain)
+stepd_add_room(stepd_operations PCH plain LIBRARIES stepd_text)
+target_include_directories(stepd_operations PUBLIC ${CMAKE_BINARY_DIR})
 
-# The expanded table and the OpenAPI document are part of both programs.
-set(expander ${PROJECT_SOURCE_DIR}/tools/api/table.py)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS
-  ${expander} operations.json openapi.json)
-foreach(name entries document)
-  execute_process(COMMAND ${Python3_EXECUTABLE} -S ${expander} ${name}
-    OUTPUT_VARIABLE ${name}_text COMMAND_ERROR_IS_FATAL ANY)
+# stepd_generate(<module> <output>...) sets <output>_text to what that module of tools/api prints.
+function(stepd_generate module)
+  file(GLOB inputs ${PROJECT_SOURCE_DIR}/tools/api/*.py
+    ${PROJECT_SOURCE_DIR}/host/operations/*.json)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${inputs})
+  foreach(name IN LISTS ARGN)
+    execute_process(COMMAND ${Python3_EXECUTABLE} -BS -m api.${module} ${name}
+      WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/tools OUTPUT_VARIABLE text COMMAND_ERROR_IS_FATAL ANY)
+    set(${name}_text "${text}" PARENT_SCOPE)
+  endforeach()
+endfunction()
+
+# The expanded table, the OpenAPI document and the structs are part of both programs.
+stepd_generate(table entries document)
+stepd_generate(cpp_types structs codecs)
+foreach(file files.cpp types.hpp types.cpp)
+  configure_file(${file}.in ${file} @ONLY)
+  target_sources(stepd_operations PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/${file})
 endforeach()
-configure_file(files.cpp.in files.cpp @ONLY)
-target_sources(stepd_operations PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/files.cpp)

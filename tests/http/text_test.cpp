@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "base/http/json_writer.hpp"
+#include "base/json/json_writer.hpp"
 
 namespace stepd::http {
 namespace {

@@ -92,7 +92,7 @@ class Table:
 
     def _with_inherited(self, entry: Json) -> Json:
         whole = {key: value for key, value in self.entries.get(entry.get("like", ""), {}).items()
-                 if key not in ("description", "does", "examples", "notes")}
+                 if key not in ("description", "does", "examples", "notes", "raw")}
         for key, value in entry.items():
             merges = isinstance(value, dict) and isinstance(whole.get(key), dict)
             whole[key] = whole[key] | value if merges else value

@@ -1,5 +1,5 @@
-#include "base/http/json_writer.hpp"
 #include "base/http/text.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/features/access/render_access.hpp"
 #include "host/features/access/secret_text.hpp"
 #include "host/features/routes.hpp"

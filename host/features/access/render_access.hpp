@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "base/http/json_writer.hpp"
+#include "base/http/problem.hpp"
 #include "base/time/instant.hpp"
 #include "base/time/zoned_time.hpp"
 #include "model/time.hpp"

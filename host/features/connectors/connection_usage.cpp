@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/http/json_writer.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/features/monitoring/metrics_page.hpp"
 #include "host/features/monitoring/recent_calls.hpp"
 #include "host/features/routes.hpp"

@@ -2,10 +2,10 @@
 #include <chrono>
 #include <memory>
 
-#include "base/http/json_writer.hpp"
 #include "base/http/problem.hpp"
 #include "base/json/json_children.hpp"
 #include "base/json/json_cursor.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/core/definition/validate.hpp"
 #include "host/core/rules/why.hpp"
 #include "host/features/job_refused.hpp"

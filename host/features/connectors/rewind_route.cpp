@@ -2,8 +2,8 @@
 #include <chrono>
 #include <memory>
 
-#include "base/http/json_writer.hpp"
 #include "base/json/json_cursor.hpp"
+#include "base/json/json_writer.hpp"
 #include "base/time/span.hpp"
 #include "host/core/definition/validate.hpp"
 #include "host/core/rules/why.hpp"

@@ -41,42 +41,23 @@ std::string summary_of(const std::vector<DefinitionChange>& changes) {
   return summary;
 }
 
-void write_definition_change(JsonWriter& json, const DefinitionChange& change) {
-  json.begin_object();
-  json.member("kind", kind_name(change.kind));
-  json.member("name", change.name);
-  json.key("version");
-  change.version == 0 ? json.null() : json.integer(change.version);
-  json.member("action", action_name(change.action));
-  json.key("differences");
-  json.begin_array();
-  for (const Difference& difference : change.differences) {
-    json.begin_object();
-    json.member("pointer", difference.pointer);
-    if (!difference.before.empty()) json.member("before", difference.before);
-    if (!difference.after.empty()) json.member("after", difference.after);
-    json.end_object();
+api::DefinitionChangesChange change_fields(const DefinitionChange& change) {
+  api::DefinitionChangesChange fields{.kind = std::string(kind_name(change.kind)),
+                                      .name = change.name,
+                                      .action = std::string(action_name(change.action)),
+                                      .follows = {change.follows.begin(), change.follows.end()}};
+  if (change.version != 0) fields.version = change.version;
+  for (const Difference& each : change.differences) {
+    fields.differences.push_back({each.pointer, each.before, each.after});
   }
-  json.end_array();
-  json.key("follows");
-  json.begin_array();
-  for (const std::string& name : change.follows) json.text(name);
-  json.end_array();
-  json.key("effects");
-  json.begin_array();
-  for (const ChangeEffect& effect : change.effects) {
-    json.begin_object();
-    json.member("code", effect.code);
-    json.member("message", effect.message);
-    json.member("needs_force", effect.needs_force);
-    json.end_object();
+  for (const ChangeEffect& each : change.effects) {
+    fields.effects.push_back({std::string(each.code), each.message, each.needs_force});
   }
-  json.end_array();
-  json.end_object();
+  return fields;
 }
 
-Reply plan_reply(const Scope& scope, const DeploymentPlan& plan, Storing storing,
-                 const std::string& asked_by) {
+api::DefinitionChanges changes_of(const Scope& scope, const DeploymentPlan& plan, Storing storing,
+                                  const std::string& asked_by) {
   if (storing == Storing::store && !plan.unforced.empty()) {
     Problem problem = job_refused(plan.unforced);
     problem.status = 409;
@@ -86,23 +67,15 @@ Reply plan_reply(const Scope& scope, const DeploymentPlan& plan, Storing storing
   if (storing == Storing::store && !summary.empty()) {
     scope.settings.note("definitions changed changes=" + text::in_quotes(summary) + asked_by);
   }
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("carried_out", storing == Storing::store);
-  json.member("lacks_force", !plan.unforced.empty());
-  json.member("summary", summary);
-  json.key("changes");
-  json.begin_array();
-  for (const DefinitionChange& change : plan.changes) write_definition_change(json, change);
-  json.end_array();
-  json.key("warnings");
-  write_problems(json, plan.warnings);
-  json.end_object();
-  return reply;
+  api::DefinitionChanges response{.carried_out = storing == Storing::store,
+                                  .lacks_force = !plan.unforced.empty(),
+                                  .summary = summary,
+                                  .warnings = remarks_of(plan.warnings)};
+  std::ranges::transform(plan.changes, std::back_inserter(response.changes), change_fields);
+  return response;
 }
 
-[[noreturn]] void refuse_unknown(const Scope& scope, const Request& request,
+[[noreturn]] void refuse_unknown(const Scope& scope, const api::Target& request,
                                  engine::DefinitionKind kind) {
   const auto rows =
       scope.host.reader().definitions(definition_key(request.tenant, kind, {}).tenant, kind);
@@ -116,7 +89,7 @@ Reply plan_reply(const Scope& scope, const DeploymentPlan& plan, Storing storing
              text::suggestion(request.subject, known) + " (see: GET /v1/" + name + "s)");
 }
 
-engine::WorkflowName workflow_in(const Scope& scope, const Request& request) {
+engine::WorkflowName workflow_in(const Scope& scope, const api::Target& request) {
   auto name = engine::parse_workflow_name(request.subject);
   if (!name) refuse_unknown(scope, request, engine::DefinitionKind::workflow);
   return *std::move(name);
@@ -124,7 +97,7 @@ engine::WorkflowName workflow_in(const Scope& scope, const Request& request) {
 
 /// By name and version; only functions have their content. A workflow hides a function's name.
 std::vector<engine::StoredDefinition> workflow_versions(const Scope& scope,
-                                                        const Request& request) {
+                                                        const api::Target& request) {
   auto rows = scope.host.reader().definitions(request.tenant, engine::DefinitionKind::workflow);
   std::erase_if(rows, [](const auto& row) { return row.deleted_at.has_value(); });
   const auto name_of = [](const engine::StoredDefinition& row) -> const std::string& {
@@ -140,16 +113,18 @@ std::vector<engine::StoredDefinition> workflow_versions(const Scope& scope,
   return rows;
 }
 
-void write_workflow_fields(JsonWriter& json, const engine::StoredDefinition& row) {
-  json.member("name", row.key.name);
-  json.member("version", row.key.version);
-  json.member_or_null("description", string_member(row.content.view(), "description"));
-  write_time(json, "applied_at", row.at);
-  if (row.key.kind == engine::DefinitionKind::function) json.member("function", true);
+/// Returns the fields that a workflow has both in a list and alone.
+template <class Workflow>
+Workflow workflow_fields(const engine::StoredDefinition& row) {
+  return {.name = row.key.name,
+          .version = row.key.version,
+          .description = unless_empty(string_member(row.content.view(), "description")),
+          .applied_at = to_text(row.at),
+          .function = if_true(row.key.kind == engine::DefinitionKind::function)};
 }
 
 /// Limits hold for all tenants. A dry run would show them, so it needs the same.
-void demand_role_for_limits(const Scope& scope, const Request& request,
+void demand_role_for_limits(const Scope& scope, const api::Target& request,
                             const std::vector<std::string_view>& documents) {
   const bool has_role = scope.caller.role >= access::Role::administer;
   if (has_role && scope.caller.tenants.empty()) return;
@@ -166,19 +141,19 @@ void demand_role_for_limits(const Scope& scope, const Request& request,
   deny(scope, {.tenant = request.tenant, .verb = request.operation.id}, std::move(problem));
 }
 
-std::string asker_of(const Request& request, const std::string& actor) {
+std::string asker_of(const api::Target& request, const std::string& actor) {
   const std::string tenant = request.operation.of_a_tenant ? " tenant=" + request.tenant : "";
   return tenant + " actor=" + in_quotes(actor);
 }
 
-Reply deletion_reply(const Scope& scope, Request& request,
-                     const std::function<void(Deployment&)>& remove) {
-  const std::string asked_by = asker_of(request, actor_of(scope, request));
+api::DefinitionChanges deletion(const Scope& scope, const api::DeleteWorkflowRequest& request,
+                                const std::function<void(Deployment&)>& remove) {
+  const std::string asked_by = asker_of(request, actor_of(scope, request.actor));
   DeploymentPlan plan = deploy(scope, request.tenant, Storing::store, [&](Deployment& deployment) {
-    if (request.query.one("force") == "true") deployment.force();
+    if (request.force == true) deployment.force();
     remove(deployment);
   });
-  if (plan.problems.empty()) return plan_reply(scope, plan, Storing::store, asked_by);
+  if (plan.problems.empty()) return changes_of(scope, plan, Storing::store, asked_by);
   Problem problem = job_refused(std::move(plan.problems));
   problem.status = 409;
   if (problem.errors.size() > 1) problem.detail = in_quotes(request.subject) + " is still in use";
@@ -187,7 +162,7 @@ Reply deletion_reply(const Scope& scope, Request& request,
 
 }  // namespace
 
-engine::StoredDefinition find_definition(const Scope& scope, const Request& request,
+engine::StoredDefinition find_definition(const Scope& scope, const api::Target& request,
                                          engine::DefinitionKind kind) {
   auto row = scope.host.reader().definition(definition_key(request.tenant, kind, request.subject));
   if (!row) refuse_unknown(scope, request, kind);
@@ -221,15 +196,30 @@ Reply definition_page(
   return reply;
 }
 
-Reply act_on_definition(const Scope& scope, Request& request, engine::DefinitionKind kind,
-                        DefinitionVerb verb) {
-  if (verb == DefinitionVerb::remove) {
-    return deletion_reply(scope, request, [&](Deployment& deployment) {
-      if (!deployment.remove(kind, request.subject)) refuse_unknown(scope, request, kind);
-    });
-  }
-  const std::string asked_by = asker_of(request, json_body_of(scope, request).name("actor"));
-  const bool pauses = verb == DefinitionVerb::pause;
+DefinitionPage definition_keys(const Scope& scope, const api::ListQueuesRequest& request,
+                               engine::DefinitionKind kind) {
+  auto rows =
+      scope.host.reader().definitions(definition_key(request.tenant, kind, {}).tenant, kind);
+  const std::string after = request.after.value_or("");
+  std::erase_if(rows,
+                [&after](const auto& row) { return row.deleted_at || row.key.name <= after; });
+  DefinitionPage page;
+  if (cut_to(request.limit, rows)) page.next = rows.back().key.name;
+  for (engine::StoredDefinition& row : rows) page.keys.push_back(std::move(row.key));
+  return page;
+}
+
+api::DefinitionChanges delete_definition(const Scope& scope,
+                                         const api::DeleteWorkflowRequest& request,
+                                         engine::DefinitionKind kind) {
+  return deletion(scope, request, [&](Deployment& deployment) {
+    if (!deployment.remove(kind, request.subject)) refuse_unknown(scope, request, kind);
+  });
+}
+
+api::PauseAnswer set_paused(const Scope& scope, const api::PauseQueueRequest& request,
+                            engine::DefinitionKind kind, bool pauses) {
+  const std::string asked_by = asker_of(request, checked_name(scope, "actor", request.body.actor));
   const DeploymentPlan plan =
       deploy(scope, request.tenant, Storing::store, [&](Deployment& deployment) {
         deployment.set_paused(find_definition(scope, request, kind), pauses);
@@ -239,14 +229,7 @@ Reply act_on_definition(const Scope& scope, Request& request, engine::Definition
     scope.settings.note(std::string(kind_name(kind)) + (pauses ? " paused" : " resumed") +
                         " name=" + request.subject + asked_by);
   }
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("name", request.subject);
-  json.member("paused", pauses);
-  json.member("changed", has_changed);
-  json.end_object();
-  return reply;
+  return {.name = request.subject, .paused = pauses, .changed = has_changed};
 }
 
 Answer apply_definitions(const Scope& scope, Request& request) {
@@ -272,58 +255,42 @@ Answer apply_definitions(const Scope& scope, Request& request) {
     if (body.member("force") == "true") deployment.force();
   });
   if (!plan.problems.empty()) throw Refusal(job_refused(std::move(plan.problems)));
-  return plan_reply(scope, plan, storing, asked_by);
+  return reply_of(changes_of(scope, plan, storing, asked_by));
 }
 
-Answer list_workflows(const Scope& scope, Request& request) {
+api::Workflows list_workflows(const Scope& scope, const api::ListWorkflowsRequest& request) {
   const auto rows = workflow_versions(scope, request);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("workflows");
-  json.begin_array();
   storage::Reader& reader = scope.host.reader();
-  write_items(json, reader, rows.size(), [&](JsonWriter& item, std::size_t at) {
+  const auto latest_at = [&](std::size_t at) -> std::optional<api::WorkflowsWorkflow> {
     const std::string& name = rows[at].key.name;
-    if (at + 1 < rows.size() && rows[at + 1].key.name == name) return;
+    if (at + 1 < rows.size() && rows[at + 1].key.name == name) return std::nullopt;
     std::size_t versions = 1;
     while (versions <= at && rows[at - versions].key.name == name) ++versions;
-    item.begin_object();
-    write_workflow_fields(item, reader.definition(rows[at].key).value_or(rows[at]));
-    item.member("version_count", versions);
-    item.end_object();
-  });
-  json.end_array();
-  json.end_object();
-  return reply;
+    auto line =
+        workflow_fields<api::WorkflowsWorkflow>(reader.definition(rows[at].key).value_or(rows[at]));
+    line.version_count = versions;
+    return line;
+  };
+  return {.workflows = read_items<api::WorkflowsWorkflow>(reader, rows.size(), latest_at)};
 }
 
-Answer show_workflow(const Scope& scope, Request& request) {
+api::Workflow show_workflow(const Scope& scope, const api::ShowWorkflowRequest& request) {
   const engine::WorkflowName name = workflow_in(scope, request);
   const auto row = runtime::workflow_row(scope.host.reader(), request.tenant, name);
   if (!row) refuse_unknown(scope, request, engine::DefinitionKind::workflow);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  write_workflow_fields(json, *row);
-  json.key("versions");
-  json.begin_array();
+  auto workflow = workflow_fields<api::Workflow>(*row);
   for (const engine::StoredDefinition& each : workflow_versions(scope, request)) {
     if (each.key.name != name.name) continue;
-    json.begin_object();
-    json.member("version", each.key.version);
-    write_time(json, "applied_at", each.at);
-    json.end_object();
+    workflow.versions.push_back({.version = each.key.version, .applied_at = to_text(each.at)});
   }
-  json.end_array();
-  json.member("definition", row->content);
-  json.end_object();
-  return reply;
+  workflow.definition = row->content;
+  return workflow;
 }
 
-Answer delete_workflow(const Scope& scope, Request& request) {
+api::DefinitionChanges delete_workflow(const Scope& scope,
+                                       const api::DeleteWorkflowRequest& request) {
   const engine::WorkflowName name = workflow_in(scope, request);
-  return deletion_reply(scope, request, [&](Deployment& deployment) {
+  return deletion(scope, request, [&](Deployment& deployment) {
     if (deployment.remove_workflow(name)) return;
     auto function = runtime::workflow_row(scope.host.reader(), request.tenant, name);
     if (!function || function->key.kind != engine::DefinitionKind::function) {

@@ -3,7 +3,8 @@
 #include <cstdint>
 #include <functional>
 
-#include "base/http/json_writer.hpp"
+#include "base/http/problem.hpp"
+#include "host/features/responses.hpp"
 #include "host/features/scope.hpp"
 #include "model/stored_definition.hpp"
 
@@ -11,7 +12,8 @@
 namespace stepd::http {
 
 /// With its content. Refuses with 404 and `no_such_queue`, `no_such_limit` or `no_such_schedule`.
-[[nodiscard]] engine::StoredDefinition find_definition(const Scope& scope, const Request& request,
+[[nodiscard]] engine::StoredDefinition find_definition(const Scope& scope,
+                                                       const api::Target& request,
                                                        engine::DefinitionKind kind);
 
 /// One page of a kind's definitions, by name. `write` adds the members of one.
@@ -19,12 +21,29 @@ namespace stepd::http {
     const Scope& scope, const Request& request, engine::DefinitionKind kind,
     const std::function<void(JsonWriter&, const engine::StoredDefinition&)>& write);
 
-enum class DefinitionVerb : std::uint8_t { pause, resume, remove };
+/// One page of a kind's definitions, by name.
+struct DefinitionPage {
+  std::vector<engine::DefinitionKey> keys;
+  std::optional<std::string> next;
 
-/// The whole route: reads `actor` from the body (pause, resume) or the query (remove), stores the
-/// change, logs it and answers. Refuses with 404, or with 409 if another definition uses the one to
-/// delete or the deletion needs `force` (V7).
-[[nodiscard]] Reply act_on_definition(const Scope& scope, Request& request,
-                                      engine::DefinitionKind kind, DefinitionVerb verb);
+  /// Reads each definition whole, and returns what `line_of` makes of it.
+  template <class Line, class LineOf>
+  [[nodiscard]] std::vector<Line> lines(storage::Reader& reader, const LineOf& line_of) const {
+    return read_items<Line>(reader, keys.size(), [&](std::size_t at) {
+      return reader.definition(keys[at]).transform(line_of);
+    });
+  }
+};
+[[nodiscard]] DefinitionPage definition_keys(const Scope& scope,
+                                             const api::ListQueuesRequest& request,
+                                             engine::DefinitionKind kind);
+
+/// These store the change and log it. They refuse with 404, or with 409 if another definition uses
+/// the one to delete or the deletion needs `force` (V7).
+[[nodiscard]] api::DefinitionChanges delete_definition(const Scope& scope,
+                                                       const api::DeleteWorkflowRequest& request,
+                                                       engine::DefinitionKind kind);
+[[nodiscard]] api::PauseAnswer set_paused(const Scope& scope, const api::PauseQueueRequest& request,
+                                          engine::DefinitionKind kind, bool pauses);
 
 }  // namespace stepd::http

@@ -1,5 +1,5 @@
 #include "base/encoding/utf8.hpp"
-#include "base/http/json_writer.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/features/doctor/upkeep.hpp"
 #include "host/features/routes.hpp"
 

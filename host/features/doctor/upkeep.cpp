@@ -5,7 +5,7 @@
 #include <cstdlib>
 #include <memory>
 
-#include "base/http/json_writer.hpp"
+#include "base/json/json_writer.hpp"
 #include "base/system/thread_clock.hpp"
 #include "base/time/span.hpp"
 #include "host/features/audited.hpp"

@@ -40,7 +40,7 @@ Reply answer_metrics(const Scope& scope, const Head& head, Body& body) {
     deny(scope, deed_at(head.path),
          {403, "all_tenants_needed", "the metrics cover all tenants, but the token has only some"});
   }
-  Request request{operation, head, body, Query("", operation), {}, {}};
+  Request request{{operation, {}, {}}, head, body, Query("", operation)};
   return std::get<Reply>(show_metrics(scope, request));
 }
 

@@ -2,8 +2,8 @@
 #include <system_error>
 #include <utility>
 
-#include "base/http/json_writer.hpp"
 #include "base/http/text.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/features/erasure/erasure.hpp"
 #include "host/features/erasure/erasure_marks.hpp"
 #include "host/features/json_body.hpp"

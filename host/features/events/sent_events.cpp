@@ -1,5 +1,5 @@
-#include "base/http/json_writer.hpp"
 #include "base/http/text.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/features/jobs/render.hpp"
 #include "host/features/jobs/search/dtm_secrets.hpp"
 #include "host/features/json_body.hpp"

@@ -3,7 +3,7 @@
 #include <optional>
 #include <vector>
 
-#include "base/http/json_writer.hpp"
+#include "base/http/problem.hpp"
 #include "host/core/rules/why.hpp"
 #include "model/record.hpp"
 #include "storage/hosts.hpp"

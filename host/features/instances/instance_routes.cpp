@@ -5,8 +5,8 @@
 #include <string>
 #include <utility>
 
-#include "base/http/json_writer.hpp"
 #include "base/json/json_cursor.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/core/rules/why.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
 #include "host/features/job_wait.hpp"

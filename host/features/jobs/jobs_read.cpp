@@ -142,7 +142,7 @@ std::optional<StartingMessage> starting_message(storage::Reader& reader, engine:
 
 }  // namespace
 
-engine::JobId job_id_in(const Request& request) {
+engine::JobId job_id_in(const api::Target& request) {
   if (const auto id = engine::parse_job_id(request.subject)) return *id;
   refuse(404, "no_such_job",
          "\"" + request.subject +
@@ -150,7 +150,7 @@ engine::JobId job_id_in(const Request& request) {
              engine::to_text(engine::JobId{}));
 }
 
-engine::LoadedJob find_job(const Scope& scope, const Request& request) {
+engine::LoadedJob find_job(const Scope& scope, const api::Target& request) {
   auto loaded = scope.host.reader().find(job_id_in(request));
   if (!loaded || !scope.caller.has_tenant(loaded->tenant)) no_such_job(request.subject);
   if (loaded->tenant != request.tenant) {

@@ -4,7 +4,7 @@
 #include <utility>
 #include <variant>
 
-#include "base/http/json_writer.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/core/rules/why.hpp"
 #include "host/features/damage.hpp"
 #include "host/features/job_wait.hpp"

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/http/json_writer.hpp"
+#include "base/http/problem.hpp"
 #include "host/core/call/plugin_line.hpp"
 #include "host/core/rules/job_state.hpp"
 #include "host/core/rules/why.hpp"

@@ -1,7 +1,7 @@
 #include <chrono>
 
-#include "base/http/json_writer.hpp"
 #include "base/http/text.hpp"
+#include "base/json/json_writer.hpp"
 #include "base/time/span.hpp"
 #include "host/core/rules/dtm_verbs.hpp"
 #include "host/core/rules/why.hpp"

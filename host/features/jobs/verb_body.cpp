@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "base/http/json_writer.hpp"
 #include "base/json/canonical.hpp"
+#include "base/json/json_writer.hpp"
 #include "base/time/instant.hpp"
 #include "base/time/span.hpp"
 #include "host/core/schedule/timetable.hpp"

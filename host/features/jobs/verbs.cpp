@@ -2,10 +2,10 @@
 #include <boost/json/value.hpp>
 #include <chrono>
 
-#include "base/http/json_writer.hpp"
 #include "base/http/text.hpp"
 #include "base/json/json_cursor.hpp"
 #include "base/json/json_value.hpp"
+#include "base/json/json_writer.hpp"
 #include "base/schema/schema.hpp"
 #include "host/core/rules/dtm_verbs.hpp"
 #include "host/core/rules/rules.hpp"
@@ -196,8 +196,8 @@ std::vector<bool> have_new_keys(const Scope& scope, const std::vector<engine::Ve
   return found;
 }
 
-std::string actor_of(const Scope& scope, const Request& request) {
-  std::string actor = request.query.one("actor").value_or("");
+std::string actor_of(const Scope& scope, const std::optional<std::string>& parameter) {
+  std::string actor = parameter.value_or("");
   const std::size_t bytes_max = scope.settings.limits.name_bytes_max;
   if (actor.size() > bytes_max) {
     refuse(400, "bad_parameter",
@@ -252,7 +252,7 @@ Answer act_on_job(const Scope& scope, Request& request, const Verb& verb) {
 Answer remove_job(const Scope& scope, Request& request) {
   Verb verb;
   verb.kind = Verb::Kind::remove;
-  verb.actor = actor_of(scope, request);
+  verb.actor = actor_of(scope, request.query.one("actor"));
   const engine::LoadedJob job = find_job(scope, request);
   const engine::JobId id = job.id;
   if (JobFiles* files = scope.settings.job_files) files->claim_jobs(job.tenant, {first_id_of(job)});

@@ -5,8 +5,8 @@
 #include <span>
 #include <utility>
 
-#include "base/http/json_writer.hpp"
 #include "base/http/text.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/core/rules/job_state.hpp"
 #include "host/features/definitions/named_jobs.hpp"
 #include "host/features/doctor/upkeep.hpp"

@@ -494,7 +494,7 @@ Answer replay_letter(const Scope& scope, Request& request) {
 }
 
 Answer discard_letter(const Scope& scope, Request& request) {
-  const std::string actor = actor_of(scope, request);
+  const std::string actor = actor_of(scope, request.query.one("actor"));
   const storage::LetterLine letter = find_letter(scope, request);
   const engine::LetterAsked asked = discard_of(letter, request.tenant);
   note_answer(scope, asked, scope.host.see_to(asked), " actor=" + in_quotes(actor));

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/http/json_writer.hpp"
+#include "base/http/problem.hpp"
 #include "storage/store.hpp"
 
 /// Messages and letters as JSON; the shapes stand in openapi.json.

@@ -7,10 +7,10 @@
 #include <array>
 #include <utility>
 
-#include "base/http/json_writer.hpp"
 #include "base/http/text.hpp"
 #include "base/json/json_cursor.hpp"
 #include "base/json/json_pointer.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/core/definition/arguments.hpp"
 #include "host/core/definition/job_parser.hpp"
 #include "host/core/definition/message_check.hpp"

@@ -128,7 +128,7 @@ Answer add_subscription(const Scope& scope, Request& request) {
 }
 
 Answer end_subscription(const Scope& scope, Request& request) {
-  const std::string actor = actor_of(scope, request);
+  const std::string actor = actor_of(scope, request.query.one("actor"));
   const std::string subscriber = request.query.one("subscriber").value();
   auto found = find_subscription(scope, request.tenant, {request.subject, subscriber});
   if (!found) {

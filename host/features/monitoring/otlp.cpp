@@ -2,8 +2,8 @@
 
 #include <charconv>
 
-#include "base/http/json_writer.hpp"
 #include "base/json/json_value.hpp"
+#include "base/json/json_writer.hpp"
 #include "base/version/version.hpp"
 #include "model/names.hpp"
 
@@ -16,7 +16,7 @@ struct Attribute {
   std::string_view kind = "stringValue";
 };
 
-void write_attribute(http::JsonWriter& out, const Attribute& attribute) {
+void write_attribute(text::JsonWriter& out, const Attribute& attribute) {
   out.begin_object();
   out.member("key", attribute.key);
   out.key("value");
@@ -30,7 +30,7 @@ std::string nanoseconds_of(engine::TimePoint time) {
   return std::to_string(std::chrono::nanoseconds(time.time_since_epoch()).count());
 }
 
-void write_attributes(http::JsonWriter& out, const engine::TraceSpan& span) {
+void write_attributes(text::JsonWriter& out, const engine::TraceSpan& span) {
   out.key("attributes");
   out.begin_array();
   write_attribute(out, {"stepd.job", engine::to_text(span.job)});
@@ -51,7 +51,7 @@ void write_attributes(http::JsonWriter& out, const engine::TraceSpan& span) {
   out.end_array();
 }
 
-void write_span(http::JsonWriter& out, const engine::TraceSpan& span) {
+void write_span(text::JsonWriter& out, const engine::TraceSpan& span) {
   constexpr int kind_internal = 1;
   constexpr int kind_consumer = 5;
   constexpr int status_error = 2;
@@ -75,11 +75,11 @@ void write_span(http::JsonWriter& out, const engine::TraceSpan& span) {
 
 std::string otlp_of(std::span<const engine::TraceSpan> spans, std::string_view service) {
   std::string body = R"({"resourceSpans":[{"resource":{"attributes":[)";
-  http::JsonWriter resource(body);
+  text::JsonWriter resource(body);
   write_attribute(resource, {"service.name", service});
   write_attribute(resource, {"service.version", program_version()});
   body += R"(]},"scopeSpans":[{"scope":{"name":"stepd"},"spans":[)";
-  http::JsonWriter out(body);
+  text::JsonWriter out(body);
   for (const engine::TraceSpan& span : spans) write_span(out, span);
   body += "]}]}]}";
   return body;

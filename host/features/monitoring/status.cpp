@@ -1,7 +1,7 @@
 #include <algorithm>
 
-#include "base/http/json_writer.hpp"
 #include "base/http/text.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/features/definitions/admission_figures.hpp"
 #include "host/features/doctor/upkeep.hpp"
 #include "host/features/hosts/host_state.hpp"

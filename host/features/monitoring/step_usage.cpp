@@ -1,7 +1,7 @@
 #include <algorithm>
 
-#include "base/http/json_writer.hpp"
 #include "base/http/text.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/features/monitoring/recent_calls.hpp"
 #include "host/features/routes.hpp"
 #include "model/names.hpp"

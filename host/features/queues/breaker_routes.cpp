@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "base/http/text.hpp"
-#include "base/json/json_cursor.hpp"
 #include "host/features/definitions/definition_verbs.hpp"
 #include "host/features/json_body.hpp"
 #include "host/features/posting.hpp"
@@ -36,8 +35,8 @@ std::vector<Semaphore> open_breakers_of(storage::Reader& reader,
 
 }  // namespace
 
-Answer try_limit(const Scope& scope, Request& request) {
-  const JsonBody body = json_body_of(scope, request);
+api::BreakersTried try_limit(const Scope& scope, const api::TryLimitRequest& request) {
+  const std::string actor = checked_name(scope, "actor", request.body.actor);
   const engine::StoredDefinition row =
       find_definition(scope, request, engine::DefinitionKind::limit);
   const std::string& limit = row.key.name;
@@ -45,9 +44,7 @@ Answer try_limit(const Scope& scope, Request& request) {
     refuse(409, "not_possible",
            "the limit " + limit + " is paused, so it admits no trial call: resume it first");
   }
-  storage::SemaphoreName name{{{}, engine::DefinitionKind::limit, limit}};
-  const std::string_view key = body.member("key");
-  if (key.starts_with('"')) name.key = text::unquoted(key);
+  const storage::SemaphoreName name{{{}, engine::DefinitionKind::limit, limit}, request.body.key};
   storage::Reader& reader = scope.host.reader();
   const std::optional<Semaphore> named = reader.semaphore(name);
   if (name.key && !named) {
@@ -64,17 +61,12 @@ Answer try_limit(const Scope& scope, Request& request) {
   if (!pausing.empty()) {
     refuse_unrecorded(scope.host, scope.host.try_breakers(pausing));
     scope.settings.note("limit tried name=" + limit + " breakers=" +
-                        std::to_string(pausing.size()) + " actor=" + in_quotes(body.name("actor")));
+                        std::to_string(pausing.size()) + " actor=" + in_quotes(actor));
   }
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("name", limit);
-  json.member("breakers", pausing.size());
-  json.member("under_way", open.size() - pausing.size());
-  json.member("waiting", counts.waiting + counts.waiting_for_keys);
-  json.end_object();
-  return reply;
+  return {.name = limit,
+          .breakers = pausing.size(),
+          .under_way = open.size() - pausing.size(),
+          .waiting = counts.waiting + counts.waiting_for_keys};
 }
 
 }  // namespace stepd::http

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <iterator>
+#include <ranges>
 #include <span>
 #include <utility>
 
@@ -30,62 +31,62 @@ std::vector<Semaphore> open_breakers_of(storage::Reader& reader, DefinitionKind 
   return reader.open_breakers(breakers_counted_max);
 }
 
-/// Writes the members of one queue or limit.
-class SemaphoreJson {
+/// Reads the state of one queue or limit.
+class SemaphoreState {
  public:
-  SemaphoreJson(JsonWriter& json, const Scope& scope, const engine::StoredDefinition& row)
-      : json_(json),
-        reader_(scope.host.reader()),
+  SemaphoreState(const Scope& scope, const engine::StoredDefinition& row)
+      : reader_(scope.host.reader()),
         row_(row),
         now_(scope.host.now().wall),
         owner_{row.key.tenant, row.key.kind, row.key.name},
         policy_(reader_.policy(owner_).value_or(engine::SemaphorePolicy{})),
         overall_(reader_.semaphore({owner_}).value_or(Semaphore{})) {}
 
-  void write_summary(const std::vector<Semaphore>& open_breakers) {
+  /// Returns the fields that it has both in a list and alone.
+  template <class Summary>
+  [[nodiscard]] Summary summary(const std::vector<Semaphore>& open_breakers) const {
     const auto open = std::ranges::count_if(
         open_breakers, [this](const Semaphore& each) { return each.name.owner == owner_; });
-    json_.member("name", owner_.name);
-    json_.member("paused", row_.paused);
-    json_.member("definition", row_.content);
-    write_time(json_, "applied_at", row_.at);
-    write_state(overall_, policy_.overall);
-    json_.member("open_breakers", open);
-    json_.member("attention", open != 0 || overall_.open);
+    auto summary = counts_of<Summary>(overall_, policy_.overall);
+    summary.name = owner_.name;
+    summary.paused = row_.paused;
+    summary.definition = row_.content;
+    summary.applied_at = to_text(row_.at);
+    summary.open_breakers = open;
+    summary.attention = open != 0 || overall_.open;
+    return summary;
   }
 
-  /// With a key, only its holders and its semaphore are written.
-  void write_details(const std::optional<std::string>& key) {
-    write_next_grant(overall_, policy_.overall);
-    json_.key("holders");
-    json_.begin_array();
+  /// With a key, only its holders and its semaphore are listed.
+  [[nodiscard]] api::Semaphore details(const std::vector<Semaphore>& open_breakers,
+                                       const std::optional<std::string>& key) const {
+    auto details = summary<api::Semaphore>(open_breakers);
+    details.next_at = next_grant(overall_, policy_.overall);
     for (const engine::Permit& permit : reader_.holders({owner_, key}, holders_max)) {
-      if (permit.slot != engine::vacancy_slot && permit.slot != engine::return_slot)
-        write_holder(permit);
+      if (permit.slot != engine::vacancy_slot && permit.slot != engine::return_slot) {
+        details.holders.push_back(holder_of(permit));
+      }
     }
-    json_.end_array();
     std::vector<Semaphore> keys;
     if (!key) {
       keys = reader_.key_semaphores(owner_, std::nullopt, keys_max + 1);
     } else if (auto found = reader_.semaphore({owner_, key})) {
       keys.push_back(*std::move(found));
     }
-    json_.member("more_keys", cut_to(keys_max, keys));
-    json_.key("keys");
-    json_.begin_array();
+    details.more_keys = cut_to(keys_max, keys);
     for (const Semaphore& semaphore : keys) {
-      json_.begin_object();
-      json_.member("key", semaphore.name.key.value_or(""));
-      write_state(semaphore, policy_.per_key);
-      write_next_grant(semaphore, policy_.per_key);
-      json_.end_object();
+      auto line = counts_of<api::SemaphoreKey>(semaphore, policy_.per_key);
+      line.key = semaphore.name.key.value_or("");
+      line.next_at = next_grant(semaphore, policy_.per_key);
+      details.keys.push_back(std::move(line));
     }
-    json_.end_array();
+    return details;
   }
 
-  /// Writes the errors behind the open breakers and the jobs that wait at them; with a key, behind
+  /// Adds the errors behind the open breakers and the jobs that wait at them; with a key, behind
   /// its breaker and the overall one (Q11).
-  void write_affected_jobs(std::vector<Semaphore> open, const std::optional<std::string>& key) {
+  [[nodiscard]] api::Semaphore with_affected_jobs(api::Semaphore limit, std::vector<Semaphore> open,
+                                                  const std::optional<std::string>& key) const {
     std::erase_if(open, [&](const Semaphore& each) {
       return each.name.owner != owner_ || (key && each.name.key && each.name.key != key);
     });
@@ -95,76 +96,67 @@ class SemaphoreJson {
       if (room != 0)
         std::ranges::move(reader_.waiters(open[at].name, room), std::back_inserter(waiters));
     }
-    json_.key("failed_calls");
-    json_.begin_array();
-    if (!open.empty())
-      write_failed_calls({owner_.name, overall_.open ? std::nullopt : key}, waiters);
-    json_.end_array();
-    json_.key("blocked");
-    json_.begin_array();
-    for (const engine::Permit& waiter : waiters) write_holder(waiter);
-    json_.end_array();
+    limit.failed_calls.emplace();
+    if (!open.empty()) {
+      limit.failed_calls = failures({owner_.name, overall_.open ? std::nullopt : key}, waiters);
+    }
+    auto& blocked = limit.blocked.emplace();
+    for (const engine::Permit& waiter : waiters) blocked.push_back(holder_of(waiter));
+    return limit;
   }
 
  private:
-  void write_failed_calls(engine::BreakerName breaker, std::span<const engine::Permit> waiters) {
+  [[nodiscard]] std::vector<api::SemaphoreFailedCall> failures(
+      engine::BreakerName breaker, std::span<const engine::Permit> waiters) const {
     FailedCallSearch search{std::move(breaker), {}, affected_max, waiters};
     for (storage::TenantLine& tenant : reader_.tenants({}, tenants_searched_max)) {
       search.tenants.push_back(std::move(tenant.name));
     }
-    std::vector<FailedCall> calls = failed_calls(reader_, search);
-    calls.resize(std::min(calls.size(), affected_max));
-    for (const FailedCall& call : calls) {
-      json_.begin_object();
-      write_job_id(json_, "job", call.job);
-      json_.member("tenant", call.tenant);
-      json_.member("step", call.step);
-      write_time(json_, "at", call.at);
-      write_error(json_, "error", call.error);
-      json_.end_object();
+    std::vector<api::SemaphoreFailedCall> lines;
+    for (const FailedCall& call : failed_calls(reader_, search) | std::views::take(affected_max)) {
+      lines.push_back({.job = engine::to_text(call.job),
+                       .tenant = call.tenant,
+                       .step = call.step,
+                       .at = to_text(call.at),
+                       .error = error_field(call.error)});
     }
+    return lines;
   }
 
-  void write_state(const Semaphore& semaphore, const SemaphoreLevel& level) {
-    json_.member("running", semaphore.counts.running());
-    json_.member("retrying", semaphore.counts.vacant);
-    json_.member("granted", semaphore.counts.granted);
-    json_.member("waiting", semaphore.counts.waiting + semaphore.counts.waiting_for_keys);
-    json_.key("breaker");
-    if (level.breaker_failures == 0) return json_.null();
-    json_.begin_object();
-    json_.member("open", semaphore.open);
-    json_.member("failures", semaphore.failures);
-    write_time(
-        json_, "retry_at",
-        semaphore.open ? std::optional(semaphore.failed_at + level.breaker_pause) : std::nullopt);
-    json_.end_object();
+  template <class Counts>
+  [[nodiscard]] static Counts counts_of(const Semaphore& semaphore, const SemaphoreLevel& level) {
+    Counts counts{.running = semaphore.counts.running(),
+                  .retrying = semaphore.counts.vacant,
+                  .granted = semaphore.counts.granted,
+                  .waiting = semaphore.counts.waiting + semaphore.counts.waiting_for_keys};
+    if (level.breaker_failures == 0) return counts;
+    counts.breaker = api::Breaker{.open = semaphore.open, .failures = semaphore.failures};
+    if (semaphore.open)
+      counts.breaker->retry_at = to_text(semaphore.failed_at + level.breaker_pause);
+    return counts;
   }
 
-  void write_next_grant(const Semaphore& semaphore, const SemaphoreLevel& level) {
+  [[nodiscard]] std::optional<std::string> next_grant(const Semaphore& semaphore,
+                                                      const SemaphoreLevel& level) const {
     auto next = storage::next_by_rate(semaphore, level);
     if (next && semaphore.counts.waiting > semaphore.counts.waiting_first) {
       next = std::max(*next, storage::quiet_until(semaphore, level));
     }
-    write_time(json_, "next_at", next > now_ ? next : std::nullopt);
+    return maybe_text(next > now_ ? next : std::nullopt);
   }
 
-  void write_holder(const engine::Permit& permit) {
-    json_.begin_object();
-    write_job_id(json_, "job", permit.job);
-    if (permit.key) json_.member("key", *permit.key);
-    if (const auto job = engine::is_of_call(permit.slot)
-                             ? engine::unless_damaged(reader_.find(permit.job))
-                             : std::nullopt) {
+  [[nodiscard]] api::SemaphoreHolder holder_of(const engine::Permit& permit) const {
+    api::SemaphoreHolder holder{.job = engine::to_text(permit.job), .key = permit.key};
+    if (!engine::is_of_call(permit.slot)) return holder;
+    if (const auto job = engine::unless_damaged(reader_.find(permit.job))) {
       const StepIds steps = step_ids(engine::decode_definition(job->definition));
       const engine::StepIndex step = engine::step_of_slot(permit.slot);
-      if (step < steps.ids.size()) json_.member("step", steps.id_of(step));
-      json_.member("tenant", job->tenant);
+      if (step < steps.ids.size()) holder.step = steps.id_of(step);
+      holder.tenant = job->tenant;
     }
-    json_.end_object();
+    return holder;
   }
 
-  JsonWriter& json_;
   storage::Reader& reader_;
   const engine::StoredDefinition& row_;
   engine::TimePoint now_;
@@ -173,68 +165,62 @@ class SemaphoreJson {
   Semaphore overall_;
 };
 
-Reply list_semaphores(const Scope& scope, const Request& request, DefinitionKind kind) {
-  const std::vector<Semaphore> open_breakers = open_breakers_of(scope.host.reader(), kind);
-  return definition_page(scope, request, kind, [&](JsonWriter& json, const auto& row) {
-    SemaphoreJson(json, scope, row).write_summary(open_breakers);
-  });
-}
-
-Reply show_semaphore(const Scope& scope, const Request& request, DefinitionKind kind) {
-  const engine::StoredDefinition row = find_definition(scope, request, kind);
-  Reply reply;
-  JsonWriter json(reply.body);
-  SemaphoreJson semaphore(json, scope, row);
-  json.begin_object();
-  std::vector<Semaphore> open_breakers = open_breakers_of(scope.host.reader(), kind);
-  const std::optional<std::string> key = request.query.one("key");
-  semaphore.write_summary(open_breakers);
-  semaphore.write_details(key);
-  if (kind == DefinitionKind::limit) semaphore.write_affected_jobs(std::move(open_breakers), key);
-  json.end_object();
-  return reply;
+template <class Page>
+Page list_semaphores(const Scope& scope, const api::ListQueuesRequest& request,
+                     DefinitionKind kind) {
+  storage::Reader& reader = scope.host.reader();
+  const std::vector<Semaphore> open_breakers = open_breakers_of(reader, kind);
+  const DefinitionPage page = definition_keys(scope, request, kind);
+  const auto line_of = [&](const engine::StoredDefinition& row) {
+    return SemaphoreState(scope, row).summary<api::SemaphoreLine>(open_breakers);
+  };
+  return {page.lines<api::SemaphoreLine>(reader, line_of), page.next};
 }
 
 }  // namespace
 
-Answer list_queues(const Scope& scope, Request& request) {
-  return list_semaphores(scope, request, DefinitionKind::queue);
+api::QueuePage list_queues(const Scope& scope, const api::ListQueuesRequest& request) {
+  return list_semaphores<api::QueuePage>(scope, request, DefinitionKind::queue);
 }
 
-Answer show_queue(const Scope& scope, Request& request) {
-  return show_semaphore(scope, request, DefinitionKind::queue);
+api::Semaphore show_queue(const Scope& scope, const api::ShowQueueRequest& request) {
+  const engine::StoredDefinition row = find_definition(scope, request, DefinitionKind::queue);
+  return SemaphoreState(scope, row).details({}, request.key);
 }
 
-Answer delete_queue(const Scope& scope, Request& request) {
-  return act_on_definition(scope, request, DefinitionKind::queue, DefinitionVerb::remove);
+api::DefinitionChanges delete_queue(const Scope& scope, const api::DeleteQueueRequest& request) {
+  return delete_definition(scope, request, DefinitionKind::queue);
 }
 
-Answer pause_queue(const Scope& scope, Request& request) {
-  return act_on_definition(scope, request, DefinitionKind::queue, DefinitionVerb::pause);
+api::PauseAnswer pause_queue(const Scope& scope, const api::PauseQueueRequest& request) {
+  return set_paused(scope, request, DefinitionKind::queue, true);
 }
 
-Answer resume_queue(const Scope& scope, Request& request) {
-  return act_on_definition(scope, request, DefinitionKind::queue, DefinitionVerb::resume);
+api::PauseAnswer resume_queue(const Scope& scope, const api::ResumeQueueRequest& request) {
+  return set_paused(scope, request, DefinitionKind::queue, false);
 }
 
-Answer list_limits(const Scope& scope, Request& request) {
-  return list_semaphores(scope, request, DefinitionKind::limit);
+api::LimitPage list_limits(const Scope& scope, const api::ListLimitsRequest& request) {
+  return list_semaphores<api::LimitPage>(scope, request, DefinitionKind::limit);
 }
 
-Answer show_limit(const Scope& scope, Request& request) {
-  return show_semaphore(scope, request, DefinitionKind::limit);
+api::Semaphore show_limit(const Scope& scope, const api::ShowLimitRequest& request) {
+  const engine::StoredDefinition row = find_definition(scope, request, DefinitionKind::limit);
+  const SemaphoreState state(scope, row);
+  const std::vector<Semaphore> open = open_breakers_of(scope.host.reader(), DefinitionKind::limit);
+  return state.with_affected_jobs(state.details(open, request.key), open, request.key);
 }
 
-Answer delete_limit(const Scope& scope, Request& request) {
-  return act_on_definition(scope, request, DefinitionKind::limit, DefinitionVerb::remove);
+api::DefinitionChanges delete_limit(const Scope& scope, const api::DeleteLimitRequest& request) {
+  return delete_definition(scope, {request, request.actor}, DefinitionKind::limit);
 }
 
-Answer pause_limit(const Scope& scope, Request& request) {
-  return act_on_definition(scope, request, DefinitionKind::limit, DefinitionVerb::pause);
+api::PauseAnswer pause_limit(const Scope& scope, const api::PauseLimitRequest& request) {
+  return set_paused(scope, request, DefinitionKind::limit, true);
 }
 
-Answer resume_limit(const Scope& scope, Request& request) {
-  return act_on_definition(scope, request, DefinitionKind::limit, DefinitionVerb::resume);
+api::PauseAnswer resume_limit(const Scope& scope, const api::ResumeLimitRequest& request) {
+  return set_paused(scope, request, DefinitionKind::limit, false);
 }
 
 }  // namespace stepd::http

@@ -7,7 +7,7 @@
 #include <set>
 #include <string>
 
-#include "base/http/json_writer.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/features/quotas/tenant_quotas.hpp"
 #include "host/features/routes.hpp"
 

@@ -189,16 +189,17 @@ Answer show_schedule(const Scope& scope, Request& request) {
   return reply;
 }
 
-Answer delete_schedule(const Scope& scope, Request& request) {
-  return act_on_definition(scope, request, schedule_kind, DefinitionVerb::remove);
+api::DefinitionChanges delete_schedule(const Scope& scope,
+                                       const api::DeleteScheduleRequest& request) {
+  return delete_definition(scope, request, schedule_kind);
 }
 
-Answer pause_schedule(const Scope& scope, Request& request) {
-  return act_on_definition(scope, request, schedule_kind, DefinitionVerb::pause);
+api::PauseAnswer pause_schedule(const Scope& scope, const api::PauseScheduleRequest& request) {
+  return set_paused(scope, request, schedule_kind, true);
 }
 
-Answer resume_schedule(const Scope& scope, Request& request) {
-  return act_on_definition(scope, request, schedule_kind, DefinitionVerb::resume);
+api::PauseAnswer resume_schedule(const Scope& scope, const api::ResumeScheduleRequest& request) {
+  return set_paused(scope, request, schedule_kind, false);
 }
 
 Answer run_schedule(const Scope& scope, Request& request) {

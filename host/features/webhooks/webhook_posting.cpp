@@ -7,11 +7,11 @@
 #include <utility>
 
 #include "base/encoding/utf8.hpp"
-#include "base/http/json_writer.hpp"
 #include "base/http/problem.hpp"
 #include "base/json/json_check.hpp"
 #include "base/json/json_cursor.hpp"
 #include "base/json/json_pointer.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/core/definition/computed_value.hpp"
 #include "host/core/definition/message_check.hpp"
 #include "host/features/access/secret_text.hpp"

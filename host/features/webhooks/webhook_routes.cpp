@@ -74,8 +74,9 @@ Answer show_webhook(const Scope& scope, Request& request) {
   return reply;
 }
 
-Answer delete_webhook(const Scope& scope, Request& request) {
-  return act_on_definition(scope, request, engine::DefinitionKind::webhook, DefinitionVerb::remove);
+api::DefinitionChanges delete_webhook(const Scope& scope,
+                                      const api::DeleteWebhookRequest& request) {
+  return delete_definition(scope, {request, request.actor}, engine::DefinitionKind::webhook);
 }
 
 }  // namespace stepd::http

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/encoding/utf8.hpp"
-#include "base/http/json_writer.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/features/damage.hpp"
 #include "host/features/posting.hpp"
 #include "host/features/proxy/peer.hpp"

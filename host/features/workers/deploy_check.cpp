@@ -5,8 +5,8 @@
 #include <tuple>
 #include <utility>
 
-#include "base/http/json_writer.hpp"
 #include "base/json/json_value.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/core/definition/argument_check.hpp"
 #include "host/core/rules/step_bodies.hpp"
 #include "host/core/runtime/stored_workflows.hpp"

@@ -568,20 +568,20 @@ type WhyReason struct {
 	// `waiting_for_schedule`, `waiting_for_queue` and `waiting_for_limit` name what keeps a job or
 	// a call from starting. `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on
 	// a shared store.
-	Code    string `json:"code"`
-	Message string `json:"message"`
+	Code    string    `json:"code"`
+	Message string    `json:"message"`
+	Until   time.Time `json:"until"`
+	// Only for a retrying step with limited attempts: when its last attempt starts if each fails
+	// at once, or the job's deadline if that is earlier.
+	GivesUpAt time.Time `json:"gives_up_at,omitzero"`
 	// Only if the reason is about a job inside the step's bodies: that job.
 	Child string `json:"child,omitzero"`
 	// Only with `child`: the path by which `retry`, `skip`, `resolve` and `abandon` on this job
 	// reach the step, such as `reserve[3].hold`.
 	Path string `json:"path,omitzero"`
 	// Only with `path`: the phase of that step.
-	Phase string    `json:"phase,omitzero"`
-	Until time.Time `json:"until"`
-	// Only for a retrying step with limited attempts: when its last attempt starts if each fails
-	// at once, or the job's deadline if that is earlier.
-	GivesUpAt time.Time `json:"gives_up_at,omitzero"`
+	Phase string   `json:"phase,omitzero"`
+	Next  []string `json:"next,omitzero"`
 	// Only if true: the `retry` in `next` needs this field.
-	AcceptArguments bool     `json:"accept_arguments,omitzero"`
-	Next            []string `json:"next,omitzero"`
+	AcceptArguments bool `json:"accept_arguments,omitzero"`
 }

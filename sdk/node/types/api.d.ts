@@ -311,14 +311,14 @@ export type DefinitionChanges = {
       before?: unknown;
       after?: unknown;
     }>;
+    /** The changed workflows that a subscription, schedule or workflow runs. */
+    follows: Array<string>;
     /** What the change does to waiting and running work. */
     effects: Array<{
       code: string;
       message: string;
       needs_force: boolean;
     }>;
-    /** The changed workflows that a subscription, schedule or workflow runs. */
-    follows: Array<string>;
   }>;
   warnings: Array<Remark>;
 };
@@ -1647,11 +1647,24 @@ export type Semaphore = {
   /** Up to 20 of the permits that are granted or in use. */
   holders: Array<{
     job: JobId;
+    key?: string;
     /** Only for a limit. */
     step?: string;
     /** Only for a limit. */
     tenant?: string;
-    key?: string;
+  }>;
+  more_keys: boolean;
+  /** The first 100 keys in use. */
+  keys: Array<{
+    key: string;
+    running: number;
+    /** Always 0, because such a job keeps the place of its key. */
+    retrying: number;
+    /** They have the key's permit and have not started; they may wait for the overall one. */
+    granted: number;
+    waiting: number;
+    breaker: Breaker;
+    next_at: MaybeTime;
   }>;
   /**
    * Only for a limit, and empty unless a breaker is open: the last failed call of up to 10 jobs,
@@ -1667,23 +1680,10 @@ export type Semaphore = {
   /** Only for a limit: up to 10 of the calls that wait at an open breaker. */
   blocked?: Array<{
     job: JobId;
+    key?: string;
     step?: string;
     tenant?: string;
-    key?: string;
   }>;
-  /** The first 100 keys in use. */
-  keys: Array<{
-    key: string;
-    running: number;
-    /** Always 0, because such a job keeps the place of its key. */
-    retrying: number;
-    /** They have the key's permit and have not started; they may wait for the overall one. */
-    granted: number;
-    waiting: number;
-    breaker: Breaker;
-    next_at: MaybeTime;
-  }>;
-  more_keys: boolean;
 };
 
 /** A queue or a limit. */
@@ -2473,6 +2473,12 @@ export type WhyReason = {
    */
   code: string;
   message: string;
+  until: MaybeTime;
+  /**
+   * Only for a retrying step with limited attempts: when its last attempt starts if each fails at
+   * once, or the job's deadline if that is earlier.
+   */
+  gives_up_at?: MaybeTime;
   /** Only if the reason is about a job inside the step's bodies: that job. */
   child?: JobId;
   /**
@@ -2482,15 +2488,9 @@ export type WhyReason = {
   path?: string;
   /** Only with `path`: the phase of that step. */
   phase?: Phase;
-  until: MaybeTime;
-  /**
-   * Only for a retrying step with limited attempts: when its last attempt starts if each fails at
-   * once, or the job's deadline if that is earlier.
-   */
-  gives_up_at?: MaybeTime;
+  next?: Next;
   /** Only if true: the `retry` in `next` needs this field. */
   accept_arguments?: boolean;
-  next?: Next;
 };
 
 export type WorkerBurial = {
@@ -2622,12 +2622,12 @@ export type Workflow = {
   version: number;
   description: string | null;
   applied_at: Time;
+  /** Present and true for a workflow function. */
+  function?: boolean;
   versions: Array<{
     version: number;
     applied_at: Time;
   }>;
-  /** Present and true for a workflow function. */
-  function?: boolean;
   /** The document as it was applied. */
   definition: Record<string, unknown>;
 };
@@ -2638,8 +2638,8 @@ export type Workflows = {
     version: number;
     description: string | null;
     applied_at: Time;
-    version_count: number;
     /** Present and true for a workflow function. */
     function?: boolean;
+    version_count: number;
   }>;
 };

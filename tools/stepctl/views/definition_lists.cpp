@@ -9,12 +9,22 @@ std::string kind_asked(const Answered& answered) {
 
 ExitCode print_definitions(const Session& session, const Answered& answered, Table table,
                            DefinitionRow row_of) {
+  std::vector<std::vector<Cell>> rows;
+  for (const json::value& entry : list_at(answered.document, kind_asked(answered) + "s")) {
+    if (entry.is_object()) rows.push_back(row_of(entry.get_object(), answered.answer.at));
+  }
+  return print_definitions(session, answered, std::move(table), std::move(rows),
+                           text_at(answered.document, "next"));
+}
+
+ExitCode print_definitions(const Session& session, const Answered& answered, Table table,
+                           std::vector<std::vector<Cell>> rows,
+                           const std::optional<std::string>& next) {
   const std::string plural = kind_asked(answered) + "s";
   std::string names;
-  for (const json::value& entry : list_at(answered.document, plural)) {
-    if (!entry.is_object()) continue;
-    names.append(escaped(text_at(entry.get_object(), "name"))).append("\n");
-    table.add(row_of(entry.get_object(), answered.answer.at));
+  for (std::vector<Cell>& row : rows) {
+    names.append(escaped(row.front().text)).append("\n");
+    table.add(std::move(row));
   }
   if (session.output.quiet()) {
     session.output.print(names);
@@ -25,8 +35,8 @@ ExitCode print_definitions(const Session& session, const Answered& answered, Tab
   } else {
     session.output.note("no more " + plural + "\n");
   }
-  const std::string next = printable(text_at(answered.document, "next"));
-  if (!next.empty()) session.output.note("there are more: --limit N, or --after " + next + "\n");
+  const std::string after = printable(next.value_or(""));
+  if (!after.empty()) session.output.note("there are more: --limit N, or --after " + after + "\n");
   return ExitCode::done;
 }
 
@@ -46,13 +56,12 @@ void append_part(std::string& list, const std::string& part) {
 }
 
 ExitCode view_pause(const Session& session, const Answered& answered) {
-  const json::object& answer = answered.document;
-  const std::string subject = kind_asked(answered) + " " + printable(text_at(answer, "name"));
-  const bool changed = true_at(answer, "changed");
-  if (true_at(answer, "paused")) {
-    session.output.note(subject + (changed ? " is paused\n" : " was already paused\n"));
+  const auto answer = answered.as<api::PauseAnswer>();
+  const std::string subject = kind_asked(answered) + " " + printable(answer.name);
+  if (answer.paused) {
+    session.output.note(subject + (answer.changed ? " is paused\n" : " was already paused\n"));
   } else {
-    session.output.note(subject + (changed ? " is resumed\n" : " was not paused\n"));
+    session.output.note(subject + (answer.changed ? " is resumed\n" : " was not paused\n"));
   }
   return ExitCode::done;
 }

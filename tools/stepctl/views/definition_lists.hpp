@@ -15,6 +15,11 @@ using DefinitionRow = std::vector<Cell> (*)(const json::object& entry, std::opti
 [[nodiscard]] ExitCode print_definitions(const Session& session, const Answered& answered,
                                          Table table, DefinitionRow row_of);
 
+/// The same for rows that begin with their names.
+[[nodiscard]] ExitCode print_definitions(const Session& session, const Answered& answered,
+                                         Table table, std::vector<std::vector<Cell>> rows,
+                                         const std::optional<std::string>& next);
+
 /// With --quiet, `show` prints only the definition, which `apply` reads.
 [[nodiscard]] ExitCode print_definition(const Session& session, const Answered& answered);
 

@@ -413,8 +413,18 @@ ExitCode show_json(const Session& session, const ShowJob& command, const json::o
 }  // namespace
 
 std::string moment(const json::object& object, std::string_view name, std::optional<Instant> now) {
-  const std::optional<Instant> instant = parse_instant(text_at(object, name));
-  if (!instant) return text_at(object, name);
+  return moment(text_at(object, name), now);
+}
+
+std::string error_text(const std::optional<api::Error>& error) {
+  if (!error) return {};
+  if (error->code.empty() || error->message.empty()) return error->code + error->message;
+  return error->code == error->message ? error->code : error->code + ": " + error->message;
+}
+
+std::string moment(const std::optional<std::string>& time, std::optional<Instant> now) {
+  const std::optional<Instant> instant = parse_instant(time.value_or(""));
+  if (!instant) return time.value_or("");
   std::string text = local_text(*instant);
   if (now) text += " (" + relative_text(*instant, now) + ")";
   return text;

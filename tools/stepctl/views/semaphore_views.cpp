@@ -1,3 +1,5 @@
+#include <ranges>
+
 #include "tools/stepctl/views/definition_lists.hpp"
 
 namespace stepd::stepctl {
@@ -38,9 +40,9 @@ std::string policy_text(const json::object& definition) {
   return overall + (overall.empty() ? "per " : "; per ") + per_key;
 }
 
-Cell state_cell(const json::object& semaphore) {
-  const std::int64_t open = number_at(semaphore, "open_breakers");
-  std::string text = true_at(semaphore, "paused") ? "paused" : "";
+Cell state_cell(const auto& semaphore) {
+  const std::int64_t open = semaphore.open_breakers;
+  std::string text = semaphore.paused ? "paused" : "";
   if (open > 0) append_part(text, counted(open, "breaker") + " open");
   if (text.empty()) return {"active", Tone::good};
   return {text, open > 0 ? Tone::bad : Tone::warn};
@@ -51,15 +53,14 @@ Cell count_cell(std::int64_t count) {
 }
 
 /// Empty where no breaker is defined.
-Cell breaker_cell(const json::object& holder, std::optional<Instant> now) {
-  const json::object& breaker = object_at(holder, "breaker");
-  if (breaker.empty()) return {};
-  const std::int64_t failures = number_at(breaker, "failures");
-  if (!true_at(breaker, "open")) {
+Cell breaker_cell(const std::optional<api::Breaker>& breaker, std::optional<Instant> now) {
+  if (!breaker) return {};
+  const std::int64_t failures = breaker->failures;
+  if (!breaker->open) {
     return {failures == 0 ? "closed" : "closed, " + counted(failures, "failure") + " in a row"};
   }
   std::string text = "open after " + counted(failures, "failure");
-  if (const std::optional<Instant> retry = parse_instant(text_at(breaker, "retry_at"))) {
+  if (const std::optional<Instant> retry = parse_instant(breaker->retry_at.value_or(""))) {
     text += now && *retry <= *now ? ", admits a trial call"
                                   : ", trial call " + relative_text(*retry, now);
   }
@@ -67,33 +68,33 @@ Cell breaker_cell(const json::object& holder, std::optional<Instant> now) {
 }
 
 /// Empty unless the rate holds back the next grant.
-std::string next_permit_text(const json::object& holder, std::optional<Instant> now) {
-  const std::optional<Instant> next = parse_instant(text_at(holder, "next_at"));
+std::string next_permit_text(const std::optional<std::string>& next_at,
+                             std::optional<Instant> now) {
+  const std::optional<Instant> next = parse_instant(next_at.value_or(""));
   return !next || (now && *next <= *now) ? "" : relative_text(*next, now);
 }
 
-std::vector<Cell> queue_row(const json::object& queue, std::optional<Instant>) {
-  return {{text_at(queue, "name")},
+std::vector<Cell> queue_row(const api::SemaphoreLine& queue) {
+  return {{queue.name},
           state_cell(queue),
-          count_cell(number_at(queue, "running")),
-          count_cell(number_at(queue, "waiting")),
-          {policy_text(object_at(queue, "definition"))}};
+          count_cell(queue.running),
+          count_cell(queue.waiting),
+          {policy_text(object_of(queue.definition))}};
 }
 
-std::vector<Cell> limit_row(const json::object& limit, std::optional<Instant> now) {
-  std::vector<Cell> row = queue_row(limit, now);
-  const json::object& definition = object_at(limit, "definition");
+std::vector<Cell> limit_row(const api::SemaphoreLine& limit) {
+  std::vector<Cell> row = queue_row(limit);
+  const json::object definition = object_of(limit.definition);
   const std::string step = text_at(definition, "step") + (definition.contains("if") ? " (if)" : "");
   row.insert(row.begin() + 1, Cell{step});
   return row;
 }
 
-Table facts_of(const Answered& answered) {
-  const json::object& semaphore = answered.document;
-  const json::object& definition = object_at(semaphore, "definition");
+Table facts_of(const Answered& answered, const api::Semaphore& semaphore) {
+  const json::object definition = object_of(semaphore.definition);
   const std::optional<Instant> now = answered.answer.at;
   Table table({});
-  add_line(table, kind_asked(answered), text_at(semaphore, "name"), Tone::strong);
+  add_line(table, kind_asked(answered), semaphore.name, Tone::strong);
   add_line(table, "description", text_at(definition, "description"));
   const Cell state = state_cell(semaphore);
   add_line(table, "state", state.text, state.tone);
@@ -105,108 +106,97 @@ Table facts_of(const Answered& answered) {
   for (const std::string name : {"quiet", "max_wait"}) {
     add_line(table, name, text_at(object_at(definition, "debounce"), name));
   }
-  add_line(table, "applied", moment(semaphore, "applied_at", now));
-  add_line(table, "running", count_cell(number_at(semaphore, "running")).text);
-  if (const std::int64_t jobs = number_at(semaphore, "retrying"); jobs > 0) {
+  add_line(table, "applied", moment(semaphore.applied_at, now));
+  add_line(table, "running", count_cell(semaphore.running).text);
+  if (const std::int64_t jobs = semaphore.retrying; jobs > 0) {
     add_line(table, "retrying", counted(jobs, "job") + ", counted only at the key");
   }
-  if (const std::int64_t granted = number_at(semaphore, "granted"); granted > 0) {
+  if (const std::int64_t granted = semaphore.granted; granted > 0) {
     add_line(table, "starting", count_cell(granted).text);
   }
-  add_line(table, "waiting", count_cell(number_at(semaphore, "waiting")).text);
-  add_line(table, "next permit", next_permit_text(semaphore, now));
-  const Cell breaker = breaker_cell(semaphore, now);
+  add_line(table, "waiting", count_cell(semaphore.waiting).text);
+  add_line(table, "next permit", next_permit_text(semaphore.next_at, now));
+  const Cell breaker = breaker_cell(semaphore.breaker, now);
   add_line(table, "breaker", breaker.text, breaker.tone);
-  const json::array& failed = list_at(semaphore, "failed_calls");
-  if (!failed.empty() && failed.front().is_object()) {
-    add_line(table, "last error", error_text(failed.front().get_object()), Tone::bad);
+  if (const auto& failed = semaphore.failed_calls; failed && !failed->empty()) {
+    add_line(table, "last error", error_text(failed->front().error), Tone::bad);
   }
   return table;
 }
 
 /// The empty key is a key too: a limit uses it when its expression fails (L1).
-std::string key_text(const json::object& holder) {
-  const std::string key = text_at(holder, "key");
-  return key.empty() && member(holder, "key") != nullptr ? R"("")" : key;
+std::string key_text(const std::optional<std::string>& key) {
+  return key == "" ? R"("")" : key.value_or("");
 }
 
-void print_holders(const Session& session, const json::object& semaphore) {
-  const json::array& holders = list_at(semaphore, "holders");
-  if (holders.empty()) return;
-  const json::object& definition = object_at(semaphore, "definition");
+void print_holders(const Session& session, const api::Semaphore& semaphore) {
+  if (semaphore.holders.empty()) return;
+  const json::object definition = object_of(semaphore.definition);
   const bool has_steps = definition.contains("step");
   std::vector<std::string> headings{"HOLDER"};
   if (has_steps) headings.emplace_back("STEP");
   if (definition.contains("per_key")) headings.emplace_back("KEY");
   Table table(std::move(headings));
-  for (const json::value& entry : holders) {
-    if (!entry.is_object()) continue;
-    const json::object& holder = entry.get_object();
-    std::vector<Cell> row{{text_at(holder, "job")}};
-    if (has_steps) row.push_back({text_at(holder, "step")});
-    row.push_back({key_text(holder)});
+  for (const auto& holder : semaphore.holders) {
+    std::vector<Cell> row{{holder.job}};
+    if (has_steps) row.push_back({holder.step.value_or("")});
+    row.push_back({key_text(holder.key)});
     table.add(std::move(row));
   }
   session.output.print("\n" + table.text(session.output.out()));
 }
 
-void print_keys(const Session& session, const Answered& answered) {
-  const json::array& keys = list_at(answered.document, "keys");
-  if (keys.empty()) {
+void print_keys(const Session& session, const Answered& answered, const api::Semaphore& semaphore) {
+  if (semaphore.keys.empty()) {
     const std::string wanted = printable(answered.asked.text("key"));
     if (!wanted.empty()) session.output.note("the key " + wanted + " is not in use\n");
     return;
   }
-  const json::object& per_key = object_at(object_at(answered.document, "definition"), "per_key");
+  const json::object per_key = object_at(object_of(semaphore.definition), "per_key");
   const bool has_rate = per_key.contains("rate");
   std::vector<std::string> headings{"KEY", "RUNNING", "WAITING"};
   if (has_rate) headings.emplace_back("NEXT PERMIT");
   if (per_key.contains("breaker")) headings.emplace_back("BREAKER");
   Table table(std::move(headings));
-  for (const json::value& entry : keys) {
-    if (!entry.is_object()) continue;
-    const json::object& key = entry.get_object();
+  for (const auto& key : semaphore.keys) {
     // One that has its key's permit and has not started waits for the overall permit.
-    std::vector<Cell> row{{key_text(key)},
-                          count_cell(number_at(key, "running")),
-                          count_cell(number_at(key, "waiting") + number_at(key, "granted"))};
-    if (has_rate) row.push_back({next_permit_text(key, answered.answer.at)});
-    row.push_back(breaker_cell(key, answered.answer.at));
+    std::vector<Cell> row{
+        {key_text(key.key)}, count_cell(key.running), count_cell(key.waiting + key.granted)};
+    if (has_rate) row.push_back({next_permit_text(key.next_at, answered.answer.at)});
+    row.push_back(breaker_cell(key.breaker, answered.answer.at));
     table.add(std::move(row));
   }
   session.output.print("\n" + table.text(session.output.out()));
-  if (true_at(answered.document, "more_keys")) {
+  if (semaphore.more_keys) {
     session.output.note("there are more keys: show one with --key KEY\n");
   }
 }
 
 /// Prints the jobs behind an open breaker, and the commands that lead on.
-void print_affected_jobs(const Session& session, const Answered& answered) {
-  const json::object& limit = answered.document;
+void print_affected_jobs(const Session& session, const Answered& answered,
+                         const api::Semaphore& limit) {
+  const auto failed_calls = limit.failed_calls.value_or(std::vector<api::SemaphoreFailedCall>{});
+  const auto blocked_jobs = limit.blocked.value_or(std::vector<api::SemaphoreHolder>{});
   Table failed({"FAILED CALL OF JOB", "TENANT", "STEP", "WHEN", "ERROR"});
-  for (const json::value& entry : list_at(limit, "failed_calls")) {
-    if (!entry.is_object()) continue;
-    const json::object& call = entry.get_object();
-    const std::optional<Instant> at = parse_instant(text_at(call, "at"));
-    failed.add({{text_at(call, "job")},
-                {text_at(call, "tenant")},
-                {text_at(call, "step")},
+  for (const auto& call : failed_calls) {
+    const std::optional<Instant> at = parse_instant(call.at);
+    failed.add({{call.job},
+                {call.tenant},
+                {call.step},
                 {at ? relative_text(*at, answered.answer.at) : ""},
-                {error_text(call), Tone::bad}});
+                {error_text(call.error), Tone::bad}});
   }
-  if (!list_at(limit, "failed_calls").empty()) {
+  if (!failed_calls.empty()) {
     session.output.print("\n" + failed.text(session.output.out()));
   }
   Table blocked({"BLOCKED JOB", "TENANT", "STEP"});
-  for (const json::value& entry : list_at(limit, "blocked")) {
-    if (!entry.is_object()) continue;
-    const json::object& call = entry.get_object();
-    blocked.add({{text_at(call, "job")}, {text_at(call, "tenant")}, {text_at(call, "step")}});
+  for (const auto& call : blocked_jobs) {
+    blocked.add({{call.job}, {call.tenant.value_or("")}, {call.step.value_or("")}});
   }
-  if (!list_at(limit, "blocked").empty()) {
+  if (!blocked_jobs.empty()) {
     session.output.print("\n" + blocked.text(session.output.out()));
   }
-  const std::string name = printable(text_at(limit, "name"));
+  const std::string name = printable(limit.name);
   session.output.note("\nall jobs with a failed call: " +
                       session.command("job list --all-tenants --tag failed_limit=" + name) +
                       "\nmake a trial call now: " + session.command("limit try " + name) + "\n");
@@ -215,38 +205,42 @@ void print_affected_jobs(const Session& session, const Answered& answered) {
 }  // namespace
 
 ExitCode view_queues(const Session& session, const Answered& answered) {
-  return print_definitions(session, answered,
-                           Table({"NAME", "STATE", "RUNNING", "WAITING", "POLICY"}), queue_row);
+  const auto page = answered.as<api::QueuePage>();
+  return print_definitions(
+      session, answered, Table({"NAME", "STATE", "RUNNING", "WAITING", "POLICY"}),
+      page.queues | std::views::transform(queue_row) | std::ranges::to<std::vector>(), page.next);
 }
 
 ExitCode view_limits(const Session& session, const Answered& answered) {
-  return print_definitions(session, answered,
-                           Table({"NAME", "STEP", "STATE", "RUNNING", "WAITING", "POLICY"}),
-                           limit_row);
+  const auto page = answered.as<api::LimitPage>();
+  return print_definitions(
+      session, answered, Table({"NAME", "STEP", "STATE", "RUNNING", "WAITING", "POLICY"}),
+      page.limits | std::views::transform(limit_row) | std::ranges::to<std::vector>(), page.next);
 }
 
 ExitCode view_semaphore(const Session& session, const Answered& answered) {
   if (session.output.quiet()) return print_definition(session, answered);
-  print_facts(session, facts_of(answered));
-  print_holders(session, answered.document);
-  print_keys(session, answered);
-  if (number_at(answered.document, "open_breakers") > 0) print_affected_jobs(session, answered);
+  const auto semaphore = answered.as<api::Semaphore>();
+  print_facts(session, facts_of(answered, semaphore));
+  print_holders(session, semaphore);
+  print_keys(session, answered, semaphore);
+  if (semaphore.open_breakers > 0) print_affected_jobs(session, answered, semaphore);
   if (kind_asked(answered) == "queue") {
-    const std::string name = printable(text_at(answered.document, "name"));
+    const std::string name = printable(semaphore.name);
     session.output.note("\nits jobs: " + session.command("job list --tag queue=" + name) + "\n");
   }
   return ExitCode::done;
 }
 
 ExitCode view_limit_tried(const Session& session, const Answered& answered) {
-  const json::object& answer = answered.document;
-  const std::string name = printable(text_at(answer, "name"));
-  const std::int64_t breakers = number_at(answer, "breakers");
+  const auto answer = answered.as<api::BreakersTried>();
+  const std::string name = printable(answer.name);
+  const std::int64_t breakers = answer.breakers;
   std::string fact = "no such breaker is open";
   if (breakers > 0) {
     fact = "ended the pause of " + counted(breakers, "breaker");
-    if (number_at(answer, "waiting") == 0) fact += "; no call waits, so the next one is the trial";
-  } else if (number_at(answer, "under_way") > 0) {
+    if (answer.waiting == 0) fact += "; no call waits, so the next one is the trial";
+  } else if (answer.under_way > 0) {
     fact = "a trial call is already under way";
   } else if (answered.asked.text("key").empty()) {
     fact = "no breaker is open";

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "host/operations/types.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/terminal/table.hpp"
@@ -11,11 +12,27 @@ struct Answered {
   const Asked& asked;
   const Answer& answer;
   const json::object& document;  // that of the answer
+
+  template <class Response>
+  [[nodiscard]] Response as() const {
+    return api::from_json<Response>(answer.body);
+  }
 };
 
 /// When something was or will be, by the clock and from here; as it came where it is no time.
 [[nodiscard]] std::string moment(const json::object& object, std::string_view name,
                                  std::optional<Instant> now);
+
+[[nodiscard]] std::string moment(const std::optional<std::string>& time,
+                                 std::optional<Instant> now);
+
+/// Returns "code: message", or nothing if there is no error.
+[[nodiscard]] std::string error_text(const std::optional<api::Error>& error);
+
+/// Parses a field without a schema, such as a definition. Anything but an object is empty.
+[[nodiscard]] inline json::object object_of(const api::Json& field) {
+  return parse_object(field.view()).value_or(json::object{});
+}
 
 /// A line for each of the `reasons` why a job is where it is.
 [[nodiscard]] std::string reasons_text(const Session& session, const json::object& answer,

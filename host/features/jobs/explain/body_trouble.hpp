@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/http/json_writer.hpp"
+#include "base/http/problem.hpp"
 #include "host/core/rules/job_state.hpp"
 #include "storage/store.hpp"
 

@@ -6,7 +6,7 @@
 #include <span>
 #include <string_view>
 
-#include "base/http/json_writer.hpp"
+#include "base/http/problem.hpp"
 #include "host/core/rules/job_state.hpp"
 #include "model/flow.hpp"
 #include "storage/store.hpp"

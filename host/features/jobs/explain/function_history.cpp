@@ -5,8 +5,8 @@
 #include <utility>
 #include <vector>
 
-#include "base/http/json_writer.hpp"
 #include "base/json/json_cursor.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/core/flow/functions/function_record.hpp"
 #include "host/core/flow/functions/recorded_arguments.hpp"
 #include "host/core/rules/function_rules.hpp"

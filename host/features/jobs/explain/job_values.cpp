@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/http/json_writer.hpp"
 #include "base/json/json_cursor.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/core/flow/functions/function_values.hpp"
 #include "host/core/rules/step_bodies.hpp"
 #include "host/features/job_wait.hpp"

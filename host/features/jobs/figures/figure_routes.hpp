@@ -2,7 +2,7 @@
 
 #include <functional>
 
-#include "base/http/json_writer.hpp"
+#include "base/http/problem.hpp"
 #include "host/features/jobs/figures/job_figures.hpp"
 #include "host/features/jobs/search/job_query.hpp"
 

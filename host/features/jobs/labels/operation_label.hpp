@@ -3,7 +3,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/http/json_writer.hpp"
+#include "base/http/problem.hpp"
 #include "host/core/rules/job_state.hpp"
 
 /// Describes an operation as its function's code has it (R16).

@@ -3,7 +3,7 @@
 #include <limits>
 #include <map>
 
-#include "base/http/json_writer.hpp"
+#include "base/json/json_writer.hpp"
 #include "base/time/instant.hpp"
 #include "host/core/runtime/logs/job_logs.hpp"
 #include "host/features/jobs/render.hpp"

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "base/http/json_writer.hpp"
+#include "base/http/problem.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::http {

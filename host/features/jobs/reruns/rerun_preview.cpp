@@ -4,7 +4,7 @@
 #include <string>
 #include <utility>
 
-#include "base/http/json_writer.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/core/flow/functions/rerun_plan.hpp"
 #include "host/core/rules/derived_job.hpp"
 #include "host/features/definitions/named_jobs.hpp"

@@ -2,8 +2,8 @@
 #include <memory>
 #include <utility>
 
-#include "base/http/json_writer.hpp"
 #include "base/http/text.hpp"
+#include "base/json/json_writer.hpp"
 #include "host/features/jobs/search/export_line.hpp"
 #include "host/features/posting.hpp"
 #include "host/features/routes.hpp"

@@ -993,6 +993,10 @@ class WhyReason(TypedDict):
     # shared store.
     code: str
     message: str
+    until: MaybeTime
+    # Only for a retrying step with limited attempts: when its last attempt starts if each fails at
+    # once, or the job's deadline if that is earlier.
+    gives_up_at: NotRequired[MaybeTime]
     # Only if the reason is about a job inside the step's bodies: that job.
     child: NotRequired[JobId]
     # Only with `child`: the path by which `retry`, `skip`, `resolve` and `abandon` on this job
@@ -1000,13 +1004,9 @@ class WhyReason(TypedDict):
     path: NotRequired[str]
     # Only with `path`: the phase of that step.
     phase: NotRequired[Phase]
-    until: MaybeTime
-    # Only for a retrying step with limited attempts: when its last attempt starts if each fails at
-    # once, or the job's deadline if that is earlier.
-    gives_up_at: NotRequired[MaybeTime]
+    next: NotRequired[Next]
     # Only if true: the `retry` in `next` needs this field.
     accept_arguments: NotRequired[bool]
-    next: NotRequired[Next]
 
 
 class Why_holder(TypedDict):
@@ -1637,10 +1637,10 @@ class DefinitionChanges_changes(TypedDict):
     action: Literal["created", "updated", "unchanged", "deleted"]
     # The first 100, against the latest version.
     differences: list[DefinitionChanges_changes_differences]
-    # What the change does to waiting and running work.
-    effects: list[DefinitionChanges_changes_effects]
     # The changed workflows that a subscription, schedule or workflow runs.
     follows: list[str]
+    # What the change does to waiting and running work.
+    effects: list[DefinitionChanges_changes_effects]
 
 
 class DefinitionChanges(TypedDict):
@@ -1659,9 +1659,9 @@ class Workflows_workflows(TypedDict):
     version: int
     description: str | None
     applied_at: Time
-    version_count: int
     # Present and true for a workflow function.
     function: NotRequired[bool]
+    version_count: int
 
 
 class Workflows(TypedDict):
@@ -1678,9 +1678,9 @@ class Workflow(TypedDict):
     version: int
     description: str | None
     applied_at: Time
-    versions: list[Workflow_versions]
     # Present and true for a workflow function.
     function: NotRequired[bool]
+    versions: list[Workflow_versions]
     # The document as it was applied.
     definition: dict[str, Any]
 
@@ -1722,26 +1722,11 @@ class QueuePage(TypedDict):
 
 class Semaphore_holders(TypedDict):
     job: JobId
+    key: NotRequired[str]
     # Only for a limit.
     step: NotRequired[str]
     # Only for a limit.
     tenant: NotRequired[str]
-    key: NotRequired[str]
-
-
-class Semaphore_failed_calls(TypedDict):
-    job: JobId
-    tenant: str
-    step: str
-    at: Time
-    error: Error | None
-
-
-class Semaphore_blocked(TypedDict):
-    job: JobId
-    step: NotRequired[str]
-    tenant: NotRequired[str]
-    key: NotRequired[str]
 
 
 class Semaphore_keys(TypedDict):
@@ -1754,6 +1739,21 @@ class Semaphore_keys(TypedDict):
     waiting: int
     breaker: Breaker | None
     next_at: MaybeTime
+
+
+class Semaphore_failed_calls(TypedDict):
+    job: JobId
+    tenant: str
+    step: str
+    at: Time
+    error: Error | None
+
+
+class Semaphore_blocked(TypedDict):
+    job: JobId
+    key: NotRequired[str]
+    step: NotRequired[str]
+    tenant: NotRequired[str]
 
 
 class Semaphore(TypedDict):
@@ -1779,14 +1779,14 @@ class Semaphore(TypedDict):
     next_at: MaybeTime
     # Up to 20 of the permits that are granted or in use.
     holders: list[Semaphore_holders]
+    more_keys: bool
+    # The first 100 keys in use.
+    keys: list[Semaphore_keys]
     # Only for a limit, and empty unless a breaker is open: the last failed call of up to 10 jobs,
     # the latest first. All such jobs have the tag `failed_limit`.
     failed_calls: NotRequired[list[Semaphore_failed_calls]]
     # Only for a limit: up to 10 of the calls that wait at an open breaker.
     blocked: NotRequired[list[Semaphore_blocked]]
-    # The first 100 keys in use.
-    keys: list[Semaphore_keys]
-    more_keys: bool
 
 
 class PauseAnswer(TypedDict):

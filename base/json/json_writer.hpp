@@ -8,7 +8,7 @@
 #include "base/json/json_text.hpp"
 #include "base/json/problem.hpp"
 
-namespace stepd::http {
+namespace stepd::text {
 
 /// Appends JSON to a text, in the order it is told. It exists because most of what is shown is JSON
 /// text already (arguments, outputs) and goes through as it is, without being read again.
@@ -60,4 +60,4 @@ class JsonWriter {
 /// A list of `{"code","pointer","message"}`.
 void write_problems(JsonWriter& json, const std::vector<text::Problem>& problems);
 
-}  // namespace stepd::http
+}  // namespace stepd::text

@@ -1,11 +1,11 @@
-#include "base/http/json_writer.hpp"
+#include "base/json/json_writer.hpp"
 
 #include <cstdint>
 
 #include "base/encoding/utf8.hpp"
 #include "base/json/json_value.hpp"
 
-namespace stepd::http {
+namespace stepd::text {
 namespace {
 
 void append_control(std::string& out, char character) {
@@ -102,4 +102,4 @@ void write_problems(JsonWriter& json, const std::vector<text::Problem>& problems
   json.end_array();
 }
 
-}  // namespace stepd::http
+}  // namespace stepd::text
