@@ -1,7 +1,6 @@
 """Runs a step's function inside the hooks of `around`."""
 
 import asyncio
-import importlib
 import inspect
 import sys
 from collections.abc import Callable, Iterator
@@ -18,8 +17,8 @@ def _framework_hooks(is_async: bool) -> list[tuple[Hook, bool]]:
     settings = getattr(sys.modules.get("django.conf"), "settings", None)
     if settings is None or not settings.configured:
         return []
-    django = importlib.import_module(".django", __package__)
-    return [(django._own_connections if is_async else django._recycled_connections, is_async)]
+    from ._django_hooks import own_connections, recycled_connections  # Django is optional.
+    return [(own_connections if is_async else recycled_connections, is_async)]
 
 
 @contextmanager

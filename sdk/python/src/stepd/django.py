@@ -4,11 +4,9 @@
 """
 
 import uuid
-from collections.abc import AsyncIterator, Iterator, Mapping
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import Mapping
 from typing import Any
 
-from asgiref.sync import ThreadSensitiveContext, sync_to_async
 from django.db import DEFAULT_DB_ALIAS, connections  # type: ignore[import]
 from django.db.migrations.operations.base import Operation  # type: ignore[import]
 
@@ -77,30 +75,3 @@ class CreateTables(Operation):  # type: ignore[misc]
     def database_backwards(self, app_label: str, schema_editor: Any, from_state: Any,
                            to_state: Any) -> None:
         """The tables stay."""
-
-
-def _close_old_connections() -> None:
-    for connection in connections.all():
-        # A test, or a request that calls the steps, owns a transaction that is open here.
-        if not connection.in_atomic_block:
-            connection.close_if_unusable_or_obsolete()
-
-
-@contextmanager
-def _recycled_connections(call: object) -> Iterator[None]:
-    """The hook around a plain function. It does what Django does around a request."""
-    _close_old_connections()
-    try:
-        yield
-    finally:
-        _close_old_connections()
-
-
-@asynccontextmanager
-async def _own_connections(call: object) -> AsyncIterator[None]:
-    """The hook around an `async` function. Its queries get a thread, as an ASGI request's do."""
-    async with ThreadSensitiveContext():  # type: ignore[no-untyped-call]
-        try:
-            yield
-        finally:
-            await sync_to_async(connections.close_all, thread_sensitive=True)()
