@@ -22,9 +22,9 @@ from ._flow_loop import FlowLoop
 from ._flow_operation import PERMANENT, EventWait, Operation
 from ._flow_replay import Replay
 from ._round_trip import check_untyped
+from ._step import Step
 from ._step_job import as_sent, default_fields
 from ._steps_call import Call, CallLog
-from ._steps_registry import Step
 from ._transport import Json
 from ._value_notes import without_notes
 from ._values import NotPlain, Secret, literal, plain_copy

@@ -9,8 +9,7 @@ from typing import Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar
 
 from ._flow import Flow
 from ._flow_replay import Replay
-from ._step_job import job_for
-from ._steps_registry import Step
+from ._step import Step
 from ._transport import Json
 
 _P = ParamSpec("_P")
@@ -62,7 +61,7 @@ class Workflow(Step[Any, Any], Generic[_P, _R]):
 
         Raises stepd.Refused if the arguments do not fit; inside a workflow function that is a bug.
         """
-        return job_for(self, self._type.rpartition(".")[2], values, args)
+        return self._job(self._type.rpartition(".")[2], values, args)
 
     def _add(self, phase: str, function: Any) -> NoReturn:
         raise TypeError(f"{self._type} is a workflow function, which has no {phase}: stepd "

@@ -16,9 +16,9 @@ from ._flow_kit_calls import Caller, Stub
 from ._flow_simulation import CONTINUE_AFTER, START_MS, Simulation, WaitsForEver, take_turn
 from ._job_files import TemporaryFiles
 from ._kit_limits import Limits
-from ._step_job import checked_arguments
+from ._step import Step
 from ._steps_outcomes import Outcome
-from ._steps_registry import Registry, Step
+from ._steps_registry import Registry
 from ._transport import Json
 from ._value_notes import without_losses, without_notes
 from ._values import literal
@@ -135,7 +135,7 @@ class WorkflowKit:
     def run(self, function: Workflow[_P, _R], /, *values: _P.args,
             **args: _P.kwargs) -> WorkflowRun[_R]:
         """Runs the function to its end, and rolls it back if it fails."""
-        data = checked_arguments(function, values, args)
+        data = function._checked_arguments(values, args)
         return self._run(function, data, self._simulation())
 
     def fail_each(self, function: Workflow[_P, _R], /, *values: _P.args,
@@ -144,7 +144,7 @@ class WorkflowKit:
 
         It leaves out submits, and waits without which the function would never end.
         """
-        data, runs = checked_arguments(function, values, args), []
+        data, runs = function._checked_arguments(values, args), []
         self._run(function, data, plain := self._simulation())
         paths = [body.path for body in plain.bodies]
         for body in plain.bodies:

@@ -16,9 +16,10 @@ from ._flow_errors import WorkflowBug
 from ._flow_function import Workflow
 from ._job_files import TemporaryFiles
 from ._kit_limits import Limits
+from ._steps_answers import answer_for_error
 from ._steps_call import Call, Channel, already_saved, call_of
 from ._steps_outcomes import Outcome, Refused
-from ._steps_registry import Registry, answer_for_error
+from ._steps_registry import Registry
 from ._transport import Json
 from ._values import literal
 

@@ -10,8 +10,9 @@ from ._flow_errors import OperationError, StepFailed, StepInDoubt, WorkflowBug
 from ._flow_libraries import is_agent_error
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, Future
 from ._flow_reading import Reading, Watched
+from ._step import Step
+from ._steps_answers import answer_for_error
 from ._steps_outcomes import Failed, Refused
-from ._steps_registry import Step, answer_for_error
 from ._transport import Json
 
 if TYPE_CHECKING:

@@ -20,8 +20,8 @@ from ._flow_fit import HistoryUnavailable, RecordedArguments
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, FlowLoop, Task
 from ._flow_operation import FAILURES, EventWait, Operation, answer_for_failure, error_of
 from ._flow_warnings import Waits, WarningLog
+from ._step import Step
 from ._steps_call import Call
-from ._steps_registry import Step
 from ._transport import Json
 from ._value_notes import without_notes
 

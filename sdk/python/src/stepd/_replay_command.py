@@ -10,7 +10,7 @@ from typing import Any
 from . import errors
 from ._flow_errors import WorkflowChanged
 from ._flow_function import Workflow
-from ._steps_registry import Step
+from ._step import Step
 from ._transport import Json
 from ._worker_command import _load
 from .client import Client

@@ -5,8 +5,8 @@ from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
 from . import errors
 from ._flow_function import Workflow
+from ._step import Step
 from ._steps_call import Call
-from ._steps_registry import Step
 from ._transport import Json
 
 _P = ParamSpec("_P")

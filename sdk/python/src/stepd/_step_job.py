@@ -1,45 +1,32 @@
 """Makes the job that runs one step or workflow function, with its arguments as literal data."""
 
-import asyncio
 import weakref
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from . import errors
-from ._flow_arguments import duration_text, with_secrets
-from ._flow_errors import WorkflowBug
-from ._flow_fit import JobArguments
-from ._flow_loop import FlowLoop
-from ._references import LITERAL, SECRET, escaped
-from ._round_trip import warn_once
+from ._references import LITERAL, escaped
 from ._transport import CheckedJob, Json, encode
 from ._values import literal
 
-if TYPE_CHECKING:
-    from ._steps_registry import Step
+
+class _Maker(Protocol):
+    """What a job needs of the step that has made it."""
+
+    _type: str
+    _job_fields: Json
+    _checks_whole_schema: bool
+
+    def _load_arguments(self, data: Json) -> Any: ...
+
 
 _REFERENCES = {"$ref", "$secret", "$literal", "$default", "$cel", "$text"}
 _NEVER_NULL = {"queue", "priority", "tags", "expected_errors", "delay"}
 #: The steps that have made a job, by type. A job stays plain data, so it cannot refer to its step.
-_makers: "weakref.WeakValueDictionary[str, Step[Any, Any]]" = weakref.WeakValueDictionary()
+_makers: weakref.WeakValueDictionary[str, _Maker] = weakref.WeakValueDictionary()
 
 
-def apply_settings(step: "Step[Any, Any]", **settings: Any) -> None:
-    """Sets the fields that a step or workflow function gives to each of its jobs."""
-    fields = {name: value for name, value in settings.items() if value is not None}
-    if isinstance(fields.get("queue"), Mapping):
-        step._description["queue"], fields["queue"] = literal(fields["queue"]), step._type
-    if "delay" in fields:
-        fields["delay"] = duration_text(fields["delay"])
-    step._job_fields = literal(escaped(fields))
-    if fields:
-        step._description["job"] = step._job_fields
-
-
-def job_for(step: "Step[Any, Any]", step_id: str, values: tuple[Any, ...], args: Json) -> Json:
-    loop: object = asyncio._get_running_loop()
-    data = (_arguments_in_function(step, loop, values, args) if isinstance(loop, FlowLoop)
-            else _escaped(checked_arguments(step, values, args)))
+def job_for(step: _Maker, step_id: str, data: Json) -> Json:
     _makers[step._type] = step
     job = {"name": step._type, "steps": [{"id": step_id, "step": step._type, "args": data}]}
     if step._job_fields:
@@ -47,7 +34,7 @@ def job_for(step: "Step[Any, Any]", step_id: str, values: tuple[Any, ...], args:
     return job
 
 
-def _maker_of(step: Any) -> "Step[Any, Any] | None":
+def _maker_of(step: Any) -> _Maker | None:
     step_type = step.get("step") if isinstance(step, dict) else None
     return _makers.get(step_type) if isinstance(step_type, str) else None
 
@@ -126,40 +113,8 @@ def _has_reference(value: Any) -> bool:
     return isinstance(value, list) and any(map(_has_reference, value))
 
 
-def _escaped(args: Json) -> Json:
+def escaped_arguments(args: Json) -> Json:
     if args.keys() & _REFERENCES:
         return {LITERAL: args}
     return {name: {LITERAL: value} if _has_reference(value) else value
             for name, value in args.items()}
-
-
-def _arguments_in_function(step: "Step[Any, Any]", loop: FlowLoop, values: tuple[Any, ...],
-                           args: Json) -> Json:
-    """They may contain secrets, and a mistake in them must not roll the caller back."""
-    secrets: dict[str, str] = {}
-    try:
-        plain = _escaped(checked_arguments(step, values, args, secrets))
-        data = JobArguments(with_secrets(plain, secrets, lambda name: {SECRET: name}))
-    except errors.Refused as error:
-        loop.fail(WorkflowBug(str(error)))
-    except LookupError:
-        loop.fail(WorkflowBug(f"an argument of {step._type} has a secret and a field that "
-                              "begins with $: pass the secret as an argument of its own"))
-    data.given = step._by_name(values, args)
-    return data
-
-
-def checked_arguments(step: "Step[Any, Any]", values: tuple[Any, ...], args: Json,
-                      secrets: dict[str, str] | None = None) -> Json:
-    try:
-        given = step._by_name(values, args)
-        # Notes on fields would change content that a repeated `key` must match.
-        data = step._noted(given, literal(given, secrets), on_fields=False)
-        if not secrets:
-            step._load_arguments(data)
-        step._check_sent(given, data, warn_once)
-    except (TypeError, ValueError) as error:
-        hint = step._phases["execute"].hint_at_injection(values, args)
-        raise errors.Refused(f"the arguments do not fit {step._type}: {error}{hint}",
-                             "bad_arguments") from None
-    return data

@@ -14,10 +14,11 @@ from ._flow_errors import OperationError
 from ._flow_function import Workflow
 from ._flow_kit import WorkflowKit
 from ._frameworks import database_of
-from ._step_job import checked_arguments, unescaped
+from ._step import Step
+from ._step_job import unescaped
 from ._steps_call import Call
 from ._steps_outcomes import Failed, Refused
-from ._steps_registry import Registry, Step
+from ._steps_registry import Registry
 from ._transport import Json
 from ._value_notes import without_losses, without_notes
 from ._values import literal
@@ -111,7 +112,7 @@ class TaskKit:
         if values and isinstance(values[0], Call):
             given = {name: value for name, value in vars(values[0]).items() if value}
             values = values[1:]
-        return self._run(task, checked_arguments(task, values, args), given)
+        return self._run(task, task._checked_arguments(values, args), given)
 
     def run_enqueued(self) -> list[Enqueued]:
         """Runs the worker's enqueued tasks and functions, and those that they enqueue.

@@ -20,11 +20,11 @@ from ._flow_errors import BlockTimedOut, WorkflowBug, WorkflowChanged
 from ._flow_fit import HistoryUnavailable
 from ._flow_function import Workflow
 from ._job_files import create_job_folder, share_contents
+from ._step import BadInput
+from ._steps_answers import answer_for_error, answer_for_exception, answer_for_result
 from ._steps_call import Call, Cancelled, Channel, call_of, logging_channel, names_of
 from ._steps_outcomes import Outcome, Retry
-from ._steps_registry import (
-    BadInput, Registry, answer_for_error, answer_for_exception, answer_for_result,
-)
+from ._steps_registry import Registry
 from ._transport import Json
 from ._worker_background import BackgroundWork, running_call
 from ._worker_cache import FunctionCache

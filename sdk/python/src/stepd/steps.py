@@ -28,11 +28,13 @@ from concurrent.futures import ThreadPoolExecutor
 from http import HTTPStatus
 from typing import Any, Literal
 
+from ._step import Step
+from ._steps_answers import answer_for_error, answer_for_result
 from ._steps_call import Call, Cancelled, Channel
 from ._steps_outcomes import (
     CallRefused, EffectUnknown, Failed, Outcome, Refused, Retry, Suspend, TookEffect, TookNoEffect,
 )
-from ._steps_registry import Registry, Step, answer_for_error, answer_for_result
+from ._steps_registry import Registry
 from ._steps_server import (
     BODY_BYTES_MAX, HEALTHY, Head, Rejection, StepServer, body_length, is_health_check,
 )

@@ -28,8 +28,9 @@ from typing import Any, Protocol, Self, TypeVar
 from . import errors
 from ._defaults import Defaults, require_known_defaults
 from ._requests import transport_for
+from ._step import Step
 from ._steps_hooks import Hooks
-from ._steps_registry import Registry, Step, require_retry_fields
+from ._steps_registry import Registry, require_retry_fields
 from ._transport import Json, Transport
 from ._worker_background import install_tracking
 from ._worker_context import StepContexts
