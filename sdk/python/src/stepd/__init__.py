@@ -1,9 +1,8 @@
 """Worker, client and step server for stepd, a durable job orchestrator."""
 
-from ._flow import Compensation, Flow, Operations, Winner, current_flow
+from ._flow import Compensation, Flow, Operations, Winner, Workflow, current_flow
 from ._flow_errors import StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged
 from ._flow_events import Event, KeyedEvent
-from ._flow_function import Workflow
 from ._flow_operation import Operation
 from ._references import cel, literal, ref, secret, text
 from ._steps_call import Call, Cancelled, current_call

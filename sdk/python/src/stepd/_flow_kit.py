@@ -9,9 +9,9 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any, Generic, ParamSpec, TypeVar
 
+from ._flow import Workflow
 from ._flow_arguments import SUBMIT, WAITS, Duration, seconds_of
 from ._flow_errors import OperationError, StepFailed, StepInDoubt, WorkflowChanged
-from ._flow_function import Workflow
 from ._flow_kit_calls import Caller, Stub
 from ._flow_simulation import CONTINUE_AFTER, START_MS, Simulation, WaitsForEver, take_turn
 from ._job_files import TemporaryFiles

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from . import errors
+from ._flow import Workflow
 from ._flow_arguments import SEND, SUBMIT, seconds_of, with_secrets
 from ._flow_errors import WorkflowBug
-from ._flow_function import Workflow
 from ._job_files import TemporaryFiles
 from ._kit_limits import Limits
 from ._steps_answers import answer_for_error

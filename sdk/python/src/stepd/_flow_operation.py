@@ -3,20 +3,17 @@
 import asyncio
 import re
 from collections.abc import Callable, Coroutine, Iterator
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from . import errors
 from ._flow_errors import OperationError, StepFailed, StepInDoubt, WorkflowBug
 from ._flow_libraries import is_agent_error
-from ._flow_loop import AWAIT_ONLY_OPERATIONS, Future
+from ._flow_loop import AWAIT_ONLY_OPERATIONS, FlowLoop, Future
 from ._flow_reading import Reading, Watched
 from ._step import Step
 from ._steps_answers import answer_for_error
 from ._steps_outcomes import Failed, Refused
 from ._transport import Json
-
-if TYPE_CHECKING:
-    from ._flow_replay import Replay
 
 _T = TypeVar("_T")
 FAILURES = {"failed": StepFailed, "in_doubt": StepInDoubt}
@@ -29,6 +26,16 @@ if TYPE_CHECKING:  # asyncio.create_task takes an operation, although that is no
         def close(self) -> None: ...
 else:
     _Awaited = Future
+
+
+class _Owner(Protocol):
+    """What an operation needs of the replay that has made it."""
+
+    loop: FlowLoop
+
+    def discard(self, operation: Operation[Any]) -> None: ...
+
+    def warn_unless_replaying(self, message: str) -> None: ...
 
 
 class Operation(_Awaited[_T]):
@@ -45,7 +52,7 @@ class Operation(_Awaited[_T]):
     _is_discarded = _is_timer = False
     _over: asyncio.Future[None] | None = None
 
-    def __init__(self, replay: "Replay", request: Json,
+    def __init__(self, replay: _Owner, request: Json,
                  load: Callable[[Any], _T] | Step[Any, Any]) -> None:
         """`load` converts the output, or is the step that has its type."""
         Future.__init__(self, replay.loop)

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, NamedTuple
 
+from ._flow import Workflow
 from ._flow_arguments import EVENT_WAITS, MULTI_WAIT, event_keys
 from ._flow_errors import WorkflowBug, WorkflowChanged
-from ._flow_function import Workflow
 from ._flow_kit_calls import Attempts, Caller, checked, milliseconds
 from ._flow_kit_keys import Keys, unstable_keys
 from ._flow_operation import PERMANENT

@@ -8,8 +8,8 @@ from itertools import chain
 from typing import Any
 
 from . import errors
+from ._flow import Workflow
 from ._flow_errors import WorkflowChanged
-from ._flow_function import Workflow
 from ._step import Step
 from ._transport import Json
 from ._worker_command import _load

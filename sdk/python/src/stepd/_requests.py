@@ -10,7 +10,7 @@ from urllib.parse import quote, urlencode
 from . import errors
 from ._credential_file import open_token_file
 from ._defaults import Defaults, require_known_defaults
-from ._flow_function import Workflow
+from ._flow import Workflow
 from ._ids import new_id
 from ._search import JobSearch, Summaries
 from ._step_job import as_sent

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
 from . import errors
-from ._flow_function import Workflow
+from ._flow import Workflow
 from ._step import Step
 from ._steps_call import Call
 from ._transport import Json

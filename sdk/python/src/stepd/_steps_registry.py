@@ -5,9 +5,8 @@ import re
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from ._flow import Flow
+from ._flow import Flow, Workflow
 from ._flow_arguments import Duration
-from ._flow_function import Workflow
 from ._step import Step
 from ._steps_call import Call
 from ._steps_hooks import Hooks

@@ -10,8 +10,8 @@ from typing import Any, Self
 
 from . import _capture, errors
 from ._capture import Capture, Sent
+from ._flow import Workflow
 from ._flow_errors import OperationError
-from ._flow_function import Workflow
 from ._flow_kit import WorkflowKit
 from ._frameworks import database_of
 from ._step import Step

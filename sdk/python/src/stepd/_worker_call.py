@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from . import errors
+from ._flow import Workflow
 from ._flow_errors import BlockTimedOut, WorkflowBug, WorkflowChanged
 from ._flow_fit import HistoryUnavailable
-from ._flow_function import Workflow
 from ._job_files import create_job_folder, share_contents
 from ._step import BadInput
 from ._steps_answers import answer_for_error, answer_for_exception, answer_for_result
