@@ -4,6 +4,8 @@ import asyncio
 import contextlib
 import logging
 import math
+import os
+import random
 import sys
 import threading
 from abc import ABC, abstractmethod
@@ -12,10 +14,16 @@ from typing import Protocol
 
 from . import errors
 from ._transport import Json, Transport
-from ._worker_host import DRAIN, TICK_SECONDS, HostConnection
-from ._worker_link import Link, now, post
+from ._worker_call import NOT_STARTED, RESULT
+from ._worker_link import LIMITS, Link, encode, now, post
 from ._worker_session import OpenCall, Session, call_in
+from ._worker_socket import Socket
 
+DRAIN = b'{"type":"drain"}'
+TICK_SECONDS = 0.1
+_WELCOME_SECONDS = 10
+_PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.1, 2.0
+_PING_AFTER_BYTES = 1 << 20  # Both sides keep their messages until a ping acknowledges them.
 _LAST_SECONDS = 4.5  # of the five that U7 allows after the grace period
 _log = logging.getLogger("stepd.worker")
 
@@ -208,3 +216,303 @@ class Connection(ABC):
         """Whether a worker that cannot say `bye` has nothing more to wait for."""
         return self.is_leaving() and (now() >= self._grace_ends + _LAST_SECONDS
                                       or not any(each.is_awaited() for each in self.hosts))
+
+
+def _own_process() -> Json | None:
+    """Lets a stepd on this machine see the end of this process. Only Linux has these files."""
+    try:
+        with open("/proc/sys/kernel/random/boot_id", encoding="ascii") as file:
+            return {"pid": os.getpid(), "pid_namespace": os.readlink("/proc/self/ns/pid"),
+                    "boot_id": file.read().strip()}
+    except OSError:
+        return None
+
+
+class HostConnection:
+    """Keeps one session at a time, over any number of sockets. It is used in the worker's loop.
+
+    Once it is draining, it takes no calls, and ends after the last of those that it keeps (U18).
+    """
+
+    task: asyncio.Task[None]
+
+    def __init__(self, worker: Connection, last_call: int = 0) -> None:
+        self._worker = worker
+        self.session: Session | None = None
+        #: New calls get higher numbers, because all sessions share one executor.
+        self.last_call = last_call
+        self.is_draining = self.is_connected = False
+        #: While it is draining, these are the numbers of its calls in the executor.
+        self.kept: set[int] = set()
+        #: Why it is not connected.
+        self.problem = ""
+        self._socket: Socket | None = None
+        self._heard = now()
+        self._pause = _PAUSE_SECONDS_MIN
+        self._pings: dict[int, float] = {}  # when each unanswered one was sent; 0 is the hello
+        self._last_ping = self._bytes_since_ping = 0
+        self._next_ping = 0.0
+        self._has_said_bye = False
+
+    def start(self) -> None:
+        self.task = asyncio.create_task(self._keep_connected())
+
+    def has_results(self) -> bool:
+        self._worker.collect()
+        return self.session is not None and self.session.has_results()
+
+    def is_awaited(self) -> bool:
+        """Whether a worker that is leaving has to wait for it."""
+        # It tries once to resume, because calls that are on their way would count as lost.
+        return not self.task.done() and (
+            self._socket is not None or self._pause == _PAUSE_SECONDS_MIN or self._has_work())
+
+    def flush(self) -> None:
+        """Sends the session's new messages, and a ping if one is due."""
+        if not (session := self.session) or not self.is_connected:
+            return
+        lines = session.take_unsent()
+        # The last results are acknowledged only once they are on disk, so this must not spin.
+        asks_to_leave = self._is_drained() and (lines or now() - session.renewed > TICK_SECONDS / 2)
+        self._bytes_since_ping += sum(map(len, lines))
+        if (now() >= self._next_ping or self._bytes_since_ping > _PING_AFTER_BYTES
+                or asks_to_leave and not self._pings):
+            self._last_ping += 1
+            self._pings[self._last_ping] = now()
+            self._next_ping = now() + session.lease / 20 - TICK_SECONDS / 2
+            self._bytes_since_ping = 0
+            lines.append(b'{"type":"ping","ping":%d,"received":%d}'
+                         % (self._last_ping, session.received))
+        self._send(lines)
+
+    def check_lease(self, blocked_seconds: float) -> None:
+        """The time in which steps kept this thread from reading says nothing about the socket."""
+        self._heard = min(now(), self._heard + blocked_seconds)
+        if self._socket and now() - self._heard > self._patience():
+            self._socket.drop(f"no answer for {self._patience():g} s")
+        if not (session := self.session):
+            return
+        silence = now() - session.renewed
+        if silence < session.lease / 2 and not session.is_over and not session.disowned:
+            return
+        stopped = {call.number for call in self._calls() if session.must_stop(call)}
+        self._worker.executor.interrupt(stopped)
+        session.disowned = {each: at for each, at in session.disowned.items() if each in stopped}
+        for call in [each for each in self._calls() if now() >= session.kill_time(each)]:
+            self._worker.lease_ends(
+                call, "a call outlived its lease after its session had ended"
+                if call.number in session.disowned else
+                f"the lease ended after {silence:.0f} s without an answer from stepd")
+
+    def end_session(self) -> None:
+        self._set_connected(False)
+        self._worker.executor.interrupt({call.number for call in self._calls()})
+        if self.session:
+            self.session.is_over = True
+        if self._socket:
+            self._socket.drop("the session is over")
+
+    async def _keep_connected(self) -> None:
+        while True:
+            if self.session and self.session.is_over:
+                while self._calls():
+                    await asyncio.sleep(TICK_SECONDS)
+                if self.has_results():
+                    _log.warning("the session has ended before stepd confirmed all results; it "
+                                 "treats the calls without one as lost")
+                self.session = None
+            if self._is_last_session() and not self.session:
+                return
+            self._has_said_bye = False
+            self._heard = now()
+            self._socket = Socket(self._worker.settings, self._say_hello, self._receive)
+            await self._socket.connect(self._patience())
+            error = await self._socket.closed
+            self._socket = None
+            self._set_connected(False)
+            if self._needs_pause_after(error):
+                await asyncio.sleep(self._pause * random.uniform(0.75, 1))
+                self._pause = min(2 * self._pause, _PAUSE_SECONDS_MAX)
+
+    def _needs_pause_after(self, error: errors.Error) -> bool:
+        if self._has_said_bye:
+            self.end_session()
+            return not self._is_last_session()
+        if error.code == "token_replaced":
+            return False
+        if error.status in (401, 403) or isinstance(error, errors.Refused) and not error.status:
+            self.end_session()
+            self._worker.fail(error, 0)
+            return False
+        if error.code == "unknown_session" and (session := self.session):
+            if not self._has_work():
+                self.end_session()
+                return False
+            if now() >= session.renewed + session.lease and self._may_be_replaced(session):
+                self._worker.replace_current()
+        if error.code == "session_ended":
+            self.end_session()
+        self._report(str(error))
+        return True
+
+    def _report(self, problem: str) -> None:
+        if self.problem != problem:
+            self.problem = problem
+            _log.warning("%s; trying again", problem)
+
+    def _patience(self) -> float:
+        return self.session.lease / 4 if self.session else _WELCOME_SECONDS
+
+    def _say_hello(self) -> None:
+        worker = self._worker
+        hello = worker.hello | {"age_ms": round((now() - worker.started) * 1000),
+                                "last_call": self.last_call, "draining": self.is_draining,
+                                "process": _own_process()}
+        if self.session:
+            with worker.link.lock:  # No call ends between these readings.
+                worker.collect()
+                hello |= self.session.fields_to_resume(self._calls())
+        self._pings = {0: now()}
+        self._send([encode(hello, "the description")])
+
+    def _say_bye(self) -> None:
+        self._send([b'{"type":"bye"}'])
+        self._has_said_bye = True
+        self._set_connected(False)
+        if self._socket:
+            self._socket.close()
+
+    def _receive(self, messages: list[Json], size: int) -> None:
+        self._bytes_since_ping += size
+        executor = self._worker.executor
+        for message in messages:
+            kind = message.get("type")
+            if kind == "error":
+                return self._take_error(message)
+            if kind == "welcome":
+                if "1.5" not in (message.get("features") or ()):
+                    return self._take_error({"code": "bad_hello", "message": (
+                        "the Python package needs stepd 1.5: upgrade stepd first")})
+                self._take_welcome(message)
+            elif not (session := self.session) or not self.is_connected:
+                continue
+            elif kind == "pong":
+                self._renew(session, message["ping"], message)
+                if self._is_drained() and not self.has_results():
+                    self._say_bye()
+            elif kind not in ("hello", "ping", "bye"):
+                session.received += 1
+                if kind == "call":
+                    self.last_call = message["call"]
+                if self.is_draining:
+                    self._take_while_draining(session, message)
+                elif kind == "drain" and self._may_be_replaced(session):
+                    self._worker.replace_current()
+                else:
+                    executor.take(message)
+        executor.dispatch()
+        self._worker.flush()
+
+    def _take_while_draining(self, session: Session, message: Json) -> None:
+        """A call that was on its way may have the same number as one of the next session."""
+        kind, number = message.get("type"), message.get("call", 0)
+        if kind == "call":
+            session.unacknowledged.append(b'%b,"call":%d,%b}' % (RESULT, number, NOT_STARTED))
+            session.ended.append((number, message.get("ticket"), 0))
+        elif kind == "forget" or number in self.kept:
+            self._worker.executor.take(message)
+
+    def _take_error(self, message: Json) -> None:
+        code = message.get("code") or ""
+        passes = code in ("unavailable", "unknown_session", "session_ended")
+        if self._socket:
+            self._socket.abort((errors.Unreachable if passes else errors.Refused)(
+                f"stepd at {self._worker.settings.server} answers {code}: {message.get('message')}",
+                code))
+
+    def _take_welcome(self, welcome: Json) -> None:
+        hello, link, server = self._worker.hello, self._worker.link, self._worker.settings.server
+        if self.session and not welcome.get("resumed") and welcome.get("adopted") is None:
+            return self.end_session()
+        _log.info("%s to stepd at %s as %s, with %d slots for %s",
+                  "reconnected" if self.session else "connected", server, hello["name"],
+                  hello["slots"], ", ".join(hello["steps"]))
+        for warning in welcome.get("warnings") or ():
+            _log.warning("%s", warning)
+        for limit in LIMITS:
+            setattr(link, limit, welcome[limit])
+        if not (session := self.session) or not welcome.get("resumed"):
+            session = self._begin_session(welcome)
+        session.sent = 0
+        self._heard = now()
+        self._pause, self.problem = _PAUSE_SECONDS_MIN, ""
+        self._set_connected(True)
+        self._renew(session, 0, welcome)
+
+    def _begin_session(self, welcome: Json) -> Session:
+        worker = self._worker
+        new = Session(welcome["session"], welcome["lease_ms"] / 1000)
+        if elsewhere := set(welcome.get("elsewhere") or ()):
+            worker.return_unbegun()
+        with worker.link.lock:
+            worker.collect()
+            if old := self.session:
+                new.take_over(old, set(welcome["adopted"]),
+                              [call for call in self._calls() if call.number not in elsewhere])
+                if elsewhere:
+                    self._split_off(old, elsewhere)
+        if worker.is_leaving():
+            new.unacknowledged.insert(0, DRAIN)
+        self.session = new
+        if not self.is_draining:
+            worker.begin_session(welcome)
+        worker.executor.interrupt(new.disowned)
+        return new
+
+    def _split_off(self, old: Session, elsewhere: set[int]) -> None:
+        """The old session goes on looking for the hosts that have the jobs of these calls."""
+        other = HostConnection(self._worker, self.last_call)
+        other.session, other.is_draining = old, True
+        other.kept = {call.number for call in self._calls()} & elsewhere
+        self.kept -= elsewhere
+        old.ended = old.ended_among(elsewhere)
+        self._worker.hosts.insert(0, other)
+        other.start()
+
+    def _renew(self, session: Session, ping: int, reply: Json) -> None:
+        session.acknowledge(reply.get("received") or 0)
+        session.renewed = self._pings.get(ping, session.renewed)
+        self._pings = {number: sent for number, sent in self._pings.items() if number > ping}
+        self._heard = max(self._heard, session.renewed)
+        link = self._worker.link
+        with link.lock:
+            link.renew_allowances()
+            if not self.is_draining:
+                link.leased_until = session.renewed + session.lease / 2
+        self._worker.lease_renewed()
+
+    def _send(self, lines: list[bytes]) -> None:
+        if self._socket:
+            self._socket.send(lines, self._worker.link.frame_bytes_max)
+
+    def _set_connected(self, is_connected: bool) -> None:
+        self.is_connected = is_connected
+        if any(each.is_connected for each in self._worker.hosts):
+            self._worker.connected.set()
+        else:
+            self._worker.connected.clear()
+
+    def _calls(self) -> Collection[OpenCall]:
+        return self._worker.calls_of(self)
+
+    def _has_work(self) -> bool:
+        return bool(self._calls()) or self.has_results()
+
+    def _is_drained(self) -> bool:
+        return (self.is_draining or self._worker.executor.is_draining) and not self._calls()
+
+    def _is_last_session(self) -> bool:
+        return self.is_draining or self._worker.is_leaving()
+
+    def _may_be_replaced(self, session: Session) -> bool:
+        return not session.is_over and not self._is_last_session()
