@@ -151,11 +151,7 @@ class AsyncTransport:
             raise errors.Refused(f"{method} {path!r} has a space, a control character or a letter "
                                  "outside ASCII: percent-encode it", "bad_path")
         settings = self.settings
-        host = "localhost"
-        if not settings.socket_path:
-            host = f"[{settings.host}]" if ":" in settings.host else settings.host
-            host += f":{settings.port}"
-        headers = {"Host": host, "Content-Length": str(len(content or b"")), **own}
+        headers = {"Host": settings.authority, "Content-Length": str(len(content or b"")), **own}
         headers |= headers_of(content)
         lines = [f"{method} {settings.target(method, path)} HTTP/1.1",
                  *map(": ".join, headers.items()), "", ""]

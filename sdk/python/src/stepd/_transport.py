@@ -254,6 +254,13 @@ class Transport:
     def tls(self) -> ssl.SSLContext | None:
         return self._tls.value() if isinstance(self._tls, CredentialFile) else self._tls
 
+    @property
+    def authority(self) -> str:
+        """The host and port as a URL or the header Host has them."""
+        if self.socket_path:
+            return "localhost"
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
     def target(self, method: str, path: str) -> str:
         """An older stepd refuses the added parameter, and so a POST, before anything happens."""
         check = ("&" if "?" in path else "?") + "needs_stepd_1.5"

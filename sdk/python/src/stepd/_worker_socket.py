@@ -23,10 +23,8 @@ def new_framing(settings: Transport) -> Any:
     except ImportError:
         raise errors.Error("a worker needs the package websockets: run `pip install websockets`, "
                            "or install stepd with its extra [worker]", "no_websockets") from None
-    host = "localhost"
-    if not settings.socket_path:
-        host = ("[%s]:%d" if ":" in settings.host else "%s:%d") % (settings.host, settings.port)
-    url = f"{'wss' if settings.tls else 'ws'}://{host}{settings.prefix}/v1/workers:connect"
+    scheme = "wss" if settings.tls else "ws"
+    url = f"{scheme}://{settings.authority}{settings.prefix}/v1/workers:connect"
     # At the level DEBUG, the library's own logger would show the token and the calls' secrets.
     return client.ClientProtocol(uri.parse_uri(url), max_size=FRAME_BYTES_MAX,
                                  logger=logging.Logger("websockets", logging.CRITICAL))
