@@ -1,4 +1,7 @@
-"""The requests of `Transport` on asyncio's streams."""
+"""The requests of `Transport` on asyncio's streams.
+
+This module frames HTTP itself, because h11 is too slow for submits (docs/reference/performance.md).
+"""
 
 import asyncio
 from collections.abc import AsyncIterator
