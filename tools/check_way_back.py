@@ -111,7 +111,7 @@ def check(tree: Path) -> list[Finding]:
 
 SAMPLE = {
     "model/a.hpp": "enum class Pin : int { exact, latest };\nusing E = std::variant<A, B>;\n"
-                        "constexpr int entries_version = 20;\nvoid f() { archive(a, b); }\n",
+                   "constexpr int entries_version = 20;\nvoid f() { archive(a, b); }\n",
     "host/core/flow/functions/b.cpp": 'auto json = R"({"seen":)";\n',
     "plugins/wait/c.cpp": "BOOST_DESCRIBE_STRUCT(Seen, (), (rows))\nf(checkpoint<Seen>());\n"
                           "type.version(2, 1);\n",
