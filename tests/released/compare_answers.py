@@ -43,6 +43,8 @@ COMMANDS = [re.sub(" [A-Z_]+$", "", entry["command"])
 PLUGINS = ("demo", "http", "message", "redis", "sqlite", "wait")
 HEADERS = ("Content-Type", "Location", "Allow", "Retry-After", "WWW-Authenticate", "Cache-Control")
 PREPARED = {"transaction": {"database": "shop", "check_after": "100d"}, "workflow": "greet"}
+CONFIGS = ("", "call_slot = 1", 'call_slots = "many"', "call_slots = 0", 'stop_grace = "soon"',
+           'log_level = "loud"', "retention = 1", "[database.shop]", "[limits")
 BUSY = ("queued", "running", "compensating")
 CHANGES = "CHANGES"
 REQUEST = re.compile(r"((?:\S+=\S+ )*)([A-Z]+) (\S+) ?(.*)", re.DOTALL)
@@ -138,8 +140,9 @@ def prepare(place, builds, root):
         shutil.copy(files[0], place / "plugins")
     config = filled_in((DATA / "stepd.toml").read_text("utf-8"), {"place": str(root)})
     (place / "stepd.toml").write_text(config, "utf-8")
-    (place / "secret").write_text("a long enough secret", "utf-8")
-    (place / "secret").chmod(0o600)
+    for name in "secret", "token":
+        (place / name).write_text("z" * 64, "utf-8")
+        (place / name).chmod(0o600)
     (place / "job.json").write_text(
         '{"steps": [{"id": "it", "step": "demo.undoable", "args": {"note": "a"}}]}', "utf-8")
     shutil.copy(DATA / "definitions.yaml", place)
@@ -248,6 +251,10 @@ def on_copy(build, place, jobs, damage=False):
         staging = Path(daemon.get("/v1/plugins")["staging_folder"])
         staging.mkdir(exist_ok=True)
         shutil.copy("plugins/demo.so", staging)
+        # A reload finds changed keys that it can apply, and one that needs a restart.
+        config = Path("stepd.toml").read_text("utf-8")
+        Path("stepd.toml").write_text('log_level = "warn"\n' + config.replace(
+            "calls_max = 4", "calls_max = 5").replace("call_slots = 8", "call_slots = 9"), "utf-8")
         come_to_rest(daemon, jobs)
         yield daemon
 
@@ -284,6 +291,11 @@ def transcript(build, place, jobs, names):
             yield from play(daemon, "commands.txt", command, jobs, names, prefix)
     for flag in "--check-config", "--help", "--doctor":
         yield f"stepd {flag}", printed(run_stepd(daemon, flag))
+    manual = (TREE / "docs/reference/configuration.md").read_text("utf-8")
+    sample = re.search("```toml\n(.*?)```", manual, re.DOTALL)[1]
+    for config in sample, *CONFIGS:
+        (place / "stepd.toml").write_text(config, "utf-8")
+        yield f"stepd --check-config {config[:40]!r}", printed(run_stepd(daemon, "--check-config"))
     for words in ["", *COMMANDS]:
         yield f"stepctl {words} --help", command(daemon, f"{words} --help", names)[1]
 

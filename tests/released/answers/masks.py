@@ -18,13 +18,19 @@ def field(names):
 #: Each rule has a pattern of the questions that it applies to, a pattern and its replacement.
 RULES = (
     ("", r"(127\.0\.0\.1:)[1-9]\d+", r"\1<port>"),
-    ("", field("pid|took_us|cpu_us|cpu_unknown|memory_bytes"), r"\1<number>"),
+    ("", field("pid|took_us|cpu_us|cpu_unknown"), r"\1<number>"),
+    # A process has no figure for its memory until the daemon has measured it.
+    ("", r'("memory_bytes": ?)(?:null|\d+)', r"\1<number>"),
+    (" top ", r"  (?:-|[\d.]+ [KMG]iB)$", "  <size>"),
+    # stepctl knows the daemon's time in whole seconds, so a call that just began may seem due.
+    ("job list", r" +\(due now\)$", ""),
     ("token", r"(?<=stepd_)[0-9a-f]{12}", "<id>"),
     ("token add|POST /v1/tokens|audit", r'("id": ?"|"object":"|token )[0-9a-f]{12}\b', r"\1<id>"),
     ("^commands", rf"{SPAN} ago|(?<=\()now(?=\))|(?<=  )now\b|(?<=from )now\b", "<age>"),
     ("^commands", rf"\bin {SPAN}", "in <span>"),
     ("doctor", r"\d+ (MB|us)\b", r"<number> \1"),
     ("status", r'(\d+(?:\.\d+)? [KMG]iB)', "<size>"),
+    ("status", r"\d+ jobs in memory", "<number> jobs in memory"),
     ("status|backup", field("bytes|jobs_in_memory"), r"\1<number>"),
     (" top ", field("seconds"), r"\1<number>"),
     (" top ", rf"the last {SPAN}", "the last <span>"),
@@ -33,7 +39,8 @@ RULES = (
     # The command-line library orders these flags by their addresses in memory.
     ("--help", r"(?<=Excludes:)( --[\w-]+)+",
      lambda flags: " ".join(["", *sorted(flags[0].split())])),
-    ("/metrics", r"^(stepd_(?:process_|uptime|\w+_(?:seconds|bytes))\S*) \S+$",
+    ("/metrics", r"^(stepd_(?:process_|uptime|http_requests|http_connections\b|jobs_in_memory|"
+     r"\w+_(?:seconds|bytes))\S*) \S+$",
      r"\1 <number>"),
 )
 
