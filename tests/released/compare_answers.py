@@ -221,6 +221,8 @@ def request(daemon, line, names):
         names["backup"], content = content[-64:].decode(), content[:15]
     if (method, path, response.status) == ("POST", "/v1/session", 201):
         names["session"] = json.loads(content)["secret"]
+    if path == "/v1/openapi.json":  # The order of a schema's fields means nothing to a client.
+        content = json.dumps(json.loads(content), sort_keys=True, separators=(",", ":")).encode()
     head = [f"{name}: {value}\n" for name in HEADERS if (value := response.getheader(name))]
     text = content.decode(errors="backslashreplace")
     return response.status < 400, f"{response.status}\n{''.join(head)}\n{text}"
