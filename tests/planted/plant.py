@@ -38,8 +38,8 @@ PLANTS = {
 """),
     ),
     "host/core/engine/engine_events.cpp": (
-        ("if (!mail.ancestors.empty()) tell_bodies(mail);",
-         "if (!planted(PlantedBug::ignores_new_marks)) tell_bodies(mail);"),
+        ("if (!mail.ancestors.empty()) tell_bodies(mail, jobs);",
+         "if (!planted(PlantedBug::ignores_new_marks)) tell_bodies(mail, jobs);"),
         ("  set_ancestors(active, std::move(loaded.mail.ancestors));\n", """\
   if (planted(PlantedBug::reads_only_parent) && !loaded.mail.ancestors.empty()) {
     loaded.mail.ancestors.resize(1);
@@ -54,10 +54,10 @@ void Engine::State::on(CallReported& event) {
     }
   }
 """),
-        ("checks.first_wait(definition.transaction->check_after, now.steady);", """\
+        ("checks.first_wait(definition.transaction->check_after, host.now.steady);", """\
 planted(PlantedBug::never_checks_back)
-                              ? Duration(std::chrono::days(900))
-                              : checks.first_wait(definition.transaction->check_after, now.steady);
+    ? Duration(std::chrono::days(900))
+    : checks.first_wait(definition.transaction->check_after, host.now.steady);
 """),
         ("active && track && !track->is_over();",
          "active && track && (!track->is_over() || planted(PlantedBug::saves_when_over));"),
@@ -111,11 +111,13 @@ planted(PlantedBug::never_checks_back)
     if (planted(PlantedBug::skip_forgets_effect)) entry.effect = Effect::none;
 """),
     ),
-    "host/core/engine/engine_children.cpp": (
+    "host/core/engine/child_jobs.cpp": (
         ("  return ForParent{*parent, {}, follows_turn, active.ancestors};\n", """\
   if (planted(PlantedBug::sleeps_through_resume)) return ForParent{*parent, {}, follows_turn};
   return ForParent{*parent, {}, follows_turn, active.ancestors};
 """),
+    ),
+    "host/core/engine/engine_children.cpp": (
         ("  for (const Spawn& spawn : spawns) {\n    std::shared_ptr", """\
   for (const Spawn& spawn : spawns) {
     if (spawn.undo && planted(PlantedBug::forgets_undos)) continue;
@@ -236,7 +238,7 @@ Entries finish(const JobState& job) {
          "    std::erase_if(timeouts, [&wish](const Timeout& each) { return each.name == "
          "wish.name; });\n"),
     ),
-    "host/core/engine/engine_messages.cpp": (
+    "host/core/engine/message_router.cpp": (
         ("  active.draft().given_up.push_back(",
          "  if (!planted(PlantedBug::forgets_given_up_letters))\n"
          "    active.draft().given_up.push_back("),

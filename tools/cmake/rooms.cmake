@@ -44,10 +44,11 @@ include(${CMAKE_CURRENT_LIST_DIR}/precompiled_headers.cmake)
 # those of a release.
 set(stepd_replaced_sources model/assertion.cpp host/core/runtime/batch.cpp
   host/core/engine/engine_events.cpp host/core/rules/job_machine.cpp host/core/rules/verb_rules.cpp
-  host/core/engine/engine_children.cpp host/core/rules/job_queries.cpp host/core/rules/job_start.cpp
+  host/core/engine/child_jobs.cpp host/core/engine/engine_children.cpp
+  host/core/rules/job_queries.cpp host/core/rules/job_start.cpp
   host/core/rules/job_state.cpp host/core/rules/call_rules.cpp host/core/rules/follow_rules.cpp
   host/core/rules/derived_job.cpp host/core/rules/transaction_rules.cpp
-  host/core/rules/letter_rules.cpp host/core/engine/engine_messages.cpp
+  host/core/rules/letter_rules.cpp host/core/engine/message_router.cpp
   host/core/engine/engine_waits.cpp storage/letters.cpp storage/memory/memory_letters.cpp
   storage/memory/memory_edit.cpp storage/retention.cpp host/core/rules/flow_rules.cpp
   host/core/flow/flow_execute.cpp host/core/flow/flow_iteration.cpp

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "host/core/engine/acceptance.hpp"
 #include "host/core/engine/body_tally.hpp"
 #include "host/core/engine/clock_leaps.hpp"
 #include "host/core/engine/engine.hpp"
@@ -53,14 +54,6 @@ struct Draft {
 
   /// There is nothing of the job's own to record.
   [[nodiscard]] bool empty() const { return entries.empty() && blobs.empty() && taken.empty(); }
-};
-
-/// A job that is to be recorded: submitted, or made from another one.
-struct Acceptance {
-  Submission submission{};
-  std::optional<Derivation> derivation{};
-  Entries first_row{Submitted{}};
-  std::optional<Due> first_check{};  // of one that is prepared
 };
 
 /// A job has a ready step that only another host can call (N8).

@@ -42,4 +42,16 @@ struct BodyTallies {
   }
 };
 
+class ActiveJob;
+
+/// Call this before the entries that start these children are applied.
+void tally_spawns(ActiveJob& parent, StepIndex step, std::size_t count);
+/// Prepares `BodyTally::only_open`, if the new body is the step's only open one.
+void expect_row(BodyTally& tally, const NewJob& body);
+void tally_outcome(BodyTally& tally, JobId body, const ChildOutcome& outcome);
+/// Notes in the change what the engine has decided ahead of the store.
+void state_assumptions(ActiveJob& active, Change& change);
+/// Returns null if the step's next call has to read its records from the store.
+[[nodiscard]] std::shared_ptr<const StepRecords> tallied_records(ActiveJob& active, StepIndex step);
+
 }  // namespace stepd::engine

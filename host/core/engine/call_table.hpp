@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <variant>
@@ -95,6 +96,11 @@ class CallTable {
     if (found == jobs_.end()) return {};
     return found->second;
   }
+  [[nodiscard]] bool has_alive(JobId job) const {
+    return std::ranges::any_of(of(job), [](const Call& call) {
+      return !call.track.is_over() && call.track.start != CallStart::unrecorded;
+    });
+  }
   [[nodiscard]] bool has_detached(JobId job) const {
     return std::ranges::any_of(of(job), [](const Call& call) { return call.track.detached(); });
   }
@@ -128,8 +134,16 @@ class CallTable {
     if (found->second.empty()) jobs_.erase(found);
   }
 
+  /// The job is parked beside a call that goes on, and nothing else of it runs meanwhile (A8).
+  void hold(JobId job) { held_.insert(job); }
+  [[nodiscard]] bool is_held(JobId job) const { return held_.contains(job); }
+  void end_hold_if_over(JobId job) {
+    if (is_held(job) && !has_alive(job)) held_.erase(job);
+  }
+
  private:
   boost::unordered_flat_map<std::int64_t, std::vector<Call>> jobs_;
+  std::set<JobId> held_;
 };
 
 }  // namespace stepd::engine

@@ -1,18 +1,22 @@
 #include <algorithm>
 
+#include "host/core/engine/bodies.hpp"
 #include "host/core/engine/engine_state.hpp"
 #include "host/core/engine/job_ids.hpp"
+#include "host/core/engine/job_traces.hpp"
+#include "host/core/engine/spare_slots.hpp"
+#include "host/core/engine/verb_answers.hpp"
 #include "host/core/rules/derived_job.hpp"
 #include "host/core/rules/label_rules.hpp"
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/sick_workers.hpp"
 #include "host/core/rules/step_bodies.hpp"
 #include "host/core/rules/why.hpp"
+#include "model/cause_digest.hpp"
 #include "model/codec.hpp"
 #include "model/tags.hpp"
 
 namespace stepd::engine {
-
 namespace {
 
 /// A step whose record was refused is parked beside its call: what it did is not stated before that
@@ -45,26 +49,29 @@ bool may_start_jobs(const JobState& job, const CallTrack& call) {
   return is_in_call(job.steps[call.step]) && goes_on_with(job, call.step, Outcome{});
 }
 
-}  // namespace
-
-Verdict Engine::State::unreadable(JobId id) {
-  return Refused{Refused::Why::unreadable,
-                 "the record of job " + to_text(id) +
-                     " cannot be read: it is damaged, or a newer stepd wrote it; start that "
-                     "stepd again, or put back a backup"};
+void keep_checkpoint(ActiveJob& active, const Entry& entry, const std::string& bytes) {
+  const auto* moved = std::get_if<StepMoved>(&entry);
+  const bool goes_on = moved && (std::holds_alternative<Suspended>(moved->to) ||
+                                 std::holds_alternative<Succeeded>(moved->to));
+  if (!goes_on) return;
+  // The phase that the call was of; a probe that succeeds moves its step on.
+  const Phase phase = active.state().steps[moved->step].phase;
+  active.draft().blobs.push_back({StepBlob::Kind::checkpoint, moved->step, phase, {}, bytes});
 }
+
+}  // namespace
 
 void Engine::State::on(Submission& event) {
   if (event.key) {
     for (Duration* kept : {&event.key->kept_after_success, &event.key->kept_otherwise}) {
-      if (*kept != Duration::max()) *kept = now.wall - leaps.ago(*kept, now.wall);
+      if (*kept != Duration::max()) *kept = host.now.wall - host.leaps.ago(*kept, host.now.wall);
     }
   }
   Acceptance accepted{.submission = std::move(event)};
   const JobDefinition& definition = *accepted.submission.definition;
   if (const auto step = transaction_of(definition)) {
-    const Duration span = checks.first_wait(definition.transaction->check_after, now.steady);
-    accepted.first_check = Due{now.wall + span, span};
+    const Duration span = checks.first_wait(definition.transaction->check_after, host.now.steady);
+    accepted.first_check = Due{host.now.wall + span, span};
     const Wait until_checked{.due = accepted.first_check};
     accepted.first_row.push_back(StepMoved{.step = *step, .to = Suspended{until_checked}});
   }
@@ -72,7 +79,7 @@ void Engine::State::on(Submission& event) {
 }
 
 void Engine::State::on(VerbRequested& event) {
-  ActiveJob* active = find(event.job);
+  ActiveJob* active = jobs.find(event.job);
   if (!active || active->leaving) {
     defer(event.job, std::move(event));
     return;
@@ -85,26 +92,29 @@ void Engine::State::on(CallReported& event) {
   if (!track || track->is_over()) return;
   if (track->worker_slot.type != nullptr) {
     const bool is_returned = event.outcome.kind == OutcomeKind::not_started;
-    if (is_returned && event.outcome.error.code == call_detached_code) return detach(event, *track);
-    workers.measure(track->worker_slot, event, now.steady);
+    if (is_returned && event.outcome.error.code == call_detached_code) {
+      free_slot(*track, true);
+      return detached_calls.detach(event, *track);
+    }
+    workers.measure(track->worker_slot, event, host.now.steady);
   }
   const bool ran_here = !track->is_on_worker();
   free_slot(*track, event.outcome.kind == OutcomeKind::succeeded);
   track->state = FinishedCall{};
   if (ran_here && !track->quick && !track->adds_slot)
-    window.note_slow_call_ended(event.took, now.steady);
-  if (held.contains(event.call.job) && !has_call_alive(event.call.job)) held.erase(event.call.job);
-  ActiveJob* active = find(event.call.job);
+    window.note_slow_call_ended(event.took, host.now.steady);
+  calls.end_hold_if_over(event.call.job);
+  ActiveJob* active = jobs.find(event.call.job);
   if (track->start == CallStart::unrecorded) {
     calls.erase(event.call);
-    if (active && !active->leaving) touch(*active);
+    if (active && !active->leaving) jobs.touch(*active);
     return;
   }
   if (!active) {
     defer(event.call.job, std::move(event));
     return;
   }
-  touch(*active);
+  jobs.touch(*active);
   // A last call that has published the rest of a batch needs another, which confirms it.
   if (active->source == SourceState::closed && !event.outcome.messages.empty())
     active->source = SourceState::open;
@@ -118,18 +128,18 @@ void Engine::State::on(CallReported& event) {
 }
 
 void Engine::State::on(CallOverran& event) {
-  if (ActiveJob* active = find(event.call.job)) {
+  if (ActiveJob* active = jobs.find(event.call.job)) {
     take(*active, CallTooLong{event.call.number, event.silent, event.is_stuck});
   }
 }
 
 void Engine::State::on(BlobOffered& event) {
-  ActiveJob* active = find(event.call.job);
+  ActiveJob* active = jobs.find(event.call.job);
   const CallTrack* track = calls.find(event.call);
   const bool is_alive = active && track && !track->is_over();
   const bool sends = !event.spawns.empty() || !event.messages.empty();
   if (!is_alive || (sends && !may_start_jobs(active->state(), *track))) {
-    effects.push_back({.action = AnswerBlob{event.call, event.reply, BlobStatus::fenced}});
+    output.effects.push_back({.action = AnswerBlob{event.call, event.reply, BlobStatus::fenced}});
     return;
   }
   // The call's own phase: its step may have been given up beside it.
@@ -137,48 +147,45 @@ void Engine::State::on(BlobOffered& event) {
   const Phase phase = track->phase;
   if (!event.spawns.empty()) {
     const auto count = static_cast<std::uint32_t>(event.spawns.size());
-    active->write({ChildrenSpawned{.step = step, .count = count}}, now.wall);
+    active->write({ChildrenSpawned{.step = step, .count = count}}, host.now.wall);
     spawn(*active, step, event.spawns);
   }
   if (!event.messages.empty()) {
-    publish(*active, step, {.kind = OutcomeKind::suspended, .messages = std::move(event.messages)});
+    messages.publish(*active, step,
+                     {.kind = OutcomeKind::suspended, .messages = std::move(event.messages)});
   }
   active->draft().blobs.push_back(
       {event.kind, step, phase, std::move(event.key), std::move(event.bytes)});
   active->draft().effects.push_back(AnswerBlob{event.call, event.reply, BlobStatus::stored});
-  touch(*active);
+  jobs.touch(*active);
 }
 
 void Engine::State::on(JobLoaded& event) {
   raise_fencing_token(event.fencing_token);
-  loading.erase(event.id);
-  if (outdated.erase(event.id) != 0 || event.is_postponed) return load(event.id);
+  if (!loads.end_load(event.id) || event.is_postponed) return loads.load(event.id);
   const bool exists = event.job.has_value();
   std::optional<LoadedJob> unread;
-  if (event.job && !gives_up_recording(*event.job)) unread = take_in(std::move(*event.job));
-  auto waiting = deferred.extract(event.id);
-  ActiveJob* active = find(event.id);
-  if (!active) settle_doubts(event.id, 0);
+  if (event.job && !quarantine.gives_up_recording(*event.job))
+    unread = take_in(std::move(*event.job));
+  ActiveJob* active = jobs.find(event.id);
   if (active != nullptr) active->may_be_evicted = true;
-  if (active && active->leaving) {
-    // It came back and is on its way out again: what waits for it waits for that, too.
-    if (!waiting.empty()) deferred.insert(std::move(waiting));
-    return;
-  }
+  // It came back and is on its way out again: what waits for it waits for that, too.
+  if (active && active->leaving) return;
+  std::vector<Event> waiting = loads.take_deferred(event.id);
+  if (!active) settle_doubts(event.id, 0);
   // Before reports come again: the one that cannot be kept would only be refused once more.
-  if (refused_records.erase(event.id) != 0 && active) park_refused(*active);
-  if (waiting.empty()) return;
-  for (Event& each : waiting.mapped()) {
+  if (quarantine.take_refusal(event.id) && active) park_refused(*active);
+  for (Event& each : waiting) {
     if (auto* verb = std::get_if<VerbRequested>(&each)) {
       if (active) {
         answer(*active, *verb);
       } else if (unread) {
         answer_for_unreadable(*unread, *verb);
-        active = find(event.id);
+        active = jobs.find(event.id);
       } else {
         Verdict verdict = exists ? unreadable(event.id) : not_found(event.id);
         if (event.held_elsewhere) verdict = Refused{Refused::Why::held_elsewhere};
-        effects.push_back({.action = AnswerVerb{verb->reply, verdict}});
+        output.answer(verb->reply, verdict);
       }
     } else if (const auto* named = std::get_if<CallNamed>(&each)) {
       adopt(active, *named, event.held_elsewhere);
@@ -192,43 +199,61 @@ void Engine::State::on(JobLoaded& event) {
   }
 }
 
-/// What had to stay in memory meanwhile can be set aside now.
-void Engine::State::on(WaitsMoved&) {
-  moves.pop_front();
-  window.note_store_grew();  // a claim before the move has told of due times that no longer hold
-  if (!moves.empty()) return;
-  for (auto& [id, active] : jobs) {
-    if (!active->leaving) touch(*active);
-  }
-}
-
 void Engine::State::on(EventSent& event) {
   if (event.by) {
     const CallTrack* track = calls.find(*event.by);
     if (!track || track->is_over()) {
-      effects.push_back({.action = AnswerEvent{event.reply, std::nullopt, {}}});
+      output.effects.push_back({.action = AnswerEvent{event.reply, std::nullopt, {}}});
       return;
     }
     event.event.by = event.by->job;
-    const ActiveJob* sender = find(event.by->job);
+    const ActiveJob* sender = jobs.find(event.by->job);
     event.event.is_of_dtm = sender != nullptr && sender->state().definition->dtm != DtmType::none;
   }
-  event.event.at = now.wall;
-  event.event.since = leaps.ago(settings.events_kept, now.wall);
-  postings.emplace_back(std::move(event.event));
-  effects.push_back({.action = AnswerEvent{event.reply, postings.size() - 1, {}}});
+  event.event.at = host.now.wall;
+  event.event.since = host.leaps.ago(host.settings.events_kept, host.now.wall);
+  output.post(event.reply, std::move(event.event));
 }
 
 void Engine::State::on(ImportAsked& event) {
   for (const ImportedJob& job : event.jobs) ids.pass(job.id);
-  postings.emplace_back(JobImport{std::move(event.jobs), now.wall});
-  effects.push_back({.action = AnswerEvent{event.reply, postings.size() - 1, {}}});
+  output.post(event.reply, JobImport{std::move(event.jobs), host.now.wall});
 }
+
+/// The jobs stay on disk and are claimed like any other, because the store may leave them out (S1).
+void Engine::State::on(FiringAsked& event) {
+  ScheduleFiring firing{std::move(event.schedule), std::move(event.progress)};
+  firing.jobs.reserve(event.jobs.size());
+  for (FiringAsked::Job& job : event.jobs) {
+    job.definition.key_root = root_of_firing(host.settings.lineage.value, job.definition.key_root);
+    const auto definition = std::make_shared<const JobDefinition>(std::move(job.definition));
+    Acceptance accepted{.submission = {.definition = definition,
+                                       .encoded = encode(*definition),
+                                       .key = std::move(job.key)}};
+    std::string first_row = encode(accepted.first_row);
+    firing.jobs.push_back(
+        new_job(next_job_id(ids, host.now.wall, host.settings.session_token), std::move(accepted),
+                std::move(first_row),
+                {.word = JobWord::queued, .due = host.now.wall, .priority = definition->priority},
+                host.now.wall));
+    admissions.hold_at_gate(firing.jobs.back(), *definition);
+  }
+  output.post(event.reply, std::move(firing));
+}
+
+void Engine::State::on(TrialAsked& event) {
+  output.post(event.reply,
+              AdmissionsDue{.now = host.now.wall, .breakers = std::move(event.breakers)});
+}
+
+void Engine::State::on(MessageSent& event) { messages.send(event); }
+
+void Engine::State::on(LetterAsked& event) { messages.replay(event); }
 
 /// A job that is not here, or is leaving, finds it with its record (E6).
 void Engine::State::on(Mail& mail) {
-  if (!mail.ancestors.empty()) tell_bodies(mail);
-  ActiveJob* active = find(mail.job);
+  if (!mail.ancestors.empty()) tell_bodies(mail, jobs);
+  ActiveJob* active = jobs.find(mail.job);
   if (active && !active->leaving) read(*active, mail);
 }
 
@@ -241,43 +266,43 @@ void Engine::State::read(ActiveJob& active, Mail& mail) {
 }
 
 void Engine::State::accept(Acceptance accepted) {
-  const JobId id = next_job_id(ids, now.wall, settings.session_token);
+  const JobId id = next_job_id(ids, host.now.wall, host.settings.session_token);
   // One that a message has made may end as it begins, which is to be told of with a change.
   const JobDefinition& definition = *accepted.submission.definition;
   const bool is_of_message = definition.message.has_value();
   const bool is_to_wait = accepted.first_check && !window.is_nearly_empty();
   const bool has_gate = definition.admission && !accepted.first_check;
-  const bool is_for_others =
-      draining || (settings.shares_work && window.room_beside_others(now.steady) == 0);
+  const bool is_for_others = host.draining || (host.settings.shares_work &&
+                                               window.room_beside_others(host.now.steady) == 0);
   // The first row of a rerun or an undo sets states that the assertions allow no decision to set,
   // and the store may refuse the job. After a failed assertion, a job that a client submits again
   // must be on disk to be quarantined (D8).
-  const bool is_stored_first = accepted.derivation || !settings.suspects.empty();
-  const WorkerSlots::Type* first_type = first_worker_type(accepted);
+  const bool is_stored_first = accepted.derivation || !host.settings.suspects.empty();
+  const WorkerSlots::Type* first_type = worker_steps.first_type(accepted);
   const bool has_backlog = first_type != nullptr ? first_type->is_behind : window.is_behind();
-  const bool must_queue =
-      (!window.has_room(1) || has_backlog || is_for_others) && !fits_spare_slots(definition);
-  if (must_queue || ending || is_of_message || is_to_wait || is_stored_first ||
-      waits_for_quota(definition)) {
+  const bool must_queue = (!window.has_room(1) || has_backlog || is_for_others) &&
+                          !fits_spare_slots(definition, window, lanes, host);
+  if (must_queue || host.ending || is_of_message || is_to_wait || is_stored_first ||
+      quotas.must_wait(definition)) {
     submit_unclaimed(id, std::move(accepted));
     return;
   }
   if (has_gate) {
     std::shared_ptr<const JobDefinition> kept = accepted.submission.definition;
     submit_unclaimed(id, std::move(accepted));
-    return start_in_free_queue(submits.back(), std::move(kept));
+    return admissions.start_in_free_queue(output.submits.back(), std::move(kept), output.batch);
   }
-  ActiveJob& active = add_job(fresh(id, accepted.submission.definition),
-                              {definition, accepted.submission.encoded.size()});
+  ActiveJob& active = jobs.add(fresh(id, accepted.submission.definition),
+                               {definition, accepted.submission.encoded.size()});
   window.note_accepted();
-  active.first_batch = batch;
-  active.write(std::exchange(accepted.first_row, {}), now.wall);
+  active.first_batch = output.batch;
+  active.write(std::exchange(accepted.first_row, {}), host.now.wall);
   active.acceptance = std::move(accepted);
-  touch(active);
+  jobs.touch(active);
 }
 
 void Engine::State::submit_unclaimed(JobId id, Acceptance accepted) {
-  JobHead head{.word = JobWord::queued, .due = now.wall};
+  JobHead head{.word = JobWord::queued, .due = host.now.wall};
   head.priority = accepted.submission.definition->priority;
   const bool is_to_wait = accepted.first_check.has_value();
   if (is_to_wait) {
@@ -286,59 +311,36 @@ void Engine::State::submit_unclaimed(JobId id, Acceptance accepted) {
     head.due = accepted.first_check->at;
   } else if (accepted.derivation) {
     JobState state = fresh(id, accepted.submission.definition);
-    apply(state, JournalRow{1, now.wall, accepted.first_row});
+    apply(state, JournalRow{1, host.now.wall, accepted.first_row});
     // A job that is `waiting` would not stay due if the clock were set back (T1).
     if (const JobWord word = word_of(state); word != JobWord::waiting) head.word = word;
-  } else if (first_worker_type(accepted) != nullptr) {
+  } else if (worker_steps.first_type(accepted) != nullptr) {
     head.word = JobWord::waiting;
     head.due.reset();
     head.needs = first_backlog_key(*accepted.submission.definition);
   }
   const auto due = head.due;
-  const std::size_t item = submits.size();
-  effects.push_back({CommitEffect::On::submit, item, answer_to(accepted, item)});
+  const std::size_t item = output.submits.size();
+  output.effects.push_back({CommitEffect::On::submit, item, answer_to(accepted, item)});
   std::string first_row = encode(accepted.first_row);
   const std::shared_ptr<const JobDefinition> definition = accepted.submission.definition;
-  submits.push_back(new_job(id, std::move(accepted), std::move(first_row), std::move(head)));
-  if (is_to_wait) return window.note_due(due, now);
-  if (!due) return note_backlogs(submits.back().head);
-  if (hold_at_gate(submits.back(), *definition)) return;
-  if (const auto& link = definition->message; link && link->correlation != link->id) {
-    const auto to = subscribers.of(link->type, definition->tenant, link->subscriber);
-    if (!to.empty() && hold_in_order(submits.back(), *definition, to.front()->as)) return;
-  }
-  if (!waits_for_quota(*definition)) return window.note_backlog(definition->tenant);
-  hold_for_quota(submits.back(), *definition);
-}
-
-NewJob Engine::State::new_job(JobId id, Acceptance accepted, std::string first_row,
-                              JobHead head) const {
-  Submission& event = accepted.submission;
-  return {.id = id,
-          .tenant = event.definition->tenant,
-          .name = event.definition->name,
-          .key = std::move(event.key),
-          .head = std::move(head),
-          .at = now.wall,
-          .definition = std::move(event.encoded),
-          .first_row = std::move(first_row),
-          .derivation = std::move(accepted.derivation),
-          .tags = tags_of(*event.definition)};
-}
-
-EffectAction Engine::State::answer_to(const Acceptance& accepted, std::size_t item) {
-  const ReplyToken reply = accepted.submission.reply;
-  if (accepted.derivation) return AnswerDerived{reply, item};
-  return AnswerSubmit{reply, item};
+  output.submits.push_back(
+      new_job(id, std::move(accepted), std::move(first_row), std::move(head), host.now.wall));
+  if (is_to_wait) return window.note_due(due, host.now);
+  if (!due) return worker_steps.note_backlogs(output.submits.back().head);
+  if (admissions.hold_at_gate(output.submits.back(), *definition)) return;
+  if (messages.hold_in_order(output.submits.back(), *definition)) return;
+  if (!quotas.must_wait(*definition)) return window.note_backlog(definition->tenant);
+  quotas.hold(output.submits.back(), *definition);
 }
 
 Decision Engine::State::take(ActiveJob& active, const JobEvent& event) {
-  Decision decision = decide(active.state(), event, rulebook());
+  Decision decision = decide(active.state(), event, host.rulebook());
   if (auto* entries = std::get_if<Entries>(&decision)) {
-    heed_letters(active, *entries);
-    add_spans(active, *entries);
-    active.write(std::move(*entries), now.wall);
-    touch(active);
+    messages.heed_letters(active, *entries);
+    add_spans(active, *entries, host);
+    active.write(std::move(*entries), host.now.wall);
+    jobs.touch(active);
   }
   return decision;
 }
@@ -354,10 +356,10 @@ void Engine::State::report(ActiveJob& active, CallReported&& reported) {
 /// With what the call wants started and kept together with its outcome (W3).
 void Engine::State::take_report(ActiveJob& active, const CallReported& reported) {
   const Outcome& outcome = reported.outcome;
-  Decision decision = end_call(active.state(), reported.call.number, outcome, rulebook());
+  Decision decision = end_call(active.state(), reported.call.number, outcome, host.rulebook());
   auto* entries = std::get_if<Entries>(&decision);
   if (!entries) return;
-  touch(active);
+  jobs.touch(active);
   std::optional<StepIndex> spawning;
   bool goes_on = true;
   bool is_last_turn = false;
@@ -371,7 +373,7 @@ void Engine::State::take_report(ActiveJob& active, const CallReported& reported)
       const bool has_failed = is_last_turn && (outcome.kind == OutcomeKind::failed ||
                                                outcome.kind == OutcomeKind::refused);
       if ((goes_on || has_failed) && !outcome.messages.empty())
-        publish(active, ended->step, outcome);
+        messages.publish(active, ended->step, outcome);
       if (has_failed && outcome.checkpoint) {
         active.draft().blobs.push_back({.step = ended->step, .bytes = *outcome.checkpoint});
       }
@@ -383,30 +385,19 @@ void Engine::State::take_report(ActiveJob& active, const CallReported& reported)
     if (saves && !is_last_turn) keep_checkpoint(active, entry, *outcome.checkpoint);
   }
   if (goes_on && outcome.checkpoint && is_instance(active.state())) {
-    note_observed(active, *outcome.checkpoint);
+    messages.note_observed(active, *outcome.checkpoint);
   }
-  heed_letters(active, *entries);
-  add_spans(active, *entries);
+  messages.heed_letters(active, *entries);
+  add_spans(active, *entries, host);
   if (spawning) tally_spawns(active, *spawning, outcome.spawns.size());
-  active.write(std::move(*entries), now.wall);
+  active.write(std::move(*entries), host.now.wall);
   if (spawning) spawn(active, *spawning, outcome.spawns);
 }
 
-void Engine::State::keep_checkpoint(ActiveJob& active, const Entry& entry,
-                                    const std::string& bytes) {
-  const auto* moved = std::get_if<StepMoved>(&entry);
-  const bool goes_on = moved && (std::holds_alternative<Suspended>(moved->to) ||
-                                 std::holds_alternative<Succeeded>(moved->to));
-  if (!goes_on) return;
-  // The phase that the call was of; a probe that succeeds moves its step on.
-  const Phase phase = active.state().steps[moved->step].phase;
-  active.draft().blobs.push_back({StepBlob::Kind::checkpoint, moved->step, phase, {}, bytes});
-}
-
 void Engine::State::answer(ActiveJob& active, const VerbRequested& event) {
-  touch(active);
+  jobs.touch(active);
   if (!is_of_tenant(event, active.state())) {
-    effects.push_back({.action = AnswerVerb{event.reply, not_found(event.job)}});
+    output.answer(event.reply, not_found(event.job));
     return;
   }
   if (event.verb.kind == Verb::Kind::remove && active.state().settled) {
@@ -424,7 +415,7 @@ void Engine::State::answer(ActiveJob& active, const VerbRequested& event) {
   auto objection = refused_beside_call(calls.of(event.job), active.state(), event.verb);
   if (!objection) objection = refusal_by_ancestors(active.state(), active.ancestors, event.verb);
   if (objection) {
-    effects.push_back({.action = AnswerVerb{event.reply, *std::move(objection)}});
+    output.answer(event.reply, *std::move(objection));
     return;
   }
   const std::size_t before = active.draft().entries.size();
@@ -437,7 +428,7 @@ void Engine::State::answer(ActiveJob& active, const VerbRequested& event) {
     active.unqueue_all();  // each of its steps gets a new place
   }
   if (const auto* refused = std::get_if<Refused>(&decision)) {
-    effects.push_back({.action = AnswerVerb{event.reply, *refused}});
+    output.answer(event.reply, *refused);
   } else if (std::holds_alternative<Entries>(decision)) {
     // That it was asked is recorded in any case.
     const bool changed =
@@ -448,7 +439,7 @@ void Engine::State::answer(ActiveJob& active, const VerbRequested& event) {
   } else if (active.batches_open != 0) {
     active.repeated.push_back(event);
   } else {
-    effects.push_back({.action = AnswerVerb{event.reply, Accepted{}}});
+    output.answer(event.reply, Accepted{});
   }
 }
 
@@ -456,7 +447,7 @@ void Engine::State::answer(ActiveJob& active, const VerbRequested& event) {
 void Engine::State::answer_by_new_job(const ActiveJob& origin, const VerbRequested& event) {
   auto derived = derive(origin.state(), event.verb);
   if (const auto* refused = std::get_if<Refused>(&derived)) {
-    effects.push_back({.action = AnswerVerb{event.reply, *refused}});
+    output.answer(event.reply, *refused);
     return;
   }
   auto& made = std::get<DerivedJob>(derived);
@@ -469,65 +460,54 @@ void Engine::State::answer_by_new_job(const ActiveJob& origin, const VerbRequest
           .first_row = std::move(made.first_row)});
 }
 
-void Engine::State::answer_repeated(ActiveJob& active) {
-  for (const VerbRequested& event : std::exchange(active.repeated, {})) {
-    effects.push_back({.action = AnswerVerb{event.reply, Accepted{}}});
-  }
-}
-
 void Engine::State::park_refused(ActiveJob& active) {
   take(active, RecordRefused{});
   const JobId id = active.state().id;
   for (const auto& [number, track] : calls.of(id)) {
     if (track.is_over() || track.start == CallStart::unrecorded) continue;
-    held.insert(id);
-    effects.push_back({.action = StopCall{{id, number}, StopCause::abandon}});
+    calls.hold(id);
+    output.effects.push_back({.action = StopCall{{id, number}, StopCause::abandon}});
   }
-}
-
-bool Engine::State::has_call_alive(JobId id) const {
-  return std::ranges::any_of(calls.of(id), [](const CallTable::Call& call) {
-    return !call.track.is_over() && call.track.start != CallStart::unrecorded;
-  });
 }
 
 std::optional<LoadedJob> Engine::State::take_in(LoadedJob loaded) {
   const JobId id = loaded.id;
-  if (find(id)) return std::nullopt;
+  if (jobs.find(id)) return std::nullopt;
   RowTrim trim;
   std::optional<JobState> folded;
   try {
     folded = fold(loaded, [&](const JobState& job, const JournalRow& row) { trim.note(job, row); });
   } catch (const UnreadableRecord&) {
-    set_unreadable_aside(loaded);
+    quarantine.set_unreadable_aside(loaded);
     return loaded;
   }
-  if (keep_in_quarantine(loaded, *folded)) return std::nullopt;
+  if (quarantine.keep(loaded, *folded)) return std::nullopt;
   static_cast<void>(trim.take_droppable());
   const JobSize size(*folded, loaded);
-  ActiveJob& active = add_job(*std::move(folded), size);
+  ActiveJob& active = jobs.add(*std::move(folded), size);
   active.trim() = std::move(trim);
-  active.was_idle = now.wall - active.state().last_at > settings.set_aside_after;
+  active.was_idle = host.now.wall - active.state().last_at > host.settings.set_aside_after;
   Due aside;
   if (loaded.head.due) {
     aside = {*loaded.head.due, loaded.head.wait};
-    for (const Duration leap : moves)
-      aside.at = end_after_leap(aside.at, aside.span, leap, now.wall);
+    for (const Duration leap : host.moves)
+      aside.at = end_after_leap(aside.at, aside.span, leap, host.now.wall);
   }
   active.was_set_aside(aside.at, aside.span);
-  active.worker_use.was_handed_over = catalogue->has_other_hosts && has_ready_retry(active.state());
+  active.worker_use.was_handed_over =
+      host.catalogue->has_other_hosts && has_ready_retry(active.state());
   active.head_on_record = std::move(loaded.head);
   active.permits.load(loaded.mail.permits);
-  touch(active);
+  jobs.touch(active);
   settle_doubts(id, active.state().calls);
   if (active.state().settled) return std::nullopt;
   set_ancestors(active, std::move(loaded.mail.ancestors));
   // First of all: the store gave them before anything else could end those waits (E5).
   give(active, std::exchange(loaded.mail.posts, {}));
-  inherit_calls(active, aside);
+  detached_calls.inherit(active, aside);
   HostGone gone;
   for (const CallTable::Call& call : calls.of(id)) gone.alive.insert(call.number);
-  for (const CallId& call : settings.crashed) {
+  for (const CallId& call : host.settings.crashed) {
     if (call.job == id) gone.crashed.insert(call.number);
   }
   while (std::holds_alternative<Entries>(take(active, gone))) {
@@ -537,12 +517,8 @@ std::optional<LoadedJob> Engine::State::take_in(LoadedJob loaded) {
 }
 
 void Engine::State::defer(JobId id, Event event) {
-  deferred[id].push_back(std::move(event));
-  if (!find(id)) load(id);
-}
-
-void Engine::State::load(JobId id) {
-  if (loading.insert(id).second) requests.push_back(LoadJob{id});
+  loads.defer(id, std::move(event));
+  if (!jobs.find(id)) loads.load(id);
 }
 
 }  // namespace stepd::engine

@@ -7,7 +7,7 @@
 #include "host/core/engine/engine_state.hpp"
 #include "model/function_instance.hpp"
 
-/// A job takes the events and letters that the store has given to its waits.
+/// A job takes the events, letters and permits that the store has given to its waits.
 namespace stepd::engine {
 namespace {
 
@@ -37,7 +37,7 @@ void Engine::State::give(ActiveJob& active, std::vector<GivenEvent> posts) {
     return;
   }
   const auto limit =
-      step.ended_waits.empty() ? missed_limit(job, posts.front(), leaps) : std::nullopt;
+      step.ended_waits.empty() ? missed_limit(job, posts.front(), host.leaps) : std::nullopt;
   std::vector<TakenEvent> events;
   events.reserve(posts.size());
   for (GivenEvent& post : posts) {
@@ -50,13 +50,13 @@ void Engine::State::give(ActiveJob& active, std::vector<GivenEvent> posts) {
   if (limit) {
     take(active, TimePassed{.steps = {0}, .time_out = limit});
   } else {
-    intake = take_events(job, events, settings.limits.output_bytes_max);
-    active.write(std::move(intake.entries), now.wall);
+    intake = take_events(job, events, host.settings.limits.output_bytes_max);
+    active.write(std::move(intake.entries), host.now.wall);
   }
   for (const TakenEvent& surplus : std::span(events).subspan(intake.count)) {
     active.draft().returned.push_back({.number = surplus.number, .holder = job.id});
   }
-  touch(active);
+  jobs.touch(active);
 }
 
 /// What has ended the wait here meanwhile will not be on disk: the store gave the event first (E5).
@@ -64,7 +64,7 @@ void Engine::State::give(ActiveJob& active, std::vector<GivenEvent> posts) {
 void Engine::State::give(ActiveJob& active, GivenEvent post) {
   const EventNumber number = post.event.number;
   const StepIndex step = post.step;
-  if (const auto limit = missed_limit(active.state(), post, leaps)) {
+  if (const auto limit = missed_limit(active.state(), post, host.leaps)) {
     take(active, TimePassed{.steps = {step}, .time_out = limit});
     active.draft().taken.push_back(number);
     active.draft().returned.push_back({.number = number, .holder = active.state().id});
@@ -81,8 +81,20 @@ void Engine::State::give(ActiveJob& active, GivenEvent post) {
   const JobState& job = active.state();
   if (ignored && (job.backward || !job.progress.active.contains(step))) return;
   if (!ignored) active.state_on_record = std::move(state);
-  touch(active);
+  jobs.touch(active);
   active.draft().taken.push_back(number);
+}
+
+void Engine::State::hear_of_permit(ActiveJob& active, const Permit& news) {
+  if (!active.permits.hear(news)) return;
+  jobs.touch(active);
+  if (!news.cancelled && news.state != PermitState::dropped) return;
+  if (!std::holds_alternative<Entries>(take(active, Overlapped{}))) return;
+  // The store has counted what the schedule's own overlap policy drops.
+  if (news.slot != queue_slot || news.state != PermitState::dropped) return;
+  if (auto schedule = schedule_of_firing(*active.state().definition)) {
+    active.permits.count_skipped(*std::move(schedule));
+  }
 }
 
 }  // namespace stepd::engine

@@ -100,6 +100,13 @@ class JobPermits {
     if (std::erase_if(changes.requests, is_it) != 0) return;
     changes.updates.push_back(std::move(update));
   }
+  /// Returns whether the job has just regained the place that it had left in its queue (Q19).
+  bool end_vacancy() {
+    if (!is_granted(return_slot)) return false;
+    release(return_slot, CallHealth::unknown);
+    release(vacancy_slot, CallHealth::unknown);
+    return true;
+  }
   void count_skipped(SemaphoreOwner schedule) { changes_.ensure().skipped = std::move(schedule); }
 
   /// Ends the turn; see Change::permits.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <memory>
 #include <optional>
@@ -13,6 +14,7 @@
 #include "host/core/engine/call_lanes.hpp"
 #include "host/core/engine/job_size.hpp"
 #include "host/core/engine/worker_slots.hpp"
+#include "host/core/rules/job_state.hpp"
 #include "model/claim_jobs.hpp"
 
 namespace stepd::engine {
@@ -80,6 +82,14 @@ class TenantTable {
     if (--tenant.jobs == 0) --with_jobs_;
   }
 
+  /// A job of a tenant with a quota of calls has come into memory, and has no ready step yet.
+  void note_arrival(const std::string& name) { ++arrivals_[name]; }
+  [[nodiscard]] std::size_t arrivals(const std::string& name) const {
+    const auto found = arrivals_.find(name);
+    return found == arrivals_.end() ? 0 : found->second;
+  }
+  void end_turn() { arrivals_.clear(); }
+
   /// It is null unless some tenant has a quota of calls or of priority. Claims share it.
   [[nodiscard]] const std::shared_ptr<const Quotas>& quotas() const { return quotas_; }
   void set_quotas(Quotas quotas) {
@@ -87,6 +97,10 @@ class TenantTable {
     const bool is_used = quotas.any(
         [](const Quota& quota) { return quota.calls_max != 0 || quota.priority_max.has_value(); });
     quotas_ = is_used ? std::make_shared<const Quotas>(std::move(quotas)) : nullptr;
+  }
+  /// Returns the priority that the job is scheduled with (Q13).
+  [[nodiscard]] std::int32_t priority_of(const JobState& job) const {
+    return quotas_ ? quotas_->of(job.definition->tenant).capped(job.priority) : job.priority;
   }
   [[nodiscard]] std::map<std::string, TenantLoad>& all() { return tenants_; }
   [[nodiscard]] const std::map<std::string, TenantLoad>& all() const { return tenants_; }
@@ -127,6 +141,7 @@ class TenantTable {
   }
 
   std::map<std::string, TenantLoad> tenants_;
+  std::map<std::string, std::size_t> arrivals_;
   std::shared_ptr<const Quotas> quotas_;
   std::size_t with_jobs_ = 0;
   std::size_t size_max_ = size_kept;

@@ -1,3 +1,5 @@
+#include "host/core/engine/message_router.hpp"
+
 #include "base/json/json_children.hpp"
 #include "base/json/json_cursor.hpp"
 #include "base/json/json_pointer.hpp"
@@ -7,8 +9,10 @@
 #include "host/core/definition/step_snapshot.hpp"
 #include "host/core/definition/type_settings.hpp"
 #include "host/core/definition/validate.hpp"
-#include "host/core/engine/engine_state.hpp"
+#include "host/core/engine/call_keys.hpp"
+#include "host/core/engine/instance_jobs.hpp"
 #include "host/core/engine/job_ids.hpp"
+#include "host/core/engine/source_calls.hpp"
 #include "host/core/rules/failure_message.hpp"
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/why.hpp"
@@ -18,7 +22,6 @@
 #include "model/source_message.hpp"
 #include "model/tags.hpp"
 
-/// Messages on their way out: who hears of one, and the job that each of them gets (M1 to M5).
 namespace stepd::engine {
 namespace {
 
@@ -114,209 +117,7 @@ Entries first_row_of(const MessageLink& link) {
   return {Submitted{}, StepMoved{.resuming = true, .to = Suspended{wait_for_letter({})}}};
 }
 
-}  // namespace
-
-void Engine::State::on(MessageSent& event) {
-  const Subscription* recipient = event.recipient ? &*event.recipient : nullptr;
-  postings.emplace_back(message_of(std::move(event.message), {.tenant = event.tenant}, recipient));
-  effects.push_back({.action = AnswerEvent{event.reply, postings.size() - 1, {}}});
-}
-
-void Engine::State::on(LetterAsked& event) {
-  Redelivery redelivery{.tenant = event.tenant, .letter = event.letter, .at = now.wall};
-  if (event.recipient) {
-    SentMessage message =
-        message_of(std::move(event.message), {.tenant = event.tenant}, &*event.recipient);
-    redelivery.to = std::move(message.deliveries.front());
-  } else if (!event.forget) {
-    const auto meant = subscribers.of(event.message.type, event.tenant, event.subscriber);
-    if (meant.empty()) {
-      std::string refusal =
-          event.subscriber.empty()
-              ? "nothing subscribes to " + event.message.type + ": add a subscription first"
-              : event.subscriber + " does not subscribe to " + event.message.type +
-                    ": load its plugin or make the subscription, then replay";
-      effects.push_back({.action = AnswerEvent{event.reply, {}, std::move(refusal)}});
-      return;
-    }
-    const SentMessage message = message_of(std::move(event.message), {.tenant = event.tenant});
-    if (event.subscriber.empty()) {
-      for (const Subscriber* to : meant) {
-        redelivery.subscribers.push_back(delivery_of(message, *to, &event));
-      }
-    } else {
-      redelivery.to = delivery_of(message, *meant.front(), &event);
-    }
-  }
-  postings.emplace_back(std::move(redelivery));
-  effects.push_back({.action = AnswerEvent{event.reply, postings.size() - 1, {}}});
-}
-
-/// What a plugin hears of is for every tenant. A tenant that ends it has a row of its own that says
-/// so, which loading the plugin does not change; making it again takes that row away.
-void Engine::State::on(SubscriptionAsked& event) {
-  const Subscription& asked = event.edit.subscription;
-  Subscription of_plugin = asked;
-  of_plugin.tenant.clear();
-  const Subscriber* own = subscribers.find(asked);
-  const bool has_own = own && !own->as.silenced;
-  const bool is_of_plugin = subscribers.find(of_plugin) != nullptr;
-  if (event.edit.ends && is_of_plugin && !has_own) {
-    event.edit = {{.tenant = asked.tenant,
-                   .subscriber = asked.subscriber,
-                   .hears = {.type = asked.hears.type},
-                   .silenced = true}};
-  } else if (!event.edit.ends && is_of_plugin && asked.workflow.empty() && own && !has_own) {
-    event.edit = {own->as, true};
-  }
-  edit(std::move(event.edit));
-  effects.push_back({.action = AnswerEvent{event.reply, postings.size() - 1, {}}});
-}
-
-/// Checked here as well as in the store, because the subscribers change before the commit. Only a
-/// shared store knows whether another host came first; SettingsChanged tells the result (N14).
-void Engine::State::on(DefinitionsAsked& event) {
-  if (is_shared()) {
-    for (const StoredDefinition& row : event.edit.rows) {
-      auto policy = QueuesAndLimits{}.put(row, now.wall);
-      if (policy) event.edit.policies.push_back(*std::move(policy));
-    }
-    postings.emplace_back(std::move(event.edit));
-    effects.push_back({.action = AnswerEvent{event.reply, postings.size() - 1, {}}});
-    return;
-  }
-  if (event.edit.revision != settings.definitions_revision + definition_edits) {
-    effects.push_back({.action = AnswerEvent{event.reply, {}, "the definitions have changed"}});
-    return;
-  }
-  ++definition_edits;
-  for (const StoredDefinition& row : event.edit.rows) {
-    if (auto edit = semaphores.put(row, now.wall)) event.edit.policies.push_back(*std::move(edit));
-  }
-  for (const SubscriptionEdit& each : event.edit.subscriptions) {
-    if (each.ends) {
-      subscribers.end(each.subscription);
-    } else {
-      subscribers.put(each.subscription);
-    }
-  }
-  postings.emplace_back(std::move(event.edit));
-  effects.push_back({.action = AnswerEvent{event.reply, postings.size() - 1, {}}});
-}
-
-/// Those of a plugin outlive it: while it is away its letters wait (M17).
-void Engine::State::edit(SubscriptionEdit edit) {
-  if (edit.ends) {
-    subscribers.end(edit.subscription);
-  } else {
-    subscribers.put(edit.subscription);
-  }
-  postings.emplace_back(std::move(edit));
-}
-
-/// The other hosts do not count one that drains, and edit in its place (N8).
-void Engine::State::subscribe_plugins() {
-  resubscribe_at.reset();
-  if (draining && catalogue->has_other_hosts) return;
-  for (SubscriptionEdit& wanted : subscribers.edits_for(*catalogue)) edit(std::move(wanted));
-}
-
-SentMessage Engine::State::message_of(Publish wish, const Publisher& from,
-                                      const Subscription* recipient) {
-  SentMessage message{.tenant = from.tenant,
-                      .id = std::move(wish.id),
-                      .type = std::move(wish.type),
-                      .correlation = std::move(wish.correlation),
-                      .to = std::move(wish.to),
-                      .body = std::move(wish.body),
-                      .at = now.wall,
-                      .chain = from.chain,
-                      .by = from.job,
-                      .headers = std::move(wish.headers)};
-  message.states_correlation = !message.correlation.empty();
-  if (message.id.empty()) message.id = to_text(ids.next(now.wall));
-  if (message.correlation.empty()) message.correlation = from.correlation;
-  if (message.correlation.empty()) message.correlation = message.id;
-  if (recipient != nullptr) {
-    message.deliveries.push_back(delivery_of(message, subscriber_of(*recipient)));
-  } else if (!wish.is_unheard) {
-    for (const Subscriber* to : subscribers.of(message.type, message.tenant, message.to)) {
-      message.deliveries.push_back(delivery_of(message, *to));
-    }
-  }
-  if (!message.to.empty() && message.deliveries.empty()) {
-    message.deliveries.push_back({.subscriber = message.to});
-  }
-  // Their jobs are claimed like any other.
-  if (!message.deliveries.empty()) window.note_store_grew();
-  return message;
-}
-
-/// The outbox's job hands each row to a consumer of its own plugin, which no limit may hold (L1).
-bool Engine::State::continues_own_job(const SentMessage& message, const Subscriber& to) {
-  const ActiveJob* sender = message.by && to.as.by_plugin ? find(*message.by) : nullptr;
-  if (sender == nullptr || !sender->state().definition->is_own) return false;
-  const StepType* publisher = catalogue->find(sender->state().definition->steps.front().type);
-  const StepType* consumer = catalogue->find(to.as.subscriber);
-  return publisher != nullptr && consumer != nullptr && publisher->plugin == consumer->plugin;
-}
-
-Delivery Engine::State::delivery_of(const SentMessage& message, const Subscriber& to,
-                                    const LetterAsked* replay) {
-  Delivery delivery{.subscriber = to.as.subscriber,
-                    .to_instance = to.as.saga,
-                    .name = message.correlation,
-                    .hears = to.as.hears,
-                    .once = to.as.once,
-                    .to_function = to.as.is_of_function()};
-  if (!to.as.hears.named_by.empty()) {
-    text::ValueName name = value_at(message.body, to.as.hears.named_by);
-    delivery.name = std::move(name.text);
-    delivery.spellings = std::move(name.spellings);
-  }
-  if (to.as.saga && !to.as.hears.starts) return delivery;
-  if (delivery.to_function) {
-    if (to.workflow) delivery.job = function_instance(*to.workflow, delivery.name);
-    return delivery;
-  }
-  JobDefinition definition = job_for(message, to, delivery.name);
-  if (auto error = to.is_damaged ? damage_of(to.as).error()
-                                 : bind_message(definition, message, settings.limits)) {
-    delivery.bad_arguments = std::make_shared<const BadArguments>(
-        bad_arguments(message, to, *std::move(error), replay != nullptr));
-    return delivery;
-  }
-  definition.is_own = continues_own_job(message, to);
-  if (!to.as.saga && !definition.is_own) add_type_settings(definition, *catalogue, {});
-  if (!to.as.saga && definition.message) {
-    definition.message->replayed = replay != nullptr;
-    if (!replay || !replay->keys_spent) definition.key_root = key_root_of(message, to);
-  }
-  if (replay != nullptr && definition.admission) {
-    // This is below the id of each job that a later message has made (Q16).
-    const TimePoint published = std::chrono::floor<std::chrono::milliseconds>(replay->published_at);
-    definition.admission->place = JobId{first_id_from(published).value - 1};
-  }
-  delivery.job = job_made(definition, to.workflow ? "" : std::string_view(message.type));
-  if (message.states_correlation) hold_in_order(*delivery.job, definition, to.as);
-  return delivery;
-}
-
-BadArguments Engine::State::bad_arguments(const SentMessage& message, const Subscriber& to,
-                                          Error error, bool is_replay) {
-  if (is_fault(message.type)) return {.error = std::move(error)};
-  const Letter letter{.id = message.id, .type = message.type, .body = message.body};
-  // The failure of a replay is another one, and gets a new id.
-  Publish fault{.id = is_replay ? "" : cause_digest({message.id, to.as.subscriber}) + "/fault",
-                .type = fault_of(message.type),
-                .correlation = message.correlation,
-                .body = fault_body(letter, to.as.subscriber, error)};
-  return {std::move(error),
-          message_of(std::move(fault), {.tenant = message.tenant, .chain = message.chain})};
-}
-
-JobDefinition Engine::State::job_for(const SentMessage& message, const Subscriber& to,
-                                     const std::string& name) const {
+JobDefinition job_for(const SentMessage& message, const Subscriber& to, const std::string& name) {
   JobDefinition definition;
   if (to.workflow) {
     definition = *to.workflow;
@@ -332,35 +133,239 @@ JobDefinition Engine::State::job_for(const SentMessage& message, const Subscribe
   return definition;
 }
 
+/// Lets the job of a message be made for a build that subscribes to its type.
+void prefer_subscriber(JobDefinition& definition, std::string_view message_type,
+                       const HostContext& host) {
+  StepDefinition& step = definition.steps.front();
+  if (!definition.message || definition.message->subscriber != step.type) return;
+  const StepType* loaded = host.catalogue->find(step.type);
+  if (loaded == nullptr || loaded->subscribes_to(message_type)) return;
+  for (const EarlierBuild& build : host.catalogue->earlier_builds(step.type)) {
+    if (!build.loaded_elsewhere || !build.type.subscribes_to(message_type)) continue;
+    step.snapshot = snapshot_of(build.type, step, host.settings.defaults, definition);
+    return;
+  }
+}
+
+}  // namespace
+
+/// What a plugin hears of is for every tenant. A tenant that ends it has a row of its own that says
+/// so, which loading the plugin does not change; making it again takes that row away.
+void MessageRouter::subscribe(SubscriptionAsked& event) {
+  const Subscription& asked = event.edit.subscription;
+  Subscription of_plugin = asked;
+  of_plugin.tenant.clear();
+  const Subscriber* own = subscribers_.find(asked);
+  const bool has_own = own && !own->as.silenced;
+  const bool is_of_plugin = subscribers_.find(of_plugin) != nullptr;
+  if (event.edit.ends && is_of_plugin && !has_own) {
+    event.edit = {{.tenant = asked.tenant,
+                   .subscriber = asked.subscriber,
+                   .hears = {.type = asked.hears.type},
+                   .silenced = true}};
+  } else if (!event.edit.ends && is_of_plugin && asked.workflow.empty() && own && !has_own) {
+    event.edit = {own->as, true};
+  }
+  follow(event.edit);
+  output_.post(event.reply, std::move(event.edit));
+}
+
+/// Those of a plugin outlive it: while it is away its letters wait (M17).
+void MessageRouter::follow(const SubscriptionEdit& edit) {
+  if (edit.ends) {
+    subscribers_.end(edit.subscription);
+  } else {
+    subscribers_.put(edit.subscription);
+  }
+}
+
+/// Another host may have edited the subscriptions of our plugins, and may know of a newer build. A
+/// second later both know the same catalogues, so they do not undo each other's edits.
+void MessageRouter::replace(std::span<const Subscription> subscriptions) {
+  subscribers_ = {};
+  for (const Subscription& each : subscriptions) subscribers_.put(each);
+  if (resubscribe_at_ || subscribers_.edits_for(*host_.catalogue).empty()) return;
+  resubscribe_at_ = host_.now.steady + std::chrono::seconds(1);
+}
+
+/// The other hosts do not count one that drains, and edit in its place (N8).
+void MessageRouter::subscribe_plugins() {
+  resubscribe_at_.reset();
+  if (host_.draining && host_.catalogue->has_other_hosts) return;
+  for (SubscriptionEdit& wanted : subscribers_.edits_for(*host_.catalogue)) {
+    follow(wanted);
+    output_.postings.emplace_back(std::move(wanted));
+  }
+}
+
+void MessageRouter::send(MessageSent& event) {
+  const Subscription* recipient = event.recipient ? &*event.recipient : nullptr;
+  output_.post(event.reply,
+               message_of(std::move(event.message), {.tenant = event.tenant}, recipient));
+}
+
+void MessageRouter::replay(LetterAsked& event) {
+  Redelivery redelivery{.tenant = event.tenant, .letter = event.letter, .at = host_.now.wall};
+  if (event.recipient) {
+    SentMessage message =
+        message_of(std::move(event.message), {.tenant = event.tenant}, &*event.recipient);
+    redelivery.to = std::move(message.deliveries.front());
+  } else if (!event.forget) {
+    const auto meant = subscribers_.of(event.message.type, event.tenant, event.subscriber);
+    if (meant.empty()) {
+      std::string refusal =
+          event.subscriber.empty()
+              ? "nothing subscribes to " + event.message.type + ": add a subscription first"
+              : event.subscriber + " does not subscribe to " + event.message.type +
+                    ": load its plugin or make the subscription, then replay";
+      output_.effects.push_back({.action = AnswerEvent{event.reply, {}, std::move(refusal)}});
+      return;
+    }
+    const SentMessage message = message_of(std::move(event.message), {.tenant = event.tenant});
+    if (event.subscriber.empty()) {
+      for (const Subscriber* to : meant) {
+        redelivery.subscribers.push_back(delivery_of(message, *to, &event));
+      }
+    } else {
+      redelivery.to = delivery_of(message, *meant.front(), &event);
+    }
+  }
+  output_.post(event.reply, std::move(redelivery));
+}
+
+SentMessage MessageRouter::message_of(Publish wish, const Publisher& from,
+                                      const Subscription* recipient) {
+  SentMessage message{.tenant = from.tenant,
+                      .id = std::move(wish.id),
+                      .type = std::move(wish.type),
+                      .correlation = std::move(wish.correlation),
+                      .to = std::move(wish.to),
+                      .body = std::move(wish.body),
+                      .at = host_.now.wall,
+                      .chain = from.chain,
+                      .by = from.job,
+                      .headers = std::move(wish.headers)};
+  message.states_correlation = !message.correlation.empty();
+  if (message.id.empty()) message.id = to_text(ids_.next(host_.now.wall));
+  if (message.correlation.empty()) message.correlation = from.correlation;
+  if (message.correlation.empty()) message.correlation = message.id;
+  if (recipient != nullptr) {
+    message.deliveries.push_back(delivery_of(message, subscriber_of(*recipient)));
+  } else if (!wish.is_unheard) {
+    for (const Subscriber* to : subscribers_.of(message.type, message.tenant, message.to)) {
+      message.deliveries.push_back(delivery_of(message, *to));
+    }
+  }
+  if (!message.to.empty() && message.deliveries.empty()) {
+    message.deliveries.push_back({.subscriber = message.to});
+  }
+  // Their jobs are claimed like any other.
+  if (!message.deliveries.empty()) window_.note_store_grew();
+  return message;
+}
+
+/// The outbox's job hands each row to a consumer of its own plugin, which no limit may hold (L1).
+bool MessageRouter::continues_own_job(const SentMessage& message, const Subscriber& to) const {
+  const ActiveJob* sender = message.by && to.as.by_plugin ? jobs_.find(*message.by) : nullptr;
+  if (sender == nullptr || !sender->state().definition->is_own) return false;
+  const StepType* publisher = host_.catalogue->find(sender->state().definition->steps.front().type);
+  const StepType* consumer = host_.catalogue->find(to.as.subscriber);
+  return publisher != nullptr && consumer != nullptr && publisher->plugin == consumer->plugin;
+}
+
+Delivery MessageRouter::delivery_of(const SentMessage& message, const Subscriber& to,
+                                    const LetterAsked* replay) {
+  Delivery delivery{.subscriber = to.as.subscriber,
+                    .to_instance = to.as.saga,
+                    .name = message.correlation,
+                    .hears = to.as.hears,
+                    .once = to.as.once,
+                    .to_function = to.as.is_of_function()};
+  if (!to.as.hears.named_by.empty()) {
+    text::ValueName name = value_at(message.body, to.as.hears.named_by);
+    delivery.name = std::move(name.text);
+    delivery.spellings = std::move(name.spellings);
+  }
+  if (to.as.saga && !to.as.hears.starts) return delivery;
+  if (delivery.to_function) {
+    if (!to.workflow) return delivery;
+    JobDefinition first = function_instance(*to.workflow, delivery.name, host_);
+    delivery.job = job_made(first);
+    return delivery;
+  }
+  JobDefinition definition = job_for(message, to, delivery.name);
+  if (auto error = to.is_damaged ? damage_of(to.as).error()
+                                 : bind_message(definition, message, host_.settings.limits)) {
+    delivery.bad_arguments = std::make_shared<const BadArguments>(
+        bad_arguments(message, to, *std::move(error), replay != nullptr));
+    return delivery;
+  }
+  definition.is_own = continues_own_job(message, to);
+  if (!to.as.saga && !definition.is_own) add_type_settings(definition, *host_.catalogue, {});
+  if (!to.as.saga && definition.message) {
+    definition.message->replayed = replay != nullptr;
+    if (!replay || !replay->keys_spent)
+      definition.key_root = key_root_of(message, to, host_.settings);
+  }
+  if (replay != nullptr && definition.admission) {
+    // This is below the id of each job that a later message has made (Q16).
+    const TimePoint published = std::chrono::floor<std::chrono::milliseconds>(replay->published_at);
+    definition.admission->place = JobId{first_id_from(published).value - 1};
+  }
+  delivery.job = job_made(definition, to.workflow ? "" : std::string_view(message.type));
+  if (message.states_correlation) admissions_.hold_in_order(*delivery.job, definition, to.as);
+  return delivery;
+}
+
+BadArguments MessageRouter::bad_arguments(const SentMessage& message, const Subscriber& to,
+                                          Error error, bool is_replay) {
+  if (is_fault(message.type)) return {.error = std::move(error)};
+  const Letter letter{.id = message.id, .type = message.type, .body = message.body};
+  // The failure of a replay is another one, and gets a new id.
+  Publish fault{.id = is_replay ? "" : cause_digest({message.id, to.as.subscriber}) + "/fault",
+                .type = fault_of(message.type),
+                .correlation = message.correlation,
+                .body = fault_body(letter, to.as.subscriber, error)};
+  return {std::move(error),
+          message_of(std::move(fault), {.tenant = message.tenant, .chain = message.chain})};
+}
+
 /// As the step types are today, and not when somebody subscribed (J2).
-NewJob Engine::State::job_made(JobDefinition& definition, std::string_view message_type) {
-  renew_snapshots(definition, *catalogue, settings.defaults);
-  if (catalogue->has_other_hosts && !message_type.empty())
-    prefer_subscriber(definition, message_type);
+NewJob MessageRouter::job_made(JobDefinition& definition, std::string_view message_type) {
+  renew_snapshots(definition, *host_.catalogue, host_.settings.defaults);
+  if (host_.catalogue->has_other_hosts && !message_type.empty())
+    prefer_subscriber(definition, message_type, host_);
   const bool waits = definition.message->instance;
-  NewJob job{.id = next_job_id(ids, now.wall, settings.session_token),
+  NewJob job{.id = next_job_id(ids_, host_.now.wall, host_.settings.session_token),
              .tenant = definition.tenant,
              .name = definition.name,
              .head = {.word = waits ? JobWord::waiting : JobWord::queued,
-                      .due = now.wall,
+                      .due = host_.now.wall,
                       .priority = definition.priority},
-             .at = now.wall,
+             .at = host_.now.wall,
              .definition = encode(definition),
              // NOLINTNEXTLINE(bugprone-unchecked-optional-access): every such job has a message
              .first_row = encode(first_row_of(*definition.message)),
              .tags = tags_of(definition)};
-  hold_at_gate(job, definition);
+  admissions_.hold_at_gate(job, definition);
   return job;
+}
+
+bool MessageRouter::hold_in_order(NewJob& made, const JobDefinition& definition) {
+  const std::optional<MessageLink>& link = definition.message;
+  if (!link || link->correlation == link->id) return false;
+  const auto to = subscribers_.of(link->type, definition.tenant, link->subscriber);
+  return !to.empty() && admissions_.hold_in_order(made, definition, to.front()->as);
 }
 
 /// A message's id is made of what its call is called by, so that a repeated call publishes nothing
 /// anew (M2).
-void Engine::State::publish(ActiveJob& active, StepIndex step, const Outcome& outcome) {
+void MessageRouter::publish(ActiveJob& active, StepIndex step, const Outcome& outcome) {
   const JobState& job = active.state();
   // A step that suspends is called again from its beginning, and would publish them again.
   const bool comes_again = outcome.kind == OutcomeKind::suspended && !is_instance(job);
   const std::optional<Letter> letter = letter_of(job, step);
-  const std::string key = key_of(job, step, job.steps[step].phase);
+  const std::string key = key_of(job, step, job.steps[step].phase, host_.settings);
   const Publisher from{.tenant = job.definition->tenant,
                        .job = job.id,
                        .correlation = correlation_of(job, letter),
@@ -377,7 +382,7 @@ void Engine::State::publish(ActiveJob& active, StepIndex step, const Outcome& ou
     const bool holds_job = outcome.flow && outcome.flow->outbox_jobs.contains(wish.name);
     const Spawn* checked = holds_job ? &outcome.flow->outbox_jobs.at(wish.name) : nullptr;
     SentMessage& sent = active.draft().messages.emplace_back(message_of(std::move(wish), from));
-    if (checked != nullptr) start_outbox_job(sent, *checked);
+    if (checked != nullptr) children_.start_outbox_job(sent, *checked);
     // The broker forgets the message, so a dead letter without a subscriber keeps it (M3).
     if (sent.deliveries.empty() && is_received) sent.deliveries.emplace_back();
     sent.may_repeat = comes_again;
@@ -387,10 +392,10 @@ void Engine::State::publish(ActiveJob& active, StepIndex step, const Outcome& ou
 }
 
 /// By this value messages find it that it observes (M7).
-void Engine::State::note_observed(ActiveJob& active, const std::string& state) {
+void MessageRouter::note_observed(ActiveJob& active, const std::string& state) {
   const JobDefinition& definition = *active.state().definition;
   if (!definition.message) return;
-  const auto hears = subscribers.observing(definition.message->subscriber);
+  const auto hears = subscribers_.observing(definition.message->subscriber);
   if (hears.empty()) return;
   Observations observed{.tenant = definition.tenant, .saga = definition.message->subscriber};
   for (const Hears* each : hears) {
@@ -401,7 +406,7 @@ void Engine::State::note_observed(ActiveJob& active, const std::string& state) {
 }
 
 /// The letter is dead, and a message tells those who want to know (M11, M13).
-void Engine::State::give_up(ActiveJob& active, const Letter& letter, const Error& error) {
+void MessageRouter::give_up(ActiveJob& active, const Letter& letter, const Error& error) {
   const JobState& job = active.state();
   if (is_timeout(letter.type)) return;
   const std::string& subscriber = job.definition->message->subscriber;
@@ -410,7 +415,7 @@ void Engine::State::give_up(ActiveJob& active, const Letter& letter, const Error
   active.draft().given_up.push_back({tenant, subscriber, letter, error, keys_spent});
   if (is_fault(letter.type)) return;
   // A replay may have the same key, and its failure is another one.
-  std::string id = key_of(job, 0, Phase::execute) + "/fault";
+  std::string id = key_of(job, 0, Phase::execute, host_.settings) + "/fault";
   if (letter.replayed) id += '/' + to_text(job.id) + '/' + std::to_string(job.calls);
   Publish fault{.id = std::move(id),
                 .type = fault_of(letter.type),
@@ -420,16 +425,16 @@ void Engine::State::give_up(ActiveJob& active, const Letter& letter, const Error
       message_of(std::move(fault), {.tenant = tenant, .job = job.id, .chain = letter.chain}));
 }
 
-std::unique_ptr<SentMessage> Engine::State::failure_to_publish(const JobState& job) {
+std::unique_ptr<SentMessage> MessageRouter::failure_to_publish(const JobState& job) {
   const std::string& tenant = job.definition->tenant;
-  if (!publishes_failure(job) || subscribers.of(job_failed_type, tenant, {}).empty())
+  if (!publishes_failure(job) || subscribers_.of(job_failed_type, tenant, {}).empty())
     return nullptr;
   const std::optional<MessageLink>& cause = job.definition->message;
   return std::make_unique<SentMessage>(message_of(
       failure_message(job), {.tenant = tenant, .job = job.id, .chain = cause ? cause->chain : 0}));
 }
 
-void Engine::State::heed_letters(ActiveJob& active, const Entries& entries) {
+void MessageRouter::heed_letters(ActiveJob& active, const Entries& entries) {
   const LetterTaken* taken = nullptr;  // A damaged letter is taken and dropped at once (D10).
   for (const Entry& entry : entries) {
     if (const auto* next = std::get_if<LetterTaken>(&entry)) taken = next;
@@ -443,12 +448,17 @@ void Engine::State::heed_letters(ActiveJob& active, const Entries& entries) {
 }
 
 /// What the end of a job means for the message that it was made for, or for its saga.
-void Engine::State::end_for_message(ActiveJob& active) {
+void MessageRouter::end_for_message(ActiveJob& active) {
   const JobState& job = active.state();
   if (undone_job(*job.definition)) return;  // The message was handled, and stays so.
   const MessageLink& link = *job.definition->message;
   if (link.is_function_instance) {
-    active.draft().instance_end = end_of_function_instance(job, link);
+    InstanceEnd end{.tenant = job.definition->tenant,
+                    .saga = link.subscriber,
+                    .correlation = link.correlation,
+                    .first_message = link.id};
+    if (auto next = successor_of(job, link, host_)) end.next = job_made(*next);
+    active.draft().instance_end = std::move(end);
     return;
   }
   const bool succeeded = job.settled == SettledState::succeeded;
@@ -469,7 +479,7 @@ void Engine::State::end_for_message(ActiveJob& active) {
                   .saga = link.subscriber,
                   .correlation = link.correlation,
                   .has_begun = is_lost || step.has_begun || job.settled != SettledState::failed};
-  if (!end.has_begun || (!is_lost && subscribers.restarts(link.subscriber))) {
+  if (!end.has_begun || (!is_lost && subscribers_.restarts(link.subscriber))) {
     JobDefinition next = *job.definition;
     next.origin.reset();
     next.steps.front().snapshot.reset();

@@ -1,3 +1,5 @@
+#include "host/core/engine/admissions.hpp"
+
 #include <algorithm>
 #include <ranges>
 #include <utility>
@@ -5,19 +7,16 @@
 
 #include "base/json/json_cursor.hpp"
 #include "host/core/definition/type_settings.hpp"
-#include "host/core/engine/engine_state.hpp"
 #include "host/core/rules/admission_rules.hpp"
 #include "host/core/rules/failure_message.hpp"
 #include "host/core/rules/rules.hpp"
 #include "model/checksum.hpp"
 #include "model/codec.hpp"
 #include "model/damage.hpp"
+#include "model/tags.hpp"
 
-/// Asking for permits, using them and giving them back (L1, Q1, K1, S1). The store grants them.
 namespace stepd::engine {
 namespace {
-
-PermitSlot slot_at(Gate gate) { return gate == Gate::schedule ? schedule_slot : queue_slot; }
 
 std::string queue_in_words(const HeldQueue& queue) {
   return "queue " + queue.name + (queue.key ? " (key " + text::in_quotes(*queue.key) + ")" : "");
@@ -32,12 +31,6 @@ std::optional<Error> nesting_problem(const HeldQueue& held, const HeldQueue& wan
                    queue_in_words(held) +
                    "; queues do not nest, because that can deadlock: remove one of the queues, use "
                    "a limit, or start this job with a message"};
-}
-
-/// Returns the schedule that has submitted the job. A rerun or an undo is no firing.
-std::optional<SemaphoreOwner> schedule_of_firing(const JobDefinition& job) {
-  if (!job.admission || !job.admission->schedule || job.origin) return std::nullopt;
-  return SemaphoreOwner{job.tenant, DefinitionKind::schedule, job.admission->schedule->name};
 }
 
 /// No queue drops a backfilled firing, which has a submitter. One that was caught up is dropped
@@ -76,21 +69,31 @@ CallHealth health_of_last_call(const Entries& entries, StepIndex step) {
 
 }  // namespace
 
-Permit Engine::State::new_permit(const JobState& job, PermitSlot slot, SemaphoreOwner owner) {
+std::optional<SemaphoreOwner> schedule_of_firing(const JobDefinition& job) {
+  if (!job.admission || !job.admission->schedule || job.origin) return std::nullopt;
+  return SemaphoreOwner{job.tenant, DefinitionKind::schedule, job.admission->schedule->name};
+}
+
+void Admissions::replace(std::span<const StoredDefinition> rows) {
+  semaphores_ = {};
+  for (const StoredDefinition& each : rows) semaphores_.put(each, {});
+}
+
+Permit Admissions::new_permit(const JobState& job, PermitSlot slot, SemaphoreOwner owner) {
   const StepState* step = is_of_call(slot) ? &job.steps[step_of_slot(slot)] : nullptr;
-  const TimePoint since = std::min(now.wall, step ? step->ready_since : at_gate_since(job));
+  const TimePoint since = std::min(host_.now.wall, step ? step->ready_since : at_gate_since(job));
   return {.job = job.id,
           .slot = slot,
-          .ticket = ids.next(now.wall).value,
+          .ticket = ids_.next(host_.now.wall).value,
           .owner = std::move(owner),
           .since = since,
-          .turn = turn_of(since, priority_of(job)),
+          .turn = turn_of(since, tenants_.priority_of(job)),
           .first = step ? step->phase == Phase::compensate : job.backward,
           .patient = !step && job.past_pivot,  // it could not be dropped
           .attempts = step ? step->attempts : 0};
 }
 
-Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
+Admissions::GateAnswer Admissions::ask_at_gate(const JobState& job) {
   const JobDefinition& definition = *job.definition;
   const Admission& admission = *definition.admission;
   if (job.gate == Gate::schedule) {
@@ -100,14 +103,14 @@ Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
     permit.patient = link.patient;
     return PermitRequest{std::move(permit), link.overlap};
   }
-  if (semaphores.is_damaged(definition.tenant, admission.queue) && !job.backward) {
+  if (semaphores_.is_damaged(definition.tenant, admission.queue) && !job.backward) {
     return damage_of(DefinitionKey{definition.tenant, DefinitionKind::queue, admission.queue})
         .error();
   }
-  const SemaphoreDefinition* queue = semaphores.queue(definition.tenant, admission.queue);
+  const SemaphoreDefinition* queue = semaphores_.queue(definition.tenant, admission.queue);
   if (queue == nullptr) {
     // The queue has been deleted (Q7), unless nothing has checked it: a message's job (U19).
-    if (job.backward || !definition.message || !has_declared_queue(definition, *catalogue))
+    if (job.backward || !definition.message || !has_declared_queue(definition, *host_.catalogue))
       return Admitted{};
     return Error{"unknown_queue", "its step declares the queue " + admission.queue +
                                       ", which this tenant does not have; apply it or add the "
@@ -117,9 +120,9 @@ Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
   std::vector<std::string> spellings;
   if (queue->key) {
     auto key = spelled_semaphore_key(*queue->key, {definition.tenant, definition.args.view()});
-    if (std::holds_alternative<Error>(key) && has_type_settings(definition, *catalogue)) {
+    if (std::holds_alternative<Error>(key) && has_type_settings(definition, *host_.catalogue)) {
       // A declared queue reads the arguments of its step, which a message may have supplied (U19).
-      if (const auto args = next_args(job, 0, rulebook()))
+      if (const auto args = next_args(job, 0, host_.rulebook()))
         key = spelled_semaphore_key(*queue->key, {definition.tenant, args->view()});
     }
     auto* error = std::get_if<Error>(&key);
@@ -150,7 +153,7 @@ Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
 }
 
 /// Jobs ask in the order in which they are accepted, and wait on disk (Q3).
-bool Engine::State::hold_at_gate(NewJob& made, const JobDefinition& definition) {
+bool Admissions::hold_at_gate(NewJob& made, const JobDefinition& definition) {
   if (!definition.admission || !next_gate(definition, std::nullopt)) return false;
   JobState job = fresh(made.id, {std::shared_ptr<void>(), &definition});
   apply(job, JournalRow{1, made.at, decode_entries(made.first_row)});
@@ -160,16 +163,16 @@ bool Engine::State::hold_at_gate(NewJob& made, const JobDefinition& definition) 
     GateAnswer answer = ask_at_gate(job);
     auto* request = std::get_if<PermitRequest>(&answer);
     if (request == nullptr) return false;
-    made.permits = PermitChanges{.now = now.wall, .requests = {std::move(*request)}};
-    due = deadline_from(now.wall, definition);
+    made.permits = PermitChanges{.now = host_.now.wall, .requests = {std::move(*request)}};
+    due = deadline_from(host_.now.wall, definition);
   }
   wait_on_disk(made, due, job.backward ? JobWord::compensating : JobWord::waiting);
   return true;
 }
 
 /// A queue alone orders its jobs. The correlation id of a fault is only inherited.
-bool Engine::State::hold_in_order(NewJob& made, const JobDefinition& definition,
-                                  const Subscription& subscription) {
+bool Admissions::hold_in_order(NewJob& made, const JobDefinition& definition,
+                               const Subscription& subscription) {
   if (!definition.message || !subscription.ordered || subscription.saga) return false;
   const MessageLink& link = *definition.message;
   const bool has_queue = definition.admission && !definition.admission->queue.empty();
@@ -180,83 +183,55 @@ bool Engine::State::hold_in_order(NewJob& made, const JobDefinition& definition,
   const std::string& target = definition.workflow ? definition.workflow->name : link.subscriber;
   Permit permit{.job = made.id,
                 .slot = order_slot,
-                .ticket = ids.next(now.wall).value,
+                .ticket = ids_.next(host_.now.wall).value,
                 .owner = {definition.tenant, DefinitionKind::subscription, target},
                 .key = link.correlation,
-                .since = now.wall,
-                .turn = turn_of(now.wall, 0)};
-  made.permits = PermitChanges{.now = now.wall, .requests = {{std::move(permit)}}};
-  wait_on_disk(made, deadline_from(now.wall, definition), JobWord::waiting);
+                .since = host_.now.wall,
+                .turn = turn_of(host_.now.wall, 0)};
+  made.permits = PermitChanges{.now = host_.now.wall, .requests = {{std::move(permit)}}};
+  wait_on_disk(made, deadline_from(host_.now.wall, definition), JobWord::waiting);
   return true;
 }
 
-void Engine::State::wait_on_disk(NewJob& made, std::optional<Due> due, JobWord word) {
+void Admissions::wait_on_disk(NewJob& made, std::optional<Due> due, JobWord word) {
   // A job that is due stays `queued`, and so stays due if the clock is set back. So does one whose
   // wait the store is about to move by a leap that came before it (T1).
   const bool is_loaded_first =
-      due && (due->at <= now.wall || (!moves.empty() && due->span != Duration::zero()));
+      due && (due->at <= host_.now.wall || (!host_.moves.empty() && due->span != Duration::zero()));
   if (is_loaded_first) {
-    due = Due{now.wall, Duration::zero()};
+    due = Due{host_.now.wall, Duration::zero()};
   } else {
     made.head.word = word;
   }
-  made.head.due = due ? std::optional(std::max(due->at, now.wall)) : std::nullopt;
+  made.head.due = due ? std::optional(std::max(due->at, host_.now.wall)) : std::nullopt;
   made.head.wait = due ? due->span : Duration::zero();
-  window.note_due(made.head.due, now);
+  window_.note_due(made.head.due, host_.now);
 }
 
 /// The job's second row uses the permit, and is committed together with its first (Q18). If the
 /// queue has no room, that row is a conflict, and the job is loaded again and waits (D1).
-void Engine::State::start_in_free_queue(NewJob& made,
-                                        std::shared_ptr<const JobDefinition> definition) {
+void Admissions::start_in_free_queue(NewJob& made, std::shared_ptr<const JobDefinition> definition,
+                                     BatchId batch) {
   if (!made.permits || made.head.word != JobWord::waiting) return;
   const PermitRequest& request = made.permits->requests.front();
   const bool may_be_free = request.permit.slot == queue_slot && request.spellings.empty() &&
                            request.overlap != Overlap::debounce;
-  if (!may_be_free || !free_queues.try_start(request.permit, batch, now.steady)) return;
+  if (!may_be_free || !free_queues_.try_start(request.permit, batch, host_.now.steady)) return;
   made.claimed = true;
   const JobSize size(*definition, made.definition.size());
   JobState job = fresh(made.id, std::move(definition));
   apply(job, JournalRow{1, made.at, decode_entries(made.first_row)});
-  ActiveJob& active = add_job(std::move(job), size);
-  window.note_accepted();
+  ActiveJob& active = jobs_.add(std::move(job), size);
+  window_.note_accepted();
   active.head_on_record = made.head;
   Permit granted = request.permit;
   granted.state = PermitState::granted;
   active.permits.load({granted});
-  touch(active);
-}
-
-void Engine::State::pass_gates(ActiveJob& active) {
-  const JobState& job = active.state();
-  while (job.gate) {
-    const Gate gate = *job.gate;
-    const auto step = step_at_gate(job);
-    if (!step || (gate == Gate::start_time && !job.backward)) return;
-    Entries entries{Admitted{gate}};
-    if (const auto* known = active.permits.find(slot_at(gate))) {
-      if (known->permit.state != PermitState::granted) return;
-      // The permit stays unused, or jobs that a rate has spread would start together (Q4).
-      if (active.is_over_quota && may_join_backlog(active, {})) return;
-      entries = {Admitted{gate, known->permit.key}};
-      active.permits.use(slot_at(gate));
-    } else if (gate != Gate::start_time) {
-      GateAnswer answer = ask_at_gate(job);
-      if (auto* request = std::get_if<PermitRequest>(&answer)) {
-        request->is_late = true;
-        return active.permits.request(std::move(*request));
-      }
-      auto* error = std::get_if<Error>(&answer);
-      entries = error != nullptr ? refuse_at_gate(job, *step, std::move(*error))
-                                 : Entries{std::get<Admitted>(std::move(answer))};
-    }
-    active.write(std::move(entries), now.wall);
-    write_what_follows(active);
-  }
+  jobs_.touch(active);
 }
 
 /// All calls take their limits in one order, so that no two wait for each other.
-bool Engine::State::obtain_call_permit(ActiveJob& active, StepIndex step) {
+bool Admissions::obtain_call_permit(ActiveJob& active, StepIndex step) {
   const JobState& job = active.state();
   const JobDefinition& definition = *job.definition;
   const std::string& type = definition.steps[step].type;
@@ -266,9 +241,9 @@ bool Engine::State::obtain_call_permit(ActiveJob& active, StepIndex step) {
   if (has_asked && !permits.is_granted(step)) return false;
   if (is_outside_limits(job, step)) return true;
   std::vector<QueuesAndLimits::Match> limits;
-  if (!has_asked || semaphores.has_several_limits_for(type)) {
-    limits = semaphores.limits_for(type, definition.tenant,
-                                   [&] { return next_args(job, step, rulebook()); });
+  if (!has_asked || semaphores_.has_several_limits_for(type)) {
+    limits = semaphores_.limits_for(type, definition.tenant,
+                                    [&] { return next_args(job, step, host_.rulebook()); });
   }
   PermitSlot slot = step;
   for (QueuesAndLimits::Match& limit : limits) {
@@ -282,7 +257,7 @@ bool Engine::State::obtain_call_permit(ActiveJob& active, StepIndex step) {
     permit.key = std::move(limit.key);
     permit.caller = std::int64_t{Checksum{}.add(definition.tenant).value()} + 1;
     permits.request({.permit = std::move(permit), .spellings = std::move(limit.spellings)});
-    if (!has_asked && active.tenant->note_permit(job.id, step)) update_at_quota(*active.tenant);
+    if (!has_asked && active.tenant->note_permit(job.id, step)) quotas_.update(*active.tenant);
     return false;
   }
   if (has_asked) active.tenant->note_permit(job.id, step);
@@ -290,18 +265,13 @@ bool Engine::State::obtain_call_permit(ActiveJob& active, StepIndex step) {
 }
 
 /// A body may do so for the holder above it, while it is all that the jobs above it wait for.
-void Engine::State::vacate_or_return(ActiveJob& active) {
+void Admissions::vacate_or_return(ActiveJob& active) {
   const JobState& job = active.state();
   JobPermits& permits = active.permits;
-  if (permits.is_granted(return_slot)) {
-    permits.release(return_slot, CallHealth::unknown);
-    permits.release(vacancy_slot, CallHealth::unknown);
-    write_what_follows(active);
-  }
   if (job.settled || job.gate || permits.is_vacant() == waits_for_retry(job)) return;
   const std::optional<HeldQueue> place = queue_held_by(job);
   if (!place || !place->key || permits.find(return_slot) != nullptr) return;
-  const SemaphoreDefinition* queue = semaphores.queue(job.definition->tenant, place->name);
+  const SemaphoreDefinition* queue = semaphores_.queue(job.definition->tenant, place->name);
   const SemaphoreLevel overall = queue != nullptr ? queue->policy.overall : SemaphoreLevel{};
   Permit permit = new_permit(job, permits.is_vacant() ? return_slot : vacancy_slot,
                              {job.definition->tenant, DefinitionKind::queue, place->name});
@@ -322,24 +292,24 @@ void Engine::State::vacate_or_return(ActiveJob& active) {
   }
 }
 
-void Engine::State::park_at_damaged_limits(ActiveJob& active) {
+void Admissions::park_at_damaged_limits(ActiveJob& active) {
   const JobState& job = active.state();
   Entries entries;
   for (const StepIndex step : job.progress.active) {
     if (!std::holds_alternative<Ready>(job.steps[step].condition) || is_outside_limits(job, step) ||
-        awaits_condition(job, step) || obstacle(job, step, *catalogue) != Obstacle::none) {
+        awaits_condition(job, step) || obstacle(job, step, *host_.catalogue) != Obstacle::none) {
       continue;
     }
     const std::string* limit =
-        semaphores.damaged_limit_for(job.definition->steps[step].type, *catalogue);
+        semaphores_.damaged_limit_for(job.definition->steps[step].type, *host_.catalogue);
     if (limit == nullptr || active.permits.find(step) != nullptr) continue;
     const DamagedRecord damage = damage_of(DefinitionKey{{}, DefinitionKind::limit, *limit});
     entries.emplace_back(moved(job, step, Parked{ParkReason::record_damaged, damage.error()}));
   }
-  active.write(std::move(entries), now.wall);
+  active.write(std::move(entries), host_.now.wall);
 }
 
-bool Engine::State::needs(const JobState& job, const Permit& permit) const {
+bool Admissions::needs(const JobState& job, const Permit& permit) const {
   if (job.settled || permit.state == PermitState::dropped) return false;
   const bool is_used = permit.state == PermitState::used;
   if (permit.slot == order_slot) return is_used || !job.backward;
@@ -350,19 +320,19 @@ bool Engine::State::needs(const JobState& job, const Permit& permit) const {
   const StepIndex index = step_of_slot(permit.slot);
   if (index >= job.steps.size()) return false;
   const StepState& step = job.steps[index];
-  if (is_used) return is_in_call(step) || held.contains(job.id);
+  if (is_used) return is_in_call(step) || calls_.is_held(job.id);
   if (!std::holds_alternative<Ready>(step.condition)) return false;
   // A request keeps its place while the job is with another host (N8).
-  const Obstacle found = obstacle(job, index, *catalogue);
+  const Obstacle found = obstacle(job, index, *host_.catalogue);
   return (found == Obstacle::none || found == Obstacle::elsewhere) &&
          permit.first == (step.phase == Phase::compensate);
 }
 
-void Engine::State::return_permits(ActiveJob& active) {
+void Admissions::return_permits(ActiveJob& active) {
   const JobState& job = active.state();
   std::vector<PermitSlot> unneeded;
   for (const auto& [slot, known] : active.permits.all()) {
-    const TimePoint turn = turn_of(known.permit.since, priority_of(job));
+    const TimePoint turn = turn_of(known.permit.since, tenants_.priority_of(job));
     // The store may have taken back the grant of the call's earlier limit (Q7).
     const bool is_out_of_order =
         is_of_call(slot) && slot >= next_limit_slot && known.permit.state != PermitState::used &&
@@ -370,7 +340,7 @@ void Engine::State::return_permits(ActiveJob& active) {
     if (is_out_of_order || !needs(job, known.permit)) {
       unneeded.push_back(slot);
     } else if (known.permit.turn != turn && is_waiting(known.permit.state) && slot != order_slot) {
-      active.permits.reorder(slot, priority_of(job));
+      active.permits.reorder(slot, tenants_.priority_of(job));
     }
   }
   for (const PermitSlot slot : std::views::reverse(unneeded)) {
@@ -378,45 +348,28 @@ void Engine::State::return_permits(ActiveJob& active) {
   }
 }
 
-void Engine::State::hear_of_permit(ActiveJob& active, const Permit& news) {
-  if (!active.permits.hear(news)) return;
-  touch(active);
-  if (!news.cancelled && news.state != PermitState::dropped) return;
-  if (!std::holds_alternative<Entries>(take(active, Overlapped{}))) return;
-  // The store has counted what the schedule's own overlap policy drops.
-  if (news.slot != queue_slot || news.state != PermitState::dropped) return;
-  if (auto schedule = schedule_of_firing(*active.state().definition)) {
-    active.permits.count_skipped(*std::move(schedule));
-  }
-}
-
 /// A job that an operator has rescheduled starts in any case.
-bool Engine::State::withdraw_firing(ActiveJob& active) {
+bool Admissions::withdraw_firing(ActiveJob& active) {
   const JobState& job = active.state();
   auto schedule = schedule_of_firing(*job.definition);
   if (!schedule || job.gate != Gate::start_time || job.moved_start) return false;
-  if (job.quarantine || semaphores.is_active(schedule->tenant, schedule->name)) return false;
+  if (job.quarantine || semaphores_.is_active(schedule->tenant, schedule->name)) return false;
   Decision decision = withdrawn_firing(job);
   auto* entries = std::get_if<Entries>(&decision);
   if (entries == nullptr) return false;
-  active.write(std::move(*entries), now.wall);
-  touch(active);
+  active.write(std::move(*entries), host_.now.wall);
+  jobs_.touch(active);
   active.permits.count_skipped(*std::move(schedule));
   return true;
 }
 
-void Engine::State::note_admission(TimePoint due) {
-  if (admit_at && *admit_at <= due) return;
-  admit_at = due;
-  admit_look_at = now.steady + std::max(Duration::zero(), due - now.wall);
-}
-
-void Engine::State::ask_for_admissions() {
-  const bool is_due = admit_at && (now.wall >= *admit_at || now.steady >= admit_look_at);
-  if (!is_due && !doubts_admission_times) return;
-  admit_at.reset();
-  const bool clock_set_back = std::exchange(doubts_admission_times, false);
-  if (!ending) postings.emplace_back(AdmissionsDue{now.wall, clock_set_back});
+void Admissions::tag_for_breakers(Change& change) const {
+  for (const PermitUpdate& update : change.permits->updates) {
+    const bool has_failed = update.health == CallHealth::failing && is_of_call(update.slot);
+    if (!has_failed || !semaphores_.has_breaker(update.owner.name)) continue;
+    change.tags.push_back(breaker_tag({update.owner.name}));
+    if (update.key) change.tags.push_back(breaker_tag({update.owner.name, update.key}));
+  }
 }
 
 }  // namespace stepd::engine

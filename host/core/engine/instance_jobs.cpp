@@ -1,11 +1,11 @@
+#include "host/core/engine/instance_jobs.hpp"
+
 #include <string>
 #include <utility>
 
-#include "host/core/engine/engine_state.hpp"
 #include "model/cause_digest.hpp"
 #include "model/function_instance.hpp"
 
-/// The jobs of the instances of workflow functions (I1, I3, I7).
 namespace stepd::engine {
 namespace {
 
@@ -33,33 +33,27 @@ JobDefinition continuation_of(const JobState& job, MessageLink link, std::string
 
 }  // namespace
 
-NewJob Engine::State::function_instance(JobDefinition definition, const std::string& name) {
-  renew(definition, *catalogue);
+JobDefinition function_instance(JobDefinition definition, const std::string& name,
+                                const HostContext& host) {
+  renew(definition, *host.catalogue);
   if (is_continuation(definition)) definition.args = text::JsonText("{}");
   const StepDefinition& step = definition.steps.front();
   definition.message =
       MessageLink{.correlation = name, .subscriber = step.type, .is_function_instance = true};
-  definition.key_root = cause_digest(
-      {"instance", std::to_string(settings.lineage.value), definition.tenant, step.type, name});
-  return job_made(definition);
+  definition.key_root = cause_digest({"instance", std::to_string(host.settings.lineage.value),
+                                      definition.tenant, step.type, name});
+  return definition;
 }
 
 /// Only a success has a successor, or a cancel would start the instance again.
-InstanceEnd Engine::State::end_of_function_instance(const JobState& job, const MessageLink& link) {
-  InstanceEnd end{.tenant = job.definition->tenant,
-                  .saga = link.subscriber,
-                  .correlation = link.correlation,
-                  .first_message = link.id};
-  if (job.settled != SettledState::succeeded) return end;
+std::optional<JobDefinition> successor_of(const JobState& job, const MessageLink& link,
+                                          const HostContext& host) {
+  if (job.settled != SettledState::succeeded) return std::nullopt;
   const std::string_view args = successor_arguments(job.steps.front().output.view());
-  if (args.empty()) {
-    end.next = function_instance(*job.definition, link.correlation);
-  } else {
-    JobDefinition next = continuation_of(job, link, args);
-    renew(next, *catalogue);
-    end.next = job_made(next);
-  }
-  return end;
+  if (args.empty()) return function_instance(*job.definition, link.correlation, host);
+  JobDefinition next = continuation_of(job, link, args);
+  renew(next, *host.catalogue);
+  return next;
 }
 
 }  // namespace stepd::engine
