@@ -1,6 +1,7 @@
 #include "model/codec.hpp"
 #include "model/codec_bytes.hpp"
 #include "model/codec_fields.hpp"
+#include "model/notice.hpp"
 
 /// How journal entries are laid out. An alternative's tag is its place in its variant. The order of
 /// fields is the format: a change here is a new format version.
@@ -241,11 +242,42 @@ void fields(A& archive, typename A::template Field<AvoidanceEnded> entry) {
   archive(step);
 }
 
+/// No row has a notice under a tag of its own.
+template <class A>
+void fields([[maybe_unused]] A& archive, typename A::template Field<Notice>) {
+  if constexpr (std::same_as<A, codec::Reader>) {
+    archive.refuse("it holds an alternative this stepd does not know");
+  }
+}
+
+namespace {
+
+/// A notice is stored as a verb of stepd that has the name of its code.
+Entry stored_form(const Notice& notice) {
+  return OperatorActed{.verb = std::string(name_of(notice.code)),
+                       .actor = "stepd",
+                       .reason = notice.subject,
+                       .step = notice.step};
+}
+
+void restore_notice(Entry& entry) {
+  const auto* acted = std::get_if<OperatorActed>(&entry);
+  if (acted == nullptr || !acted->step) return;
+  if (const auto code = parse_notice_code(acted->verb)) {
+    entry = Notice{.code = *code, .step = *acted->step, .subject = acted->reason};
+  }
+}
+
+}  // namespace
+
 std::string encode(std::span<const Entry> entries) {
   codec::Writer writer;
   writer.version(codec::entries_version);
   writer.unsigned_number(entries.size());
-  for (const Entry& entry : entries) writer(entry);
+  for (const Entry& entry : entries) {
+    const auto* notice = std::get_if<Notice>(&entry);
+    notice != nullptr ? writer(stored_form(*notice)) : writer(entry);
+  }
   return writer.take();
 }
 
@@ -255,6 +287,7 @@ std::vector<Entry> decode_entries(std::string_view bytes) {
   std::vector<Entry> entries;
   reader(entries);
   reader.end();
+  for (Entry& entry : entries) restore_notice(entry);
   return entries;
 }
 

@@ -242,13 +242,13 @@ struct AvoidanceEnded {
   friend bool operator==(const AvoidanceEnded&, const AvoidanceEnded&) = default;
 };
 
-/// The order is part of the journal's format: append only.
+/// The order is part of the journal's format: append only. A notice is stored as a verb instead.
 using Entry = std::variant<Submitted, SnapshotCompleted, ArgumentsResolved, CallStarted, CallEnded,
                            StepMoved, AttentionRaised, TurnedBack, CancelNoted, DeadlinePassed,
                            Paused, Resumed, OperatorActed, Settled, WaitEnded, ChildrenSpawned,
                            ChildrenSettled, PriorityChanged, BuildBound, LetterTaken, LetterDropped,
                            TimeoutsSet, ConditionEvaluated, Admitted, Rescheduled, StepDeferred,
-                           DeferredStarted, LabelResolved, AvoidanceEnded>;
+                           DeferredStarted, LabelResolved, AvoidanceEnded, Notice>;
 
 /// What one commit adds to a job's journal. `number` counts rows of the job from 1; numbers of
 /// dropped rows are not used again (D6). Recorded time never decreases within a job.

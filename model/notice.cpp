@@ -104,17 +104,4 @@ bool has_notice(std::span<const Notice> notices, const Notice& notice) {
   return false;
 }
 
-OperatorActed notice_entry(const Notice& notice) {
-  return {.verb = std::string(name_of(notice.code)),
-          .actor = "stepd",
-          .reason = notice.subject,
-          .step = notice.step};
-}
-
-std::optional<Notice> notice_in(const OperatorActed& entry) {
-  const auto code = parse_notice_code(entry.verb);
-  if (!code || !entry.step) return std::nullopt;
-  return Notice{.code = *code, .step = *entry.step, .subject = entry.reason};
-}
-
 }  // namespace stepd::engine

@@ -59,8 +59,4 @@ inline constexpr std::string_view notice_below_tag = "stepd:notice_below";
 /// and all changes and events that an operator has accepted or set aside.
 [[nodiscard]] bool has_notice(std::span<const Notice> notices, const Notice& notice);
 
-/// A notice is stored as a verb of stepd.
-[[nodiscard]] OperatorActed notice_entry(const Notice& notice);
-[[nodiscard]] std::optional<Notice> notice_in(const OperatorActed& entry);
-
 }  // namespace stepd::engine

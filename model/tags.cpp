@@ -81,9 +81,10 @@ std::vector<std::string> failure_tags(const JobDefinition& job, std::span<const 
                                       const FailedTypes& inner) {
   std::vector<std::string> tags;
   for (const Entry& entry : entries) {
-    if (const auto* acted = std::get_if<OperatorActed>(&entry); acted && notice_in(*acted)) {
-      tags.push_back(tag_text(notice_tag, acted->verb));
-      if (acted->verb.ends_with(any_doubt)) tags.push_back(tag_text(notice_tag, any_doubt));
+    if (const auto* notice = std::get_if<Notice>(&entry)) {
+      const std::string_view code = name_of(notice->code);
+      tags.push_back(tag_text(notice_tag, code));
+      if (code.ends_with(any_doubt)) tags.push_back(tag_text(notice_tag, any_doubt));
     }
     const auto* moved = std::get_if<StepMoved>(&entry);
     const Error* error = moved != nullptr ? failure_in(moved->to) : nullptr;

@@ -29,10 +29,6 @@ inline constexpr std::string_view pool_unfit_code = "step_unavailable";
 /// With this code, `not_started` says that the arguments fail the pool's validation (U4).
 inline constexpr std::string_view bad_input_code = "bad_input";
 
-/// With this code, `not_started` is no outcome and is not recorded. It says that the call may still
-/// run on a worker, but that no session of this host has it (U12).
-inline constexpr std::string_view call_detached_code = "call_detached";
-
 /// The build of a pool is a hash whose lowest 24 bits are fixed. So a journal shows that a worker
 /// ran a call, even to a host that has never seen the pool (U6).
 [[nodiscard]] constexpr ModuleHash pool_build(std::uint64_t hash) {

@@ -130,9 +130,7 @@ void WorkerSessions::stop(const CallId& call) {
 }
 
 void WorkerSessions::detach(const CallId& call, std::optional<Duration> rest) {
-  const Error detached{.code = std::string(call_detached_code)};
-  host_.post(CallReported{
-      call, {.kind = OutcomeKind::not_started, .error = detached, .retry_after = rest}});
+  host_.post(CallReported{.call = call, .detachment = Detachment{rest}});
 }
 
 bool WorkerSessions::is_open_on_record(const CallId& call) const {

@@ -45,6 +45,15 @@ TEST_CASE("every kind of journal entry reads back as it was written") {
   }
 }
 
+TEST_CASE("O4: a notice is stored as the verb that earlier releases wrote") {
+  const std::vector<Entry> notice{Notice{NoticeCode::event_kept, 3, "paid"}};
+  const std::vector<Entry> verb{
+      OperatorActed{.verb = "event_kept", .actor = "stepd", .reason = "paid", .step = 3}};
+
+  CHECK(encode(notice) == encode(verb));
+  CHECK(decode_entries(encode(verb)) == notice);
+}
+
 TEST_CASE("every condition a step moves to reads back as it was written") {
   for (std::uint64_t seed = 1; seed <= seeds; ++seed) {
     RandomRecords random(seed);

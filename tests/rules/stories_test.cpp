@@ -58,6 +58,9 @@ struct Told {
   std::string operator()(const OperatorActed& entry) const {
     return entry.actor + " (" + entry.request_id + "): " + entry.verb + ", " + entry.reason;
   }
+  std::string operator()(const Notice& notice) const {
+    return "notice " + std::string(name_of(notice.code));
+  }
   std::string operator()(const PriorityChanged& entry) const {
     return "priority " + std::to_string(entry.priority);
   }

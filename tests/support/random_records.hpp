@@ -11,6 +11,7 @@
 #include "model/definition.hpp"
 #include "model/entry.hpp"
 #include "model/flow.hpp"
+#include "model/notice.hpp"
 #include "tests/support/chance.hpp"
 
 namespace stepd::tests {
@@ -162,6 +163,10 @@ class RandomRecords {
     to = {.verb = text(), .request_id = text(), .actor = text(), .reason = text(), .step = {}};
     if (chance_.coin()) to.step = small();
     if (chance_.coin()) to.content.bytes = std::string(32, static_cast<char>(chance_.below(256)));
+  }
+  void fill(engine::Notice& to) {
+    const auto kinds = engine::notice_kinds();
+    to = {.code = kinds[chance_.below(kinds.size())].code, .step = small(), .subject = text()};
   }
   void fill(engine::ChildrenSpawned& to) { to = {.step = small(), .count = small()}; }
   void fill(engine::ChildrenSettled& to) {

@@ -124,7 +124,7 @@ class ActiveJob {
   void add_notice(const Notice& notice) {
     if (has_notice(state_.notices, notice)) return;
     const auto place = draft_.entries.end() - (state_.settled ? 1 : 0);
-    engine::apply(state_, *draft_.entries.emplace(place, notice_entry(notice)));
+    engine::apply(state_, *draft_.entries.emplace(place, notice));
   }
 
   /// What is to be heard from now on, for the steps for which that has changed; with a head for

@@ -79,7 +79,7 @@ Rare<RaisedTags> raised_tags(const ActiveJob& active, const Draft& draft) {
   for (const Entry& entry : draft.entries) {
     const auto* moved = std::get_if<StepMoved>(&entry);
     const bool parks = moved && std::holds_alternative<Parked>(moved->to);
-    if (!parks && !std::holds_alternative<OperatorActed>(entry)) continue;
+    if (!parks && !std::holds_alternative<Notice>(entry)) continue;
     for (std::string& tag :
          failure_tags(*active.state().definition, {&entry, 1},
                       draft.failed_types ? *draft.failed_types : FailedTypes{})) {

@@ -17,11 +17,11 @@ void DetachedCalls::keep(const CallsKept& event) {
   }
 }
 
-/// The report has the rest of the lease as `retry_after` if the worker is out of reach. Any other
-/// worker may have had a pong until now, so its call's whole lease begins again.
+/// A worker that is not out of reach may have had a pong until now, so its call's whole lease
+/// begins again.
 void DetachedCalls::detach(const CallReported& report, CallTrack& track) {
   const Duration lease = std::max(host_.settings.worker_lease, track.lease);
-  const std::optional<Duration>& rest = report.outcome.retry_after;
+  const std::optional<Duration>& rest = report.detachment->lease_left;
   DetachedCall detached{.since = host_.now.steady - (lease - rest.value_or(lease))};
   if (rest || !track.outlasts_host()) {
     detached.until = detached.since + lease;

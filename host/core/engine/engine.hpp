@@ -51,10 +51,16 @@ struct VerbRequested {
   std::string tenant{};  // a job of another one is not found; empty: that was looked at before
 };
 
+/// The call may still run on a worker, but no session of this host has it (U12).
+struct Detachment {
+  std::optional<Duration> lease_left{};  // It is known only if the worker is out of reach.
+};
+/// The call has ended or is detached. A detached one has no outcome, and nothing is recorded.
 struct CallReported {
   CallId call{};
   Outcome outcome{};
   Duration took{};
+  Rare<Detachment> detachment{};
 };
 /// The call lasted longer than its time-out, or was silent for longer than its heartbeat time-out.
 struct CallOverran {

@@ -90,14 +90,13 @@ void Engine::State::on(VerbRequested& event) {
 void Engine::State::on(CallReported& event) {
   CallTrack* track = calls.find(event.call);
   if (!track || track->is_over()) return;
-  if (track->worker_slot.type != nullptr) {
-    const bool is_returned = event.outcome.kind == OutcomeKind::not_started;
-    if (is_returned && event.outcome.error.code == call_detached_code) {
-      free_slot(*track, true);
-      return detached_calls.detach(event, *track);
-    }
-    workers.measure(track->worker_slot, event, host.now.steady);
+  const bool has_worker_slot = track->worker_slot.type != nullptr;
+  if (event.detachment) {
+    if (!has_worker_slot) return;
+    free_slot(*track, true);
+    return detached_calls.detach(event, *track);
   }
+  if (has_worker_slot) workers.measure(track->worker_slot, event, host.now.steady);
   const bool ran_here = !track->is_on_worker();
   free_slot(*track, event.outcome.kind == OutcomeKind::succeeded);
   track->state = FinishedCall{};

@@ -127,7 +127,7 @@ class CallEnd {
   [[nodiscard]] bool is_turn() const { return type_.is_function && step_.phase == Phase::execute; }
 
   void add_notice(const Notice& notice) {
-    if (!has_notice(job_.notices, notice)) entries_.emplace_back(notice_entry(notice));
+    if (!has_notice(job_.notices, notice)) entries_.emplace_back(notice);
   }
 
   [[nodiscard]] OutcomeKind recorded_kind() const {

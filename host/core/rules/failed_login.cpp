@@ -3,15 +3,14 @@
 #include <algorithm>
 #include <chrono>
 
-#include "base/json/json_cursor.hpp"
 #include "host/core/rules/rules.hpp"
 #include "model/flow.hpp"
+#include "model/http_connection.hpp"
 
 namespace stepd::engine {
 
 bool is_failed_login(const JobState& job, StepIndex step, const Error& error) {
-  return !error.details.empty() && job.definition->steps[step].type == "http.request" &&
-         text::child(error.details.view(), "login_failed") == "true";
+  return reports_failed_login(job.definition->steps[step].type, error.details);
 }
 
 bool waits_for_login(const JobState& job, StepIndex step, const Error& error) {

@@ -208,15 +208,16 @@ class Fold {
     job_.has_own_pause = false;
   }
 
+  void operator()(const Notice& notice) const {
+    if (notice.code == NoticeCode::arguments_accepted) job_.steps[notice.step].changed_in = {};
+    job_.notices.push_back(notice);
+  }
+
   void operator()(const OperatorActed& entry) const {
     if (entry.verb == hidden_effect_code) return apply_hidden_effect(job_, entry);
     if (entry.verb == accept_verb && entry.step) {
       job_.steps[*entry.step].accepted_once = entry.reason;
       return;
-    }
-    if (auto notice = notice_in(entry)) {
-      if (notice->code == NoticeCode::arguments_accepted) job_.steps[notice->step].changed_in = {};
-      return job_.notices.push_back(*std::move(notice));
     }
     if ((job_.definition->message || job_.definition->enclosure) && entry.verb == "retry")
       job_.chain_restarted = true;

@@ -14,6 +14,7 @@
 #include "host/core/rules/resolution.hpp"
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/step_bodies.hpp"
+#include "model/http_connection.hpp"
 #include "model/names.hpp"
 #include "model/notice.hpp"
 #include "model/worker_pool.hpp"
@@ -94,10 +95,10 @@ bool holds_own_permit(const JobState& job) {
 Due due_for_followers(const JobState& job, StepIndex step, Due due) {
   constexpr Duration wait = std::chrono::seconds(30);
   const StepState& state = job.steps[step];
-  const bool is_shortened = state.had_only_502 && state.effect == Effect::done && due.span > wait &&
-                            job.definition->steps[step].type == "http.request" &&
-                            due.span == job.definition->steps[step].timeout &&
-                            text::child(args_of(job, step).view(), "timeout").empty();
+  const bool is_shortened =
+      state.had_only_502 && state.effect == Effect::done && due.span > wait &&
+      due.span == job.definition->steps[step].timeout &&
+      is_request_without_timeout(job.definition->steps[step].type, args_of(job, step));
   return is_shortened ? Due{.at = due.at - due.span + wait, .span = wait} : due;
 }
 

@@ -79,8 +79,9 @@ std::optional<StepTrouble> trouble_in(const JobState& job, const Entry& entry) {
     const StepState& step = job.steps[raised->step];
     trouble->reason = step.is_silent ? "silent" : "still_failing";
     if (!step.is_silent) trouble->error = step.last_error;
+  } else if (const auto* notice = std::get_if<Notice>(&entry)) {
+    return trouble_of(job, *notice);
   } else if (const auto* acted = std::get_if<OperatorActed>(&entry)) {
-    if (const auto notice = notice_in(*acted)) return trouble_of(job, *notice);
     if (acted->verb != hidden_effect_code || !job.hidden_effect) return std::nullopt;
     trouble = trouble_of(job, job.hidden_effect->step, StepTrouble::Kind::attention);
     trouble->reason = hidden_effect_code;

@@ -280,7 +280,7 @@ class VerbRules {
   void accept_arguments(StepIndex step) {
     const Notice notice{NoticeCode::arguments_accepted, step, parked_change(job_.steps[step])};
     if (notice.subject.empty() || has_notice(job_.notices, notice)) return;
-    entries_.emplace_back(notice_entry(notice));
+    entries_.emplace_back(notice);
   }
 
   Decision abandon(StepIndex step) {

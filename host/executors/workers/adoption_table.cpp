@@ -103,7 +103,7 @@ void AdoptionTable::take(engine::BoxedCall request) {
   if (adoption == adoptions_.end() ||
       !std::ranges::binary_search(adoption->hello.types, request->type, {},
                                   &engine::StepType::name)) {
-    return hub_.pending.reports.push_back({id, detached_outcome()});
+    return hub_.pending.reports.push_back({.call = id, .detachment = engine::Detachment{}});
   }
   adoption->has_match = true;
   ++adoption->awaited;
@@ -116,7 +116,7 @@ void AdoptionTable::take(engine::BoxedCall request) {
           if (has_secrets && prepared.secrets_digest == candidate.named.ticket.secrets_digest) {
             candidate.call = std::move(prepared);
           } else {
-            hub_.pending.reports.push_back({id, detached_outcome()});
+            hub_.pending.reports.push_back({.call = id, .detachment = engine::Detachment{}});
           }
           count_down(adoption);
         };
@@ -170,7 +170,8 @@ void AdoptionTable::count_down(Entry adoption) {
     }
   }
   for (const auto& [id, candidate] : adoption->candidates) {
-    if (candidate.call.request) hub_.pending.reports.push_back({id, detached_outcome()});
+    if (candidate.call.request)
+      hub_.pending.reports.push_back({.call = id, .detachment = engine::Detachment{}});
   }
   adoptions_.erase(adoption);
 }

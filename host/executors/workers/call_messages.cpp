@@ -377,9 +377,4 @@ engine::Outcome busy_outcome() {
           .error = {std::string(engine::worker_busy_code), "no worker had a free slot"}};
 }
 
-engine::Outcome detached_outcome() {
-  return {.kind = OutcomeKind::not_started,
-          .error = {.code = std::string(engine::call_detached_code)}};
-}
-
 }  // namespace stepd::workers

@@ -62,7 +62,4 @@ struct Placement {
 /// The outcome of a call for which no worker had room after all (U3).
 [[nodiscard]] engine::Outcome busy_outcome();
 
-/// What the engine is told of a call that goes on outside this host's sessions (U12).
-[[nodiscard]] engine::Outcome detached_outcome();
-
 }  // namespace stepd::workers

@@ -186,8 +186,7 @@ void CallTable::erase(Call& call) {
 /// Open `ask`s get no answer, so the worker repeats them.
 void CallTable::detach(Call& call, std::optional<engine::Duration> rest) {
   save_last(call);
-  pending_.reports.push_back({call.request->id, detached_outcome()});
-  pending_.reports.back().outcome.retry_after = rest;
+  pending_.reports.push_back({.call = call.request->id, .detachment = engine::Detachment{rest}});
   erase(call);
 }
 

@@ -89,14 +89,14 @@ class EntryText {
   void operator()(const engine::Paused&) { type("paused"); }
   void operator()(const engine::Resumed&) { type("resumed"); }
 
+  void operator()(const engine::Notice& notice) {
+    type("notice");
+    step(notice.step);
+    json_.member("code", engine::name_of(notice.code));
+    json_.member("reason", engine::message_of(notice));
+  }
+
   void operator()(const engine::OperatorActed& entry) {
-    if (const auto notice = engine::notice_in(entry)) {
-      type("notice");
-      step(notice->step);
-      json_.member("code", entry.verb);
-      json_.member("reason", engine::message_of(*notice));
-      return;
-    }
     type("operator_acted");
     json_.member("verb", entry.verb);
     json_.member("request_id", entry.request_id);

@@ -49,9 +49,10 @@ std::vector<storage::LogChunk> stream_rows_of(const CallBuffer::Calls& calls) {
         bytes += next->bytes();
         part.chunks.push_back(next->line.text);
       }
-      rows.push_back({.call = {storage::stream_key(buffered.outermost), id.number},
-                      .lines = static_cast<std::uint32_t>(part.chunks.size()),
-                      .bytes = engine::encode_chunks(part, buffered.outermost)});
+      rows.push_back(storage::stored_form(
+          buffered.outermost, {.call = id.number,
+                               .chunks = static_cast<std::uint32_t>(part.chunks.size()),
+                               .bytes = engine::encode_chunks(part, buffered.outermost)}));
     }
   }
   return rows;

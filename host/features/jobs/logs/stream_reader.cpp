@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "model/codec.hpp"
-#include "storage/job_streams.hpp"
 
 namespace stepd::http {
 
@@ -19,37 +18,34 @@ void StreamReader::subscribe(Waker wake) {
 bool StreamReader::advance(const Send& send) {
   constexpr std::size_t rows_max = 32;
   if (rows_.empty() && may_have_more_.exchange(false)) {
-    const storage::LogRange range{.job = storage::stream_key(start_.outermost),
-                                  .after = last_row_,
-                                  .with_descendants = false};
-    std::ranges::move(logs_.reader().log_chunks(range, rows_max), std::back_inserter(rows_));
+    std::ranges::move(storage::stream_rows(logs_.reader(), start_.outermost, last_row_, rows_max),
+                      std::back_inserter(rows_));
     if (rows_.size() == rows_max) read_again();
   }
   if (rows_.empty()) return false;
-  const storage::ListedChunk listed = std::move(rows_.front());
+  const storage::StreamRow row = std::move(rows_.front());
   rows_.pop_front();
-  const storage::LogChunk& row = listed.chunk;
-  if (row.dropped > position_) has_lost_rows_ = true;
-  if (std::exchange(last_row_, listed.number) == 0 && row.dropped != 0) knows_all_calls_ = false;
+  if (row.chunks_before > position_) has_lost_rows_ = true;
+  if (std::exchange(last_row_, row.number) == 0 && row.chunks_before != 0) knows_all_calls_ = false;
   try {
     const engine::CallChunks part = engine::decode_chunks(row.bytes, start_.outermost);
     if (start_.job == start_.outermost || part.job == start_.job) send_row(row, part, send);
   } catch (const engine::UnreadableRecord&) {
-    has_lost_rows_ = has_lost_rows_ || row.dropped + row.lines > position_;
+    has_lost_rows_ = has_lost_rows_ || row.chunks_before + row.chunks > position_;
   }
-  position_ = std::max(position_, row.dropped + row.lines);
+  position_ = std::max(position_, row.chunks_before + row.chunks);
   return true;
 }
 
 /// A worker sends its unacknowledged chunks again to the next host, so a row may repeat some.
-void StreamReader::send_row(const storage::LogChunk& row, const engine::CallChunks& part,
+void StreamReader::send_row(const storage::StreamRow& row, const engine::CallChunks& part,
                             const Send& send) {
   constexpr std::size_t steps_max = 4096;
   if (steps_.size() > steps_max) {
     steps_.erase(steps_.begin());
     knows_all_calls_ = false;
   }
-  const std::uint64_t call = row.call.number;
+  const std::uint64_t call = row.call;
   const Progress first{.call = call, .next_index = knows_all_calls_ ? 0 : part.first_index};
   Progress& step = steps_.try_emplace({part.job, part.step, part.phase}, first).first->second;
   if (call < step.call) return;
@@ -59,12 +55,12 @@ void StreamReader::send_row(const storage::LogChunk& row, const engine::CallChun
     const std::uint64_t index = part.first_index + at;
     if (index < step.next_index) continue;
     const bool skips = std::exchange(step.next_index, index + 1) != index;
-    if (row.dropped + at < position_) continue;
+    if (row.chunks_before + at < position_) continue;
     const std::string& json = part.chunks[at];
     if (is_restart) send({"restart", part, call, 0});
     const bool follows_gap = std::exchange(has_lost_rows_, false) || skips;
     if (follows_gap && !json.empty()) send({"gap", part, call, index});
-    position_ = row.dropped + at + 1;
+    position_ = row.chunks_before + at + 1;
     send(json.empty() ? Event{"gap", part, call, index + 1}
                       : Event{"chunk", part, call, index, json});
   }

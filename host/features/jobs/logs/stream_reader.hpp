@@ -13,6 +13,7 @@
 #include "base/http/reply.hpp"
 #include "host/core/runtime/logs/job_logs.hpp"
 #include "model/job_log.hpp"
+#include "storage/job_streams.hpp"
 
 namespace stepd::http {
 
@@ -54,13 +55,13 @@ class StreamReader {
     std::uint64_t next_index = 0;
   };
 
-  void send_row(const storage::LogChunk& row, const engine::CallChunks& part, const Send& send);
+  void send_row(const storage::StreamRow& row, const engine::CallChunks& part, const Send& send);
 
   runtime::JobLogs& logs_;
   const Start start_;
   std::uint64_t position_;
   std::int64_t last_row_ = 0;
-  std::deque<storage::ListedChunk> rows_;
+  std::deque<storage::StreamRow> rows_;
   std::map<std::tuple<engine::JobId, std::string, engine::Phase>, Progress> steps_;
   bool knows_all_calls_ = true;  // `steps_` has every call of which the follower has seen a chunk.
   bool has_lost_rows_ = false;   // The next event is a gap.
