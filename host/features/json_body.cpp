@@ -124,6 +124,11 @@ std::string checked_name(const Scope& scope, std::string_view field,
   return checked_text(field, std::move(value), scope.settings.limits.name_bytes_max);
 }
 
+std::string required_text(std::string_view field, std::optional<std::string> value,
+                          std::size_t bytes_max) {
+  return not_empty(field, checked_text(field, std::move(value), bytes_max));
+}
+
 std::string required_name(const Scope& scope, std::string_view field,
                           std::optional<std::string> value) {
   return not_empty(field, checked_name(scope, field, std::move(value)));

@@ -67,7 +67,9 @@ void read_body(const Scope& scope, Request& request, Body& body) try {
                                        std::size_t bytes_max);
 [[nodiscard]] std::string checked_name(const Scope& scope, std::string_view field,
                                        std::optional<std::string> value);
-/// It also refuses a name that is absent or empty.
+/// These also refuse a field that is absent or empty.
+[[nodiscard]] std::string required_text(std::string_view field, std::optional<std::string> value,
+                                        std::size_t bytes_max);
 [[nodiscard]] std::string required_name(const Scope& scope, std::string_view field,
                                         std::optional<std::string> value);
 /// It removes the blanks.

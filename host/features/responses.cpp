@@ -9,6 +9,14 @@ std::optional<std::string> unless_empty(std::string_view text) {
   return text.empty() ? std::nullopt : std::optional(std::string(text));
 }
 
+std::optional<std::vector<std::string>> unless_empty(std::vector<std::string> texts) {
+  return texts.empty() ? std::nullopt : std::optional(std::move(texts));
+}
+
+std::optional<std::string> unless_zero(engine::Duration span) {
+  return span == engine::Duration{} ? std::nullopt : std::optional(to_text(span));
+}
+
 std::optional<std::string> maybe_text(std::optional<engine::TimePoint> time) {
   return time ? std::optional(to_text(*time)) : std::nullopt;
 }
@@ -23,6 +31,15 @@ std::optional<api::Error> error_field(const engine::Error& error) {
 }
 
 std::optional<bool> if_true(bool value) { return value ? std::optional(true) : std::nullopt; }
+
+api::RetryPolicy policy_field(const engine::RetryPolicy& retry) {
+  return {.attempts_max =
+              api::Json(retry.ends() ? std::to_string(retry.attempts_max) : R"("unlimited")"),
+          .initial = to_text(retry.initial),
+          .max = to_text(retry.max),
+          .multiplier = retry.multiplier,
+          .jitter = retry.jitter};
+}
 
 std::vector<api::Remark> remarks_of(const std::vector<text::Problem>& problems) {
   std::vector<api::Remark> remarks;
@@ -49,6 +66,7 @@ std::vector<api::WhyReason> reason_fields(const std::vector<engine::Reason>& rea
         .next = reason.hints.empty() ? std::nullopt : std::optional(requests_of(reason.hints)),
         .accept_arguments = if_true(reason.accepts_arguments),
     });
+    if (!reason.gives_up_at) fields.back().gives_up_at.reset();  // It is absent, not null.
   }
   return fields;
 }

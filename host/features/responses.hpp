@@ -28,12 +28,15 @@ template <class Body>
 
 /// These return nothing for an empty or absent value, which a field then writes as null or omits.
 [[nodiscard]] std::optional<std::string> unless_empty(std::string_view text);
+[[nodiscard]] std::optional<std::vector<std::string>> unless_empty(std::vector<std::string> texts);
+[[nodiscard]] std::optional<std::string> unless_zero(engine::Duration span);
 [[nodiscard]] std::optional<std::string> maybe_text(std::optional<engine::TimePoint> time);
 [[nodiscard]] std::optional<std::string> maybe_text(std::optional<engine::JobId> job);
 [[nodiscard]] std::optional<api::Error> error_field(const engine::Error& error);
 /// It is for a field that is either true or absent.
 [[nodiscard]] std::optional<bool> if_true(bool value);
 
+[[nodiscard]] api::RetryPolicy policy_field(const engine::RetryPolicy& retry);
 [[nodiscard]] std::vector<api::Remark> remarks_of(const std::vector<text::Problem>& problems);
 [[nodiscard]] std::vector<api::WhyReason> reason_fields(const std::vector<engine::Reason>& reasons);
 
@@ -48,6 +51,14 @@ template <class Item, class ItemAt>
   for (std::optional<Item>& item : found) {
     if (item) items.push_back(*std::move(item));
   }
+  return items;
+}
+
+/// Returns the list of what `item_of` makes of each value.
+[[nodiscard]] auto list_of(const auto& values, const auto& item_of) {
+  std::vector<decltype(item_of(*values.begin()))> items;
+  items.reserve(values.size());
+  for (const auto& value : values) items.push_back(item_of(value));
   return items;
 }
 

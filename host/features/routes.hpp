@@ -16,9 +16,8 @@ template <typename Line>
 }
 
 /// Where a page goes on whose lines have numbers.
-[[nodiscard]] inline std::optional<engine::EventNumber> before_in(const Query& query) {
-  const auto number = query.number("before");
-  return number ? std::optional(engine::EventNumber{*number}) : std::nullopt;
+[[nodiscard]] inline std::optional<engine::EventNumber> before_in(const auto& request) {
+  return request.before ? std::optional(engine::EventNumber{*request.before}) : std::nullopt;
 }
 
 /// What a request is about; refuses with 404 what is no id.

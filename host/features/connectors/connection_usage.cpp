@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/json/json_writer.hpp"
 #include "host/features/monitoring/metrics_page.hpp"
 #include "host/features/monitoring/recent_calls.hpp"
 #include "host/features/routes.hpp"
@@ -25,34 +24,25 @@ void write_connection_usage(MetricsPage& page, const std::vector<ConnectionUsage
   }
 }
 
-Answer list_connections(const Scope& scope, Request&) {
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("connections");
-  json.begin_array();
+api::NamedConnections list_connections(const Scope& scope,
+                                       const api::ListConnectionsRequest& /*request*/) {
+  api::NamedConnections list;
   for (ConnectionUsage& each : scope.settings.connection_usage()) {
     const auto hidden = std::erase_if(
         each.tenants, [&](const std::string& tenant) { return !scope.caller.has_tenant(tenant); });
     if (each.tenants.empty()) continue;
-    json.begin_object();
-    json.member("name", each.name);
-    json.member("url", each.url);
-    json.member_or_null("login", each.login);
-    json.key("tenants");
-    json.begin_array();
-    for (const std::string& tenant : each.tenants) json.text(tenant);
-    json.end_array();
+    api::NamedConnectionsConnection line{.name = each.name,
+                                         .url = each.url,
+                                         .login = unless_empty(each.login),
+                                         .tenants = each.tenants};
     if (hidden == 0) {
       const CallCount over = calls_over({.count = each.count});
-      json.member("calls", over.calls);
-      json.member("failed", over.failed);
+      line.calls = over.calls;
+      line.failed = over.failed;
     }
-    json.end_object();
+    list.connections.push_back(std::move(line));
   }
-  json.end_array();
-  json.end_object();
-  return reply;
+  return list;
 }
 
 }  // namespace stepd::http

@@ -1,11 +1,10 @@
 #include <algorithm>
 #include <chrono>
+#include <iterator>
 #include <memory>
 
 #include "base/http/problem.hpp"
-#include "base/json/json_children.hpp"
 #include "base/json/json_cursor.hpp"
-#include "base/json/json_writer.hpp"
 #include "host/core/definition/validate.hpp"
 #include "host/core/rules/why.hpp"
 #include "host/features/job_refused.hpp"
@@ -18,7 +17,8 @@
 namespace stepd::http {
 namespace {
 
-const engine::Database& database_in(const Request& request, const engine::Catalogue& catalogue) {
+const engine::Database& database_in(const api::Target& request,
+                                    const engine::Catalogue& catalogue) {
   const auto* found = engine::find_database(catalogue.databases, request.subject, request.tenant);
   if (found) return *found;
   refuse(404, "not_found",
@@ -37,7 +37,7 @@ struct Errand {
 
 /// Its only step is tried once.
 engine::JobDefinition job_of(const Errand& errand, const engine::Database& database,
-                             const Request& request) {
+                             const api::Target& request) {
   engine::JobDefinition job{
       .name = std::string(errand.name), .tenant = request.tenant, .is_own = true};
   job.args = text::JsonText("{}");
@@ -53,7 +53,8 @@ engine::JobDefinition job_of(const Errand& errand, const engine::Database& datab
 /// The reply for a database, made of the step that has run there.
 using ErrandReply = Reply (*)(const std::string& name, const engine::StepState& step);
 
-Answer run(const Errand& errand, const Scope& scope, const Request& request, ErrandReply reply) {
+Answer run(const Errand& errand, const Scope& scope, const api::Target& request,
+           ErrandReply reply) {
   constexpr std::chrono::seconds longest{30};
   const auto catalogue = scope.host.catalogue();
   const engine::Database& database = database_in(request, *catalogue);
@@ -90,108 +91,59 @@ Answer run(const Errand& errand, const Scope& scope, const Request& request, Err
 }
 
 Reply test_reply(const std::string& database, const engine::StepState& look) {
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("name", database);
-  text::JsonChildren members;
-  const auto member = [&](std::string_view name) {
-    const std::string_view value =
-        look.output.empty() ? "" : members.child(look.output.view(), name);
-    json.member(name, text::JsonText(std::string(value.empty() ? "null" : value)));
-  };
-  member("server");
+  auto test = look.output.empty() ? api::DatabaseTest{.problem = engine::in_words(look.last_error)}
+                                  : api::from_json<api::DatabaseTest>(look.output.view());
+  test.name = database;
   // The plugin leaves the table's state empty if the database has not answered.
-  const bool is_unknown =
-      !look.output.empty() && members.child(look.output.view(), "table") == R"("")";
-  is_unknown ? json.member("table", text::JsonText("null")) : member("table");
-  member("sql");
-  if (look.output.empty()) {
-    json.member("problem", engine::in_words(look.last_error));
-  } else {
-    member("problem");
-  }
-  json.end_object();
-  return reply;
+  if (test.table == "") test.table.reset();
+  return reply_of(test);
 }
 
 Reply tidy_reply(const std::string& database, const engine::StepState& tidied) {
   if (tidied.output.empty()) refuse(409, "not_tidied", engine::in_words(tidied.last_error));
-  text::JsonChildren members;
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("name", database);
-  json.member("removed",
-              text::JsonText(std::string(members.child(tidied.output.view(), "removed"))));
-  json.end_object();
-  return reply;
+  auto response = api::from_json<api::DatabaseTidied>(tidied.output.view());
+  response.name = database;
+  return reply_of(response);
 }
 
 }  // namespace
 
-Answer list_databases(const Scope& scope, Request&) {
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("databases");
-  json.begin_array();
+api::Databases list_databases(const Scope& scope, const api::ListDatabasesRequest& /*request*/) {
+  api::Databases list;
   const auto catalogue = scope.host.catalogue();
   for (const engine::Database& database : catalogue->databases) {
     std::vector<std::string> tenants = database.tenants;
     std::erase_if(tenants, [&](const std::string& each) { return !scope.caller.has_tenant(each); });
     if (tenants.empty() && !database.tenants.empty()) continue;
-    json.begin_object();
-    json.member("name", database.name);
-    json.member("driver", database.driver);
-    json.member("loaded", catalogue->find(database.driver + ".committed") != nullptr);
-    json.key("tenants");
-    json.begin_array();
-    for (const std::string& tenant : tenants) json.text(tenant);
-    json.end_array();
-    json.end_object();
+    list.databases.push_back({.name = database.name,
+                              .driver = database.driver,
+                              .loaded = catalogue->find(database.driver + ".committed") != nullptr,
+                              .tenants = std::move(tenants)});
   }
-  json.end_array();
-  json.end_object();
-  return reply;
+  return list;
 }
 
-Answer list_brokers(const Scope& scope, Request&) {
+api::Brokers list_brokers(const Scope& scope, const api::ListBrokersRequest& /*request*/) {
   const auto is_visible = [&](const std::string& tenant) {
     return scope.caller.has_tenant(tenant);
   };
   const auto catalogue = scope.host.catalogue();
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("brokers");
-  json.begin_array();
+  api::Brokers list;
   for (const BrokerLine& broker : scope.settings.brokers) {
     if (std::ranges::none_of(broker.tenants, is_visible)) continue;
-    json.begin_object();
-    json.member("name", broker.name);
-    json.member("driver", broker.driver);
     const auto type = catalogue->types.lower_bound(broker.driver + ".");
-    json.member("loaded",
-                type != catalogue->types.end() && type->first.starts_with(broker.driver + "."));
-    json.key("tenants");
-    json.begin_array();
-    for (const std::string& tenant : broker.tenants) {
-      if (is_visible(tenant)) json.text(tenant);
-    }
-    json.end_array();
-    json.key("sources");
-    json.begin_array();
+    api::BrokersBroker line{
+        .name = broker.name,
+        .driver = broker.driver,
+        .loaded = type != catalogue->types.end() && type->first.starts_with(broker.driver + ".")};
+    std::ranges::copy_if(broker.tenants, std::back_inserter(line.tenants), is_visible);
     for (const std::string& source : broker.sources) {
-      const bool is_of_each = source.find(engine::tenant_mark) != std::string::npos;
-      if (is_of_each || is_visible(broker.tenants.front())) json.text(source);
+      const bool is_of_each = source.contains(engine::tenant_mark);
+      if (is_of_each || is_visible(broker.tenants.front())) line.sources.push_back(source);
     }
-    json.end_array();
-    json.end_object();
+    list.brokers.push_back(std::move(line));
   }
-  json.end_array();
-  json.end_object();
-  return reply;
+  return list;
 }
 
 /// As the plugin that speaks to it finds it: a problem is part of the answer.

@@ -3,7 +3,6 @@
 #include <memory>
 
 #include "base/json/json_cursor.hpp"
-#include "base/json/json_writer.hpp"
 #include "base/time/span.hpp"
 #include "host/core/definition/validate.hpp"
 #include "host/core/rules/why.hpp"
@@ -109,27 +108,24 @@ engine::JobId submit_rewind(const Scope& scope, runtime::JobOffer offer) {
 Reply rewind_reply(const RewindRequest& asked, const engine::JobState& job) {
   const engine::StepState& step = job.steps.front();
   if (step.output.empty()) refuse(409, "not_rewound", engine::in_words(step.last_error));
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("request_id", asked.request_id);
-  json.member("source", asked.source);
-  json.member("records", text::JsonText(std::string(text::child(step.output.view(), "records"))));
-  json.member("carried_out", asked.executes);
-  json.member("job", engine::to_text(job.id));
-  json.end_object();
-  return reply;
+  return reply_of(
+      api::SourceRewound{.request_id = asked.request_id,
+                         .source = asked.source,
+                         .records = api::from_json<api::SourceRewound>(step.output.view()).records,
+                         .carried_out = asked.executes,
+                         .job = engine::to_text(job.id)});
 }
 
 }  // namespace
 
 Answer rewind_source(const Scope& scope, Request& request) {
-  const JsonBody body = json_body_of(scope, request);
+  api::RewindSource body;
+  read_body(scope, request, body);
   RewindRequest asked{.broker = request.subject,
-                      .source = body.needed("source", 1024),
-                      .to = body.needed_name("to"),
-                      .request_id = body.name("request_id"),
-                      .executes = body.member("execute") == "true"};
+                      .source = required_text("source", body.source, 1024),
+                      .to = required_name(scope, "to", body.to),
+                      .request_id = checked_name(scope, "request_id", body.request_id),
+                      .executes = body.execute == true};
   if (asked.request_id.empty()) asked.request_id = fresh_id();
   const engine::JobId id = submit_rewind(scope, rewind_offer(scope, request.tenant, asked));
   const auto then = [asked, id](const Scope&, const std::optional<engine::JobState>& job) {

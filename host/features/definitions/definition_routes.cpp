@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <iterator>
 
 #include "base/http/text.hpp"
@@ -10,9 +11,7 @@
 #include "host/features/definitions/definition_verbs.hpp"
 #include "host/features/definitions/deployment.hpp"
 #include "host/features/job_refused.hpp"
-#include "host/features/jobs/render.hpp"
 #include "host/features/json_body.hpp"
-#include "host/features/json_items.hpp"
 #include "host/features/resources.hpp"
 #include "host/features/routes.hpp"
 
@@ -167,33 +166,6 @@ engine::StoredDefinition find_definition(const Scope& scope, const api::Target& 
   auto row = scope.host.reader().definition(definition_key(request.tenant, kind, request.subject));
   if (!row) refuse_unknown(scope, request, kind);
   return *std::move(row);
-}
-
-Reply definition_page(
-    const Scope& scope, const Request& request, engine::DefinitionKind kind,
-    const std::function<void(JsonWriter&, const engine::StoredDefinition&)>& write) {
-  storage::Reader& reader = scope.host.reader();
-  const std::string after = request.query.one("after").value_or("");
-  auto rows = reader.definitions(definition_key(request.tenant, kind, {}).tenant, kind);
-  std::erase_if(rows,
-                [&after](const auto& row) { return row.deleted_at || row.key.name <= after; });
-  const bool more = cut_to(request.query.limit(), rows);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key(std::string(kind_name(kind)) + 's');
-  json.begin_array();
-  write_items(json, reader, rows.size(), [&](JsonWriter& item, std::size_t at) {
-    const auto row = reader.definition(rows[at].key);
-    if (!row) return;
-    item.begin_object();
-    write(item, *row);
-    item.end_object();
-  });
-  json.end_array();
-  json.member_or_null("next", more ? rows.back().key.name : std::string());
-  json.end_object();
-  return reply;
 }
 
 DefinitionPage definition_keys(const Scope& scope, const api::ListQueuesRequest& request,

@@ -1,9 +1,9 @@
 #pragma once
 
-#include <cstdint>
-#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
 
-#include "base/http/problem.hpp"
 #include "host/features/responses.hpp"
 #include "host/features/scope.hpp"
 #include "model/stored_definition.hpp"
@@ -15,11 +15,6 @@ namespace stepd::http {
 [[nodiscard]] engine::StoredDefinition find_definition(const Scope& scope,
                                                        const api::Target& request,
                                                        engine::DefinitionKind kind);
-
-/// One page of a kind's definitions, by name. `write` adds the members of one.
-[[nodiscard]] Reply definition_page(
-    const Scope& scope, const Request& request, engine::DefinitionKind kind,
-    const std::function<void(JsonWriter&, const engine::StoredDefinition&)>& write);
 
 /// One page of a kind's definitions, by name.
 struct DefinitionPage {

@@ -1,9 +1,9 @@
 #include <algorithm>
+#include <format>
 #include <system_error>
 #include <utility>
 
 #include "base/http/text.hpp"
-#include "base/json/json_writer.hpp"
 #include "host/features/erasure/erasure.hpp"
 #include "host/features/erasure/erasure_marks.hpp"
 #include "host/features/json_body.hpp"
@@ -15,11 +15,11 @@ namespace stepd::http {
 namespace {
 
 /// An empty value, as an unset shell variable leaves it, must not select the whole tenant.
-DataSubject data_subject_in(const JsonBody& body, const std::string& tenant) {
+DataSubject data_subject_in(const api::EraseData& body, const std::string& tenant) {
   constexpr std::size_t bytes_max = 4096;
-  DataSubject subject{tenant, body.text("tag", bytes_max), body.text("correlation", bytes_max)};
-  const std::array given{!subject.tag.empty(), !subject.correlation.empty(),
-                         body.member("all") == "true"};
+  DataSubject subject{tenant, checked_text("tag", body.tag, bytes_max),
+                      checked_text("correlation", body.correlation, bytes_max)};
+  const std::array given{!subject.tag.empty(), !subject.correlation.empty(), body.all == true};
   if (std::ranges::count(given, true) != 1) {
     invalid("wrong_value", "", "must say what to erase: give one of tag, correlation and all");
   }
@@ -30,25 +30,26 @@ DataSubject data_subject_in(const JsonBody& body, const std::string& tenant) {
   return subject;
 }
 
-void write_left_records(JsonWriter& json, std::string_view name,
-                        const ErasurePlan::Records& records) {
+api::RecordsLeft records_left(const ErasurePlan::Records& records) {
   constexpr std::size_t listed_max = 1000;
-  json.key(name);
-  json.begin_object();
-  json.member("count", records.size());
-  json.key("records");
-  json.begin_array();
+  api::RecordsLeft left{.count = records.size()};
   for (const RecordNode* node : std::span(records).first(std::min(records.size(), listed_max))) {
     const auto [kind, number] = node->id;
-    json.begin_object();
-    json.member("kind",
-                engine::enumerators<storage::RecordKind>.at(static_cast<std::size_t>(kind)));
-    json.member("id", kind == storage::RecordKind::job ? engine::to_text(engine::JobId{number})
-                                                       : node->name);
-    json.end_object();
+    const bool is_job = kind == storage::RecordKind::job;
+    const auto word = engine::enumerators<storage::RecordKind>.at(static_cast<std::size_t>(kind));
+    left.records.push_back({.kind = std::string(word),
+                            .id = is_job ? engine::to_text(engine::JobId{number}) : node->name});
   }
-  json.end_array();
-  json.end_object();
+  return left;
+}
+
+/// The summary goes into the audit and the log, so it must not have the subject's value.
+std::string erasure_summary(const DataSubject& subject, const api::DataErased& erased) {
+  const char* const by = subject.correlation.empty() ? "tenant" : "correlation";
+  return std::format("by={} jobs={} messages={} events={} dead_letters={} left={}",
+                     subject.tag.empty() ? by : "tag", erased.jobs.value, erased.messages.value,
+                     erased.events.value, erased.dead_letters.value,
+                     erased.unsettled.count + erased.shared.count);
 }
 
 class ErasureRequest final : public Pending {
@@ -87,7 +88,6 @@ class ErasureRequest final : public Pending {
     throw Refusal(not_stored(scope_->host, std::string("nothing was erased: ") + error.what()));
   }
 
-  /// The summary goes into the audit and the log, so it must not have the subject's value.
   Reply reply() {
     std::map<storage::RecordKind, std::size_t> counts;
     std::size_t dead_letters = 0;
@@ -97,36 +97,23 @@ class ErasureRequest final : public Pending {
       dead_letters += node->dead_letters;
       if (node->has_key) ++keys;
     }
-    Reply reply;
-    JsonWriter json(reply.body);
-    json.begin_object();
-    json.member("carried_out", expected_.has_value());
-    json.member("matched", plan_.erased.size());
-    std::string summary = subject_.correlation.empty() ? "by=tenant" : "by=correlation";
-    if (!subject_.tag.empty()) summary = "by=tag";
-    for (const auto& [name, count] : {std::pair{"jobs", counts[storage::RecordKind::job]},
-                                      {"messages", counts[storage::RecordKind::message]},
-                                      {"events", counts[storage::RecordKind::event]},
-                                      {"dead_letters", dead_letters}}) {
-      json.member(name, count);
-      summary.append(" ").append(name).append("=").append(std::to_string(count));
-    }
-    summary += " left=" + std::to_string(plan_.unsettled.size() + plan_.shared.size());
-    json.member("keys_kept", keys);
-    write_left_records(json, "unsettled", plan_.unsettled);
-    write_left_records(json, "shared", plan_.shared);
-    json.member("files_wiped", erasure_.are_files_wiped());
-    json.key("unmarked_backups");
-    json.begin_array();
-    for (const std::string& folder : unmarked_) json.text(folder);
-    json.end_array();
-    json.member("summary", summary);
-    json.end_object();
+    api::DataErased erased{.carried_out = expected_.has_value(),
+                           .matched = plan_.erased.size(),
+                           .jobs = counts[storage::RecordKind::job],
+                           .messages = counts[storage::RecordKind::message],
+                           .events = counts[storage::RecordKind::event],
+                           .dead_letters = dead_letters,
+                           .keys_kept = keys,
+                           .unsettled = records_left(plan_.unsettled),
+                           .shared = records_left(plan_.shared),
+                           .files_wiped = erasure_.are_files_wiped(),
+                           .unmarked_backups = unmarked_};
+    erased.summary = erasure_summary(subject_, erased);
     if (expected_) {
-      scope_->settings.note("records erased " + summary + " tenant=" + subject_.tenant +
+      scope_->settings.note("records erased " + erased.summary + " tenant=" + subject_.tenant +
                             " actor=" + in_quotes(scope_->caller.actor));
     }
-    return reply;
+    return reply_of(erased);
   }
 
   const KeptScope scope_;
@@ -141,9 +128,10 @@ class ErasureRequest final : public Pending {
 }  // namespace
 
 Answer erase_data(const Scope& scope, Request& request) {
-  const JsonBody body = json_body_of(scope, request);
-  return Later{std::make_shared<ErasureRequest>(scope, data_subject_in(body, request.tenant),
-                                                body.whole_number("expect"))};
+  api::EraseData body;
+  read_body(scope, request, body);
+  return Later{
+      std::make_shared<ErasureRequest>(scope, data_subject_in(body, request.tenant), body.expect)};
 }
 
 }  // namespace stepd::http

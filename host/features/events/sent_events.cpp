@@ -1,6 +1,4 @@
 #include "base/http/text.hpp"
-#include "base/json/json_writer.hpp"
-#include "host/features/jobs/render.hpp"
 #include "host/features/jobs/search/dtm_secrets.hpp"
 #include "host/features/json_body.hpp"
 #include "host/features/posting.hpp"
@@ -17,14 +15,16 @@
 namespace stepd::http {
 namespace {
 
-engine::SentEvent event_in(const JsonBody& body, const Scope& scope, const std::string& tenant) {
-  engine::SentEvent event{.tenant = tenant,
-                          .id = body.name("id"),
-                          .key = body.needed_name("key"),
-                          .data = body.json("data", scope.settings.limits.output_bytes_max)};
+engine::SentEvent event_in(const Scope& scope, const api::SendEventRequest& request) {
+  const api::EventToSend& body = request.body;
+  engine::SentEvent event{
+      .tenant = request.tenant,
+      .id = checked_name(scope, "id", body.id),
+      .key = required_name(scope, "key", body.key),
+      .data = checked_json("data", body.data.view(), scope.settings.limits.output_bytes_max)};
   if (event.id.empty()) event.id = fresh_id();
   if (event.data.empty()) event.data = text::JsonText("null");
-  const std::string job = body.name("job");
+  const std::string job = checked_name(scope, "job", body.job);
   if (job.empty()) return event;
   event.job = engine::parse_job_id(job);
   if (!event.job) invalid("wrong_value", "/job", "is \"" + job + "\", not a job id");
@@ -102,59 +102,47 @@ text::JsonText shown_data(const Scope& scope, const storage::EventLine& line) {
   return is_dtm ? hidden : line.data;
 }
 
-void write_event(JsonWriter& json, const Scope& scope, const storage::EventLine& line) {
-  json.begin_object();
-  json.member("number", line.number.value);
-  json.member("id", engine::public_event_id(line.id));
-  json.member("key", line.key);
-  write_job_id(json, "job", line.job);
-  json.member("data", shown_data(scope, line));
-  json.member("at", to_text(line.at));
-  write_job_id(json, "given_to", line.given_to);
-  json.end_object();
+api::EventPageEvent sent_event_fields(const Scope& scope, const storage::EventLine& line) {
+  return {.number = line.number.value,
+          .id = std::string(engine::public_event_id(line.id)),
+          .key = line.key,
+          .job = maybe_text(line.job),
+          .data = shown_data(scope, line),
+          .at = to_text(line.at),
+          .given_to = maybe_text(line.given_to)};
 }
 
 }  // namespace
 
-Answer send_event(const Scope& scope, Request& request) {
-  const engine::SentEvent event = event_in(json_body_of(scope, request), scope, request.tenant);
+api::WithStatus<api::EventSent> send_event(const Scope& scope,
+                                           const api::SendEventRequest& request) {
+  const engine::SentEvent event = event_in(scope, request);
   const runtime::EventAnswer answer = send_to_series(scope.host, event);
   refuse_unrecorded(scope.host, answer);
   std::visit(Refusing(event), answer);
   const auto& accepted = std::get<runtime::EventAccepted>(answer);
-  Reply reply{.status = accepted.repeated ? 200 : 201};
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("id", event.id);
-  json.member("key", event.key);
-  write_job_id(json, "given_to", accepted.given_to);
-  json.member("repeated", accepted.repeated);
-  json.end_object();
-  return reply;
+  return {.status = accepted.repeated ? 200 : 201,
+          .body = {.id = event.id,
+                   .key = event.key,
+                   .given_to = maybe_text(accepted.given_to),
+                   .repeated = accepted.repeated}};
 }
 
-Answer list_events(const Scope& scope, Request& request) {
-  const std::size_t limit = request.query.limit();
+api::EventPage list_events(const Scope& scope, const api::ListEventsRequest& request) {
   storage::EventFilter filter{.tenant = request.tenant,
-                              .key = request.query.one("key").value_or(""),
-                              .kept_only = request.query.truth("kept").value_or(false)};
+                              .key = request.key.value_or(""),
+                              .kept_only = request.kept.value_or(false)};
   if (const auto kept = scope.host.events_kept()) filter.since = scope.host.now().wall - *kept;
   const auto read = [&](const storage::EventLine* last, std::size_t count) {
-    const auto before = last != nullptr ? last->number : before_in(request.query);
+    const auto before = last != nullptr ? last->number : before_in(request);
     return scope.host.reader().events(filter, before, count);
   };
-  const auto [lines, more] = storage::read_page<storage::EventLine>(limit, read);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("events");
-  json.begin_array();
-  for (const storage::EventLine& line : lines) write_event(json, scope, line);
-  json.end_array();
-  json.key("next");
-  more ? json.integer(lines.back().number.value) : json.null();
-  json.end_object();
-  return reply;
+  const auto [lines, more] = storage::read_page<storage::EventLine>(request.limit, read);
+  api::EventPage page;
+  for (const storage::EventLine& line : lines)
+    page.events.push_back(sent_event_fields(scope, line));
+  if (more) page.next = lines.back().number.value;
+  return page;
 }
 
 }  // namespace stepd::http

@@ -6,11 +6,9 @@
 #include <utility>
 
 #include "base/json/json_cursor.hpp"
-#include "base/json/json_writer.hpp"
 #include "host/core/rules/why.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
 #include "host/features/job_wait.hpp"
-#include "host/features/jobs/render.hpp"
 #include "host/features/json_body.hpp"
 #include "host/features/messages/subscription_body.hpp"
 #include "host/features/posting.hpp"
@@ -171,12 +169,13 @@ Answer await_reply(const Scope& scope, const ReplyWait& wait,
 
 engine::Publish send_in(const Scope& scope, Request& request) {
   constexpr std::size_t bytes_max = engine::message_limits::body_bytes_max;
-  const JsonBody body = json_body_of(scope, request, bytes_max);
-  engine::Publish send{.id = body.name("id"),
-                       .type = body.needed_name("key"),
-                       .correlation = body.needed_name("instance"),
+  const auto body =
+      api::from_json<api::InstanceSend>(json_body_of(scope, request, bytes_max).whole());
+  engine::Publish send{.id = checked_name(scope, "id", body.id),
+                       .type = required_name(scope, "key", body.key),
+                       .correlation = required_name(scope, "instance", body.instance),
                        .to = request.subject,
-                       .body = body.json("data", bytes_max)};
+                       .body = checked_json("data", body.data.view(), bytes_max)};
   if (send.id.empty()) send.id = fresh_id();
   if (send.body.empty()) send.body = text::JsonText("null");
   // The wait that takes the event has an output with its id and data.
@@ -209,16 +208,9 @@ Answer send_to_instance(const Scope& scope, Request& request) {
   }
   const bool is_repeat = std::get<runtime::MessageAccepted>(answer).repeated;
   const auto letter = delivery_of(scope.host.reader(), request.tenant, send.id);
-  Reply reply{.status = is_repeat ? 200 : 201};
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("id", send.id);
-  json.member("instance", send.correlation);
-  write_job_id(json, "job",
-               letter && letter->state != storage::LetterState::dead ? letter->job : std::nullopt);
-  json.member("repeated", is_repeat);
-  json.end_object();
-  return reply;
+  api::InstanceSent sent{.id = send.id, .instance = send.correlation, .repeated = is_repeat};
+  if (letter && letter->state != storage::LetterState::dead) sent.job = maybe_text(letter->job);
+  return reply_of(sent, is_repeat ? 200 : 201);
 }
 
 Answer show_reply(const Scope& scope, Request& request) {

@@ -6,10 +6,8 @@
 #include "host/core/rules/why.hpp"
 #include "host/features/hosts/host_reasons.hpp"
 #include "host/features/jobs/explain/job_values.hpp"
-#include "host/features/jobs/render.hpp"
 #include "host/features/jobs/search/tenants.hpp"
-#include "host/features/json_items.hpp"
-#include "host/features/messages/render_messages.hpp"
+#include "host/features/messages/letter_fields.hpp"
 #include "host/features/routes.hpp"
 #include "model/codec.hpp"
 #include "model/function_instance.hpp"
@@ -30,10 +28,10 @@ struct SagaCursor {
 };
 
 /// A tenant and a step type have no slash; a correlation id may.
-std::optional<SagaCursor> cursor_in(const Request& request) {
-  const auto text = request.query.one("after");
+std::optional<SagaCursor> cursor_in(const api::ListSagasRequest& request) {
+  const std::optional<std::string>& text = request.after;
   if (!text) return std::nullopt;
-  const bool has_tenant = asks_for_all_tenants(request);
+  const bool has_tenant = request.all_tenants.value_or(false);
   const std::size_t start = has_tenant ? text->find('/') + 1 : 0;
   const std::size_t slash = text->find('/', start);
   if (slash == std::string::npos) {
@@ -58,13 +56,13 @@ std::vector<std::string> saga_names(storage::Reader& reader, const std::string& 
 }
 
 std::vector<InstanceLine> instances_of(storage::Reader& reader, const std::string& tenant,
-                                       const Query& query,
+                                       const api::ListSagasRequest& request,
                                        const std::optional<InstancePlace>& after) {
   const storage::InstanceFilter filter{.tenant = tenant,
-                                       .saga = query.one("name").value_or(""),
-                                       .live_only = query.truth("live").value_or(false)};
-  const std::string correlation = query.one("correlation").value_or("");
-  if (correlation.empty()) return reader.instances(filter, after, query.limit() + 1);
+                                       .saga = request.name.value_or(""),
+                                       .live_only = request.live.value_or(false)};
+  const std::string correlation = request.correlation.value_or("");
+  if (correlation.empty()) return reader.instances(filter, after, request.limit + 1);
   std::vector<InstanceLine> lines;
   for (const std::string& saga :
        filter.saga.empty() ? saga_names(reader, tenant) : std::vector{filter.saga}) {
@@ -76,33 +74,27 @@ std::vector<InstanceLine> instances_of(storage::Reader& reader, const std::strin
 }
 
 /// With their tenants. It has more than the limit if there is a next page.
-std::vector<std::pair<std::string, InstanceLine>> listed_instances(const Scope& scope,
-                                                                   const Request& request) {
+std::vector<std::pair<std::string, InstanceLine>> listed_instances(
+    const Scope& scope, const api::ListSagasRequest& request) {
   const auto cursor = cursor_in(request);
   std::vector<std::pair<std::string, InstanceLine>> instances;
-  for (const std::string& tenant : tenants_of(scope, request)) {
+  for (const std::string& tenant : tenants_of(scope, request, request.all_tenants)) {
     if (cursor && tenant < cursor->tenant) continue;
     std::optional<InstancePlace> after;
     if (cursor && tenant == cursor->tenant) after = cursor->place;
-    for (InstanceLine& line : instances_of(scope.host.reader(), tenant, request.query, after)) {
+    for (InstanceLine& line : instances_of(scope.host.reader(), tenant, request, after)) {
       instances.emplace_back(tenant, std::move(line));
     }
-    if (instances.size() > request.query.limit()) break;
+    if (instances.size() > request.limit) break;
   }
   return instances;
 }
 
-void write_timeouts(JsonWriter& json, std::vector<engine::Timeout> timeouts) {
+std::vector<api::SagaTimeout> soonest_first(std::vector<engine::Timeout> timeouts) {
   std::ranges::stable_sort(timeouts, {}, [](const engine::Timeout& each) { return each.due.at; });
-  json.key("timeouts");
-  json.begin_array();
-  for (const engine::Timeout& timeout : timeouts) {
-    json.begin_object();
-    json.member("name", timeout.name);
-    write_time(json, "due", timeout.due.at);
-    json.end_object();
-  }
-  json.end_array();
+  return list_of(timeouts, [](const engine::Timeout& each) {
+    return api::SagaTimeout{.name = each.name, .due = to_text(each.due.at)};
+  });
 }
 
 /// Nothing: the job has been removed. Of one that cannot be read it is what its head says.
@@ -115,15 +107,15 @@ std::optional<engine::JobWord> word_of(const std::optional<engine::LoadedJob>& j
   }
 }
 
-/// Members of an object that has begun.
-void write_instance(JsonWriter& json, const InstanceLine& instance,
-                    const std::optional<engine::LoadedJob>& job) {
-  json.member("name", instance.saga);
-  json.member("correlation", instance.correlation);
-  json.member("job", engine::to_text(instance.job));
+/// Returns the fields that an instance has both in a list and alone.
+template <class Saga>
+Saga instance_fields(const InstanceLine& instance, const std::optional<engine::LoadedJob>& job) {
   const auto word = word_of(job);
-  json.member_or_null("state", word ? engine::name_of(*word) : std::string_view{});
-  write_time(json, "ended_at", instance.ended_at);
+  return {.name = instance.saga,
+          .correlation = instance.correlation,
+          .job = engine::to_text(instance.job),
+          .state = unless_empty(word ? engine::name_of(*word) : ""),
+          .ended_at = maybe_text(instance.ended_at)};
 }
 
 /// The checkpoint of its only step, which the SDK writes as JSON; a plugin in C may write anything.
@@ -138,35 +130,27 @@ text::JsonText saved_by(storage::Reader& reader, engine::JobId job, std::size_t 
 
 }  // namespace
 
-Answer list_sagas(const Scope& scope, Request& request) {
+api::SagaPage list_sagas(const Scope& scope, const api::ListSagasRequest& request) {
   storage::Reader& reader = scope.host.reader();
   auto instances = listed_instances(scope, request);
-  std::string next;
-  if (cut_to(request.query.limit(), instances)) {
+  api::SagaPage page;
+  if (cut_to(request.limit, instances)) {
     const auto& [tenant, last] = instances.back();
-    next = (asks_for_all_tenants(request) ? tenant + "/" : "") + last.saga + "/" + last.correlation;
+    page.next =
+        (request.all_tenants == true ? tenant + "/" : "") + last.saga + "/" + last.correlation;
   }
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("sagas");
-  json.begin_array();
-  write_items(json, reader, instances.size(), [&](JsonWriter& item, std::size_t at) {
+  page.sagas = read_items<api::SagaPageSaga>(reader, instances.size(), [&](std::size_t at) {
     const auto& [tenant, instance] = instances[at];
-    item.begin_object();
-    item.member("tenant", tenant);
-    write_instance(item, instance, reader.find(instance.job));
-    item.end_object();
+    auto line = instance_fields<api::SagaPageSaga>(instance, reader.find(instance.job));
+    line.tenant = tenant;
+    return line;
   });
-  json.end_array();
-  json.member_or_null("next", next);
-  json.end_object();
-  return reply;
+  return page;
 }
 
-Answer show_saga(const Scope& scope, Request& request) {
+api::Saga show_saga(const Scope& scope, const api::ShowSagaRequest& request) {
   storage::Reader& reader = scope.host.reader();
-  const InstancePlace place{request.subject, request.query.one("correlation").value()};
+  const InstancePlace place{request.subject, request.correlation};
   const auto instance = reader.instance(request.tenant, place);
   if (!instance) {
     refuse(404, "no_such_saga",
@@ -174,30 +158,25 @@ Answer show_saga(const Scope& scope, Request& request) {
                in_quotes(place.correlation) + " (see: GET /v1/sagas)");
   }
   const auto job = reader.find(instance->job);
-  std::vector<engine::Reason> reasons;
-  std::vector<engine::Timeout> timeouts;
-  text::JsonText saved = saved_by(reader, instance->job, scope.settings.limits.json_depth_max);
+  auto saga = instance_fields<api::Saga>(*instance, job);
+  saga.saved = saved_by(reader, instance->job, scope.settings.limits.json_depth_max);
   if (job) {
     const engine::JobState state = engine::fold(*job);
-    if (engine::function_instance_of(*state.definition) != nullptr)
-      saved = values_of(reader, state);
-    if (!state.settled && !state.steps.empty()) timeouts = state.steps.front().timeouts;
-    reasons = why_on_any_host(state, *scope.host.catalogue(), job->mail);
+    if (engine::function_instance_of(*state.definition) != nullptr) {
+      saga.saved = values_of(reader, state);
+    }
+    if (!state.settled && !state.steps.empty()) {
+      saga.timeouts = soonest_first(state.steps.front().timeouts);
+    }
+    auto reasons = why_on_any_host(state, *scope.host.catalogue(), job->mail);
     if (storage::Hosts* hosts = scope.host.hosts()) {
       reasons = HostReasons(*hosts, state).added_to(std::move(reasons));
     }
     if (scope.host.is_draining()) add_only_host_draining(reasons, state);
+    saga.reasons = reason_fields(reasons);
   }
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  write_instance(json, *instance, job);
-  json.member("saved", saved);
-  write_timeouts(json, std::move(timeouts));
-  write_reasons(json, "reasons", reasons);
-  write_letters(json, request.tenant, reader.open_letters(instance->job, letters_max));
-  json.end_object();
-  return reply;
+  saga.letters = letter_fields(request.tenant, reader.open_letters(instance->job, letters_max));
+  return saga;
 }
 
 }  // namespace stepd::http

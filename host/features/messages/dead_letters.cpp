@@ -9,13 +9,11 @@
 #include "host/core/runtime/postings/letter_replay.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
 #include "host/features/access/render_access.hpp"
-#include "host/features/jobs/render.hpp"
 #include "host/features/jobs/reruns/prepared_reruns.hpp"
 #include "host/features/jobs/search/tenants.hpp"
 #include "host/features/jobs/verb_body.hpp"
 #include "host/features/jobs/verbs_of_jobs.hpp"
-#include "host/features/json_items.hpp"
-#include "host/features/messages/render_messages.hpp"
+#include "host/features/messages/letter_fields.hpp"
 #include "host/features/messages/subscription_body.hpp"
 #include "host/features/posting.hpp"
 #include "host/features/routes.hpp"
@@ -26,7 +24,7 @@
 namespace stepd::http {
 namespace {
 
-storage::LetterLine find_letter(const Scope& scope, const Request& request) {
+storage::LetterLine find_letter(const Scope& scope, const api::Target& request) {
   const std::string& text = request.subject;
   engine::EventNumber number;
   const char* const end = text.data() + text.size();
@@ -86,30 +84,20 @@ struct Replayed {
   std::optional<engine::JobId> job{};  // This is the rerun; a new delivery names no job.
   bool dead = false;
   bool new_keys = false;
-
-  void write(JsonWriter& json) const {
-    write_job_id(json, "job", job);
-    json.member("dead", dead);
-    json.member("new_keys", new_keys);
-  }
 };
 
 Replayed replayed_as(const Scope& scope, engine::JobId job) {
   return {.job = job, .new_keys = has_new_keys(scope, job)};
 }
 
-Reply answer_about(const storage::LetterLine& letter, std::string_view verb,
-                   const Replayed& result) {
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("number", letter.number.value);
-  json.member("subscriber", letter.subscriber);
-  json.member("verb", verb);
-  json.member("accepted", true);
-  result.write(json);
-  json.end_object();
-  return reply;
+api::LetterAnswer answer_about(const storage::LetterLine& letter, std::string verb,
+                               const Replayed& result) {
+  return {.number = letter.number.value,
+          .subscriber = letter.subscriber,
+          .verb = std::move(verb),
+          .job = maybe_text(result.job),
+          .dead = result.dead,
+          .new_keys = result.new_keys};
 }
 
 /// A new delivery uses the subscription as it is now (V4).
@@ -183,7 +171,7 @@ struct ReplaySelection {
   bool discards = false;
 };
 
-/// Replays or discards letters in order, a few in each turn, and writes the result for each. It
+/// Replays or discards letters in order, a few in each turn, and reports the result of each. It
 /// stops early if the host accepts no more requests, the daemon stops or the client leaves.
 class BulkReplay final : public Pending {
  public:
@@ -193,13 +181,10 @@ class BulkReplay final : public Pending {
         verb_(std::move(verb)),
         skips_cancelled_(selection.skips_cancelled),
         discards_(selection.discards),
-        skipped_(selection.skipped) {
-    json_.begin_object();
-    json_.member("request_id", verb_.request_id);
-    json_.member("matched", selection.letters.size());
-    json_.member("carried_out", selection.is_carried_out);
-    json_.key("letters");
-    json_.begin_array();
+        skipped_(selection.skipped),
+        response_{.request_id = verb_.request_id,
+                  .matched = selection.letters.size(),
+                  .carried_out = selection.is_carried_out} {
     if (selection.is_carried_out) letters_ = std::move(selection.letters);
   }
 
@@ -215,13 +200,9 @@ class BulkReplay final : public Pending {
       turn.wake();
       return std::nullopt;
     }
-    json_.end_array();
-    json_.member("accepted", accepted_);
-    json_.member("refused", refused_);
-    json_.member("skipped", skipped_);
-    json_.member("left", letters_.size() - next_);
-    json_.end_object();
-    return std::move(reply_);
+    response_.skipped = skipped_;
+    response_.left = letters_.size() - next_;
+    return reply_of(response_);
   }
 
   [[nodiscard]] Lane lane() const override { return Lane::request; }
@@ -258,10 +239,10 @@ class BulkReplay final : public Pending {
 
   void take(engine::EventNumber number, Skipped /*skipped*/) {
     ++skipped_;
-    write_unaccepted(number, cancelled_code, "skipped, because it was cancelled");
+    report_unaccepted(number, cancelled_code, "skipped, because it was cancelled");
   }
 
-  void take(engine::EventNumber number, const Problem& problem) { write_refused(number, problem); }
+  void take(engine::EventNumber number, const Problem& problem) { report_refused(number, problem); }
 
   /// Reruns and new deliveries take turns, so that older letters reach their queue first (Q16).
   void take(engine::EventNumber number, engine::JobId job) {
@@ -281,10 +262,10 @@ class BulkReplay final : public Pending {
     const std::vector<runtime::EventAnswer> answers = scope_->host.see_to_each(letters);
     for (std::size_t at = 0; at < letters.size(); ++at) {
       try {
-        write_accepted(letters[at].letter,
-                       redelivered(*scope_, letters[at], answers.at(at), verb_));
+        report_accepted(letters[at].letter,
+                        redelivered(*scope_, letters[at], answers.at(at), verb_));
       } catch (const Refusal& refusal) {
-        write_refused(letters[at].letter, refusal.problem);
+        report_refused(letters[at].letter, refusal.problem);
       }
     }
   }
@@ -296,38 +277,34 @@ class BulkReplay final : public Pending {
     const std::vector<bool> new_keys = have_new_keys(*scope_, verdicts);
     for (std::size_t at = 0; at < verdicts.size(); ++at) {
       if (const auto* refusal = std::get_if<engine::Refused>(&verdicts[at])) {
-        write_refused(numbers_.at(at), problem_of(scope_->host, *refusal));
+        report_refused(numbers_.at(at), problem_of(scope_->host, *refusal));
       } else {
-        write_accepted(numbers_.at(at), {.job = std::get<engine::Accepted>(verdicts[at]).job,
-                                         .new_keys = new_keys[at]});
+        report_accepted(numbers_.at(at), {.job = std::get<engine::Accepted>(verdicts[at]).job,
+                                          .new_keys = new_keys[at]});
       }
     }
     numbers_.clear();
   }
 
-  void write_accepted(engine::EventNumber number, const Replayed& result) {
-    ++accepted_;
-    json_.begin_object();
-    json_.member("number", number.value);
-    json_.member("accepted", true);
-    result.write(json_);
-    json_.end_object();
+  void report_accepted(engine::EventNumber number, const Replayed& result) {
+    ++response_.accepted.value;
+    response_.letters.push_back({.number = number.value,
+                                 .accepted = true,
+                                 .job = maybe_text(result.job),
+                                 .dead = result.dead,
+                                 .new_keys = result.new_keys});
   }
 
-  void write_refused(engine::EventNumber number, const Problem& problem) {
-    ++refused_;
+  void report_refused(engine::EventNumber number, const Problem& problem) {
+    ++response_.refused.value;
     is_host_refusing_ = is_host_refusing_ || problem.status == 503 || problem.status == 507;
-    write_unaccepted(number, problem.code, problem.detail);
+    report_unaccepted(number, problem.code, problem.detail);
   }
 
-  void write_unaccepted(engine::EventNumber number, std::string_view code,
-                        std::string_view detail) {
-    json_.begin_object();
-    json_.member("number", number.value);
-    json_.member("accepted", false);
-    json_.member("code", code);
-    json_.member("detail", detail);
-    json_.end_object();
+  void report_unaccepted(engine::EventNumber number, std::string_view code,
+                         std::string_view detail) {
+    response_.letters.push_back(
+        {.number = number.value, .code = std::string(code), .detail = std::string(detail)});
   }
 
   const KeptScope scope_;
@@ -336,24 +313,26 @@ class BulkReplay final : public Pending {
   const bool skips_cancelled_;
   const bool discards_;
   std::size_t skipped_;
-  Reply reply_;
-  JsonWriter json_{reply_.body};
+  api::LettersReplayed response_;
   std::vector<engine::EventNumber> letters_;
   std::size_t next_ = 0;
   std::vector<engine::JobId> jobs_;           // to be rerun in one commit
   std::vector<engine::EventNumber> numbers_;  // their letters
   std::vector<engine::LetterAsked> redeliveries_;
-  std::size_t accepted_ = 0;
-  std::size_t refused_ = 0;
   bool is_host_refusing_ = false;
 };
 
-/// Adds the error code and the period, which the list and the bulk replay take alike.
-/// `given(name)` returns a value or "", and `reject(name, sentence)` throws.
-void add_error_and_period(storage::DeadLetterFilter& filter, engine::TimePoint now,
-                          const auto& given, const auto& reject) {
-  const auto time_of = [&](const std::string& name) -> std::optional<engine::TimePoint> {
-    const std::string value = given(name);
+/// Holds the two ends of a filter's period as they were written; an open end is empty.
+struct WrittenPeriod {
+  std::string since;
+  std::string until;
+};
+
+/// The list and the bulk replay take a period alike. `reject(name, sentence)` throws.
+void set_period(storage::DeadLetterFilter& filter, const WrittenPeriod& period,
+                engine::TimePoint now, const auto& reject) {
+  const auto time_of = [&](const std::string& name,
+                           const std::string& value) -> std::optional<engine::TimePoint> {
     if (value.empty()) return std::nullopt;
     const auto span = text::parse_span(value);
     const auto time = span ? now - *span : instant_or_date(value);
@@ -364,9 +343,8 @@ void add_error_and_period(storage::DeadLetterFilter& filter, engine::TimePoint n
     }
     return time;
   };
-  filter.error = given("error");
-  filter.since = time_of("since");
-  filter.until = time_of("until");
+  filter.since = time_of("since", period.since);
+  filter.until = time_of("until", period.until);
   if (filter.until && filter.until < filter.since) {
     reject("until", "lies before since; a duration counts back from now");
   }
@@ -385,7 +363,9 @@ storage::DeadLetterFilter dead_letter_filter_in(const JsonBody& body, const std:
                                    given("correlation")};
   const std::string_view early = body.member("early");
   if (early == "true" || early == "false") filter.early = early == "true";
-  add_error_and_period(filter, now, given, [](const std::string& name, const std::string& fact) {
+  filter.error = given("error");
+  const WrittenPeriod period{given("since"), given("until")};
+  set_period(filter, period, now, [](const std::string& name, const std::string& fact) {
     invalid("wrong_value", "/" + name, fact);
   });
   return filter;
@@ -418,48 +398,40 @@ ReplaySelection select_letters(storage::Survey& survey, const storage::DeadLette
 
 }  // namespace
 
-Answer list_dead_letters(const Scope& scope, Request& request) {
-  const std::size_t limit = request.query.limit();
+api::DeadLetterPage list_dead_letters(const Scope& scope,
+                                      const api::ListDeadLettersRequest& request) {
   storage::Survey& survey = *scope.settings.survey;
-  storage::DeadLetterFilter filter{.subscriber = request.query.one("subscriber").value_or(""),
-                                   .type = request.query.one("type").value_or(""),
-                                   .correlation = request.query.one("correlation").value_or(""),
-                                   .early = request.query.truth("early")};
-  add_error_and_period(
-      filter, scope.host.now().wall,
-      [&request](std::string_view name) { return request.query.one(name).value_or(""); },
-      [](const std::string& name, const std::string& fact) {
-        refuse(400, "bad_parameter", "the parameter " + name + " " + fact);
-      });
+  storage::DeadLetterFilter filter{.subscriber = request.subscriber.value_or(""),
+                                   .type = request.type.value_or(""),
+                                   .correlation = request.correlation.value_or(""),
+                                   .early = request.early,
+                                   .error = request.error.value_or("")};
+  set_period(filter, {request.since.value_or(""), request.until.value_or("")},
+             scope.host.now().wall, [](const std::string& name, const std::string& fact) {
+               refuse(400, "bad_parameter", "the parameter " + name + " " + fact);
+             });
   std::vector<std::pair<engine::EventNumber, std::string>> found;  // with their tenants
   std::size_t total = 0;
-  for (const std::string& tenant : tenants_of(scope, request)) {
+  for (const std::string& tenant : tenants_of(scope, request, request.all_tenants)) {
     filter.tenant = tenant;
     for (const auto number :
-         survey.dead_letter_numbers(filter, before_in(request.query), limit + 1)) {
+         survey.dead_letter_numbers(filter, before_in(request), request.limit + 1)) {
       found.emplace_back(number, tenant);
     }
     if (total > letters_counted_max) continue;
     total += survey.dead_letter_numbers(filter, {}, letters_counted_max + 1 - total).size();
   }
   std::ranges::sort(found, std::ranges::greater{});
-  const bool more = cut_to(limit, found);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("letters");
-  json.begin_array();
-  write_items(json, scope.host.reader(), found.size(), [&](JsonWriter& item, std::size_t at) {
+  api::DeadLetterPage page{.total = std::min(total, letters_counted_max),
+                           .complete = total <= letters_counted_max};
+  if (cut_to(request.limit, found)) page.next = found.back().first.value;
+  storage::Reader& reader = scope.host.reader();
+  page.letters = read_items<api::Letter>(reader, found.size(), [&](std::size_t at) {
     const auto& [number, tenant] = found[at];
-    const auto letter = scope.host.reader().dead_letter(tenant, number);
-    if (letter) write_letter(item, tenant, *letter);
+    const auto letter = reader.dead_letter(tenant, number);
+    return letter ? std::optional(letter_fields(tenant, *letter)) : std::nullopt;
   });
-  json.end_array();
-  write_next_number(json, more ? std::optional(found.back().first) : std::nullopt);
-  json.member("total", std::min(total, letters_counted_max));
-  json.member("complete", total <= letters_counted_max);
-  json.end_object();
-  return reply;
+  return page;
 }
 
 Answer replay_letters(const Scope& scope, Request& request) {
@@ -487,14 +459,14 @@ Answer discard_letters(const Scope& scope, Request& request) {
 Answer replay_letter(const Scope& scope, Request& request) {
   const engine::Verb verb = verb_in(scope, json_body_of(scope, request), engine::Verb::Kind::rerun);
   const storage::LetterLine letter = find_letter(scope, request);
-  if (const auto job = job_to_rerun(scope, letter, verb)) {
-    return answer_about(letter, "replay", replayed_as(scope, rerun(scope, *job, verb)));
-  }
-  return answer_about(letter, "replay", redeliver(scope, request.tenant, letter, verb));
+  const auto job = job_to_rerun(scope, letter, verb);
+  const Replayed result = job ? replayed_as(scope, rerun(scope, *job, verb))
+                              : redeliver(scope, request.tenant, letter, verb);
+  return reply_of(answer_about(letter, "replay", result));
 }
 
-Answer discard_letter(const Scope& scope, Request& request) {
-  const std::string actor = actor_of(scope, request.query.one("actor"));
+api::LetterAnswer discard_letter(const Scope& scope, const api::DiscardLetterRequest& request) {
+  const std::string actor = actor_of(scope, request.actor);
   const storage::LetterLine letter = find_letter(scope, request);
   const engine::LetterAsked asked = discard_of(letter, request.tenant);
   note_answer(scope, asked, scope.host.see_to(asked), " actor=" + in_quotes(actor));

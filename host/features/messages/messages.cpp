@@ -5,7 +5,7 @@
 #include "host/features/job_refused.hpp"
 #include "host/features/jobs/search/tenants.hpp"
 #include "host/features/json_body.hpp"
-#include "host/features/messages/render_messages.hpp"
+#include "host/features/messages/letter_fields.hpp"
 #include "host/features/posting.hpp"
 #include "host/features/quotas/quota_checks.hpp"
 #include "host/features/routes.hpp"
@@ -16,14 +16,15 @@ namespace {
 
 engine::Publish message_in(const Scope& scope, Request& request) {
   constexpr std::size_t bytes_max = engine::message_limits::body_bytes_max;
-  const JsonBody body = json_body_of(scope, request, bytes_max);
-  engine::Publish message{
-      .id = body.name("id"),
-      .type = body.needed_name("type"),
-      .correlation = body.name("correlation"),
-      .to = body.name("to"),
-      .body = body.json("body", bytes_max),
-      .headers = body.json("headers", engine::message_limits::headers_bytes_max)};
+  const auto body =
+      api::from_json<api::MessageToPublish>(json_body_of(scope, request, bytes_max).whole());
+  engine::Publish message{.id = checked_name(scope, "id", body.id),
+                          .type = required_name(scope, "type", body.type),
+                          .correlation = checked_name(scope, "correlation", body.correlation),
+                          .to = checked_name(scope, "to", body.to),
+                          .body = checked_json("body", body.body.view(), bytes_max),
+                          .headers = checked_json("headers", body.headers.view(),
+                                                  engine::message_limits::headers_bytes_max)};
   if (message.headers.view() == "null" || message.headers.view() == "{}") message.headers = {};
   if (message.id.empty()) message.id = fresh_id();
   const bool says_nothing = message.body.empty() || message.body.view() == "null";
@@ -34,44 +35,36 @@ engine::Publish message_in(const Scope& scope, Request& request) {
   return message;
 }
 
+/// It returns one more than the limit if there is a next page.
 std::vector<storage::MessageLine> messages_of(storage::Reader& reader, const std::string& tenant,
-                                              const Query& query, std::size_t limit) {
+                                              const api::ListMessagesRequest& request) {
   const storage::MessageFilter filter{.tenant = tenant,
-                                      .type = query.one("type").value_or(""),
-                                      .correlation = query.one("correlation").value_or("")};
-  const auto before = before_in(query);
-  const auto id = query.one("id");
+                                      .type = request.type.value_or(""),
+                                      .correlation = request.correlation.value_or("")};
+  const auto before = before_in(request);
   const auto read_heads = [&](const storage::MessageLine* last, std::size_t count) {
     auto lines = reader.messages(filter, last != nullptr ? last->number : before, count);
     for (storage::MessageLine& line : lines) line.body = line.headers = {};
     return lines;
   };
-  if (!id) return storage::read_page<storage::MessageLine>(limit, read_heads).lines;
-  auto message = reader.message(tenant, *id);
+  if (!request.id)
+    return storage::read_page<storage::MessageLine>(request.limit + 1, read_heads).lines;
+  auto message = reader.message(tenant, *request.id);
   if (!message || (before && message->number >= *before)) return {};
   if (!filter.type.empty() && message->type != filter.type) return {};
   if (!filter.correlation.empty() && message->correlation != filter.correlation) return {};
   return {*std::move(message)};
 }
 
-struct ListedMessage {
-  std::string tenant;
-  storage::MessageLine line;
-};
-
-/// Newest first.
-std::vector<ListedMessage> listed_messages(const Scope& scope, const Request& request,
-                                           std::size_t limit) {
-  std::vector<ListedMessage> messages;
-  for (const std::string& tenant : tenants_of(scope, request)) {
-    for (auto& line : messages_of(scope.host.reader(), tenant, request.query, limit)) {
-      messages.push_back({tenant, std::move(line)});
-    }
-    std::ranges::sort(messages, std::ranges::greater{},
-                      [](const ListedMessage& message) { return message.line.number; });
-    if (messages.size() > limit) messages.resize(limit);
-  }
-  return messages;
+/// Returns the fields that a message has both in a list and alone.
+template <class Message>
+Message message_fields(const storage::MessageLine& line) {
+  return {.number = line.number.value,
+          .id = line.id,
+          .type = line.type,
+          .correlation = line.correlation,
+          .at = to_text(line.at),
+          .by = maybe_text(line.by)};
 }
 
 }  // namespace
@@ -88,42 +81,34 @@ Answer publish_message(const Scope& scope, Request& request) {
                "each message its own id (see: GET /v1/messages)");
   }
   const auto& accepted = std::get<runtime::MessageAccepted>(answer);
-  Reply reply{.status = accepted.repeated ? 200 : 201};
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("id", accepted.id);
-  json.member("type", message.type);
-  json.member("correlation", message.correlation.empty() ? accepted.id : message.correlation);
-  json.member("letters", accepted.letters);
-  json.member("dead", accepted.dead);
-  json.member("repeated", accepted.repeated);
-  json.end_object();
-  return reply;
+  const api::MessagePublished published{
+      .id = accepted.id,
+      .type = message.type,
+      .correlation = message.correlation.empty() ? accepted.id : message.correlation,
+      .letters = accepted.letters,
+      .dead = accepted.dead,
+      .repeated = accepted.repeated};
+  return reply_of(published, accepted.repeated ? 200 : 201);
 }
 
-Answer list_messages(const Scope& scope, Request& request) {
-  const std::size_t limit = request.query.limit();
-  auto messages = listed_messages(scope, request, limit + 1);
-  const bool more = cut_to(limit, messages);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("messages");
-  json.begin_array();
-  for (const auto& [tenant, message] : messages) {
-    json.begin_object();
-    write_head(json, message);
-    json.member("tenant", tenant);
-    json.member("letters", message.letters);
-    json.end_object();
+api::MessagePage list_messages(const Scope& scope, const api::ListMessagesRequest& request) {
+  api::MessagePage page;
+  bool has_more = false;
+  for (const std::string& tenant : tenants_of(scope, request, request.all_tenants)) {
+    for (const storage::MessageLine& line : messages_of(scope.host.reader(), tenant, request)) {
+      auto& message = page.messages.emplace_back(message_fields<api::MessagePageMessage>(line));
+      message.tenant = tenant;
+      message.letters = line.letters;
+    }
+    std::ranges::sort(page.messages, std::ranges::greater{},
+                      [](const api::MessagePageMessage& each) { return each.number.value; });
+    if (cut_to(request.limit, page.messages)) has_more = true;
   }
-  json.end_array();
-  write_next_number(json, more ? std::optional(messages.back().line.number) : std::nullopt);
-  json.end_object();
-  return reply;
+  if (has_more) page.next = page.messages.back().number;
+  return page;
 }
 
-Answer show_message(const Scope& scope, Request& request) {
+api::Message show_message(const Scope& scope, const api::ShowMessageRequest& request) {
   storage::Reader& reader = scope.host.reader();
   const auto message = reader.message(request.tenant, request.subject);
   if (!message) {
@@ -131,17 +116,13 @@ Answer show_message(const Scope& scope, Request& request) {
            "there is no message " + in_quotes(request.subject) +
                "; it may have been removed (see: GET /v1/messages)");
   }
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  write_head(json, *message);
-  json.member("body", message->body);
-  json.member("headers", message->headers.empty() ? text::JsonText("{}") : message->headers);
-  write_letters(
-      json, request.tenant,
+  auto shown = message_fields<api::Message>(*message);
+  shown.body = message->body;
+  shown.headers = message->headers.empty() ? text::JsonText("{}") : message->headers;
+  shown.letters = letter_fields(
+      request.tenant,
       reader.letters(request.tenant, message->id, engine::message_limits::letters_told_max));
-  json.end_object();
-  return reply;
+  return shown;
 }
 
 }  // namespace stepd::http

@@ -1,12 +1,10 @@
 #include <algorithm>
-#include <iterator>
 
 #include "base/http/text.hpp"
 #include "host/core/definition/ignored_settings.hpp"
 #include "host/core/runtime/tenant_subscriptions.hpp"
 #include "host/features/definitions/deployment.hpp"
 #include "host/features/job_refused.hpp"
-#include "host/features/jobs/render.hpp"
 #include "host/features/messages/subscription_body.hpp"
 #include "host/features/posting.hpp"
 #include "host/features/routes.hpp"
@@ -32,32 +30,22 @@ std::optional<Subscription> find_subscription(const Scope& scope, const std::str
   return found == all.end() ? std::nullopt : std::optional(*found);
 }
 
-void write_steps(JsonWriter& json, const std::string& workflow) {
-  json.key("steps");
-  if (workflow.empty() || engine::is_damaged(workflow)) return json.null();
-  json.begin_array();
-  for (const engine::StepDefinition& step : engine::decode_definition(workflow).steps) {
-    json.begin_object();
-    json.member("id", step.id);
-    json.member("step", step.type);
-    json.member("args", step.args);
-    json.end_object();
+api::SubscriptionsSubscription subscription_fields(const Subscription& subscription) {
+  const bool has_job = !subscription.saga && !subscription.workflow.empty();
+  const char* const plain = subscription.saga ? "saga" : "consumer";
+  api::SubscriptionsSubscription fields{.type = subscription.hears.type,
+                                        .subscriber = subscription.subscriber,
+                                        .kind = has_job ? "workflow" : plain,
+                                        .once = subscription.once,
+                                        .ordered = subscription.ordered,
+                                        .by_plugin = subscription.by_plugin};
+  if (subscription.is_of_function()) fields.starts = subscription.hears.starts;
+  if (!has_job || engine::is_damaged(subscription.workflow)) return fields;
+  auto& steps = fields.steps.emplace();
+  for (const auto& step : engine::decode_definition(subscription.workflow).steps) {
+    steps.push_back({.id = step.id, .step = step.type, .args = step.args});
   }
-  json.end_array();
-}
-
-void write_subscription(JsonWriter& json, const Subscription& subscription) {
-  const std::string_view plain = subscription.saga ? "saga" : "consumer";
-  json.begin_object();
-  json.member("type", subscription.hears.type);
-  json.member("subscriber", subscription.subscriber);
-  json.member("kind", subscription.saga || subscription.workflow.empty() ? plain : "workflow");
-  if (subscription.is_of_function()) json.member("starts", subscription.hears.starts);
-  json.member("once", subscription.once);
-  json.member("ordered", subscription.ordered);
-  json.member("by_plugin", subscription.by_plugin);
-  write_steps(json, subscription.saga ? "" : subscription.workflow);
-  json.end_object();
+  return fields;
 }
 
 /// `job` is given for a subscription that depends on the workflows or the queue it names (V1, V6).
@@ -83,18 +71,10 @@ void edit(const Scope& scope, const engine::SubscriptionEdit& edit, const std::s
 
 }  // namespace
 
-Answer list_subscriptions(const Scope& scope, Request& request) {
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("subscriptions");
-  json.begin_array();
-  for (const Subscription& each : runtime::subscriptions_of(scope.host.reader(), request.tenant)) {
-    write_subscription(json, each);
-  }
-  json.end_array();
-  json.end_object();
-  return reply;
+api::Subscriptions list_subscriptions(const Scope& scope,
+                                      const api::ListSubscriptionsRequest& request) {
+  const auto all = runtime::subscriptions_of(scope.host.reader(), request.tenant);
+  return {.subscriptions = list_of(all, subscription_fields)};
 }
 
 Answer add_subscription(const Scope& scope, Request& request) {
@@ -115,38 +95,25 @@ Answer add_subscription(const Scope& scope, Request& request) {
   const bool follows = wanted.uses_definitions && !subscription.once;
   edit(scope, {.subscription = subscription}, body.name("actor"),
        follows ? body.member("workflow") : "");
-  Reply reply{.status = 201};
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("type", name.type);
-  json.member("subscriber", name.subscriber);
-  json.member("once", subscription.once);
-  json.key("warnings");
-  write_problems(json, wanted.warnings);
-  json.end_object();
-  return reply;
+  const api::SubscriptionAdded added{.type = subscription.hears.type,
+                                     .subscriber = subscription.subscriber,
+                                     .once = subscription.once,
+                                     .warnings = remarks_of(wanted.warnings)};
+  return reply_of(added, 201);
 }
 
-Answer end_subscription(const Scope& scope, Request& request) {
-  const std::string actor = actor_of(scope, request.query.one("actor"));
-  const std::string subscriber = request.query.one("subscriber").value();
-  auto found = find_subscription(scope, request.tenant, {request.subject, subscriber});
+api::SubscriptionEnded end_subscription(const Scope& scope,
+                                        const api::EndSubscriptionRequest& request) {
+  const std::string actor = actor_of(scope, request.actor);
+  auto found = find_subscription(scope, request.tenant, {request.subject, request.subscriber});
   if (!found) {
     refuse(404, "no_such_subscription",
-           in_quotes(subscriber) + " has not subscribed to " + in_quotes(request.subject) +
+           in_quotes(request.subscriber) + " has not subscribed to " + in_quotes(request.subject) +
                " (see: GET /v1/subscriptions)");
   }
   found->tenant = request.tenant;
   edit(scope, {.subscription = *std::move(found), .ends = true}, actor);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("type", request.subject);
-  json.member("subscriber", subscriber);
-  json.member("verb", "delete");
-  json.member("accepted", true);
-  json.end_object();
-  return reply;
+  return {.type = request.subject, .subscriber = request.subscriber};
 }
 
 }  // namespace stepd::http

@@ -7,7 +7,6 @@
 #include <set>
 #include <string>
 
-#include "base/json/json_writer.hpp"
 #include "host/features/quotas/tenant_quotas.hpp"
 #include "host/features/routes.hpp"
 
@@ -55,28 +54,23 @@ std::set<std::string> tenants_to_list(const Scope& scope, const QuotaUsage& usag
   return names;
 }
 
-void write_quota_usage(JsonWriter& json, const QuotaUsage& usage, const std::string& tenant) {
+api::QuotaPageTenant quota_fields(const QuotaUsage& usage, const std::string& tenant) {
   const engine::Quota& quota = usage.quotas.of(tenant);
-  const auto write_if = [&json](bool is_known, std::string_view name, auto value) {
-    is_known ? json.member(name, value) : json.member(name, nullptr);
-  };
-  json.begin_object();
-  json.member("name", tenant);
-  json.member("calls", usage_of(usage.calls, tenant).running);
-  write_if(quota.calls_max != 0, "calls_max", quota.calls_max);
-  write_if(quota.priority_max.has_value(), "priority_max", quota.priority_max.value_or(0));
-  json.member("unsettled_jobs", usage_of(usage.unsettled, tenant));
-  write_if(quota.unsettled_jobs_max != 0, "unsettled_jobs_max", quota.unsettled_jobs_max);
-  write_if(quota.connections_max != 0, "connections", usage_of(usage.connections, tenant).busy);
-  write_if(quota.connections_max != 0, "connections_max", quota.connections_max);
-  json.key("refused");
-  json.begin_object();
-  const TenantQuotas::Refusals::Counts refused = usage_of(usage.refusals.by_tenant, tenant);
-  for (std::size_t kind = 0; kind < refused.size(); ++kind) {
-    json.member(refusing_quota_names.at(kind), refused.at(kind));
+  const auto [priority, unsettled_jobs, connections] = usage_of(usage.refusals.by_tenant, tenant);
+  api::QuotaPageTenant fields{
+      .name = tenant,
+      .calls = usage_of(usage.calls, tenant).running,
+      .priority_max = quota.priority_max,
+      .unsettled_jobs = usage_of(usage.unsettled, tenant),
+      .refused = {
+          .priority = priority, .unsettled_jobs = unsettled_jobs, .connections = connections}};
+  if (quota.calls_max != 0) fields.calls_max = quota.calls_max;
+  if (quota.unsettled_jobs_max != 0) fields.unsettled_jobs_max = quota.unsettled_jobs_max;
+  if (quota.connections_max != 0) {
+    fields.connections = usage_of(usage.connections, tenant).busy;
+    fields.connections_max = quota.connections_max;
   }
-  json.end_object();
-  json.end_object();
+  return fields;
 }
 
 /// `used` projects a value of `by_tenant` to the number that `max` limits.
@@ -99,23 +93,16 @@ std::optional<storage::JobsByTenant> unsettled_if_readable(TenantQuotas& quotas)
 
 }  // namespace
 
-Answer list_quotas(const Scope& scope, Request& request) {
-  const std::size_t limit = request.query.limit();
+api::QuotaPage list_quotas(const Scope& scope, const api::ListQuotasRequest& request) {
   const QuotaUsage usage = quota_usage(scope);
   const std::set<std::string> names = tenants_to_list(scope, usage);
-  auto name = names.upper_bound(request.query.one("after").value_or(""));
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("tenants");
-  json.begin_array();
-  for (std::size_t listed = 0; name != names.end() && listed < limit; ++name, ++listed) {
-    write_quota_usage(json, usage, *name);
+  auto name = names.upper_bound(request.after.value_or(""));
+  api::QuotaPage page;
+  for (; name != names.end() && page.tenants.size() < request.limit; ++name) {
+    page.tenants.push_back(quota_fields(usage, *name));
   }
-  json.end_array();
-  json.member_or_null("next", name == names.end() ? std::string() : *std::prev(name));
-  json.end_object();
-  return reply;
+  if (name != names.end()) page.next = *std::prev(name);
+  return page;
 }
 
 QuotaFigures quota_figures(const Scope& scope, bool is_store_away) {

@@ -9,7 +9,6 @@
 #include "host/core/schedule/firing.hpp"
 #include "host/features/definitions/definition_verbs.hpp"
 #include "host/features/job_refused.hpp"
-#include "host/features/jobs/render.hpp"
 #include "host/features/json_body.hpp"
 #include "host/features/posting.hpp"
 #include "host/features/quotas/quota_checks.hpp"
@@ -28,31 +27,32 @@ constexpr std::size_t firings_shown = 5;
 constexpr std::uint64_t backfill_instants_max = 10'000;
 constexpr std::size_t backfill_jobs_per_submit = 500;
 
-void write_schedule_fields(JsonWriter& json, const Scope& scope,
-                           const engine::StoredDefinition& row) {
+/// Returns the fields that a schedule has both in a list and alone.
+template <class Schedule>
+Schedule schedule_fields(const Scope& scope, const engine::StoredDefinition& row) {
   const engine::ScheduleProgress& progress = row.progress;
-  json.member("name", row.key.name);
-  json.member("paused", row.paused);
-  json.member("definition", row.content);
-  write_time(json, "applied_at", row.at);
-  write_time(json, "next_at", progress.due);
-  write_time(json, "last_at", progress.last_at);
-  write_job_id(json, "last_job", progress.last_job);
-  json.member("missed", progress.missed);
-  json.member("skipped", progress.skipped);
-  json.member_or_null("error", progress.error);
   const std::optional<engine::JobId> blocking = blocking_job_of(scope, row);
-  write_job_id(json, "blocked_by", blocking);
-  json.member("attention", !progress.error.empty() || blocking.has_value());
   const std::optional<FailedJobs> failed = failed_jobs_of(scope, row);
-  json.member("consecutive_failures", failed ? failed->in_a_row : 0);
-  write_job_id(json, "last_failed_job", failed ? std::optional(failed->latest) : std::nullopt);
+  return {.name = row.key.name,
+          .paused = row.paused,
+          .definition = row.content,
+          .applied_at = to_text(row.at),
+          .next_at = maybe_text(progress.due),
+          .last_at = maybe_text(progress.last_at),
+          .last_job = maybe_text(progress.last_job),
+          .missed = progress.missed,
+          .skipped = progress.skipped,
+          .error = unless_empty(progress.error),
+          .blocked_by = maybe_text(blocking),
+          .attention = !progress.error.empty() || blocking.has_value(),
+          .consecutive_failures = failed ? failed->in_a_row : 0,
+          .last_failed_job = maybe_text(failed ? std::optional(failed->latest) : std::nullopt)};
 }
 
 /// Makes and submits the jobs of one schedule that an operator asks for.
 class ManualFirings {
  public:
-  ManualFirings(const Scope& scope, const Request& request)
+  ManualFirings(const Scope& scope, const api::Target& request)
       : scope_(scope),
         row_(find_definition(scope, request, schedule_kind)),
         parsed_(schedule::parse_schedule(row_.content.view())),
@@ -109,18 +109,19 @@ class ManualFirings {
   std::shared_ptr<const engine::Catalogue> catalogue_;  // shared with the host
 };
 
-engine::TimePoint backfill_time(const JsonBody& body, const std::string& field) {
-  const auto time = schedule::parse_time(body.needed_name(field));
-  if (!time) invalid("bad_time", "/" + field, schedule::time_fault(body.needed_name(field)));
+engine::TimePoint backfill_time(const Scope& scope, const std::string& field,
+                                const std::string& value) {
+  const auto time = schedule::parse_time(required_name(scope, field, value));
+  if (!time) invalid("bad_time", "/" + field, schedule::time_fault(value));
   return *time;
 }
 
 /// The instants from `from` to `to`, both included (K4).
-std::vector<engine::TimePoint> backfill_instants(const Scope& scope, const JsonBody& body,
+std::vector<engine::TimePoint> backfill_instants(const Scope& scope, const api::Backfill& body,
                                                  const schedule::Timetable& timetable) {
   const engine::TimePoint now = scope.host.now().wall;
-  const engine::TimePoint from = backfill_time(body, "from");
-  const engine::TimePoint to = backfill_time(body, "to");
+  const engine::TimePoint from = backfill_time(scope, "from", body.from);
+  const engine::TimePoint to = backfill_time(scope, "to", body.to);
   if (to < from) invalid("out_of_range", "/to", "is before from: swap them");
   if (to > now) {
     invalid(
@@ -137,7 +138,7 @@ std::vector<engine::TimePoint> backfill_instants(const Scope& scope, const JsonB
     instants.push_back(*at);
   }
   const engine::Duration kept = scope.host.keys_kept();
-  if (!instants.empty() && now - instants.front() > kept && body.member("force") != "true") {
+  if (!instants.empty() && now - instants.front() > kept && body.force != true) {
     invalid("beyond_retention", "/from",
             "is more than " + text::to_text(kept) +
                 " ago (retention.keys), so stepd cannot know which instants have run: choose a "
@@ -146,47 +147,37 @@ std::vector<engine::TimePoint> backfill_instants(const Scope& scope, const JsonB
   return instants;
 }
 
-std::string asked_of_schedule(const Request& request, const JsonBody& body) {
+std::string asked_of_schedule(const api::Target& request, const std::string& actor) {
   return " schedule=" + request.subject + " tenant=" + request.tenant +
-         " actor=" + in_quotes(body.name("actor"));
+         " actor=" + in_quotes(actor);
 }
 
 }  // namespace
 
-Answer list_schedules(const Scope& scope, Request& request) {
-  return definition_page(
-      scope, request, schedule_kind,
-      [&scope](JsonWriter& json, const auto& row) { write_schedule_fields(json, scope, row); });
+api::SchedulePage list_schedules(const Scope& scope, const api::ListSchedulesRequest& request) {
+  const DefinitionPage page = definition_keys(scope, request, schedule_kind);
+  const auto line_of = [&scope](const engine::StoredDefinition& row) {
+    return schedule_fields<api::ScheduleLine>(scope, row);
+  };
+  return {.schedules = page.lines<api::ScheduleLine>(scope.host.reader(), line_of),
+          .next = page.next};
 }
 
-Answer show_schedule(const Scope& scope, Request& request) {
+api::Schedule show_schedule(const Scope& scope, const api::ShowScheduleRequest& request) {
   const engine::StoredDefinition row = find_definition(scope, request, schedule_kind);
   const schedule::ParsedSchedule parsed = schedule::parse_schedule(row.content.view());
   const schedule::Timetable& timetable = parsed.schedule.timetable;
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  write_schedule_fields(json, scope, row);
-  std::optional<engine::TimePoint> at;
-  if (parsed.problems.empty()) {
-    at = timetable.first_from(row.progress.due.value_or(scope.host.now().wall));
+  auto shown = schedule_fields<api::Schedule>(scope, row);
+  if (parsed.schedule.jitter != engine::Duration::zero()) shown.next_starts.emplace();
+  if (!parsed.problems.empty()) return shown;
+  for (auto at = timetable.first_from(row.progress.due.value_or(scope.host.now().wall));
+       at && shown.next.size() < firings_shown; at = timetable.next(*at)) {
+    shown.next.push_back(timetable.zone.to_text(*at));
+    if (!shown.next_starts) continue;
+    const engine::TimePoint start = schedule::jittered(row.key, parsed.schedule, *at);
+    shown.next_starts->push_back(timetable.zone.to_text(start));
   }
-  std::vector<engine::TimePoint> instants;
-  for (; at && instants.size() < firings_shown; at = timetable.next(*at)) instants.push_back(*at);
-  json.key("next");
-  json.begin_array();
-  for (const engine::TimePoint instant : instants) json.text(timetable.zone.to_text(instant));
-  json.end_array();
-  if (parsed.schedule.jitter != engine::Duration::zero()) {
-    json.key("next_starts");
-    json.begin_array();
-    for (const engine::TimePoint instant : instants) {
-      json.text(timetable.zone.to_text(schedule::jittered(row.key, parsed.schedule, instant)));
-    }
-    json.end_array();
-  }
-  json.end_object();
-  return reply;
+  return shown;
 }
 
 api::DefinitionChanges delete_schedule(const Scope& scope,
@@ -202,11 +193,11 @@ api::PauseAnswer resume_schedule(const Scope& scope, const api::ResumeScheduleRe
   return set_paused(scope, request, schedule_kind, false);
 }
 
-Answer run_schedule(const Scope& scope, Request& request) {
-  const JsonBody body = json_body_of(scope, request);
-  const std::string asked_by = asked_of_schedule(request, body);
+api::ScheduleRun run_schedule(const Scope& scope, const api::RunScheduleRequest& request) {
+  const std::string asked_by =
+      asked_of_schedule(request, checked_name(scope, "actor", request.body.actor));
   const ManualFirings firings(scope, request);
-  std::string request_id = body.name("request_id");
+  std::string request_id = checked_name(scope, "request_id", request.body.request_id);
   if (request_id.empty()) request_id = fresh_id();
   const auto now = std::chrono::floor<std::chrono::seconds>(scope.host.now().wall);
   const runtime::JobOffer offer =
@@ -217,21 +208,16 @@ Answer run_schedule(const Scope& scope, Request& request) {
   if (std::holds_alternative<runtime::JobAccepted>(answers.front())) {
     scope.settings.note("schedule run job=" + engine::to_text(job) + asked_by);
   }
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  write_job_id(json, "job", job);
-  json.end_object();
-  return reply;
+  return {.job = engine::to_text(job)};
 }
 
 /// It is submitted in parts. After a failure the same request submits the rest.
-Answer backfill_schedule(const Scope& scope, Request& request) {
-  const JsonBody body = json_body_of(scope, request);
-  const std::string asked_by = asked_of_schedule(request, body);
+api::Backfilled backfill_schedule(const Scope& scope, const api::BackfillScheduleRequest& request) {
+  const std::string asked_by =
+      asked_of_schedule(request, checked_name(scope, "actor", request.body.actor));
   const ManualFirings firings(scope, request);
   const std::vector<engine::TimePoint> instants =
-      backfill_instants(scope, body, firings.timetable());
+      backfill_instants(scope, request.body, firings.timetable());
   std::size_t submitted = 0;
   for (std::size_t at = 0; at < instants.size();) {
     std::vector<runtime::JobOffer> offers;
@@ -252,14 +238,8 @@ Answer backfill_schedule(const Scope& scope, Request& request) {
     }
   }
   scope.settings.note("schedule backfilled submitted=" + std::to_string(submitted) + asked_by);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("instants", instants.size());
-  json.member("submitted", submitted);
-  json.member("skipped", instants.size() - submitted);
-  json.end_object();
-  return reply;
+  return {
+      .instants = instants.size(), .submitted = submitted, .skipped = instants.size() - submitted};
 }
 
 }  // namespace stepd::http

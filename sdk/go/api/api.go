@@ -363,8 +363,8 @@ type JobWorkflow struct {
 
 // Letter is the schema Letter of the HTTP API.
 type Letter struct {
-	Tenant string `json:"tenant"`
 	Number int64  `json:"number"`
+	Tenant string `json:"tenant"`
 	// The message's id.
 	Message string `json:"message"`
 	// Of the message.

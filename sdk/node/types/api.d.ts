@@ -235,13 +235,13 @@ export type DataErased = {
   unsettled: RecordsLeft;
   /** Records of others that have exchanged data with the selected ones. */
   shared: RecordsLeft;
+  /** False: free space in the store's files may still hold the data. */
+  files_wiped: boolean;
   /**
    * stepd could not put the erasure's mark into these folders with backups. The next backup there
    * brings it.
    */
   unmarked_backups: Array<string>;
-  /** False: free space in the store's files may still hold the data. */
-  files_wiped: boolean;
   /** What the audit log records. */
   summary: string;
 };
@@ -278,13 +278,13 @@ export type Databases = {
 };
 
 export type DeadLetterPage = {
+  letters: Array<Letter>;
+  /** Give it as `before` for the next page. */
+  next: number | null;
   /** How many match the filters, on all pages; at most 10,000. */
   total: number;
   /** False: more than `total` match. */
   complete: boolean;
-  letters: Array<Letter>;
-  /** Give it as `before` for the next page. */
-  next: number | null;
 };
 
 export type DeadLetterReason =
@@ -1012,8 +1012,8 @@ export type JournalPage = {
 };
 
 export type Letter = {
-  tenant: string;
   number: number;
+  tenant: string;
   /** The message's id. */
   message: string;
   /** Of the message. */
@@ -1044,12 +1044,12 @@ export type LetterAnswer = {
   accepted: true;
   /** The new job that handles the delivery; null: it was routed again, or discarded. */
   job: string | null;
+  /** The delivery was routed again and failed. */
+  dead: boolean;
   /**
    * True: the calls get new idempotency keys, so partners repeat effects that the earlier run had.
    */
   new_keys?: boolean;
-  /** The delivery was routed again and failed. */
-  dead: boolean;
 };
 
 export type LettersReplayed = {
@@ -1207,7 +1207,6 @@ export type Message = {
 
 export type MessagePage = {
   messages: Array<{
-    tenant: string;
     /** In the order in which they were published. */
     number: number;
     id: string;
@@ -1216,6 +1215,7 @@ export type MessagePage = {
     at: Time;
     /** The job whose step has published it. */
     by: string | null;
+    tenant: string;
     /** The number of deliveries; 0: there was no subscriber, or no matching saga instance. */
     letters: number;
   }>;
@@ -1557,23 +1557,23 @@ export type Schedule = {
   /** Why the last firing was refused. */
   error: string | null;
   /**
-   * How many of its latest jobs in a row have ended `failed` or `compensated`, up to 20. Cancelled
-   * and unsettled jobs do not count.
-   */
-  consecutive_failures?: number;
-  /** The newest of those. */
-  last_failed_job?: string | null;
-  /**
    * The job that keeps later firings from starting while it is parked, is being retried or lacks a
    * step type.
    */
   blocked_by?: string | null;
   /** The last firing was refused, or `blocked_by` is set. */
   attention: boolean;
-  /** Only with `jitter`: when the job of each instant in `next` starts. */
-  next_starts?: Array<string>;
+  /**
+   * How many of its latest jobs in a row have ended `failed` or `compensated`, up to 20. Cancelled
+   * and unsettled jobs do not count.
+   */
+  consecutive_failures?: number;
+  /** The newest of those. */
+  last_failed_job?: string | null;
   /** Up to five coming instants, with the offset of the schedule's zone. */
   next: Array<string>;
+  /** Only with `jitter`: when the job of each instant in `next` starts. */
+  next_starts?: Array<string>;
 };
 
 export type ScheduleLine = {
@@ -1597,19 +1597,19 @@ export type ScheduleLine = {
   /** Why the last firing was refused. */
   error: string | null;
   /**
-   * How many of its latest jobs in a row have ended `failed` or `compensated`, up to 20. Cancelled
-   * and unsettled jobs do not count.
-   */
-  consecutive_failures?: number;
-  /** The newest of those. */
-  last_failed_job?: string | null;
-  /**
    * The job that keeps later firings from starting while it is parked, is being retried or lacks a
    * step type.
    */
   blocked_by?: string | null;
   /** The last firing was refused, or `blocked_by` is set. */
   attention: boolean;
+  /**
+   * How many of its latest jobs in a row have ended `failed` or `compensated`, up to 20. Cancelled
+   * and unsettled jobs do not count.
+   */
+  consecutive_failures?: number;
+  /** The newest of those. */
+  last_failed_job?: string | null;
 };
 
 export type SchedulePage = {

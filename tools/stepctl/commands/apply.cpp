@@ -83,13 +83,10 @@ class DefinitionFiles {
   }
 
   /// The daemon's errors or warnings, each with its file and line.
-  [[nodiscard]] std::string findings(const json::array& list, const std::string& label) const {
+  [[nodiscard]] std::string findings(const std::vector<api::Remark>& list,
+                                     const std::string& label) const {
     std::string lines;
-    for (const json::value& entry : list) {
-      if (!entry.is_object()) continue;
-      lines += finding(text_at(entry.get_object(), "pointer"), label,
-                       text_at(entry.get_object(), "message"));
-    }
+    for (const api::Remark& each : list) lines += finding(each.pointer, label, each.message);
     return lines;
   }
 
@@ -162,16 +159,18 @@ ExitCode run(const Session& session, const ApplyFiles& command) {
   const Answer answer = session.client.post_patiently(target_of(asked), body);
   const json::object document = parse_object(answer.body).value_or(json::object());
   const Screen& screen = session.output.err();
-  if (!answer.is_good() || document.empty()) {
-    const json::array& errors = list_at(document, "errors");
-    if (errors.empty()) return refuse(session, answer);
-    session.output.say(files.findings(errors, paint("error", Tone::bad, screen)));
+  if (document.empty()) return refuse(session, answer);
+  const Answered answered{asked, answer, document};
+  if (!answer.is_good()) {
+    const auto errors = answered.as<api::Problem>().errors;
+    if (!errors || errors->empty()) return refuse(session, answer);
+    session.output.say(files.findings(*errors, paint("error", Tone::bad, screen)));
     session.output.note("nothing was stored\n");
     return ExitCode::refused;
   }
-  session.output.note(
-      files.findings(list_at(document, "warnings"), paint("warning", Tone::warn, screen)));
-  if (!session.json) return view_definition_changes(session, {asked, answer, document});
+  session.output.note(files.findings(answered.as<api::DefinitionChanges>().warnings,
+                                     paint("warning", Tone::warn, screen)));
+  if (!session.json) return view_definition_changes(session, answered);
   session.output.print(indented(answer.body));
   return ExitCode::done;
 }

@@ -7,38 +7,34 @@
 namespace stepd::stepctl {
 namespace {
 
-std::string erased_text(const json::object& result) {
-  return counted(number_at(result, "jobs"), "job") + ", " +
-         counted(number_at(result, "messages"), "message") + ", " +
-         counted(number_at(result, "events"), "event") + " and " +
-         counted(number_at(result, "dead_letters"), "dead letter");
+std::string erased_text(const api::DataErased& result) {
+  return counted(result.jobs, "job") + ", " + counted(result.messages, "message") + ", " +
+         counted(result.events, "event") + " and " + counted(result.dead_letters, "dead letter");
 }
 
-std::string left_records_text(const json::object& left, std::string_view why) {
-  const std::int64_t count = number_at(left, "count");
+std::string left_records_text(const api::RecordsLeft& left, std::string_view why) {
+  const std::int64_t count = left.count;
   if (count == 0) return {};
   std::string lines = "left: " + counted(count, "record").append(why) + "\n";
-  const json::array& records = list_at(left, "records");
-  for (const json::value& each : records) {
-    const json::object& record = each.as_object();
-    lines += "  " + printable(text_at(record, "kind") + " " + text_at(record, "id")) + "\n";
+  for (const auto& record : left.records) {
+    lines += "  " + printable(record.kind + " " + record.id) + "\n";
   }
-  const std::int64_t more = count - std::ssize(records);
+  const std::int64_t more = count - std::ssize(left.records);
   return more == 0 ? lines : lines + "  and " + std::to_string(more) + " more\n";
 }
 
-std::string left_records_text(const json::object& result) {
-  return left_records_text(object_at(result, "unsettled"),
+std::string left_records_text(const api::DataErased& result) {
+  return left_records_text(result.unsettled,
                            " of unsettled work; cancel it or let it end, and erase again") +
-         left_records_text(object_at(result, "shared"),
+         left_records_text(result.shared,
                            " shared with others; check each, as a later erase may not list it");
 }
 
-std::string remains_text(const json::object& result, const Asked& asked) {
+std::string remains_text(const api::DataErased& result, const Asked& asked) {
   std::string lines = "kept until they expire, or repeats would run again: " +
-                      counted(number_at(result, "keys_kept"), "job key") + ", " +
-                      counted(number_at(result, "messages"), "message id") + ", " +
-                      counted(number_at(result, "events"), "event id") +
+                      counted(result.keys_kept, "job key") + ", " +
+                      counted(result.messages, "message id") + ", " +
+                      counted(result.events, "event id") +
                       " and the correlation ids of ended sagas\n"
                       "not changed: definitions, the keys of queues and limits, the audit log, "
                       "log files, earlier backups and exports\n";
@@ -47,12 +43,12 @@ std::string remains_text(const json::object& result, const Asked& asked) {
         "not searched: messages and events without a link to these records; give their "
         "correlation id or event key to --correlation\n";
   }
-  if (const std::string folders = comma_list(list_at(result, "unmarked_backups"));
-      !folders.empty()) {
-    lines += "stepd cannot write to the backups in " + printable(folders) +
+  if (!result.unmarked_backups.empty()) {
+    lines += "stepd cannot write to the backups in " +
+             printable(comma_list(result.unmarked_backups)) +
              ": make a backup there now, so that a restore repeats this erasure\n";
   }
-  if (true_at(result, "files_wiped")) return lines;
+  if (result.files_wiped) return lines;
   return lines +
          "free space in the store's files may still hold the data: to wipe it, stop stepd and run "
          "stepd --compact, or VACUUM FULL on PostgreSQL\n";
@@ -65,9 +61,9 @@ ExitCode run(const Session& session, const EraseData& command) {
   Asked asked = command.asked;
   sign(asked);
   const Answer count = send(session.client, asked);
-  const std::optional<json::object> plan = parse_object(count.body);
-  if (!count.is_good() || !plan) return refuse(session, count);
-  const std::int64_t matched = number_at(*plan, "matched");
+  const auto plan = response_in<api::DataErased>(count);
+  if (!plan) return refuse(session, count);
+  const std::int64_t matched = plan->matched;
   if (matched > 0 && !command.yes) {
     session.output.say(left_records_text(*plan));
     const Question question{.fact = counted(matched, "record") + " can be erased",
@@ -76,8 +72,8 @@ ExitCode run(const Session& session, const EraseData& command) {
   }
   asked.set("expect", std::to_string(matched));
   const Answer answer = send(session.client, asked);
-  const std::optional<json::object> result = parse_object(answer.body);
-  if (!answer.is_good() || !result) return refuse(session, answer);
+  const auto result = response_in<api::DataErased>(answer);
+  if (!result) return refuse(session, answer);
   const std::string left = left_records_text(*result);
   if (session.json) {
     session.output.print(indented(answer.body));

@@ -16,6 +16,11 @@ ExitCode print_configured(const Session& session, const std::string& kind, const
   return ExitCode::done;
 }
 
+Cell driver_cell(const auto& connector) {
+  return connector.loaded ? Cell{connector.driver}
+                          : Cell{connector.driver + " (not loaded)", Tone::bad};
+}
+
 }  // namespace
 
 std::string tenants_text(const json::object& holder, const std::string& of_none) {
@@ -29,15 +34,11 @@ std::string tenants_text(const json::object& holder, const std::string& of_none)
 ExitCode view_databases(const Session& session, const Answered& answered) {
   Table table({"DATABASE", "DRIVER", "TENANTS"});
   std::string names;
-  for (const json::value& entry : list_at(answered.document, "databases")) {
-    if (!entry.is_object()) continue;
-    const json::object& database = entry.get_object();
-    const bool loaded = true_at(database, "loaded");
-    names += escaped(text_at(database, "name")) + "\n";
-    table.add({{text_at(database, "name")},
-               {text_at(database, "driver") + (loaded ? "" : " (not loaded)"),
-                loaded ? Tone::plain : Tone::bad},
-               {tenants_text(database, "each has its own")}});
+  for (const auto& database : answered.as<api::Databases>().databases) {
+    names += escaped(database.name) + "\n";
+    table.add({{database.name},
+               driver_cell(database),
+               {database.tenants.empty() ? "each has its own" : comma_list(database.tenants)}});
   }
   return print_configured(session, "database", table, names);
 }
@@ -45,32 +46,23 @@ ExitCode view_databases(const Session& session, const Answered& answered) {
 ExitCode view_brokers(const Session& session, const Answered& answered) {
   Table table({"BROKER", "DRIVER", "TENANTS", "RECEIVES FROM"});
   std::string names;
-  for (const json::value& entry : list_at(answered.document, "brokers")) {
-    if (!entry.is_object()) continue;
-    const json::object& broker = entry.get_object();
-    const bool loaded = true_at(broker, "loaded");
-    std::string sources;
-    for (const json::value& source : list_at(broker, "sources")) {
-      if (source.is_string())
-        sources.append(sources.empty() ? "" : ", ").append(source.get_string().subview());
-    }
-    names += escaped(text_at(broker, "name")) + "\n";
-    table.add({{text_at(broker, "name")},
-               {text_at(broker, "driver") + (loaded ? "" : " (not loaded)"),
-                loaded ? Tone::plain : Tone::bad},
-               {tenants_text(broker, "")},
-               {sources}});
+  for (const auto& broker : answered.as<api::Brokers>().brokers) {
+    names += escaped(broker.name) + "\n";
+    table.add({{broker.name},
+               driver_cell(broker),
+               {comma_list(broker.tenants)},
+               {comma_list(broker.sources)}});
   }
   return print_configured(session, "broker", table, names);
 }
 
 ExitCode view_source_rewound(const Session& session, const Answered& answered) {
-  const std::int64_t count = number_at(answered.document, "records");
-  const std::string records =
-      counted(count, "record") + " of " + printable(text_at(answered.document, "source"));
+  const auto rewound = answered.as<api::SourceRewound>();
+  const std::int64_t count = rewound.records;
+  const std::string records = counted(count, "record") + " of " + printable(rewound.source);
   if (session.output.quiet()) {
     session.output.print(std::to_string(count) + "\n");
-  } else if (true_at(answered.document, "carried_out")) {
+  } else if (rewound.carried_out) {
     session.output.print("rewound: " + records + " will run again\n");
   } else {
     session.output.print(records + " would run again" +
@@ -82,41 +74,37 @@ ExitCode view_source_rewound(const Session& session, const Answered& answered) {
 ExitCode view_connections(const Session& session, const Answered& answered) {
   Table table({"CONNECTION", "URL", "LOGIN", "TENANTS", "CALLS", "FAILED"});
   std::string names;
-  for (const json::value& entry : list_at(answered.document, "connections")) {
-    if (!entry.is_object()) continue;
-    const json::object& connection = entry.get_object();
-    names += escaped(text_at(connection, "name")) + "\n";
-    table.add({{text_at(connection, "name")},
-               {text_at(connection, "url")},
-               {text_at(connection, "login")},
-               {tenants_text(connection, "")},
-               {text_at(connection, "calls")},
-               {text_at(connection, "failed")}});
+  for (const auto& connection : answered.as<api::NamedConnections>().connections) {
+    names += escaped(connection.name) + "\n";
+    table.add({{connection.name},
+               {connection.url},
+               {connection.login.value_or("")},
+               {comma_list(connection.tenants)},
+               {connection.calls ? std::to_string(*connection.calls) : ""},
+               {connection.failed ? std::to_string(*connection.failed) : ""}});
   }
   return print_configured(session, "connection", table, names);
 }
 
 ExitCode view_database_test(const Session& session, const Answered& answered) {
-  const json::object& test = answered.document;
-  const std::string name = text_at(test, "name");
-  const std::string problem = text_at(test, "problem");
+  const auto test = answered.as<api::DatabaseTest>();
+  const std::string problem = test.problem.value_or("");
   if (problem.empty()) {
-    session.output.print(printable(name + " is ready: " + text_at(test, "server")) + "\n");
+    session.output.print(printable(test.name + " is ready: " + test.server.value_or("")) + "\n");
     return ExitCode::done;
   }
-  session.output.note(printable(name + " is not ready for transactions: " + problem) + "\n");
+  session.output.note(printable(test.name + " is not ready for transactions: " + problem) + "\n");
   return ExitCode::refused;
 }
 
 ExitCode view_database_tidied(const Session& session, const Answered& answered) {
-  const std::int64_t removed = number_at(answered.document, "removed");
-  session.output.print("removed " + counted(removed, "row") + " from " +
-                       text_at(answered.document, "name") + "\n");
+  const auto tidied = answered.as<api::DatabaseTidied>();
+  session.output.print("removed " + counted(tidied.removed, "row") + " from " + tidied.name + "\n");
   return ExitCode::done;
 }
 
 ExitCode view_database_table(const Session& session, const Answered& answered) {
-  const std::string sql = text_at(answered.document, "sql");
+  const std::string sql = answered.as<api::DatabaseTest>().sql.value_or("");
   if (sql.empty()) return view_database_test(session, answered);
   session.output.print(sql);
   return ExitCode::done;

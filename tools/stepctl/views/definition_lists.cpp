@@ -8,16 +8,6 @@ std::string kind_asked(const Answered& answered) {
 }
 
 ExitCode print_definitions(const Session& session, const Answered& answered, Table table,
-                           DefinitionRow row_of) {
-  std::vector<std::vector<Cell>> rows;
-  for (const json::value& entry : list_at(answered.document, kind_asked(answered) + "s")) {
-    if (entry.is_object()) rows.push_back(row_of(entry.get_object(), answered.answer.at));
-  }
-  return print_definitions(session, answered, std::move(table), std::move(rows),
-                           text_at(answered.document, "next"));
-}
-
-ExitCode print_definitions(const Session& session, const Answered& answered, Table table,
                            std::vector<std::vector<Cell>> rows,
                            const std::optional<std::string>& next) {
   const std::string plural = kind_asked(answered) + "s";

@@ -10,12 +10,7 @@ namespace stepd::stepctl {
 /// "queue", "limit" or "schedule": the first word of the command.
 [[nodiscard]] std::string kind_asked(const Answered& answered);
 
-/// Prints a page of the list with a row for each definition; with --quiet only the names.
-using DefinitionRow = std::vector<Cell> (*)(const json::object& entry, std::optional<Instant> now);
-[[nodiscard]] ExitCode print_definitions(const Session& session, const Answered& answered,
-                                         Table table, DefinitionRow row_of);
-
-/// The same for rows that begin with their names.
+/// Prints a page of the list, whose rows begin with their names; with --quiet only the names.
 [[nodiscard]] ExitCode print_definitions(const Session& session, const Answered& answered,
                                          Table table, std::vector<std::vector<Cell>> rows,
                                          const std::optional<std::string>& next);

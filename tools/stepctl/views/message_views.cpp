@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <map>
 
 #include "tools/stepctl/views/timeline.hpp"
@@ -7,47 +8,26 @@ namespace stepd::stepctl {
 namespace {
 
 /// "2 deliveries, 1 of them dead (see: stepctl message show m-1)"
-std::string deliveries_text(const Session& session, const json::object& message) {
-  const std::int64_t letters = number_at(message, "letters");
+std::string deliveries_text(const Session& session, const api::MessagePublished& message) {
+  const std::int64_t letters = message.letters;
   if (letters == 0) {
-    return "published, but not delivered: " + text_at(message, "type") +
+    return "published, but not delivered: " + message.type +
            " has no subscriber, or no saga instance matches";
   }
-  const std::int64_t dead = number_at(message, "dead");
-  std::string text = text_at(message, "letters") + (letters == 1 ? " delivery" : " deliveries");
+  const std::int64_t dead = message.dead;
+  std::string text = std::to_string(letters) + (letters == 1 ? " delivery" : " deliveries");
   if (dead == 0) return text;
   return text + ", " + std::to_string(dead) +
-         " of them dead (see: " + session.command("message show " + text_at(message, "id")) + ")";
+         " of them dead (see: " + session.command("message show " + message.id) + ")";
 }
 
-void print_lines(const Session& session, const json::array& list, std::string_view name) {
-  std::string lines;
-  for (const json::value& entry : list) {
-    if (entry.is_object()) lines += escaped(text_at(entry.get_object(), name)) + "\n";
-  }
-  session.output.print(lines);
-}
-
-void note_more(const Session& session, const Answered& answered) {
-  const std::int64_t next = number_at(answered.document, "next");
-  if (next == 0) return;
-  session.output.note("there are more: --limit N, or --before " + std::to_string(next) + "\n");
-}
-
-Cell time_of(const json::object& object, std::string_view name, std::optional<Instant> now) {
-  const std::optional<Instant> at = parse_instant(text_at(object, name));
-  return {at ? relative_text(*at, now) : "", Tone::dim};
-}
-
-void print_letters(const Session& session, const json::array& letters) {
+void print_letters(const Session& session, const std::vector<api::Letter>& letters) {
   Table table({"DELIVERY", "SUBSCRIBER", "STATE", "JOB", "WHY"});
-  for (const json::value& entry : letters) {
-    if (!entry.is_object()) continue;
-    const json::object& letter = entry.get_object();
-    table.add({{text_at(letter, "number")},
-               {text_at(letter, "subscriber")},
+  for (const auto& letter : letters) {
+    table.add({{std::to_string(letter.number)},
+               {letter.subscriber},
                letter_state(letter),
-               {text_at(letter, "job")},
+               {letter.job.value_or("")},
                {why_dead(letter)}});
   }
   session.output.print("\n" + table.text(session.output.out()));
@@ -62,17 +42,16 @@ TenantTable::TenantTable(const Answered& answered, std::vector<std::string> head
   table_ = Table(std::move(headings));
 }
 
-void TenantTable::add(const json::object& entry, std::vector<Cell> cells) {
-  if (has_tenants_) cells.insert(cells.begin(), {text_at(entry, "tenant")});
+void TenantTable::add(const std::string& tenant, std::vector<Cell> cells) {
+  if (has_tenants_) cells.insert(cells.begin(), {tenant});
   table_.add(std::move(cells));
 }
 
-Cell letter_state(const json::object& letter) {
-  const std::string state = text_at(letter, "state");
-  return {state, state == "dead" ? Tone::bad : Tone::plain};
+Cell letter_state(const api::Letter& letter) {
+  return {letter.state, letter.state == "dead" ? Tone::bad : Tone::plain};
 }
 
-std::string why_dead(const json::object& letter) {
+std::string why_dead(const api::Letter& letter) {
   static const std::map<std::string, std::string, std::less<>> told{
       {"no_subscriber", "no subscriber with this name subscribes to the type"},
       {"no_instance", "waits for a saga instance with its correlation id"},
@@ -82,94 +61,94 @@ std::string why_dead(const json::object& letter) {
       {"no_correlation", "its body lacks the field that the saga uses as correlation id"},
       {"id_taken", "its id is already used by another message"},
   };
-  const std::string reason = text_at(letter, "reason");
-  if (reason == "no_subscriber" && text_at(letter, "subscriber").empty()) {
-    const bool is_awaited = !error_text(letter).empty();
+  const std::string reason = letter.reason.value_or("");
+  const std::string error = error_text(letter.error);
+  if (reason == "no_subscriber" && letter.subscriber.empty()) {
     return std::string("nothing subscribed to its type: add a subscription") +
-           (is_awaited ? ", and it is delivered" : ", then replay it");
+           (error.empty() ? ", then replay it" : ", and it is delivered");
   }
   const auto found = told.find(reason);
   const std::string text = found == told.end() ? spoken(reason) : found->second;
-  const std::string error = error_text(letter);
   return error.empty() ? text : text + ": " + error;
 }
 
+std::string distance_text(const std::optional<std::string>& time, std::optional<Instant> now) {
+  const std::optional<Instant> instant = parse_instant(time.value_or(""));
+  return instant ? relative_text(*instant, now) : "";
+}
+
+std::optional<std::string> line_unless_null(const api::Json& field) {
+  const std::optional<json::value> value = parse_json(field.view());
+  return value && !value->is_null() ? std::optional(one_line(*value)) : std::nullopt;
+}
+
+void note_more_before(const Session& session, std::optional<std::int64_t> next) {
+  if (!next) return;
+  session.output.note("there are more: --limit N, or --before " + std::to_string(*next) + "\n");
+}
+
 ExitCode view_published(const Session& session, const Answered& answered) {
-  const std::string id = text_at(answered.document, "id");
+  const auto message = answered.as<api::MessagePublished>();
   if (session.output.quiet()) {
-    session.output.print(escaped(id) + "\n");
+    session.output.print(escaped(message.id) + "\n");
     return ExitCode::done;
   }
-  const std::string again = true_at(answered.document, "repeated") ? " (sent before)" : "";
+  const std::string again = message.repeated ? " (sent before)" : "";
   session.output.print(
-      printable("message " + id + again + ": " + deliveries_text(session, answered.document)) +
-      "\n");
+      printable("message " + message.id + again + ": " + deliveries_text(session, message)) + "\n");
   return ExitCode::done;
 }
 
 ExitCode view_messages(const Session& session, const Answered& answered) {
-  const json::array& messages = list_at(answered.document, "messages");
+  const auto page = answered.as<api::MessagePage>();
   if (session.output.quiet()) {
-    print_lines(session, messages, "id");
-    return ExitCode::done;
+    return print_lines(session, page.messages, &api::MessagePageMessage::id);
   }
-  if (messages.empty()) {
+  if (page.messages.empty()) {
     session.output.note("no such messages (publish one: stepctl message publish TYPE BODY)\n");
     return ExitCode::done;
   }
   TenantTable table(answered, {"PUBLISHED", "TYPE", "ID", "CORRELATION", "DELIVERIES"});
-  for (const json::value& entry : messages) {
-    if (!entry.is_object()) continue;
-    const json::object& message = entry.get_object();
-    const bool undelivered = number_at(message, "letters") == 0;
-    table.add(message, {time_of(message, "at", answered.answer.at),
-                        {text_at(message, "type")},
-                        {text_at(message, "id")},
-                        {text_at(message, "correlation")},
-                        {undelivered ? "none" : text_at(message, "letters"),
-                         undelivered ? Tone::warn : Tone::plain}});
+  for (const auto& message : page.messages) {
+    const bool undelivered = message.letters == 0;
+    table.add(message.tenant, {{distance_text(message.at, answered.answer.at), Tone::dim},
+                               {message.type},
+                               {message.id},
+                               {message.correlation},
+                               {undelivered ? "none" : std::to_string(message.letters),
+                                undelivered ? Tone::warn : Tone::plain}});
   }
   session.output.print(table.text(session.output.out()));
-  note_more(session, answered);
+  note_more_before(session, page.next);
   return ExitCode::done;
 }
 
 /// With --quiet a line for each letter: its subscriber and its state.
 ExitCode view_message(const Session& session, const Answered& answered) {
-  const json::object& message = answered.document;
-  const json::array& letters = list_at(message, "letters");
-  std::string lines;
-  bool any_dead = false;
-  for (const json::value& entry : letters) {
-    if (!entry.is_object()) continue;
-    const std::string state = text_at(entry.get_object(), "state");
-    any_dead = any_dead || state == "dead";
-    lines += escaped(text_at(entry.get_object(), "subscriber")) + " " + state + "\n";
-  }
+  const auto message = answered.as<api::Message>();
+  const std::vector<api::Letter>& letters = message.letters;
   if (session.output.quiet()) {
-    session.output.print(lines);
-    return ExitCode::done;
+    return print_lines(session, letters,
+                       [](const api::Letter& each) { return each.subscriber + " " + each.state; });
   }
-  const json::value* body = member(message, "body");
   Table table({});
-  add_line(table, "message", text_at(message, "id"), Tone::strong);
-  add_line(table, "type", text_at(message, "type"));
-  add_line(table, "correlation", text_at(message, "correlation"));
-  add_line(table, "published", moment(message, "at", answered.answer.at));
-  add_line(table, "by job", text_at(message, "by"));
-  const json::value* headers = member(message, "headers");
-  if (headers != nullptr && *headers != json::object{}) {
-    add_line(table, "headers", one_line(*headers));
-  }
-  add_line(table, "body",
-           body == nullptr ? "erased, or removed after its retention period" : one_line(*body));
+  add_line(table, "message", message.id, Tone::strong);
+  add_line(table, "type", message.type);
+  add_line(table, "correlation", message.correlation);
+  add_line(table, "published", moment(message.at, answered.answer.at));
+  add_line(table, "by job", message.by.value_or(""));
+  const std::string headers = line_unless_null(message.headers).value_or("{}");
+  if (headers != "{}") add_line(table, "headers", headers);
+  add_line(
+      table, "body",
+      line_unless_null(message.body).value_or("erased, or removed after its retention period"));
   if (letters.empty()) {
     add_line(table, "deliveries", "none: there was no subscriber, or no saga instance matched",
              Tone::warn);
   }
   session.output.print(table.text(session.output.out()));
   if (!letters.empty()) print_letters(session, letters);
-  if (any_dead) {
+  if (std::ranges::contains(letters, "dead", &api::Letter::state)) {
     session.output.note("\nredeliver a dead letter: " + session.command("message replay NUMBER") +
                         "\n");
   }
@@ -177,61 +156,57 @@ ExitCode view_message(const Session& session, const Answered& answered) {
 }
 
 ExitCode view_dead_letters(const Session& session, const Answered& answered) {
-  const json::array& letters = list_at(answered.document, "letters");
+  const auto page = answered.as<api::DeadLetterPage>();
   if (session.output.quiet()) {
-    print_lines(session, letters, "number");
-    return ExitCode::done;
+    return print_lines(session, page.letters,
+                       [](const api::Letter& each) { return std::to_string(each.number); });
   }
-  if (letters.empty()) {
+  if (page.letters.empty()) {
     session.output.note("no such dead letters\n");
     return ExitCode::done;
   }
   TenantTable table(answered, {"NUMBER", "FAILED", "SUBSCRIBER", "TYPE", "MESSAGE", "WHY"});
-  for (const json::value& entry : letters) {
-    if (!entry.is_object()) continue;
-    const json::object& letter = entry.get_object();
-    table.add(letter, {{text_at(letter, "number")},
-                       time_of(letter, "died_at", answered.answer.at),
-                       {text_at(letter, "subscriber")},
-                       {text_at(letter, "type")},
-                       {text_at(letter, "message")},
-                       {why_dead(letter)}});
+  for (const auto& letter : page.letters) {
+    table.add(letter.tenant, {{std::to_string(letter.number)},
+                              {distance_text(letter.died_at, answered.answer.at), Tone::dim},
+                              {letter.subscriber},
+                              {letter.type},
+                              {letter.message},
+                              {why_dead(letter)}});
   }
   session.output.print(table.text(session.output.out()));
-  note_more(session, answered);
+  note_more_before(session, page.next);
   return ExitCode::done;
 }
 
 /// With --quiet the number that matched.
 ExitCode view_letters_replayed(const Session& session, const Answered& answered) {
-  const json::object& result = answered.document;
-  const std::int64_t matched = number_at(result, "matched");
+  const auto result = answered.as<api::LettersReplayed>();
+  const std::int64_t matched = result.matched;
   std::int64_t dead = 0;
   std::int64_t with_new_keys = 0;
-  for (const json::value& entry : list_at(result, "letters")) {
-    if (!entry.is_object()) continue;
-    const json::object& letter = entry.get_object();
-    if (true_at(letter, "dead")) ++dead;
-    if (true_at(letter, "new_keys")) ++with_new_keys;
-    if (true_at(letter, "accepted")) continue;
+  for (const auto& letter : result.letters) {
+    if (letter.dead == true) ++dead;
+    if (letter.new_keys == true) ++with_new_keys;
+    if (letter.accepted) continue;
     session.output.note(
-        printable("delivery " + text_at(letter, "number") + ": " + text_at(letter, "detail")) +
+        printable("delivery " + std::to_string(letter.number) + ": " + letter.detail.value_or("")) +
         "\n");
   }
   const std::string letters = counted(matched, "dead letter");
   const std::string verb = answered.asked.operation->id == "discard_letters" ? "discard" : "replay";
   if (session.output.quiet()) {
     session.output.print(std::to_string(matched) + "\n");
-  } else if (!true_at(result, "carried_out")) {
+  } else if (!result.carried_out) {
     session.output.print(
         "found " + letters +
         (matched == 0 ? "" : "; to " + verb + ", add --expect " + std::to_string(matched)) + "\n");
   } else {
-    session.output.print(verb + "ed " + text_at(result, "accepted") + " of " + letters +
+    session.output.print(verb + "ed " + std::to_string(result.accepted) + " of " + letters +
                          (dead == 0 ? "" : "; " + std::to_string(dead) + " failed again") + "\n");
   }
-  if (const std::int64_t skipped = number_at(result, "skipped"); skipped > 0) {
-    session.output.note((true_at(result, "carried_out") ? "skipped " : "a replay skips ") +
+  if (const std::int64_t skipped = result.skipped.value_or(0); skipped > 0) {
+    session.output.note((result.carried_out ? "skipped " : "a replay skips ") +
                         counted(skipped, "cancelled job") +
                         " (to include such jobs, add --even-if-cancelled)\n");
   }
@@ -239,7 +214,7 @@ ExitCode view_letters_replayed(const Session& session, const Answered& answered)
     session.output.note("new idempotency keys repeat the effects of " +
                         counted(with_new_keys, "job") + "\n");
   }
-  const bool is_partial = number_at(result, "refused") + number_at(result, "left") > 0;
+  const bool is_partial = result.refused + result.left > 0;
   return is_partial ? ExitCode::refused : ExitCode::done;
 }
 
@@ -265,23 +240,20 @@ ExitCode view_job_message(const Session& session, const Answered& answered) {
 
 /// With --quiet the new job alone, where there is one.
 ExitCode view_letter_answer(const Session& session, const Answered& answered) {
-  const json::object& letter = answered.document;
-  const std::string job = text_at(letter, "job");
+  const auto letter = answered.as<api::LetterAnswer>();
+  const std::string job = letter.job.value_or("");
   if (session.output.quiet()) {
     session.output.print(job.empty() ? "" : job + "\n");
     return ExitCode::done;
   }
-  const bool discarded = text_at(letter, "verb") == "discard";
-  const bool dead = true_at(letter, "dead");
-  const std::string subscriber = text_at(letter, "subscriber");
-  const std::string text = "delivery " + text_at(letter, "number") +
-                           (subscriber.empty() ? "" : " to " + subscriber) +
-                           (discarded ? " is discarded"
-                            : dead ? " failed again (see: " + session.command("message dead") + ")"
-                                   : " is replayed") +
+  const std::string replayed =
+      letter.dead ? " failed again (see: " + session.command("message dead") + ")" : " is replayed";
+  const std::string text = "delivery " + std::to_string(letter.number) +
+                           (letter.subscriber.empty() ? "" : " to " + letter.subscriber) +
+                           (letter.verb == "discard" ? " is discarded" : replayed) +
                            (job.empty() ? "" : ", as job " + job);
   session.output.print(printable(text) + "\n");
-  if (true_at(letter, "new_keys")) {
+  if (letter.new_keys == true) {
     session.output.note("the replay has new idempotency keys, so its effects are repeated\n");
   }
   return ExitCode::done;

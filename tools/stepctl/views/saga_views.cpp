@@ -4,20 +4,16 @@ namespace stepd::stepctl {
 namespace {
 
 /// Where the job has been removed, the instance has ended long ago.
-Cell state_of(const json::object& saga) {
-  const std::string state = text_at(saga, "state");
-  if (state.empty()) return {"removed", Tone::dim};
-  return {state, tone_of_state(state)};
+Cell saga_state(const std::optional<std::string>& state) {
+  return state ? Cell{*state, tone_of_state(*state)} : Cell{"removed", Tone::dim};
 }
 
-void print_letters(const Session& session, const json::array& letters) {
+void print_saga_letters(const Session& session, const std::vector<api::Letter>& letters) {
   Table table({"DELIVERY", "TYPE", "MESSAGE", "STATE", "WHY"});
-  for (const json::value& entry : letters) {
-    if (!entry.is_object()) continue;
-    const json::object& letter = entry.get_object();
-    table.add({{text_at(letter, "number")},
-               {text_at(letter, "type")},
-               {text_at(letter, "message")},
+  for (const auto& letter : letters) {
+    table.add({{std::to_string(letter.number)},
+               {letter.type},
+               {letter.message},
                letter_state(letter),
                {why_dead(letter)}});
   }
@@ -28,18 +24,16 @@ void print_letters(const Session& session, const json::array& letters) {
 
 /// With --quiet what `saga show` wants to know of each.
 ExitCode view_sagas(const Session& session, const Answered& answered) {
+  const auto page = answered.as<api::SagaPage>();
   TenantTable table(answered, {"SAGA", "CORRELATION", "STATE", "JOB", "ENDED"});
   std::string names;
-  for (const json::value& entry : list_at(answered.document, "sagas")) {
-    if (!entry.is_object()) continue;
-    const json::object& saga = entry.get_object();
-    const std::optional<Instant> ended = parse_instant(text_at(saga, "ended_at"));
-    names += escaped(text_at(saga, "name") + " " + text_at(saga, "correlation")) + "\n";
-    table.add(saga, {{text_at(saga, "name")},
-                     {text_at(saga, "correlation")},
-                     state_of(saga),
-                     {text_at(saga, "job")},
-                     {ended ? relative_text(*ended, answered.answer.at) : "", Tone::dim}});
+  for (const auto& saga : page.sagas) {
+    names += escaped(saga.name + " " + saga.correlation) + "\n";
+    table.add(saga.tenant, {{saga.name},
+                            {saga.correlation},
+                            saga_state(saga.state),
+                            {saga.job},
+                            {distance_text(saga.ended_at, answered.answer.at), Tone::dim}});
   }
   if (session.output.quiet()) {
     session.output.print(names);
@@ -47,44 +41,37 @@ ExitCode view_sagas(const Session& session, const Answered& answered) {
     session.output.note("no such sagas (a message starts one: stepctl subscription list)\n");
   } else {
     session.output.print(table.text(session.output.out()));
-    const std::string next = text_at(answered.document, "next");
-    if (!next.empty()) {
-      session.output.note("there are more: --limit N, or --after " + printable(next) + "\n");
+    if (page.next) {
+      session.output.note("there are more: --limit N, or --after " + printable(*page.next) + "\n");
     }
   }
   return ExitCode::done;
 }
 
 ExitCode view_saga(const Session& session, const Answered& answered) {
-  const json::object& saga = answered.document;
-  const Cell state = state_of(saga);
+  const auto saga = answered.as<api::Saga>();
+  const Cell state = saga_state(saga.state);
   if (session.output.quiet()) {
     session.output.print(state.text + "\n");
     return ExitCode::done;
   }
-  const std::string job = text_at(saga, "job");
-  const json::value* saved = member(saga, "saved");
   Table table({});
-  add_line(table, "saga", text_at(saga, "name"), Tone::strong);
-  add_line(table, "correlation", text_at(saga, "correlation"));
+  add_line(table, "saga", saga.name, Tone::strong);
+  add_line(table, "correlation", saga.correlation);
   add_line(table, "state", state.text, state.tone);
-  add_line(table, "job", job);
-  add_line(table, "ended", moment(saga, "ended_at", answered.answer.at));
-  add_line(table, "saved", saved == nullptr ? "" : one_line(*saved));
-  for (const json::value& entry : list_at(saga, "timeouts")) {
-    if (!entry.is_object()) continue;
-    const json::object& timeout = entry.get_object();
-    add_line(table, "time-out",
-             text_at(timeout, "name") + ", " + moment(timeout, "due", answered.answer.at));
+  add_line(table, "job", saga.job);
+  add_line(table, "ended", moment(saga.ended_at, answered.answer.at));
+  add_line(table, "saved", line_unless_null(saga.saved).value_or(""));
+  for (const auto& timeout : saga.timeouts) {
+    add_line(table, "time-out", timeout.name + ", " + moment(timeout.due, answered.answer.at));
   }
   const Screen& screen = session.output.out();
   session.output.print(table.text(screen));
-  if (!list_at(saga, "reasons").empty()) {
+  if (!saga.reasons.empty()) {
     session.output.print("\n" + paint("NEXT", Tone::dim, screen) + "\n" +
-                         reasons_text(session, saga, answered.answer.at));
+                         reasons_text(session, answered.document, answered.answer.at));
   }
-  const json::array& letters = list_at(saga, "letters");
-  if (!letters.empty()) print_letters(session, letters);
+  if (!saga.letters.empty()) print_saga_letters(session, saga.letters);
   return ExitCode::done;
 }
 

@@ -1,3 +1,6 @@
+#include <functional>
+#include <ranges>
+
 #include "tools/stepctl/terminal/problem.hpp"
 #include "tools/stepctl/views/definition_lists.hpp"
 
@@ -14,39 +17,37 @@ std::string timing_text(const json::object& definition) {
   return text;
 }
 
-Cell firing_state_cell(const json::object& schedule) {
-  const bool paused = true_at(schedule, "paused");
-  if (member(schedule, "blocked_by") != nullptr) {
+Cell firing_state_cell(const auto& schedule) {
+  const bool paused = schedule.paused;
+  if (schedule.blocked_by.value_or(std::nullopt)) {
     return {paused ? "paused, blocked" : "blocked", Tone::bad};
   }
-  if (true_at(schedule, "attention")) return {paused ? "paused, failing" : "failing", Tone::bad};
+  if (schedule.attention) return {paused ? "paused, failing" : "failing", Tone::bad};
   if (paused) return {"paused", Tone::warn};
-  if (member(schedule, "next_at") == nullptr) return {"ended", Tone::dim};
+  if (!schedule.next_at) return {"ended", Tone::dim};
   return {"active", Tone::good};
 }
 
 /// "active (last 3 jobs failed)".
-Cell state_cell(const json::object& schedule) {
+Cell schedule_state_cell(const auto& schedule) {
   Cell state = firing_state_cell(schedule);
-  const std::int64_t failed = number_at(schedule, "consecutive_failures");
+  const std::int64_t failed = schedule.consecutive_failures.value_or(0);
   if (failed == 0) return state;
   const std::string jobs = failed == 1 ? "job" : counted(failed, "job");
   return {state.text + " (last " + jobs + " failed)", Tone::bad};
 }
 
-Cell distance_cell(const json::object& schedule, std::string_view name,
-                   std::optional<Instant> now) {
-  const std::optional<Instant> instant = parse_instant(text_at(schedule, name));
-  return instant ? Cell{relative_text(*instant, now)} : Cell{"-", Tone::dim};
+Cell distance_cell(const std::optional<std::string>& time, std::optional<Instant> now) {
+  return time ? Cell{distance_text(time, now)} : Cell{"-", Tone::dim};
 }
 
-std::vector<Cell> schedule_row(const json::object& schedule, std::optional<Instant> now) {
-  return {{text_at(schedule, "name")},
-          state_cell(schedule),
-          distance_cell(schedule, "next_at", now),
-          distance_cell(schedule, "last_at", now),
-          {text_at(schedule, "missed"), number_at(schedule, "missed") > 0 ? Tone::warn : Tone::dim},
-          {timing_text(object_at(schedule, "definition"))}};
+std::vector<Cell> schedule_row(const api::ScheduleLine& schedule, std::optional<Instant> now) {
+  return {{schedule.name},
+          schedule_state_cell(schedule),
+          distance_cell(schedule.next_at, now),
+          distance_cell(schedule.last_at, now),
+          {std::to_string(schedule.missed), schedule.missed > 0 ? Tone::warn : Tone::dim},
+          {timing_text(object_of(schedule.definition))}};
 }
 
 std::string job_text(const json::object& job) {
@@ -59,63 +60,59 @@ std::string job_text(const json::object& job) {
 }
 
 /// Empty if the daemon refuses, as it does for a job that has been removed.
-json::object fetched(const Session& session, const std::string& path) {
-  const Answer answer = session.client.get(path);
-  return answer.is_good() ? parse_object(answer.body).value_or(json::object()) : json::object();
+template <class Response>
+Response fetched(const Session& session, const std::string& path) {
+  return response_in<Response>(session.client.get(path)).value_or(Response{});
 }
 
 /// The state shows whether the overlap policy has dropped the firing.
 void add_job(Table& table, const Session& session, const std::string& label,
              const std::string& id) {
   if (id.empty()) return;
-  const json::object job = fetched(session, "/v1/jobs/" + encoded(id));
-  const std::string state = text_at(job, "state");
-  add_line(table, label, state.empty() ? id : id + " (" + state + ")", tone_of_state(state));
-  add_line(table, "reason", text_at(job, "reason"));
+  const auto job = fetched<api::Job>(session, "/v1/jobs/" + encoded(id));
+  add_line(table, label, job.state.empty() ? id : id + " (" + job.state + ")",
+           tone_of_state(job.state));
+  add_line(table, "reason", job.reason.value_or(""));
 }
 
 /// These are what the overlap policy skips or queues new firings for.
 void print_unsettled_jobs(const Session& session, const std::string& name) {
-  const json::object page =
-      fetched(session, "/v1/jobs?limit=5&tag=" + encoded("schedule=" + name) +
-                           "&state=queued&state=running&state=waiting&state=paused&state=parked"
-                           "&state=compensating");
-  const json::array& jobs = list_at(page, "jobs");
-  if (jobs.empty()) return;
-  Table table({member(page, "next") == nullptr ? "UNSETTLED JOBS" : "LATEST UNSETTLED JOBS"});
-  for (const json::value& entry : jobs) {
-    if (!entry.is_object()) continue;
-    const json::object& job = entry.get_object();
-    const std::string state = text_at(job, "state");
-    table.add({{text_at(job, "id")}, {state, tone_of_state(state)}, {text_at(job, "waits_for")}});
+  const auto page = fetched<api::JobPage>(
+      session, "/v1/jobs?limit=5&tag=" + encoded("schedule=" + name) +
+                   "&state=queued&state=running&state=waiting&state=paused&state=parked"
+                   "&state=compensating");
+  if (page.jobs.empty()) return;
+  Table table({page.next ? "LATEST UNSETTLED JOBS" : "UNSETTLED JOBS"});
+  for (const api::JobLine& job : page.jobs) {
+    table.add({{job.id}, {job.state, tone_of_state(job.state)}, {job.waits_for.value_or("")}});
   }
   session.output.print("\n" + table.text(session.output.out()));
 }
 
-Table facts_of(const Session& session, const json::object& schedule, std::optional<Instant> now) {
-  const json::object& definition = object_at(schedule, "definition");
+Table facts_of(const Session& session, const api::Schedule& schedule, std::optional<Instant> now) {
+  const json::object definition = object_of(schedule.definition);
   Table table({});
-  add_line(table, "schedule", text_at(schedule, "name"), Tone::strong);
+  add_line(table, "schedule", schedule.name, Tone::strong);
   add_line(table, "description", text_at(definition, "description"));
-  const Cell state = state_cell(schedule);
+  const Cell state = schedule_state_cell(schedule);
   add_line(table, "state", state.text, state.tone);
-  add_line(table, "error", error_text(schedule), Tone::bad);
+  add_line(table, "error", schedule.error.value_or(""), Tone::bad);
   add_line(table, "fires", timing_text(definition));
   for (const std::string name : {"start", "end", "overlap", "catch_up", "catch_up_window"}) {
     add_line(table, name, text_at(definition, name));
   }
   add_line(table, "job", job_text(object_at(definition, "job")));
-  add_line(table, "applied", moment(schedule, "applied_at", now));
-  add_line(table, "last firing", moment(schedule, "last_at", now));
-  const std::string last = text_at(schedule, "last_job");
-  const std::string failed = text_at(schedule, "last_failed_job");
-  add_job(table, session, "blocked by", text_at(schedule, "blocked_by"));
+  add_line(table, "applied", moment(schedule.applied_at, now));
+  add_line(table, "last firing", moment(schedule.last_at, now));
+  const std::string last = schedule.last_job.value_or("");
+  const std::string failed = schedule.last_failed_job.value_or("").value_or("");
+  add_job(table, session, "blocked by", schedule.blocked_by.value_or("").value_or(""));
   add_job(table, session, "last job", last);
   if (failed != last) add_job(table, session, "failed job", failed);
-  if (const std::int64_t missed = number_at(schedule, "missed"); missed > 0) {
+  if (const std::int64_t missed = schedule.missed; missed > 0) {
     add_line(table, "missed", counted(missed, "firing"), Tone::warn);
   }
-  if (const std::int64_t skipped = number_at(schedule, "skipped"); skipped > 0) {
+  if (const std::int64_t skipped = schedule.skipped; skipped > 0) {
     add_line(table, "skipped", counted(skipped, "firing"), Tone::warn);
   }
   return table;
@@ -133,20 +130,19 @@ std::optional<Instant> parse_zoned(const std::string& written) {
 }
 
 /// As the daemon wrote them, with the offset of the schedule's zone.
-void print_next_firings(const Session& session, const Answered& answered) {
-  const json::array& firings = list_at(answered.document, "next");
-  if (firings.empty()) return;
-  Table table({true_at(answered.document, "paused") ? "NEXT FIRINGS IF RESUMED" : "NEXT FIRINGS"});
-  const json::array& starts = list_at(answered.document, "next_starts");
-  for (std::size_t at = 0; at < firings.size(); ++at) {
-    if (!firings[at].is_string()) continue;
-    const std::string written(firings[at].get_string());
-    const bool has_jitter = at < starts.size() && starts[at].is_string();
-    const std::string start = has_jitter ? std::string(starts[at].get_string()) : written;
+void print_next_firings(const Session& session, const api::Schedule& schedule,
+                        std::optional<Instant> now) {
+  if (schedule.next.empty()) return;
+  Table table({schedule.paused ? "NEXT FIRINGS IF RESUMED" : "NEXT FIRINGS"});
+  const auto starts = items_of(schedule.next_starts);
+  for (std::size_t at = 0; at < schedule.next.size(); ++at) {
+    const std::string& written = schedule.next[at];
+    const bool has_jitter = at < starts.size();
+    const std::string& start = has_jitter ? starts[at] : written;
     const std::optional<Instant> instant = parse_zoned(start);
     std::vector<Cell> cells{{written}};
     if (has_jitter) cells.push_back({"starts " + start});
-    cells.push_back({instant ? relative_text(*instant, answered.answer.at) : "", Tone::dim});
+    cells.push_back({instant ? relative_text(*instant, now) : "", Tone::dim});
     table.add(std::move(cells));
   }
   session.output.print("\n" + table.text(session.output.out()));
@@ -155,22 +151,27 @@ void print_next_firings(const Session& session, const Answered& answered) {
 }  // namespace
 
 ExitCode view_schedules(const Session& session, const Answered& answered) {
-  return print_definitions(
-      session, answered, Table({"NAME", "STATE", "NEXT", "LAST", "MISSED", "FIRES"}), schedule_row);
+  const auto page = answered.as<api::SchedulePage>();
+  const auto rows =
+      page.schedules | std::views::transform(std::bind_back(schedule_row, answered.answer.at));
+  return print_definitions(session, answered,
+                           Table({"NAME", "STATE", "NEXT", "LAST", "MISSED", "FIRES"}),
+                           {rows.begin(), rows.end()}, page.next);
 }
 
 ExitCode view_schedule(const Session& session, const Answered& answered) {
   if (session.output.quiet()) return print_definition(session, answered);
-  print_facts(session, facts_of(session, answered.document, answered.answer.at));
-  print_unsettled_jobs(session, text_at(answered.document, "name"));
-  print_next_firings(session, answered);
-  const std::string name = printable(text_at(answered.document, "name"));
+  const auto schedule = answered.as<api::Schedule>();
+  print_facts(session, facts_of(session, schedule, answered.answer.at));
+  print_unsettled_jobs(session, schedule.name);
+  print_next_firings(session, schedule, answered.answer.at);
+  const std::string name = printable(schedule.name);
   session.output.note("\nits jobs: " + session.command("job list --tag schedule=" + name) + "\n");
   return ExitCode::done;
 }
 
 ExitCode view_schedule_run(const Session& session, const Answered& answered) {
-  const std::string job = printable(text_at(answered.document, "job"));
+  const std::string job = printable(answered.as<api::ScheduleRun>().job);
   session.output.print(job + "\n");
   session.output.note("the schedule's overlap policy may drop or delay it; see: " +
                       session.command("job watch " + job) + "\n");
@@ -178,26 +179,24 @@ ExitCode view_schedule_run(const Session& session, const Answered& answered) {
 }
 
 ExitCode refuse_backfill(const Session& session, const Answer& answer) {
-  const json::object problem = parse_object(answer.body).value_or(json::object());
-  const json::array& errors = list_at(problem, "errors");
-  if (errors.size() != 1 || !errors.front().is_object()) return refuse(session, answer);
-  const json::object& error = errors.front().get_object();
-  const std::string pointer = text_at(error, "pointer");
-  if (pointer != "/from" && pointer != "/to") return refuse(session, answer);
-  std::string message = "--" + pointer.substr(1) + " " + text_at(error, "message");
-  if (text_at(error, "code") == "beyond_retention") message += " (add --force)";
+  const auto errors =
+      parse_object(answer.body) ? api::from_json<api::Problem>(answer.body).errors : std::nullopt;
+  if (!errors || errors->size() != 1) return refuse(session, answer);
+  const api::Remark& error = errors->front();
+  if (error.pointer != "/from" && error.pointer != "/to") return refuse(session, answer);
+  std::string message = "--" + error.pointer.substr(1) + " " + error.message;
+  if (error.code == "beyond_retention") message += " (add --force)";
   session.output.say(error_line(message, session.output.err()));
   return ExitCode::refused;
 }
 
 ExitCode view_backfill(const Session& session, const Answered& answered) {
-  const json::object& counts = answered.document;
-  const std::int64_t skipped = number_at(counts, "skipped");
-  session.output.print(counted(number_at(counts, "instants"), "instant") + ": " +
-                       text_at(counts, "submitted") + " submitted, " + std::to_string(skipped) +
+  const auto counts = answered.as<api::Backfilled>();
+  const std::int64_t skipped = counts.skipped;
+  session.output.print(counted(counts.instants, "instant") + ": " +
+                       std::to_string(counts.submitted) + " submitted, " + std::to_string(skipped) +
                        " skipped\n");
   if (skipped > 0) session.output.note("skipped instants have a successful or unsettled job\n");
-  session.output.note(warnings_text(counts, "", session.output.err()));
   return ExitCode::done;
 }
 

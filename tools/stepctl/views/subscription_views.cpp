@@ -5,30 +5,25 @@ namespace stepd::stepctl {
 namespace {
 
 /// "mail.render, mail.send"; of one that posts, where to.
-std::string steps_text(const json::object& subscription) {
-  const json::array& steps = list_at(subscription, "steps");
+std::string steps_text(const api::SubscriptionsSubscription& subscription) {
   std::string text;
-  for (const json::value& entry : steps) {
-    if (!entry.is_object()) continue;
-    const json::object& step = entry.get_object();
+  for (const auto& step : items_of(subscription.steps)) {
     if (!text.empty()) text += ", ";
-    text += text_at(step, "step");
-    const std::string url = text_at(object_at(step, "args"), "url");
+    text += step.step;
+    const std::string url = text_at(object_of(step.args), "url");
     if (!url.empty()) text += " " + url;
   }
   return text;
 }
 
-std::string kind_text(const json::object& subscription) {
-  if (!subscription.contains("starts")) {
-    return text_at(subscription, "kind") + (true_at(subscription, "ordered") ? "" : ", unordered");
-  }
-  return true_at(subscription, "starts") ? "function: start" : "function: join";
+std::string kind_text(const api::SubscriptionsSubscription& subscription) {
+  if (!subscription.starts) return subscription.kind + (subscription.ordered ? "" : ", unordered");
+  return *subscription.starts ? "function: start" : "function: join";
 }
 
-std::string made_by(const json::object& subscription) {
-  return std::string(true_at(subscription, "by_plugin") ? "its plugin" : "an operator") +
-         (true_at(subscription, "once") ? ", once" : "");
+std::string made_by(const api::SubscriptionsSubscription& subscription) {
+  return std::string(subscription.by_plugin ? "its plugin" : "an operator") +
+         (subscription.once ? ", once" : "");
 }
 
 }  // namespace
@@ -37,13 +32,10 @@ std::string made_by(const json::object& subscription) {
 ExitCode view_subscriptions(const Session& session, const Answered& answered) {
   Table table({"TYPE", "SUBSCRIBER", "KIND", "MADE BY", "STEPS"});
   std::string names;
-  for (const json::value& entry : list_at(answered.document, "subscriptions")) {
-    if (!entry.is_object()) continue;
-    const json::object& subscription = entry.get_object();
-    names +=
-        escaped(text_at(subscription, "type") + " " + text_at(subscription, "subscriber")) + "\n";
-    table.add({{text_at(subscription, "type")},
-               {text_at(subscription, "subscriber")},
+  for (const auto& subscription : answered.as<api::Subscriptions>().subscriptions) {
+    names += escaped(subscription.type + " " + subscription.subscriber) + "\n";
+    table.add({{subscription.type},
+               {subscription.subscriber},
                {kind_text(subscription)},
                {made_by(subscription), Tone::dim},
                {steps_text(subscription)}});
@@ -59,24 +51,23 @@ ExitCode view_subscriptions(const Session& session, const Answered& answered) {
 }
 
 ExitCode view_added(const Session& session, const Answered& answered) {
-  const json::object& made = answered.document;
-  const std::string subscriber = text_at(made, "subscriber");
-  session.output.note(warnings_text(made, "", session.output.err()));
+  const auto made = answered.as<api::SubscriptionAdded>();
+  session.output.note(warnings_text(answered.document, "", session.output.err()));
   if (session.output.quiet()) {
-    session.output.print(escaped(subscriber) + "\n");
+    session.output.print(escaped(made.subscriber) + "\n");
     return ExitCode::done;
   }
-  const std::string which = true_at(made, "once") ? "the next " : "";
-  session.output.print(
-      printable(subscriber + " is subscribed to " + which + text_at(made, "type")) + "\n");
+  const std::string which = made.once ? "the next " : "";
+  session.output.print(printable(made.subscriber + " is subscribed to " + which + made.type) +
+                       "\n");
   return ExitCode::done;
 }
 
 ExitCode view_ended(const Session& session, const Answered& answered) {
-  const json::object& ended = answered.document;
-  session.output.note(printable("the subscription of " + text_at(ended, "subscriber") + " to " +
-                                text_at(ended, "type") + " is deleted") +
-                      "\n");
+  const auto ended = answered.as<api::SubscriptionEnded>();
+  session.output.note(
+      printable("the subscription of " + ended.subscriber + " to " + ended.type + " is deleted") +
+      "\n");
   return ExitCode::done;
 }
 

@@ -1,7 +1,10 @@
 #pragma once
 
+#include <functional>
+
 #include "host/operations/types.hpp"
 #include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/response.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/terminal/table.hpp"
 
@@ -51,7 +54,7 @@ void print_column(const Session& session, const json::array& list, std::string_v
 class TenantTable {
  public:
   TenantTable(const Answered& answered, std::vector<std::string> headings);
-  void add(const json::object& entry, std::vector<Cell> cells);
+  void add(const std::string& tenant, std::vector<Cell> cells);
   [[nodiscard]] std::string text(const Screen& screen) const { return table_.text(screen); }
 
  private:
@@ -60,8 +63,26 @@ class TenantTable {
 };
 
 /// The state of a letter as a cell, and why it is dead; empty where it is not.
-[[nodiscard]] Cell letter_state(const json::object& letter);
-[[nodiscard]] std::string why_dead(const json::object& letter);
+[[nodiscard]] Cell letter_state(const api::Letter& letter);
+[[nodiscard]] std::string why_dead(const api::Letter& letter);
+
+/// Returns "3m ago" or "in 2h", or nothing if there is no time.
+[[nodiscard]] std::string distance_text(const std::optional<std::string>& time,
+                                        std::optional<Instant> now);
+
+/// Returns a field without a schema on one line, or nothing if it is absent or null.
+[[nodiscard]] std::optional<std::string> line_unless_null(const api::Json& field);
+
+/// Prints what `line_of` makes of each item on a line of its own, for --quiet.
+[[nodiscard]] ExitCode print_lines(const Session& session, const auto& items, const auto& line_of) {
+  std::string lines;
+  for (const auto& item : items) lines += escaped(std::invoke(line_of, item)) + "\n";
+  session.output.print(lines);
+  return ExitCode::done;
+}
+
+/// Says how to get the next page of a list whose lines have numbers, if there is one.
+void note_more_before(const Session& session, std::optional<std::int64_t> next);
 
 /// "3 jobs held, 1 call running", of a host.
 [[nodiscard]] std::string host_work_text(const json::object& host);

@@ -1,43 +1,37 @@
-#include "tools/stepctl/views/views.hpp"
+#include "tools/stepctl/views/definition_lists.hpp"
 
 namespace stepd::stepctl {
 namespace {
 
-std::string versioned_name(const json::object& holder) {
-  const std::string version = text_at(holder, "version");
-  return text_at(holder, "name") + (version.empty() ? "" : "@" + version);
+std::string versioned_name(const std::string& name, std::optional<std::int64_t> version) {
+  return version ? name + "@" + std::to_string(*version) : name;
 }
 
 /// "  ~ /steps/0/args/to: 1 -> 2"; + is an addition and - a removal.
-std::string difference_line(const json::object& difference, const Screen& screen) {
-  constexpr std::size_t columns = 100;
-  const json::value* before = difference.if_contains("before");
-  const json::value* after = difference.if_contains("after");
-  std::string line = before == nullptr ? "+ " : after == nullptr ? "- " : "~ ";
-  line += text_at(difference, "pointer") + ": ";
-  if (before != nullptr) line += cut(one_line(*before), columns, screen.unicode);
-  if (before != nullptr && after != nullptr) line += " -> ";
-  if (after != nullptr) line += cut(one_line(*after), columns, screen.unicode);
+std::string difference_line(const api::DefinitionChangesChangeDifference& difference,
+                            const Screen& screen) {
+  const auto shown = [&screen](const api::Json& value) {
+    constexpr std::size_t columns = 100;
+    return cut(line_unless_null(value).value_or("null"), columns, screen.unicode);
+  };
+  const auto& [pointer, before, after] = difference;
+  std::string line = before.empty() ? "+ " : after.empty() ? "- " : "~ ";
+  line += pointer + ": ";
+  if (!before.empty()) line += shown(before);
+  if (!before.empty() && !after.empty()) line += " -> ";
+  if (!after.empty()) line += shown(after);
   return "  " + printable(line) + "\n";
 }
 
-std::string change_details(const json::object& change, const Screen& screen) {
+std::string change_details(const api::DefinitionChangesChange& change, const Screen& screen) {
   std::string lines;
-  for (const json::value& difference : list_at(change, "differences")) {
-    if (difference.is_object()) lines += difference_line(difference.get_object(), screen);
+  for (const auto& difference : change.differences) lines += difference_line(difference, screen);
+  for (const std::string& name : change.follows) {
+    lines.append("  follows the workflow ").append(printable(name)).append("\n");
   }
-  for (const json::value& name : list_at(change, "follows")) {
-    if (!name.is_string()) continue;
-    lines.append("  follows the workflow ")
-        .append(printable(std::string_view(name.get_string())))
-        .append("\n");
-  }
-  for (const json::value& entry : list_at(change, "effects")) {
-    if (!entry.is_object()) continue;
-    const json::object& effect = entry.get_object();
-    const bool needs_force = true_at(effect, "needs_force");
-    lines.append(needs_force ? "  ! " : "  * ").append(printable(text_at(effect, "message")));
-    if (needs_force) lines.append(" ").append(paint("(needs --force)", Tone::warn, screen));
+  for (const auto& effect : change.effects) {
+    lines.append(effect.needs_force ? "  ! " : "  * ").append(printable(effect.message));
+    if (effect.needs_force) lines.append(" ").append(paint("(needs --force)", Tone::warn, screen));
     lines += '\n';
   }
   return lines;
@@ -47,25 +41,23 @@ std::string change_details(const json::object& change, const Screen& screen) {
 
 /// With --quiet only a line for each definition that changes.
 ExitCode view_definition_changes(const Session& session, const Answered& answered) {
+  const auto result = answered.as<api::DefinitionChanges>();
   const Screen& screen = session.output.out();
   std::string lines;
-  for (const json::value& entry : list_at(answered.document, "changes")) {
-    if (!entry.is_object()) continue;
-    const json::object& change = entry.get_object();
-    const std::string action = text_at(change, "action");
+  for (const auto& change : result.changes) {
+    const std::string& action = change.action;
     if (session.output.quiet() && action == "unchanged") continue;
-    lines.append(printable(text_at(change, "kind")))
+    lines.append(printable(change.kind))
         .append(" ")
-        .append(printable(versioned_name(change)));
+        .append(printable(versioned_name(change.name, change.version)));
     lines.append(" ")
         .append(paint(printable(action), action == "unchanged" ? Tone::dim : Tone::strong, screen))
         .append("\n");
     if (!session.output.quiet()) lines += change_details(change, screen);
   }
   session.output.print(lines);
-  if (!true_at(answered.document, "carried_out"))
-    session.output.note("dry run: nothing was stored\n");
-  if (true_at(answered.document, "lacks_force")) {
+  if (!result.carried_out) session.output.note("dry run: nothing was stored\n");
+  if (result.lacks_force) {
     session.output.say("without --force, these changes would be refused now\n");
   }
   return ExitCode::done;
@@ -74,15 +66,13 @@ ExitCode view_definition_changes(const Session& session, const Answered& answere
 ExitCode view_workflows(const Session& session, const Answered& answered) {
   Table table({"NAME", "LATEST", "VERSIONS", "APPLIED", "DESCRIPTION"});
   std::string names;
-  for (const json::value& entry : list_at(answered.document, "workflows")) {
-    if (!entry.is_object()) continue;
-    const json::object& workflow = entry.get_object();
-    names.append(escaped(text_at(workflow, "name"))).append("\n");
-    table.add({{text_at(workflow, "name")},
-               {true_at(workflow, "function") ? "function" : text_at(workflow, "version")},
-               {text_at(workflow, "version_count")},
-               {moment(workflow, "applied_at", answered.answer.at), Tone::dim},
-               {text_at(workflow, "description")}});
+  for (const auto& workflow : answered.as<api::Workflows>().workflows) {
+    names.append(escaped(workflow.name)).append("\n");
+    table.add({{workflow.name},
+               {workflow.function == true ? "function" : std::to_string(workflow.version)},
+               {std::to_string(workflow.version_count)},
+               {moment(workflow.applied_at, answered.answer.at), Tone::dim},
+               {workflow.description.value_or("")}});
   }
   if (session.output.quiet()) {
     session.output.print(names);
@@ -96,22 +86,18 @@ ExitCode view_workflows(const Session& session, const Answered& answered) {
 
 /// With --quiet only the definition, which `apply` reads.
 ExitCode view_workflow(const Session& session, const Answered& answered) {
-  const json::object& workflow = answered.document;
   if (!session.output.quiet()) {
+    const auto workflow = answered.as<api::Workflow>();
     std::string versions;
-    for (const json::value& entry : list_at(workflow, "versions")) {
-      if (!entry.is_object()) continue;
-      versions.append(versions.empty() ? "" : ", ").append(text_at(entry.get_object(), "version"));
-    }
+    for (const auto& each : workflow.versions) append_part(versions, std::to_string(each.version));
     Table table({});
-    add_line(table, true_at(workflow, "function") ? "function" : "workflow",
-             versioned_name(workflow), Tone::strong);
-    add_line(table, "applied", moment(workflow, "applied_at", answered.answer.at));
+    add_line(table, workflow.function == true ? "function" : "workflow",
+             versioned_name(workflow.name, workflow.version), Tone::strong);
+    add_line(table, "applied", moment(workflow.applied_at, answered.answer.at));
     add_line(table, "versions", versions);
     session.output.print(table.text(session.output.out()) + "\n");
   }
-  session.output.print(indented(text::child(answered.answer.body, "definition")));
-  return ExitCode::done;
+  return print_definition(session, answered);
 }
 
 }  // namespace stepd::stepctl

@@ -32,9 +32,10 @@ std::vector<storage::TenantLine> visible_tenants(const Scope& scope, const std::
   return lines;
 }
 
-std::vector<std::string> tenants_of(const Scope& scope, const Request& request) {
+std::vector<std::string> tenants_of(const Scope& scope, const api::Target& request,
+                                    std::optional<bool> all_tenants) {
   constexpr std::size_t tenants_max = 1000;
-  if (!asks_for_all_tenants(request)) return {request.tenant};
+  if (all_tenants != true) return {request.tenant};
   const auto lines = visible_tenants(scope, "", tenants_max + 1);
   if (lines.size() > tenants_max) {
     refuse(409, "too_many_tenants",

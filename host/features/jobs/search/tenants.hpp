@@ -1,5 +1,6 @@
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -18,6 +19,7 @@ namespace stepd::http {
 
 /// The request's tenant, or with `all_tenants` all that the caller may see, by name. Refuses more
 /// than 1,000 with 409.
-[[nodiscard]] std::vector<std::string> tenants_of(const Scope& scope, const Request& request);
+[[nodiscard]] std::vector<std::string> tenants_of(const Scope& scope, const api::Target& request,
+                                                  std::optional<bool> all_tenants);
 
 }  // namespace stepd::http

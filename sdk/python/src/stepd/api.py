@@ -1282,7 +1282,6 @@ class MessagePublished(TypedDict):
 
 
 class MessagePage_messages(TypedDict):
-    tenant: str
     # In the order in which they were published.
     number: int
     id: str
@@ -1291,6 +1290,7 @@ class MessagePage_messages(TypedDict):
     at: Time
     # The job whose step has published it.
     by: str | None
+    tenant: str
     # The number of deliveries; 0: there was no subscriber, or no matching saga instance.
     letters: int
 
@@ -1307,8 +1307,8 @@ DeadLetterReason: TypeAlias = (
 
 
 class Letter(TypedDict):
-    tenant: str
     number: int
+    tenant: str
     # The message's id.
     message: str
     # Of the message.
@@ -1353,13 +1353,13 @@ class InstanceReply(TypedDict):
 
 
 class DeadLetterPage(TypedDict):
+    letters: list[Letter]
+    # Give it as `before` for the next page.
+    next: int | None
     # How many match the filters, on all pages; at most 10,000.
     total: int
     # False: more than `total` match.
     complete: bool
-    letters: list[Letter]
-    # Give it as `before` for the next page.
-    next: int | None
 
 
 class LetterAnswer(TypedDict):
@@ -1369,10 +1369,10 @@ class LetterAnswer(TypedDict):
     accepted: Literal[True]
     # The new job that handles the delivery; null: it was routed again, or discarded.
     job: str | None
-    # True: the calls get new idempotency keys, so partners repeat effects that the earlier run had.
-    new_keys: NotRequired[bool]
     # The delivery was routed again and failed.
     dead: bool
+    # True: the calls get new idempotency keys, so partners repeat effects that the earlier run had.
+    new_keys: NotRequired[bool]
 
 
 class LettersReplayed_letters(TypedDict):
@@ -1830,16 +1830,16 @@ class ScheduleLine(TypedDict):
     skipped: int
     # Why the last firing was refused.
     error: str | None
-    # How many of its latest jobs in a row have ended `failed` or `compensated`, up to 20. Cancelled
-    # and unsettled jobs do not count.
-    consecutive_failures: NotRequired[int]
-    # The newest of those.
-    last_failed_job: NotRequired[str | None]
     # The job that keeps later firings from starting while it is parked, is being retried or lacks a
     # step type.
     blocked_by: NotRequired[str | None]
     # The last firing was refused, or `blocked_by` is set.
     attention: bool
+    # How many of its latest jobs in a row have ended `failed` or `compensated`, up to 20. Cancelled
+    # and unsettled jobs do not count.
+    consecutive_failures: NotRequired[int]
+    # The newest of those.
+    last_failed_job: NotRequired[str | None]
 
 
 class SchedulePage(TypedDict):
@@ -1866,20 +1866,20 @@ class Schedule(TypedDict):
     skipped: int
     # Why the last firing was refused.
     error: str | None
-    # How many of its latest jobs in a row have ended `failed` or `compensated`, up to 20. Cancelled
-    # and unsettled jobs do not count.
-    consecutive_failures: NotRequired[int]
-    # The newest of those.
-    last_failed_job: NotRequired[str | None]
     # The job that keeps later firings from starting while it is parked, is being retried or lacks a
     # step type.
     blocked_by: NotRequired[str | None]
     # The last firing was refused, or `blocked_by` is set.
     attention: bool
-    # Only with `jitter`: when the job of each instant in `next` starts.
-    next_starts: NotRequired[list[str]]
+    # How many of its latest jobs in a row have ended `failed` or `compensated`, up to 20. Cancelled
+    # and unsettled jobs do not count.
+    consecutive_failures: NotRequired[int]
+    # The newest of those.
+    last_failed_job: NotRequired[str | None]
     # Up to five coming instants, with the offset of the schedule's zone.
     next: list[str]
+    # Only with `jitter`: when the job of each instant in `next` starts.
+    next_starts: NotRequired[list[str]]
 
 
 class ScheduleRun(TypedDict):
@@ -2507,11 +2507,11 @@ class DataErased(TypedDict):
     unsettled: RecordsLeft
     # Records of others that have exchanged data with the selected ones.
     shared: RecordsLeft
+    # False: free space in the store's files may still hold the data.
+    files_wiped: bool
     # stepd could not put the erasure's mark into these folders with backups. The next backup there
     # brings it.
     unmarked_backups: list[str]
-    # False: free space in the store's files may still hold the data.
-    files_wiped: bool
     # What the audit log records.
     summary: str
 
