@@ -220,19 +220,18 @@ ExitCode view_letters_replayed(const Session& session, const Answered& answered)
 
 /// With --quiet the message's id.
 ExitCode view_job_message(const Session& session, const Answered& answered) {
-  const json::object& message = object_at(answered.document, "message");
-  const std::string id = text_at(message, "id");
-  if (message.empty()) {
+  const auto message = answered.as<api::JobMessage>().message;
+  if (!message) {
     session.output.note("no message started job " + answered.asked.text("id") + "\n");
   } else if (session.output.quiet()) {
-    session.output.print(escaped(id) + "\n");
+    session.output.print(escaped(message->id) + "\n");
   } else {
     Table table({});
-    add_line(table, "message", id, Tone::strong);
-    add_line(table, "type", text_at(message, "type"));
-    add_line(table, "correlation", text_at(message, "correlation"));
-    add_line(table, "subscriber", text_at(message, "subscriber"));
-    add_line(table, "received by", text_at(message, "job"));
+    add_line(table, "message", message->id, Tone::strong);
+    add_line(table, "type", message->type);
+    add_line(table, "correlation", message->correlation);
+    add_line(table, "subscriber", message->subscriber);
+    add_line(table, "received by", message->job);
     session.output.print(table.text(session.output.out()));
   }
   return ExitCode::done;
