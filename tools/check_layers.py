@@ -32,6 +32,7 @@ LOADER = ("host/executors/plugin_loader", "base/linkage", *CALL)
 PROCESS = ("host/executors/plugin_process", *LOADER)
 RUNTIME = ("host/core/runtime", "host/core/flow", "host/core/schedule", "storage", *CALL)
 WORKERS = ("host/executors/workers", "host/core/cluster", *PROCESS, *RUNTIME)
+BUNDLED = ("sdk", "base/encoding")
 MAY_INCLUDE = {
     **{layer: EVERYTHING for layer in ("host/config", "host/features", "host/api", "host/daemon")},
     "sdk": (),
@@ -73,20 +74,20 @@ MAY_INCLUDE = {
                                     "host/testing/job_simulator", *PROCESS),
     "host/api/dashboard": ("base/http",),
     "plugins": ("sdk",),
-    "plugins/archive": ("sdk", "plugins/files"),
-    "plugins/brokers": ("sdk", "base/network"),
-    "plugins/databases": ("sdk", "plugins/files", "plugins/rows"),
-    "plugins/dtm": ("sdk", "base/network", "plugins/http"),
-    "plugins/files": ("sdk", "storage/exports"),
+    "plugins/archive": (*BUNDLED, "plugins/files"),
+    "plugins/brokers": (*BUNDLED, "base/network"),
+    "plugins/databases": (*BUNDLED, "plugins/files", "plugins/rows"),
+    "plugins/dtm": (*BUNDLED, "base/network", "plugins/http"),
+    "plugins/files": (*BUNDLED, "storage/exports"),
     "plugins/grpc": ("sdk", "base/network"),
-    "plugins/http": ("sdk", "base/network", "plugins/files", "plugins/program"),
+    "plugins/http": (*BUNDLED, "base/network", "plugins/files", "plugins/program"),
     "plugins/long_request": ("sdk", "base/network", "plugins/http"),
-    "plugins/mail": ("sdk", "base/network", "plugins/files"),
+    "plugins/mail": (*BUNDLED, "base/network", "plugins/files"),
     "plugins/mongodb": ("sdk", "plugins/databases", *TEXT),
-    "plugins/program": ("sdk", "plugins/files"),
-    "plugins/rows": ("sdk", "plugins/files"),
+    "plugins/program": (*BUNDLED, "plugins/files"),
+    "plugins/rows": (*BUNDLED, "plugins/files"),
     "plugins/wait": ("sdk", *TEXT),
-    "plugins/sms": ("sdk", "plugins/files", "plugins/http", "plugins/mail"),
+    "plugins/sms": (*BUNDLED, "plugins/files", "plugins/http", "plugins/mail"),
     "plugins/remote": ("sdk", "base/network", "plugins/http", "plugins/grpc"),
     "tools/stepctl": ("base/network", "base/version", "base/linkage", "base/endpoint",
                       "host/operations", *TEXT),

@@ -6,7 +6,7 @@
     tools/check_plugin_versions.py --self-test
 
 plugins/released.txt has each plugin's version and a digest of its inputs at the last release. The
-inputs are its folder, the plugin folders that it includes from, the SDK and the build settings.
+inputs are its folder, the shared folders that it includes from, the SDK and the build settings.
 """
 
 import hashlib
@@ -29,7 +29,8 @@ SHARED = ("CMakeLists.txt", "CMakePresets.json", "plugins/CMakeLists.txt", "sdk/
           "tools/cmake/rooms.cmake", "tools/cmake/source_groups.py",
           "tools/cmake/*libraries.cmake", "tools/cmake/toolchain.cmake")
 DECLARATION = re.compile(r'^STEPD_(?:PLUGIN|NOTE)\(\s*"([^"]+)",\s*"(\d+(?:\.\d+)*)"', re.MULTILINE)
-INCLUDED_FOLDER = re.compile(r'^#include "(plugins/[^/"]+|base/network)/', re.MULTILINE)
+INCLUDED_FOLDER = re.compile(r'^#include "(plugins/[^/"]+|base/encoding|base/network)/',
+                             re.MULTILINE)
 
 
 class Plugin(NamedTuple):
@@ -94,6 +95,7 @@ SAMPLE = {
     "sdk/include/stepd/client/client.hpp": "",
     "plugins/http/plugin.cpp": 'STEPD_PLUGIN("http", "0.9.0", plugin)',
     "plugins/http/README.md": "",
+    "plugins/sms/gateway.cpp": '#include "base/encoding/base64.hpp"',
     "plugins/sms/plugin.cpp": '#include "plugins/http/a.hpp"\nSTEPD_PLUGIN("sms", "1.0.0", plugin)',
     "plugins/far/plugin.c": '#include "plugins/sms/a.hpp"\nSTEPD_NOTE("far", "1.0.0", 0u);',
 }
@@ -104,6 +106,7 @@ CHANGES = (
     ("plugins/new/plugin.cpp", 'STEPD_PLUGIN("new", "1.0.0", plugin)', ""),
     ("plugins/far/CMakeLists.txt", "more", "far"),
     ("plugins/sms/send.cpp", "more", "far sms"),
+    ("base/encoding/base64.cpp", "more", "far sms"),
     ("plugins/http/url.cpp", "more", "far http sms"),
     ("sdk/include/stepd/plugin.h", "more", "far http sms"),
     ("CMakeLists.txt", "more", "far http sms"),

@@ -88,16 +88,6 @@ Value as_bytes(Evaluation& evaluation, const Value& value) {
   return evaluation.fail("cannot convert {1} to bytes; convert it with string() first", value);
 }
 
-std::string hexadecimal(std::string_view bytes) {
-  constexpr std::string_view digits = "0123456789abcdef";
-  std::string text;
-  for (const char letter : bytes) {
-    const auto byte = static_cast<unsigned char>(letter);
-    text.append({digits[byte >> 4U], digits[byte & 0xfU]});
-  }
-  return text;
-}
-
 std::string scalar_text(const Value& value) {
   if (value.is_time()) return time_text(value);
   if (!value.json.empty()) return std::string(value.json);

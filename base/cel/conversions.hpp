@@ -15,9 +15,6 @@ namespace stepd::expression {
 [[nodiscard]] Value as_bool(Evaluation& evaluation, const Value& value);
 [[nodiscard]] Value as_bytes(Evaluation& evaluation, const Value& value);
 
-/// Two lower-case digits for each byte.
-[[nodiscard]] std::string hexadecimal(std::string_view bytes);
-
 /// The text of a bool, a number, a timestamp or a duration. A number from a variable keeps its
 /// digits.
 [[nodiscard]] std::string scalar_text(const Value& value);

@@ -4,52 +4,30 @@
 #include <string>
 #include <utility>
 
-#include "base/cel/conversions.hpp"
 #include "base/cel/functions.hpp"
 #include "base/cel/json_output.hpp"
+#include "base/encoding/base64.hpp"
+#include "base/encoding/hexadecimal.hpp"
 #include "base/json/json_check.hpp"
 
 // These are the functions of CEL's extension for encoders, and ours for JSON and digests.
 namespace stepd::expression {
 namespace {
 
-/// RFC 4648, section 4.
-constexpr std::string_view base64_letters =
-    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
 Value call_base64_encode(const Call& call) {
-  std::string encoded;
-  std::uint32_t bits = 0;
-  unsigned count = 0;
-  for (const char byte : call.first.string) {
-    bits = (bits << 8U) | static_cast<unsigned char>(byte);
-    for (count += 8; count >= 6; count -= 6) encoded += base64_letters[(bits >> (count - 6)) & 63U];
-  }
-  if (count != 0) encoded += base64_letters[(bits << (6 - count)) & 63U];
-  encoded.append((4 - encoded.size() % 4) % 4, '=');
-  return call.evaluation.built(std::move(encoded));
+  return call.evaluation.built(text::base64(call.first.string));
 }
 
 /// Padding is optional and line breaks are ignored, as in CEL's implementation for Go.
 Value call_base64_decode(const Call& call) {
   call.evaluation.charge(call.first.string.size());
-  std::string letters(call.first.string);
-  std::erase_if(letters, [](char letter) { return letter == '\r' || letter == '\n'; });
-  if (letters.size() % 4 == 0 && letters.ends_with('=')) {
-    letters.resize(letters.size() - (letters.ends_with("==") ? 2 : 1));
-  }
-  if (letters.size() % 4 == 1 || letters.find_first_not_of(base64_letters) != std::string::npos) {
+  auto decoded =
+      text::from_base64_lines(std::string(call.first.string), text::Base64Padding::optional);
+  if (!decoded) {
     return call.evaluation.fail("{1} is not base64; for the URL form, replace - by + and _ by /",
                                 call.first);
   }
-  std::string decoded;
-  std::uint32_t bits = 0;
-  unsigned count = 0;
-  for (const char letter : letters) {
-    bits = (bits << 6U) | static_cast<std::uint32_t>(base64_letters.find(letter));
-    for (count += 6; count >= 8; count -= 8) decoded += static_cast<char>(bits >> (count - 8));
-  }
-  return bytes_value(call.evaluation.built(std::move(decoded)).string);
+  return bytes_value(call.evaluation.built(*std::move(decoded)).string);
 }
 
 Value call_sha256(const Call& call) {
@@ -61,7 +39,7 @@ Value call_sha256(const Call& call) {
                  EVP_sha256(), nullptr) != 1) {
     return call.evaluation.fail("OpenSSL does not offer SHA-256; check its configuration");
   }
-  return call.evaluation.built(hexadecimal(digest));
+  return call.evaluation.built(text::hexadecimal(digest));
 }
 
 Value call_parse_json(const Call& call) {

@@ -9,6 +9,7 @@
 #include "base/cel/conversions.hpp"
 #include "base/cel/functions.hpp"
 #include "base/cel/numbers.hpp"
+#include "base/encoding/hexadecimal.hpp"
 
 namespace stepd::expression {
 namespace {
@@ -58,7 +59,7 @@ Value in_base(Evaluation& evaluation, const Value& value, char letter) {
   } else if (value.type == Type::boolean && letter == 'b') {
     digits = value.boolean ? "1" : "0";
   } else if ((value.type == Type::string || value.type == Type::bytes) && power == 4) {
-    digits = hexadecimal(value.string);
+    digits = text::hexadecimal(value.string);
   } else {
     return evaluation.fail("%b, %o and %x need an integer, not {1}; use %s", value);
   }

@@ -1,25 +1,13 @@
 #include "base/cel/string_literal.hpp"
 
-#include <array>
 #include <cstdint>
 #include <string>
 
 #include "base/cel/numbers.hpp"
+#include "base/encoding/unicode.hpp"
 
 namespace stepd::expression {
 namespace {
-
-void append_code_point(std::string& to, std::uint32_t point) {
-  constexpr std::array<std::uint32_t, 4> lead_bits{0x00, 0xc0, 0xe0, 0xf0};
-  unsigned following = 3;
-  if (point < 0x10000U) following = 2;
-  if (point < 0x800U) following = 1;
-  if (point < 0x80U) following = 0;
-  to.push_back(static_cast<char>(lead_bits[following] | (point >> (6U * following))));
-  while (following-- > 0) {
-    to.push_back(static_cast<char>(0x80U | ((point >> (6U * following)) & 0x3fU)));
-  }
-}
 
 /// Appends the character of the escape at `begin`, and returns the offset after the escape.
 std::size_t append_unescaped(Token& token, std::string_view source, std::size_t begin) {
@@ -48,7 +36,7 @@ std::size_t append_unescaped(Token& token, std::string_view source, std::size_t 
   if (token.kind == TokenKind::bytes && count <= 3) {
     to.push_back(static_cast<char>(*point));
   } else {
-    append_code_point(to, *point);
+    text::append_utf8(to, *point);
   }
   return first + count;
 }

@@ -1,6 +1,7 @@
 #include "base/encoding/utf8.hpp"
 
 #include <algorithm>
+#include <boost/locale/utf.hpp>
 #include <cstdint>
 #include <cstring>
 #include <utility>
@@ -22,20 +23,11 @@ std::string_view turn_at_front(std::string_view text) {
 }  // namespace
 
 std::size_t character_bytes(std::string_view text) {
-  if (text.empty()) return 0;
-  const auto byte = [text](std::size_t index) { return static_cast<unsigned char>(text[index]); };
-  const unsigned char first = byte(0);
-  if (first < 0x80U) return 1;
-  const std::size_t length = first >= 0xf0U ? 4 : first >= 0xe0U ? 3 : 2;
-  if (first < 0xc2U || first > 0xf4U || text.size() < length) return 0;
-  for (std::size_t index = 1; index < length; ++index) {
-    if ((byte(index) & 0xc0U) != 0x80U) return 0;
-  }
-  const unsigned char second = byte(1);
-  const bool overlong = (first == 0xe0U && second < 0xa0U) || (first == 0xf0U && second < 0x90U);
-  const bool surrogate = first == 0xedU && second > 0x9fU;
-  const bool beyond = first == 0xf4U && second > 0x8fU;
-  return overlong || surrogate || beyond ? 0 : length;
+  namespace utf = boost::locale::utf;
+  auto end = text.begin();
+  const utf::code_point point = utf::utf_traits<char>::decode(end, text.end());
+  if (point == utf::illegal || point == utf::incomplete) return 0;
+  return static_cast<std::size_t>(end - text.begin());
 }
 
 std::size_t utf8_prefix(std::string_view text) {

@@ -8,6 +8,8 @@
 #include <chrono>
 #include <vector>
 
+#include "base/encoding/base64.hpp"
+
 namespace stepd::http {
 namespace {
 
@@ -15,9 +17,7 @@ std::string accept_value_for(std::string_view key) {
   const std::string text = std::string(key) + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
   std::array<unsigned char, SHA_DIGEST_LENGTH> digest{};
   EVP_Digest(text.data(), text.size(), digest.data(), nullptr, EVP_sha1(), nullptr);
-  std::array<unsigned char, 32> base64{};
-  const int length = EVP_EncodeBlock(base64.data(), digest.data(), SHA_DIGEST_LENGTH);
-  return {base64.begin(), base64.begin() + length};
+  return text::base64(digest);
 }
 
 }  // namespace

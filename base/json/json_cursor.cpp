@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <cstring>
 
+#include "base/encoding/hexadecimal.hpp"
+#include "base/encoding/unicode.hpp"
 #include "base/json/json_pointer.hpp"
 
 namespace stepd::text {
@@ -96,25 +98,6 @@ std::string_view field_in(const char* at, const char* end, std::string_view name
     at = end_of_blanks(at + 1, end);
   }
   return {};
-}
-
-void append_utf8(std::string& to, std::uint32_t point) {
-  const auto put = [&](std::uint32_t byte) { to.push_back(static_cast<char>(byte)); };
-  if (point < 0x80U) {
-    put(point);
-  } else if (point < 0x800U) {
-    put(0xc0U | (point >> 6U));
-    put(0x80U | (point & 0x3fU));
-  } else if (point < 0x10000U) {
-    put(0xe0U | (point >> 12U));
-    put(0x80U | ((point >> 6U) & 0x3fU));
-    put(0x80U | (point & 0x3fU));
-  } else {
-    put(0xf0U | (point >> 18U));
-    put(0x80U | ((point >> 12U) & 0x3fU));
-    put(0x80U | ((point >> 6U) & 0x3fU));
-    put(0x80U | (point & 0x3fU));
-  }
 }
 
 /// The four digits of a \u escape.
@@ -240,7 +223,6 @@ std::string unquoted(std::string_view literal) {
 }
 
 void append_quoted(std::string& to, std::string_view text) {
-  constexpr std::string_view hex = "0123456789abcdef";
   to.push_back('"');
   const char* const end = text.data() + text.size();
   const char* plain = text.data();  // From here on, nothing has been appended yet.
@@ -250,7 +232,7 @@ void append_quoted(std::string& to, std::string_view text) {
     to.append(std::string_view(plain, at)).push_back('\\');
     plain = at;
     if (byte >= 0x20U) continue;
-    to.append({'u', '0', '0', hex[byte >> 4U], hex[byte & 0xfU]});
+    to.append("u00").append(hexadecimal(std::string_view(at, 1)));
     ++plain;
   }
   to.append(std::string_view(plain, end)).push_back('"');

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 
+#include "base/encoding/hexadecimal.hpp"
 #include "base/encoding/utf8.hpp"
 #include "base/json/json_value.hpp"
 
@@ -9,7 +10,6 @@ namespace stepd::text {
 namespace {
 
 void append_control(std::string& out, char character) {
-  constexpr std::string_view digits = "0123456789abcdef";
   switch (character) {
     case '\n':
       out += "\\n";
@@ -23,10 +23,7 @@ void append_control(std::string& out, char character) {
     default:
       break;
   }
-  const auto value = static_cast<std::uint8_t>(character);
-  out += "\\u00";
-  out += digits[value >> 4U];
-  out += digits[value & 15U];
+  out.append("\\u00").append(hexadecimal({&character, 1}));
 }
 
 bool is_plain(char character) {

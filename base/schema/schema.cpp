@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/encoding/unicode.hpp"
 #include "base/json/json_compare.hpp"
 #include "base/json/json_place.hpp"
 #include "base/json/json_value.hpp"
@@ -62,9 +63,7 @@ struct Bounds {
 std::string shortened(std::string text) {
   constexpr std::size_t most = 200;
   if (text.size() <= most) return text;
-  std::size_t end = most;  // not inside a UTF-8 sequence
-  while ((static_cast<unsigned char>(text[end]) & 0xc0U) == 0x80U) --end;
-  return text.substr(0, end) + "…";
+  return std::string(whole_characters(text, most)) + "…";
 }
 
 class Check {

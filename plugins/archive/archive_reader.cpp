@@ -9,7 +9,8 @@
 #include <stepd/outcome.hpp>
 #include <utility>
 
-#include "plugins/files/decoding.hpp"
+#include "base/encoding/unicode.hpp"
+#include "base/encoding/utf8.hpp"
 
 namespace archives {
 
@@ -89,7 +90,7 @@ std::optional<std::string> ArchiveReader::next() {
       return std::nullopt;
     }
     const char* const stored = archive_entry_pathname(entry);
-    if (stored == nullptr || !files::is_utf8(stored)) {
+    if (stored == nullptr || !stepd::text::is_utf8(stored)) {
       refuse("a name in it is not UTF-8: set encoding, for example to cp437 or shift_jis");
     }
     std::string name = stored;
@@ -119,7 +120,7 @@ void ArchiveReader::refuse(const std::string& fact_and_remedy) const {
 void ArchiveReader::refuse_as_damaged() const {
   const char* const cause = archive_error_string(reader_.get());
   const std::string_view words = cause != nullptr ? cause : "it ends too early";
-  refuse("it cannot be read (" + std::string{words.substr(0, files::utf8_prefix(words))} +
+  refuse("it cannot be read (" + std::string{words.substr(0, stepd::text::utf8_prefix(words))} +
          "): get the whole file again");
 }
 

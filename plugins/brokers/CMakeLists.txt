@@ -3,7 +3,7 @@ stepd_add_plugin_library(stepd_broker_steps
   body_format.cpp metadata.cpp names.cpp places.cpp receive.cpp rewind.cpp send_queue.cpp
   settings.cpp steps.cpp url.cpp)
 set_source_files_properties(url.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # shadows `mark`
-target_link_libraries(stepd_broker_steps PUBLIC stepd_build_options stepd::sdk Boost::headers
+target_link_libraries(stepd_broker_steps PUBLIC stepd_encoding stepd::sdk Boost::headers
   PRIVATE OpenSSL::Crypto)
 
 # stepd_add_broker(<name> LIBRARY <library> <source>...): a plugin needs the library of its own

@@ -1,7 +1,8 @@
 #include "plugins/brokers/body_format.hpp"
 
 #include <algorithm>
-#include <stepd/once.hpp>
+
+#include "base/encoding/base64.hpp"
 
 namespace brokers {
 namespace {
@@ -78,7 +79,7 @@ constexpr std::size_t frame_bytes = 5;
 }
 
 [[nodiscard]] bool as_bytes(std::string_view bytes, const TryBody& try_body) {
-  return try_body(wrapped("base64", stepd::detail::base64_of(bytes)));
+  return try_body(wrapped("base64", stepd::text::base64(bytes)));
 }
 
 }  // namespace

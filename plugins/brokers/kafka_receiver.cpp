@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <span>
-#include <stepd/once.hpp>
 #include <utility>
 
+#include "base/encoding/base64.hpp"
 #include "plugins/brokers/kafka_client.hpp"
 #include "plugins/brokers/kafka_rewound_range.hpp"
 
@@ -61,7 +61,7 @@ constexpr std::chrono::milliseconds confirm_within = 2s;
 [[nodiscard]] std::string correlation_of(std::string_view key) {
   const auto is_control = [](unsigned char byte) { return byte < 0x20U || byte == 0x7fU; };
   const bool is_text = std::ranges::none_of(key, is_control) && text_or_base64(key).is_string();
-  return is_text ? std::string{key} : "base64:" + stepd::detail::base64_of(key);
+  return is_text ? std::string{key} : "base64:" + stepd::text::base64(key);
 }
 
 /// Returns the size of the headers.

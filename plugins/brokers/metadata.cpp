@@ -4,7 +4,9 @@
 #include <functional>
 #include <map>
 #include <stepd/json_text.hpp>
-#include <stepd/once.hpp>
+
+#include "base/encoding/base64.hpp"
+#include "base/encoding/unicode.hpp"
 
 namespace brokers {
 namespace {
@@ -12,15 +14,7 @@ namespace {
 /// A host's limit, less the space for "omitted".
 constexpr std::size_t headers_bytes_max = 65'536 - 32;
 
-[[nodiscard]] bool is_utf8(std::string_view bytes) {
-  const auto is_ascii = [](char byte) { return static_cast<unsigned char>(byte) < 0x80U; };
-  if (std::ranges::all_of(bytes, is_ascii)) return true;
-  std::string json;
-  stepd::detail::append_string(json, bytes);
-  boost::system::error_code fault;
-  static_cast<void>(boost::json::parse(json, fault));
-  return !fault;
-}
+using stepd::text::is_utf8;
 
 template <class Json>
 [[nodiscard]] std::size_t json_bytes(const Json& json) {
@@ -45,7 +39,7 @@ template <class Json>
 }  // namespace
 
 boost::json::value base64_value(std::string_view bytes) {
-  return boost::json::object{{"base64", stepd::detail::base64_of(bytes)}};
+  return boost::json::object{{"base64", stepd::text::base64(bytes)}};
 }
 
 boost::json::value text_or_base64(std::string_view bytes) {
@@ -55,7 +49,7 @@ boost::json::value text_or_base64(std::string_view bytes) {
 boost::json::object object_of(const Fields& fields) {
   boost::json::object members;
   for (const auto& [name, value] : fields) {
-    auto& values = members[is_utf8(name) ? name : "base64:" + stepd::detail::base64_of(name)];
+    auto& values = members[is_utf8(name) ? name : "base64:" + stepd::text::base64(name)];
     if (values.is_null()) values.emplace_array();
     values.get_array().push_back(value);
   }

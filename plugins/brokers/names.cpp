@@ -6,6 +6,8 @@
 #include <array>
 #include <random>
 
+#include "base/encoding/hexadecimal.hpp"
+
 namespace brokers {
 namespace {
 
@@ -27,12 +29,7 @@ std::string fingerprint(std::initializer_list<std::string_view> parts) {
   }
   std::array<unsigned char, EVP_MAX_MD_SIZE> digest{};
   EVP_Digest(text.data(), text.size(), digest.data(), nullptr, EVP_sha256(), nullptr);
-  constexpr std::string_view hex = "0123456789abcdef";
-  std::string letters;
-  for (std::size_t at = 0; at < 16; ++at) {
-    letters += {hex[digest.at(at) >> 4U], hex[digest.at(at) & 0xfU]};
-  }
-  return letters;
+  return stepd::text::hexadecimal({digest.data(), 16});
 }
 
 std::string new_name() {

@@ -3,9 +3,10 @@
 #include <algorithm>
 #include <array>
 #include <stepd/messages.hpp>
-#include <stepd/once.hpp>
 #include <string_view>
 
+#include "base/encoding/base64.hpp"
+#include "base/encoding/unicode.hpp"
 #include "plugins/brokers/addresses.hpp"
 #include "plugins/brokers/body_format.hpp"
 #include "plugins/brokers/names.hpp"
@@ -73,9 +74,7 @@ constexpr std::size_t text_part_bytes = 500'000;
 /// Returns the part with this index. A part of a text begins with a whole character.
 [[nodiscard]] std::string_view text_part(std::string_view text, std::size_t index) {
   const auto start_of = [text](std::size_t part) {
-    std::size_t at = std::min(part * text_part_bytes, text.size());
-    while (at < text.size() && (static_cast<unsigned char>(text[at]) & 0xc0U) == 0x80U) --at;
-    return at;
+    return stepd::text::whole_characters(text, part * text_part_bytes).size();
   };
   return text.substr(start_of(index), start_of(index + 1) - start_of(index));
 }
@@ -197,7 +196,7 @@ class Publisher {
     if (message.is_large_text) {
       told.text = text_part(content, part - 1);
     } else {
-      told.content = stepd::detail::base64_of(content.substr((part - 1) * size, size));
+      told.content = stepd::text::base64(content.substr((part - 1) * size, size));
     }
     std::string id = message.id;
     if (parts > 1) {

@@ -7,6 +7,8 @@
 #include <string_view>
 #include <type_traits>
 
+#include "base/encoding/base64.hpp"
+#include "base/encoding/hexadecimal.hpp"
 #include "plugins/databases/answers.hpp"
 #include "plugins/databases/outbox_claim.hpp"
 #include "plugins/databases/outbox_rows.hpp"
@@ -59,14 +61,13 @@ constexpr std::string_view stepd_message_type(std::type_identity<Written<type>>)
 
 /// Writes bytes beyond ASCII as \xNN. A refusal quotes the row, which need not be UTF-8.
 [[nodiscard]] std::string in_ascii(std::string_view text) {
-  constexpr std::string_view digits = "0123456789abcdef";
   std::string ascii;
   for (const char letter : text) {
     const auto byte = static_cast<unsigned char>(letter);
     if (byte < 0x80U) {
       ascii += letter;
     } else {
-      ascii += {'\\', 'x', digits[byte >> 4U], digits[byte & 0xfU]};
+      ascii.append("\\x").append(stepd::text::hexadecimal({&byte, 1}));
     }
   }
   return ascii;
@@ -96,11 +97,11 @@ class Publisher {
     }
     const bool is_base64 = stepd::once_output(row.content).has_value();
     publish({.label = row.label, .message_id = row.message_id}, job_type_,
-            Written<any>{
-                .database = database_,
-                .problem = "the row " + row.label + " of the table stepd_outbox in the database " +
-                           database_ + " says nothing that could be done: " + problem,
-                .content = is_base64 ? row.content : stepd::detail::base64_of(row.content)});
+            Written<any>{.database = database_,
+                         .problem = "the row " + row.label +
+                                    " of the table stepd_outbox in the database " + database_ +
+                                    " says nothing that could be done: " + problem,
+                         .content = is_base64 ? row.content : stepd::text::base64(row.content)});
   }
 
  private:

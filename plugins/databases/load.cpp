@@ -5,6 +5,7 @@
 #include <charconv>
 #include <cstdlib>
 
+#include "base/encoding/utf8.hpp"
 #include "plugins/databases/keywords.hpp"
 #include "plugins/databases/table_columns.hpp"
 #include "plugins/rows/row_reader.hpp"
@@ -63,7 +64,7 @@ void choose_columns(stepd::Context& context, Load& load, const std::vector<std::
     std::string message = load.file.name() + " has no column \"" + missing.front() +
                           "\": correct columns; the file has " +
                           boost::algorithm::join(in_file, ", ");
-    message.resize(files::utf8_prefix(message.substr(0, 2'000)));
+    message.resize(stepd::text::utf8_prefix(message.substr(0, 2'000)));
     throw stepd::Refused{"bad_file", message};
   }
   context.info("no row has these fields",

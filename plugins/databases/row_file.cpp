@@ -2,6 +2,7 @@
 
 #include <stepd/json_writer.hpp>
 
+#include "base/encoding/unicode.hpp"
 #include "plugins/rows/text_file.hpp"
 
 namespace databases {
@@ -17,7 +18,7 @@ void RowFile::set_columns(const std::vector<std::string_view>& names) {
 void RowFile::add(const boost::json::value& cell) {
   if (!cell.is_string()) {
     writer_.add_json(stepd::json_text(cell));
-  } else if (files::is_utf8(cell.get_string())) {
+  } else if (stepd::text::is_utf8(cell.get_string())) {
     writer_.add_text(cell.get_string());
   } else {
     throw SqlError{Trouble::refused, "the column " +

@@ -4,6 +4,7 @@
 #include <stepd/outbox.hpp>
 #include <stepd/outcome.hpp>
 
+#include "base/encoding/base64.hpp"
 #include "plugins/databases/keywords.hpp"
 
 namespace databases {
@@ -39,7 +40,7 @@ constexpr std::int64_t table_version = 1;
   if (!id.empty() && id.size() <= outbox_id_max && std::ranges::all_of(id, is_plain)) {
     read.name.id = read.message_id = id;
   } else {
-    read.message_id = "outbox/" + stepd::detail::base64_of(id.substr(0, outbox_id_max));
+    read.message_id = "outbox/" + stepd::text::base64(id.substr(0, outbox_id_max));
   }
   return read;
 }

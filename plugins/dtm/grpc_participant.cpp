@@ -1,6 +1,5 @@
 #include "plugins/dtm/grpc_participant.hpp"
 
-#include <Poco/Base64Encoder.h>
 #include <Poco/Exception.h>
 #include <Poco/String.h>
 #include <nghttp2/nghttp2.h>
@@ -9,10 +8,10 @@
 #include <array>
 #include <charconv>
 #include <optional>
-#include <sstream>
 #include <stepd/outcome.hpp>
 #include <string_view>
 
+#include "base/encoding/base64.hpp"
 #include "plugins/dtm/grpc_pool.hpp"
 #include "plugins/http/connection.hpp"
 #include "plugins/http/exchange.hpp"
@@ -58,12 +57,8 @@ struct GrpcTarget {
 
 /// How gRPC sends the value of a name that ends with "-bin".
 [[nodiscard]] std::string binary_metadata(const std::string& bytes) {
-  std::ostringstream text;
-  Poco::Base64Encoder encoder{text, Poco::BASE64_NO_PADDING};
-  encoder.rdbuf()->setLineLength(0);
-  encoder << bytes;
-  encoder.close();
-  return text.str();
+  const std::string padded = stepd::text::base64(bytes);
+  return padded.substr(0, padded.find('='));
 }
 
 /// Throws Poco::SyntaxException.

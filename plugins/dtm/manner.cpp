@@ -1,13 +1,11 @@
 #include "plugins/dtm/manner.hpp"
 
-#include <Poco/Base64Decoder.h>
-
 #include <algorithm>
 #include <boost/json/serialize.hpp>
-#include <iterator>
-#include <sstream>
+#include <stdexcept>
 #include <utility>
 
+#include "base/encoding/base64.hpp"
 #include "plugins/dtm/settings.hpp"
 
 namespace dtm {
@@ -24,9 +22,9 @@ Question question_of(const Manner& manner, std::string trans_type) {
 
 std::string bytes_of(const std::string& payload, std::optional<bool> base64) {
   if (!base64.value_or(false)) return payload;
-  std::istringstream text{payload};
-  Poco::Base64Decoder decoder{text};
-  return {std::istreambuf_iterator<char>{decoder}, {}};
+  auto bytes = stepd::text::from_base64_lines(payload, stepd::text::Base64Padding::ignored);
+  if (!bytes) throw std::invalid_argument{"the payload is not base64"};
+  return *std::move(bytes);
 }
 
 std::chrono::milliseconds wait_after(const Manner& manner, std::uint32_t errors) {

@@ -1,6 +1,5 @@
 #include "plugins/dtm/participant.hpp"
 
-#include <Poco/Base64Encoder.h>
 #include <Poco/Exception.h>
 #include <Poco/String.h>
 #include <Poco/URI.h>
@@ -10,12 +9,13 @@
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 #include <optional>
-#include <sstream>
 #include <stdexcept>
 #include <stepd/outcome.hpp>
 #include <string_view>
 #include <utility>
 
+#include "base/encoding/base64.hpp"
+#include "base/encoding/unicode.hpp"
 #include "plugins/dtm/grpc_participant.hpp"
 #include "plugins/http/exchange.hpp"
 
@@ -72,12 +72,8 @@ void take_credentials(http::Outgoing& outgoing) {
   std::string credentials;
   Poco::URI::decode(outgoing.url.getUserInfo(), credentials);
   if (credentials.find(':') == std::string::npos) credentials += ':';
-  std::ostringstream text;
-  Poco::Base64Encoder encoder{text};
-  encoder.rdbuf()->setLineLength(0);
-  encoder << credentials;
-  encoder.close();
-  http::set_unless_given(outgoing.headers, "Authorization", "Basic " + text.str());
+  http::set_unless_given(outgoing.headers, "Authorization",
+                         "Basic " + stepd::text::base64(credentials));
   outgoing.url.setUserInfo("");
 }
 
@@ -260,11 +256,8 @@ struct RedirectDenied : std::runtime_error {
       }
     }
   }
-  std::size_t end = std::min(text.size(), bytes_max);
-  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xc0U) == 0x80U) --end;
-  text.resize(end);
-  json::error_code is_no_utf8;
-  static_cast<void>(json::parse(json::serialize(json::string_view(text)), is_no_utf8));
+  text.resize(stepd::text::whole_characters(text, bytes_max).size());
+  const bool is_no_utf8 = !stepd::text::is_utf8(text);
   for (char& each : text) {
     const auto byte = static_cast<unsigned char>(each);
     if (byte < ' ' || byte == 0x7f || (is_no_utf8 && byte > 0x7f)) each = ' ';

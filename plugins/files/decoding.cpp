@@ -4,10 +4,11 @@
 
 #include <array>
 #include <boost/algorithm/string/case_conv.hpp>
-#include <boost/locale/utf.hpp>
 #include <cstdint>
-#include <cstring>
 #include <utility>
+
+#include "base/encoding/unicode.hpp"
+#include "base/encoding/utf8.hpp"
 
 namespace files {
 
@@ -22,7 +23,7 @@ Encoding encoding_of(std::string_view start, std::string_view stated) {
 
 std::optional<Decoded> decode(std::string bytes, const std::string& encoding) {
   if (encoding == "UTF-8") {
-    const std::size_t valid = utf8_prefix(bytes);
+    const std::size_t valid = stepd::text::utf8_prefix(bytes);
     bytes.resize(valid);
     return Decoded{std::move(bytes), valid};
   }
@@ -40,7 +41,7 @@ std::optional<Decoded> decode(std::string bytes, const std::string& encoding) {
   ::iconv_close(converter);
   text.resize(text.size() - room);
   // glibc passes on code points beyond Unicode.
-  return is_utf8(text) ? Decoded{std::move(text), bytes.size() - unread} : Decoded{};
+  return stepd::text::is_utf8(text) ? Decoded{std::move(text), bytes.size() - unread} : Decoded{};
 }
 
 std::optional<std::string> whole_text(std::string_view bytes, std::string_view stated) {
@@ -49,26 +50,6 @@ std::optional<std::string> whole_text(std::string_view bytes, std::string_view s
   auto decoded = decode(std::string{bytes}, encoding.name);
   if (!decoded || decoded->bytes_used != bytes.size()) return std::nullopt;
   return std::move(decoded->text);
-}
-
-std::size_t utf8_prefix(std::string_view bytes) {
-  namespace utf = boost::locale::utf;
-  const char* at = bytes.data();
-  const char* const end = at + bytes.size();
-  while (at != end) {
-    // Most text is ASCII, of which eight bytes are checked at once.
-    if (std::uint64_t word = 0; end - at >= 8) {
-      std::memcpy(&word, at, sizeof word);
-      if ((word & 0x8080'8080'8080'8080U) == 0) {
-        at += sizeof word;
-        continue;
-      }
-    }
-    const char* next = at;
-    if (!utf::is_valid_codepoint(utf::utf_traits<char>::decode(next, end))) break;
-    at = next;
-  }
-  return static_cast<std::size_t>(at - bytes.data());
 }
 
 }  // namespace files

@@ -28,11 +28,4 @@ struct Decoded {
 [[nodiscard]] std::optional<std::string> whole_text(std::string_view bytes,
                                                     std::string_view stated);
 
-/// Returns the length of the longest prefix that is valid UTF-8.
-[[nodiscard]] std::size_t utf8_prefix(std::string_view bytes);
-
-[[nodiscard]] inline bool is_utf8(std::string_view bytes) {
-  return utf8_prefix(bytes) == bytes.size();
-}
-
 }  // namespace files

@@ -1,18 +1,18 @@
 #include "plugins/http/response.hpp"
 
-#include <Poco/Base64Encoder.h>
-
-#include <sstream>
 #include <string_view>
 #include <utility>
 
+#include "base/encoding/base64.hpp"
+#include "base/encoding/unicode.hpp"
+#include "base/encoding/utf8.hpp"
 #include "plugins/files/decoding.hpp"
 #include "plugins/files/storable_json.hpp"
 
 namespace http {
 namespace {
 
-using files::is_utf8;
+using stepd::text::is_utf8;
 
 // Every failed attempt stores its details, so they have lower limits than an output.
 constexpr std::size_t shown_bytes_max = 2048;
@@ -82,7 +82,7 @@ constexpr std::size_t error_json_depth_max = 32;
   auto text = text_in(incoming);
   if (text && *text == incoming.body) response.json = exact_json(incoming, *text);
   if (response.json) return response;
-  if (!text || !is_utf8(incoming.body)) response.body_base64 = base64(incoming.body);
+  if (!text || !is_utf8(incoming.body)) response.body_base64 = stepd::text::base64(incoming.body);
   if (text) response.json = lenient_json(incoming, *text);
   response.body = std::move(text);
   return response;
@@ -98,15 +98,6 @@ constexpr std::size_t error_json_depth_max = 32;
 }
 
 }  // namespace
-
-std::string base64(const std::string& bytes) {
-  std::ostringstream text;
-  Poco::Base64Encoder encoder{text};
-  encoder.rdbuf()->setLineLength(0);
-  encoder << bytes;
-  encoder.close();
-  return text.str();
-}
 
 std::string header_text(const std::string& value) {
   return is_utf8(value) ? value : files::whole_text(value, "ISO-8859-1").value_or("");
@@ -154,7 +145,7 @@ boost::json::object details_of(const Incoming& incoming) {
   const auto text = text_in(incoming);
   // A cut may have gone through a character.
   std::string start = (text ? *text : incoming.body).substr(0, shown_bytes_max);
-  const std::size_t valid = files::utf8_prefix(start);
+  const std::size_t valid = stepd::text::utf8_prefix(start);
   if (valid != 0 && start.size() - valid < 4) details["body"] = start.substr(0, valid);
   if (auto json = text ? error_json(incoming, *text) : std::nullopt) {
     details["json"] = std::move(*json);

@@ -23,6 +23,4 @@ namespace http {
 /// A header is UTF-8 or, by old habit, ISO 8859-1 (RFC 9110, 5.5).
 [[nodiscard]] std::string header_text(const std::string& value);
 
-[[nodiscard]] std::string base64(const std::string& bytes);
-
 }  // namespace http

@@ -3,8 +3,11 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-#include <array>
+#include <algorithm>
 #include <new>
+
+#include "base/encoding/base64.hpp"
+#include "base/encoding/hexadecimal.hpp"
 
 namespace http {
 namespace {
@@ -14,13 +17,9 @@ namespace {
   if (!secret.starts_with(prefix)) return secret;
   auto digits = secret.substr(prefix.size());
   digits.erase(digits.find_last_not_of('=') + 1);  // padding is optional
-  const std::size_t key_bytes = digits.size() * 3 / 4;
-  digits.resize((digits.size() + 3) / 4 * 4, 'A');
-  std::string key(digits.size(), '\0');
-  const int decoded = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(key.data()),
-                                      reinterpret_cast<const unsigned char*>(digits.data()),
-                                      static_cast<int>(digits.size()));
-  return decoded < 0 || key_bytes == 0 ? secret : key.substr(0, key_bytes);
+  std::ranges::replace(digits, '=', 'A');          // Padding in the middle counts as zeros.
+  const auto key = stepd::text::from_base64(digits, stepd::text::Base64Padding::ignored);
+  return key && !key->empty() ? *key : secret;
 }
 
 }  // namespace
@@ -35,12 +34,7 @@ Digest hmac_sha256(std::string_view text, std::string_view key) {
 }
 
 std::string signature_of(std::string_view body, std::string_view secret) {
-  constexpr std::string_view digits = "0123456789abcdef";
-  std::string signature = "sha256=";
-  for (const unsigned char byte : hmac_sha256(body, secret)) {
-    signature += {digits[byte >> 4U], digits[byte & 0xfU]};
-  }
-  return signature;
+  return "sha256=" + stepd::text::hexadecimal(hmac_sha256(body, secret));
 }
 
 std::string webhook_signature(const Webhook& webhook, const std::vector<std::string>& secrets) {
@@ -49,10 +43,7 @@ std::string webhook_signature(const Webhook& webhook, const std::vector<std::str
   std::string signatures;
   for (const auto& secret : secrets) {
     const Digest digest = hmac_sha256(content, webhook_key(secret));
-    std::array<char, 45> base64{};  // 44 digits and a zero
-    EVP_EncodeBlock(reinterpret_cast<unsigned char*>(base64.data()), digest.data(),
-                    static_cast<int>(digest.size()));
-    signatures.append(signatures.empty() ? "v1," : " v1,").append(base64.data());
+    signatures.append(signatures.empty() ? "v1," : " v1,").append(stepd::text::base64(digest));
   }
   return signatures;
 }

@@ -1,7 +1,6 @@
-# Templates and base64: sms uses them, too.
-stepd_add_plugin_library(stepd_mail_text base64.cpp template.cpp)
-target_link_libraries(stepd_mail_text PUBLIC stepd_build_options stepd::sdk Boost::headers
-  PRIVATE OpenSSL::Crypto)
+# Templates: sms uses them, too.
+stepd_add_plugin_library(stepd_mail_text template.cpp)
+target_link_libraries(stepd_mail_text PUBLIC stepd_build_options stepd::sdk Boost::headers)
 
 # All but the entry point, so that tests reach it without loading a module.
 stepd_add_plugin_library(stepd_mail

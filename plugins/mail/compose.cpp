@@ -15,7 +15,8 @@
 #include <stepd/outcome.hpp>
 #include <utility>
 
-#include "plugins/mail/base64.hpp"
+#include "base/encoding/base64.hpp"
+#include "base/encoding/hexadecimal.hpp"
 #include "plugins/mail/header_text.hpp"
 
 namespace mail {
@@ -66,11 +67,8 @@ void demand_one_line(const std::string& text, const std::string& where) {
   if (EVP_Digest(key.data(), key.size(), digest.data(), nullptr, EVP_sha256(), nullptr) != 1) {
     throw std::bad_alloc{};  // nothing else can fail here
   }
-  constexpr std::string_view digits = "0123456789abcdef";
-  std::string id = "<";
-  for (std::size_t at = 0; at < 16; ++at)
-    id += {digits[digest[at] >> 4U], digits[digest[at] & 15U]};
-  return id + sender.address.substr(sender.address.rfind('@')) + ">";
+  return "<" + stepd::text::hexadecimal({digest.data(), 16}) +
+         sender.address.substr(sender.address.rfind('@')) + ">";
 }
 
 /// RFC 5322, 3.3, whatever the process speaks.
@@ -176,7 +174,8 @@ void demand_one_line(const std::string& text, const std::string& where) {
     attached.type = attachment.type ? type_of_text(*attachment.type, *attachment.text, where)
                                     : "text/plain; charset=utf-8";
   } else if (attachment.base64) {
-    auto bytes = bytes_of_base64(*attachment.base64);
+    auto bytes =
+        stepd::text::from_base64_lines(*attachment.base64, stepd::text::Base64Padding::required);
     if (!bytes) refuse("bad_attachment", where + "/base64", "is no base64");
     attached.content = *std::move(bytes);
   } else if (attachment.file) {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "plugins/mail/base64.hpp"
+#include "base/encoding/base64.hpp"
 
 namespace mail {
 namespace {
@@ -30,8 +30,8 @@ constexpr std::size_t line_bytes_max = 900;  // a line has 998 at most (RFC 5322
       return end < text.size() && (static_cast<unsigned char>(text[end]) & 0xc0U) == 0x80U;
     };
     while (end > 1 && is_inside()) --end;
-    words +=
-        (words.empty() ? "" : "\r\n ") + ("=?UTF-8?B?" + base64_of(text.substr(0, end))) + "?=";
+    words += (words.empty() ? "" : "\r\n ") +
+             ("=?UTF-8?B?" + stepd::text::base64(text.substr(0, end))) + "?=";
     text.remove_prefix(end);
   }
   return words;

@@ -4,9 +4,10 @@
 #include <array>
 #include <boost/json/stream_parser.hpp>
 #include <cstddef>
-#include <cstdint>
 #include <optional>
 #include <stepd/json_writer.hpp>
+
+#include "base/encoding/base64.hpp"
 
 namespace program {
 namespace {
@@ -14,23 +15,6 @@ namespace {
 /// Nothing: it is no UTF-8.
 [[nodiscard]] std::optional<stepd::JsonText> quoted(std::string_view text) {
   return parsed(stepd::json_text(std::string{text}));
-}
-
-[[nodiscard]] std::string base64(std::string_view bytes) {
-  constexpr std::string_view digits =
-      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-  std::string text;
-  for (std::size_t at = 0; at < bytes.size(); at += 3) {
-    const auto three = bytes.substr(at, 3);
-    std::uint32_t bits = 0;
-    for (std::size_t each = 0; each < 3; ++each) {
-      bits = bits << 8U | (each < three.size() ? static_cast<unsigned char>(three[each]) : 0U);
-    }
-    for (std::size_t each = 0; each < 4; ++each) {
-      text += each <= three.size() ? digits[bits >> (18U - 6U * each) & 0x3fU] : '=';
-    }
-  }
-  return text;
 }
 
 }  // namespace
@@ -52,7 +36,7 @@ bool is_json_prefix(std::string_view text) {
 
 stepd::JsonText text_of(std::string_view output) {
   const auto text = quoted(output.substr(0, output.find_last_not_of("\r\n") + 1));
-  return text ? *text : stepd::JsonText{R"({"base64":")" + base64(output) + "\"}"};
+  return text ? *text : stepd::JsonText{R"({"base64":")" + stepd::text::base64(output) + "\"}"};
 }
 
 std::string readable(std::string_view bytes) {

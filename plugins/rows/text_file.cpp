@@ -6,6 +6,8 @@
 #include <stepd/outcome.hpp>
 #include <utility>
 
+#include "base/encoding/utf8.hpp"
+
 namespace rows {
 namespace {
 
@@ -20,7 +22,7 @@ constexpr std::size_t chunk_bytes = 65'536;
 }  // namespace
 
 std::string excerpt(std::string_view text) {
-  const std::string_view start = text.substr(0, files::utf8_prefix(text.substr(0, 60)));
+  const std::string_view start = text.substr(0, stepd::text::utf8_prefix(text.substr(0, 60)));
   std::string quoted;
   stepd::detail::append_string(quoted, std::string{start} + (start == text ? "" : "…"));
   return quoted;

@@ -6,8 +6,8 @@
 #include <stepd/json_text.hpp>
 #include <stepd/outcome.hpp>
 
+#include "base/encoding/base64.hpp"
 #include "plugins/http/url.hpp"
-#include "plugins/mail/base64.hpp"
 #include "plugins/mail/template.hpp"
 
 namespace sms {
@@ -144,7 +144,7 @@ http::RequestArguments request_of(const GatewaySettings& gateway, const Message&
   }
   if (!gateway.user.empty()) {
     request.headers["Authorization"] =
-        "Basic " + mail::base64_of(gateway.user + ":" + gateway.password);
+        "Basic " + stepd::text::base64(gateway.user + ":" + gateway.password);
   }
   if (!gateway.query.empty())
     request.url += "?" + encoded(query_of(gateway, message), values, "query");

@@ -5,8 +5,10 @@
 #include <chrono>
 #include <string_view>
 
+#include "base/encoding/base64.hpp"
+#include "base/encoding/unicode.hpp"
+#include "base/encoding/utf8.hpp"
 #include "plugins/files/decoding.hpp"
-#include "plugins/mail/base64.hpp"
 
 namespace sms {
 namespace {
@@ -39,12 +41,7 @@ constexpr std::size_t shown_bytes_max = 1000;
 
 /// For a person who looks for the cause; no character is cut in two.
 [[nodiscard]] std::string beginning_of(const std::string& answer) {
-  auto end = std::min(answer.size(), shown_bytes_max);
-  while (end > 0 && end < answer.size() &&
-         (static_cast<unsigned char>(answer[end]) & 0xc0U) == 0x80U) {
-    --end;
-  }
-  return answer.substr(0, end);
+  return std::string{stepd::text::whole_characters(answer, shown_bytes_max)};
 }
 
 /// With what the gateway says of it.
@@ -128,7 +125,7 @@ void judge(const Receipt& receipt, const std::string& bytes, const GatewaySettin
   if (says(gateway.accepted)) return;
   const auto message =
       "the gateway answered: " +
-      beginning_of(answer.empty() ? bytes.substr(0, files::utf8_prefix(bytes)) : answer);
+      beginning_of(answer.empty() ? bytes.substr(0, stepd::text::utf8_prefix(bytes)) : answer);
   if (std::any_of(gateway.put_off.begin(), gateway.put_off.end(), says)) {
     throw stepd::Retry{"put_off", message};
   }
@@ -147,7 +144,9 @@ Receipt Send::execute(stepd::Context& context, const Text& text) {
   if (response.unreadable && !gateway.accepted.empty()) {
     throw stepd::Failed{"broken_answer", *response.unreadable + "; the message may have been sent"};
   }
-  judge(receipt, mail::bytes_of_base64(response.body_base64.value_or("")).value_or(""), gateway);
+  const auto bytes = stepd::text::from_base64(response.body_base64.value_or(""),
+                                              stepd::text::Base64Padding::required);
+  judge(receipt, bytes.value_or(""), gateway);
   return receipt;
 }
 

@@ -4,6 +4,7 @@
 #include <span>
 #include <utility>
 
+#include "base/encoding/hexadecimal.hpp"
 #include "storage/postgres/columns.hpp"
 #include "storage/storable.hpp"
 
@@ -122,12 +123,7 @@ std::optional<std::string> needs_literal(const engine::JobHead& head) {
   if (head.needs.empty() && head.also_needs.empty()) return std::nullopt;
   std::string literal;
   const auto append = [&literal](const std::string& type) {
-    constexpr std::string_view digits = "0123456789abcdef";
-    literal.append(literal.empty() ? "{" : ",").append(R"(\\x)");
-    for (const char letter : type) {
-      literal += digits[static_cast<unsigned char>(letter) >> 4U];
-      literal += digits[static_cast<unsigned char>(letter) & 15U];
-    }
+    literal.append(literal.empty() ? "{" : ",").append(R"(\\x)").append(text::hexadecimal(type));
   };
   append(head.needs);
   std::ranges::for_each(head.also_needs, append);

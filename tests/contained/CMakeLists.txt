@@ -8,7 +8,8 @@ target_compile_options(trouble_module PRIVATE -O0 -fno-sanitize=all)
 target_link_options(trouble_module PRIVATE -fno-sanitize=all LINKER:--exclude-libs,ALL)
 stepd_provide_json()  # the system's does not fit into a module
 target_link_libraries(trouble_module PRIVATE stepd_sdk stepd_build_options
-  $<TARGET_FILE:stepd_model> $<TARGET_FILE:stepd_text> re2 stepd_plugin_json)
+  $<TARGET_FILE:stepd_model> $<TARGET_FILE:stepd_text> stepd_encoding re2
+  stepd_plugin_json)
 stepd_group_sources(trouble_module 12)
 add_dependencies(trouble_module stepd_model stepd_text)
 set_target_properties(trouble_module PROPERTIES PREFIX "" OUTPUT_NAME trouble

@@ -8,8 +8,8 @@
 #include <map>
 #include <string>
 
+#include "base/encoding/hexadecimal.hpp"
 #include "base/http/problem.hpp"
-#include "base/system/hexadecimal.hpp"
 #include "host/features/webhooks/webhook_posting.hpp"
 #include "tests/fuzz/fuzz_target.hpp"
 #include "tests/fuzz/reference_json.hpp"
@@ -62,7 +62,7 @@ std::string signature_of(std::string_view body, const http::SignatureFormat& for
        reinterpret_cast<const unsigned char*>(content.data()), content.size(), digest.data(),
        nullptr);
   if (format.encoding == http::SignatureEncoding::hex) {
-    return plugin::hexadecimal({reinterpret_cast<const char*>(digest.data()), digest.size()});
+    return text::hexadecimal(digest);
   }
   std::array<unsigned char, 64> digits{};
   const int size = EVP_EncodeBlock(digits.data(), digest.data(), digest.size());

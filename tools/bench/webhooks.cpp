@@ -9,7 +9,7 @@
 #include <future>
 #include <stdexcept>
 
-#include "base/system/hexadecimal.hpp"
+#include "base/encoding/hexadecimal.hpp"
 #include "tools/bench/measured_daemon.hpp"
 #include "tools/bench/socket_client.hpp"
 #include "tools/bench/trial.hpp"
@@ -27,8 +27,7 @@ std::string signed_request_end() {
   std::array<unsigned char, 32> digest{};
   HMAC(EVP_sha256(), webhook_secret.data(), static_cast<int>(webhook_secret.size()),
        reinterpret_cast<const unsigned char*>(body.data()), body.size(), digest.data(), nullptr);
-  return "\r\nX-Hub-Signature-256: sha256=" +
-         plugin::hexadecimal({reinterpret_cast<const char*>(digest.data()), digest.size()}) +
+  return "\r\nX-Hub-Signature-256: sha256=" + text::hexadecimal(digest) +
          "\r\nContent-Length: " + std::to_string(body.size()) + "\r\n\r\n" + body;
 }
 

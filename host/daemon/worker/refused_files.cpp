@@ -1,8 +1,8 @@
 #include "host/daemon/worker/refused_files.hpp"
 
+#include "base/encoding/hexadecimal.hpp"
 #include "base/encoding/utf8.hpp"
 #include "base/json/json_value.hpp"
-#include "base/system/hexadecimal.hpp"
 #include "base/system/sha256.hpp"
 #include "host/executors/plugin_loader/plugin_file.hpp"
 
@@ -19,7 +19,7 @@ void RefusedFiles::hash(const std::vector<std::filesystem::path>& files) {
     hashes_.erase(file.string());
     const auto read = plugin::read_judged(file, plugin::Writers::anybody, plugin::plugin_bytes_max);
     if (const auto* bytes = std::get_if<std::string>(&read))
-      hashes_.emplace(file.string(), plugin::hexadecimal(plugin::sha256(*bytes)));
+      hashes_.emplace(file.string(), text::hexadecimal(plugin::sha256(*bytes)));
   }
 }
 

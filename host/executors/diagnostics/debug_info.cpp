@@ -10,7 +10,7 @@
 #include <optional>
 #include <ranges>
 
-#include "base/system/hexadecimal.hpp"
+#include "base/encoding/hexadecimal.hpp"
 
 namespace stepd::diagnostics {
 namespace {
@@ -148,7 +148,7 @@ class DebugInfo final {
     GElf_Addr unused = 0;
     const int size = dwfl_module_build_id(module_, &bytes, &unused);
     if (size <= 0) return {};
-    return plugin::hexadecimal(std::string(bytes, bytes + size));
+    return text::hexadecimal(std::string(bytes, bytes + size));
   }
 
   [[nodiscard]] std::string symbol_at(Dwarf_Addr address) const {

@@ -4,8 +4,8 @@
 #include <limits>
 #include <optional>
 
+#include "base/encoding/hexadecimal.hpp"
 #include "base/linkage/elf_image.hpp"
-#include "base/system/hexadecimal.hpp"
 
 namespace stepd::plugin {
 namespace {
@@ -40,7 +40,7 @@ std::string not_elf(std::string_view bytes) {
   std::string fact = "is not an ELF shared library: ";
   if (bytes.empty()) return fact + "it is empty";
   if (is_text(bytes.substr(0, 64))) return fact + "it begins with text";
-  return fact + "it begins with the bytes " + hexadecimal(bytes.substr(0, 4));
+  return fact + "it begins with the bytes " + text::hexadecimal(bytes.substr(0, 4));
 }
 
 std::string cut_short(std::string_view bytes, Offset end) {

@@ -11,9 +11,9 @@
 #include <system_error>
 #include <utility>
 
+#include "base/encoding/hexadecimal.hpp"
 #include "base/system/durable_files.hpp"
 #include "base/system/file_descriptor.hpp"
-#include "base/system/hexadecimal.hpp"
 #include "base/system/sha256.hpp"
 
 namespace stepd::plugin {
@@ -106,11 +106,11 @@ ModuleFolder::ModuleFolder(std::filesystem::path folder) : folder_(std::move(fol
 
 Module ModuleFolder::module_of(std::string_view bytes, std::vector<LibraryLine> libraries) const {
   std::string digest = sha256(bytes);
-  std::string digits = hexadecimal(digest);
+  std::string digits = text::hexadecimal(digest);
   for (const LibraryLine& library : libraries) {
-    digest = sha256(hexadecimal(digest).append(library.sha256).append(library.file));
+    digest = sha256(text::hexadecimal(digest).append(library.sha256).append(library.file));
   }
-  return {folder_ / (hexadecimal(digest) + ".so"), hash_of(digest), std::move(digits),
+  return {folder_ / (text::hexadecimal(digest) + ".so"), hash_of(digest), std::move(digits),
           std::move(libraries)};
 }
 
@@ -118,7 +118,7 @@ Module ModuleFolder::module_of(const PluginFile& plugin) const {
   std::vector<LibraryLine> libraries;
   libraries.reserve(plugin.libraries.brought.size());
   for (const linkage::Library& library : plugin.libraries.brought) {
-    libraries.push_back({library.place.string(), hexadecimal(sha256(library.bytes))});
+    libraries.push_back({library.place.string(), text::hexadecimal(sha256(library.bytes))});
   }
   return module_of(plugin.bytes, std::move(libraries));
 }
@@ -154,7 +154,7 @@ void ModuleFolder::remove_all_but(const std::set<std::filesystem::path>& kept) c
 std::string restore_libraries(const Module& module) {
   for (const LibraryLine& library : module.libraries) {
     const auto copy = module.copy_of(library);
-    if (hexadecimal(sha256(bytes_in(copy).value_or(""))) == library.sha256) continue;
+    if (text::hexadecimal(sha256(bytes_in(copy).value_or(""))) == library.sha256) continue;
     return "needs a library: the copy of " + library.file +
            " is missing or damaged; put it back as " + copy.string() + ", then restart stepd";
   }

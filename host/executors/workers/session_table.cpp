@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <tuple>
 
+#include "base/encoding/hexadecimal.hpp"
 #include "base/json/json_cursor.hpp"
-#include "base/system/hexadecimal.hpp"
 #include "base/system/process_identity.hpp"
 #include "base/system/sha256.hpp"
 #include "host/core/runtime/logs/job_logs.hpp"
@@ -31,7 +31,7 @@ constexpr std::size_t logged_warnings_max = 20;
 /// Returns 64 random bits as hexadecimal digits.
 std::string random_digits() {
   const std::string seed = std::to_string(runtime::random_store_name().value);
-  return plugin::hexadecimal(plugin::sha256(seed).substr(0, 8));
+  return text::hexadecimal(plugin::sha256(seed).substr(0, 8));
 }
 
 /// Every host computes the same share from a session's id, which the share does not give away.

@@ -5,7 +5,7 @@
 
 #include <stdexcept>
 
-#include "base/system/hexadecimal.hpp"
+#include "base/encoding/hexadecimal.hpp"
 #include "base/system/sha256.hpp"
 
 namespace stepd::access {
@@ -15,10 +15,10 @@ std::string random_digits(std::size_t bytes) {
   if (RAND_bytes(reinterpret_cast<unsigned char*>(chance.data()), static_cast<int>(bytes)) != 1) {
     throw std::runtime_error("OpenSSL has no random bytes");
   }
-  return plugin::hexadecimal(chance);
+  return text::hexadecimal(chance);
 }
 
-std::string hash_of(std::string_view text) { return plugin::hexadecimal(plugin::sha256(text)); }
+std::string hash_of(std::string_view text) { return text::hexadecimal(plugin::sha256(text)); }
 
 bool same_secret(std::string_view one, std::string_view other) {
   return one.size() == other.size() && CRYPTO_memcmp(one.data(), other.data(), one.size()) == 0;

@@ -7,6 +7,7 @@
 #include <utility>
 #include <variant>
 
+#include "base/encoding/base64.hpp"
 #include "base/encoding/utf8.hpp"
 #include "base/http/text.hpp"
 #include "base/json/json_value.hpp"
@@ -157,7 +158,7 @@ json::object row_json(const DtmRow& row, const std::string& gid) {
   json::object shown{{"gid", gid}, {"branch_id", row.branch_id}};
   put_unless_empty(shown, "op", row.op);
   put_unless_empty(shown, "url", without_credentials(row.url));
-  put_unless_empty(shown, "bin_data", dtm_base64(row.payload));
+  put_unless_empty(shown, "bin_data", text::base64(row.payload));
   put_unless_empty(shown, "status", row.status);
   shown["create_time"] = to_text(row.created);
   shown["update_time"] = to_text(row.finished.value_or(row.created));

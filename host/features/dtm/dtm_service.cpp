@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "base/encoding/base64.hpp"
 #include "base/encoding/utf8.hpp"
 #include "host/features/dtm/dtm_job.hpp"
 #include "host/features/dtm/dtm_rows.hpp"
@@ -160,7 +161,7 @@ DtmOutcome note_progress(const Scope& scope, const DtmState& state, const DtmBra
   std::string data = json::serialize(json::object{{"branch_id", branch.branch_id},
                                                   {"op", op},
                                                   {"status", field_of(branch.data, "status")},
-                                                  {"bin_data", dtm_base64(branch.payload)}});
+                                                  {"bin_data", text::base64(branch.payload)}});
   const std::string key = state.progress_key();
   check_room(scope, kept_dtm_events(scope, key), progresses_max, data.size());
   const Sent sent = send_to(scope, state, key, branch.branch_id + "/" + op, std::move(data));

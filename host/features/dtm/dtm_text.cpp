@@ -1,19 +1,15 @@
 #include "host/features/dtm/dtm_text.hpp"
 
-#include <Poco/Base64Decoder.h>
-#include <Poco/Base64Encoder.h>
-
 #include <algorithm>
 #include <array>
 #include <bit>
 #include <boost/uuid/random_generator.hpp>
 #include <cstdint>
-#include <iterator>
-#include <sstream>
 
+#include "base/encoding/base64.hpp"
+#include "base/encoding/hexadecimal.hpp"
 #include "base/encoding/utf8.hpp"
 #include "base/json/json_cursor.hpp"
-#include "base/system/hexadecimal.hpp"
 #include "host/features/content_hash.hpp"
 #include "host/features/request.hpp"
 
@@ -64,19 +60,8 @@ std::string new_dtm_gid() {
   return gid;
 }
 
-std::string dtm_base64(std::string_view bytes) {
-  std::ostringstream text;
-  Poco::Base64Encoder encoder(text);
-  encoder.rdbuf()->setLineLength(0);
-  encoder << bytes;
-  encoder.close();
-  return text.str();
-}
-
 std::string dtm_bytes(const std::string& base64) {
-  std::istringstream text(base64);
-  Poco::Base64Decoder decoder(text);
-  return {std::istreambuf_iterator<char>(decoder), {}};
+  return text::from_base64(base64, text::Base64Padding::ignored).value_or("");
 }
 
 void put_dtm_payload(boost::json::object& object, std::string_view bytes) {
@@ -87,7 +72,7 @@ void put_dtm_payload(boost::json::object& object, std::string_view bytes) {
     object["payload"] = bytes;
     return;
   }
-  object["payload"] = dtm_base64(bytes);
+  object["payload"] = text::base64(bytes);
   object["base64"] = true;
 }
 
@@ -99,7 +84,7 @@ std::string dtm_payload(const boost::json::object& object) {
 }
 
 std::string dtm_digest(std::string_view text) {
-  return plugin::hexadecimal(content_hash(text).bytes);
+  return text::hexadecimal(content_hash(text).bytes);
 }
 
 }  // namespace stepd::http

@@ -22,7 +22,7 @@ namespace stepd::http {
 /// DTM's clients recognise a failure by this last word.
 [[nodiscard]] std::string dtm_ending_in_failure(std::string message);
 
-[[nodiscard]] std::string dtm_base64(std::string_view bytes);
+/// Decodes what stepd itself has stored.
 [[nodiscard]] std::string dtm_bytes(const std::string& base64);
 
 /// Sets the field `payload`, and `base64` if the bytes are no text.

@@ -3,13 +3,12 @@
 #include <algorithm>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
-#include <charconv>
 #include <string_view>
 #include <utility>
 
+#include "base/encoding/hexadecimal.hpp"
 #include "base/encoding/utf8.hpp"
 #include "base/json/json_value.hpp"
-#include "base/system/hexadecimal.hpp"
 #include "host/features/audited.hpp"
 #include "host/features/dtm/dtm_job.hpp"
 #include "host/features/dtm/dtm_text.hpp"
@@ -33,19 +32,14 @@ constexpr std::size_t topic_text_bytes_max = 8192;
 
 /// "dtm.topic_6f7264657273": a topic may have any name, and a message type may not.
 std::string type_of(const std::string& topic) {
-  std::string type = std::string(topic_prefix) + plugin::hexadecimal(topic);
+  std::string type = std::string(topic_prefix) + text::hexadecimal(topic);
   if (type.size() <= subscription_name_bytes_max) return type;
   return std::string(topic_prefix) + "sha256_" + dtm_digest(topic);
 }
 
 std::string topic_in(std::string_view type) {
-  std::string topic;
-  for (std::size_t at = topic_prefix.size(); at + 2 <= type.size(); at += 2) {
-    unsigned byte = 0;
-    std::from_chars(type.data() + at, type.data() + at + 2, byte, 16);
-    topic += static_cast<char>(byte);
-  }
-  return topic;
+  type.remove_prefix(std::min(topic_prefix.size(), type.size()));
+  return text::from_hexadecimal(type).value_or("");
 }
 
 struct TopicRow {

@@ -6,6 +6,7 @@
 #include <charconv>
 #include <utility>
 
+#include "base/encoding/base64.hpp"
 #include "base/http/problem.hpp"
 #include "base/json/json_check.hpp"
 #include "base/json/json_cursor.hpp"
@@ -154,14 +155,6 @@ std::map<std::size_t, std::vector<std::size_t>> orders_in(const SentValue& sent,
   return orders;
 }
 
-bool is_base64(std::string_view text) {
-  const std::string_view digits = text.substr(0, text.find_last_not_of('=') + 1);
-  return text.size() % 4 == 0 && text.size() - digits.size() <= 2 &&
-         std::ranges::all_of(digits, [](unsigned char each) {
-           return std::isalnum(each) != 0 || each == '+' || each == '/';
-         });
-}
-
 }  // namespace
 
 DtmTransaction dtm_transaction_in(std::string_view body) {
@@ -217,7 +210,9 @@ DtmCustom dtm_custom_of(const DtmTransaction& transaction) {
     if (type == "workflow" && name == "data") custom.data = value.string();
   });
   check_range("delay", custom.delay);
-  if (!is_base64(custom.data)) refuse_body("data in custom_data", "must be base64");
+  if (!text::from_base64(custom.data, text::Base64Padding::required)) {
+    refuse_body("data in custom_data", "must be base64");
+  }
   return custom;
 }
 

@@ -11,7 +11,8 @@
 #include <stdexcept>
 #include <vector>
 
-#include "base/system/hexadecimal.hpp"
+#include "base/encoding/base64.hpp"
+#include "base/encoding/hexadecimal.hpp"
 #include "base/time/span.hpp"
 #include "host/features/access/secret_text.hpp"
 
@@ -35,12 +36,8 @@ std::string expected_signature(const SignatureFormat& format, std::string_view k
            unsigned_bytes(content), content.size(), digest.data(), &size) == nullptr) {
     throw std::runtime_error("OpenSSL cannot compute an HMAC");
   }
-  if (format.encoding == SignatureEncoding::hex) {
-    return plugin::hexadecimal({reinterpret_cast<const char*>(digest.data()), size});
-  }
-  std::array<unsigned char, std::size_t{2} * EVP_MAX_MD_SIZE> digits{};
-  const int length = EVP_EncodeBlock(digits.data(), digest.data(), static_cast<int>(size));
-  return {digits.begin(), digits.begin() + length};
+  const std::span<const unsigned char> bytes(digest.data(), size);
+  return format.encoding == SignatureEncoding::hex ? text::hexadecimal(bytes) : text::base64(bytes);
 }
 
 /// Svix signs as Standard Webhooks does, under other header names.
@@ -51,18 +48,8 @@ bool signs_as_standard(SignatureScheme scheme) {
 /// The key that a Standard Webhooks secret encodes in Base64, or nothing if it is not Base64.
 std::string standard_key(std::string_view secret) {
   constexpr std::string_view prefix = "whsec_";
-  constexpr std::string_view alphabet =
-      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
   if (secret.starts_with(prefix)) secret.remove_prefix(prefix.size());
-  std::string digits(secret.substr(0, secret.find_last_not_of('=') + 1));
-  if (digits.find_first_not_of(alphabet) != std::string::npos) return {};
-  const std::size_t key_bytes = digits.size() * 3 / 4;
-  digits.resize((digits.size() + 3) / 4 * 4, 'A');
-  std::string key(digits.size(), '\0');
-  const int decoded = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(key.data()),
-                                      unsigned_bytes(digits), static_cast<int>(digits.size()));
-  key.resize(decoded < 0 ? 0 : key_bytes);
-  return key;
+  return text::from_base64(secret, text::Base64Padding::ignored).value_or("");
 }
 
 /// The entries of the signature's header that start with `prefix`, without it.

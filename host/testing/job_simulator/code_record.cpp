@@ -1,5 +1,6 @@
 #include "host/testing/job_simulator/code_record.hpp"
 
+#include "base/encoding/unicode.hpp"
 #include "model/names.hpp"
 
 namespace stepd::rehearsal {
@@ -22,9 +23,7 @@ std::string answer_text(const Outcome& own) {
 std::string shown(const text::JsonText& output) {
   const std::string& text = output.text();
   if (text.size() <= output_shown_max) return text;
-  std::size_t end = output_shown_max;
-  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xC0U) == 0x80U) --end;
-  return text.substr(0, end) + "...";
+  return std::string(text::whole_characters(text, output_shown_max)) + "...";
 }
 
 bool may_work_later(OutcomeKind kind) {

@@ -5,6 +5,7 @@
 #include <array>
 #include <cstdio>
 
+#include "base/encoding/hexadecimal.hpp"
 #include "base/encoding/utf8.hpp"
 
 namespace stepd::workshop {
@@ -18,14 +19,13 @@ std::string_view level_name(std::int32_t level) {
 /// Escapes control characters other than newline and tab. JSON strings may contain DEL and U+0080
 /// to U+009F unescaped, so those get JSON's escapes and a JSON document stays valid.
 std::string terminal_safe(std::string_view output) {
-  constexpr std::string_view digits = "0123456789abcdef";
   std::string safe;
   while (!output.empty()) {
     const bool is_c1 = output.size() > 1 && output[0] == '\xC2' &&
                        (static_cast<unsigned char>(output[1]) & 0xE0U) == 0x80U;
     const auto code = static_cast<unsigned char>(output[is_c1 ? 1 : 0]);
     if (is_c1 || code == 0x7FU || (code < 0x20U && code != '\n' && code != '\t')) {
-      safe.append(code < 0x20U ? "\\x" : "\\u00").append({digits[code >> 4U], digits[code & 0xFU]});
+      safe.append(code < 0x20U ? "\\x" : "\\u00").append(text::hexadecimal({&code, 1}));
     } else {
       safe += output[0];
     }

@@ -7,11 +7,11 @@
 #include <functional>
 #include <utility>
 
+#include "base/encoding/base64.hpp"
 #include "plugins/http/connections/aws_signature.hpp"
 #include "plugins/http/connections/signed_jwt.hpp"
 #include "plugins/http/connections/token_command.hpp"
 #include "plugins/http/outgoing.hpp"
-#include "plugins/http/response.hpp"
 #include "plugins/http/response_pattern.hpp"
 #include "plugins/http/url.hpp"
 
@@ -310,7 +310,7 @@ Incoming NamedConnection::send_with(Outgoing outgoing, const std::string& value,
                   std::chrono::floor<std::chrono::seconds>(call.context.now())});
     hidden = {keys.session_token, header_value(outgoing.headers, "Authorization")};
   } else if (settings_.login == Login::basic) {
-    hidden.push_back(base64(settings_.user + ":" + value));
+    hidden.push_back(stepd::text::base64(settings_.user + ":" + value));
     set_header(outgoing.headers, "Authorization", "Basic " + hidden.back());
   } else if (settings_.token_header.empty()) {
     set_header(outgoing.headers, "Authorization", "Bearer " + value);

@@ -4,8 +4,8 @@
 #include <stepd/plugin.hpp>
 #include <utility>
 
+#include "base/encoding/base64.hpp"
 #include "plugins/http/connections/signed_jwt.hpp"
-#include "plugins/http/response.hpp"
 #include "plugins/http/retry_after.hpp"
 #include "plugins/http/url.hpp"
 
@@ -39,7 +39,8 @@ namespace {
   auto request = token_request(settings.token_url, std::move(fields));
   // Unlike in RFC 7617, both parts are encoded first (RFC 6749, 2.3.1).
   request.headers["Authorization"] =
-      "Basic " + base64(percent_encoded(settings.client_id) + ":" + percent_encoded(secret));
+      "Basic " +
+      stepd::text::base64(percent_encoded(settings.client_id) + ":" + percent_encoded(secret));
   return request;
 }
 

@@ -13,8 +13,8 @@
 #include <stepd/plugin.hpp>
 #include <vector>
 
+#include "base/encoding/base64.hpp"
 #include "plugins/http/connections/token_cache.hpp"
-#include "plugins/http/response.hpp"
 
 namespace http {
 namespace {
@@ -22,7 +22,7 @@ namespace {
 using Bytes = std::vector<unsigned char>;
 
 [[nodiscard]] std::string base64url(const std::string& bytes) {
-  return Poco::translate(base64(bytes), "+/=", "-_");
+  return Poco::translate(stepd::text::base64(bytes), "+/=", "-_");
 }
 
 [[nodiscard]] bool is_rsa(const SigningKey& key) {

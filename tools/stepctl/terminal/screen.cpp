@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "base/encoding/hexadecimal.hpp"
 #include "base/encoding/utf8.hpp"
 
 namespace stepd::stepctl {
@@ -47,7 +48,6 @@ std::size_t colour_bytes(std::string_view text) {
 /// Appends the first byte, or an escape if a control character starts there; returns the number of
 /// bytes used. JSON strings may contain DEL and U+0080 to U+009F, so those get JSON's escapes.
 std::size_t append_escaped(std::string& to, std::string_view text) {
-  constexpr std::string_view digits = "0123456789abcdef";
   const bool is_c1 = text.size() > 1 && text[0] == '\xC2' && continues_code_point(text[1]) &&
                      static_cast<unsigned char>(text[1]) < 0xA0U;
   const auto code = static_cast<unsigned char>(text[is_c1 ? 1 : 0]);
@@ -55,7 +55,7 @@ std::size_t append_escaped(std::string& to, std::string_view text) {
     to += text[0];
     return 1;
   }
-  to.append(code < 0x20U ? "\\x" : "\\u00").append({digits[code >> 4U], digits[code & 0xFU]});
+  to.append(code < 0x20U ? "\\x" : "\\u00").append(text::hexadecimal({&code, 1}));
   return is_c1 ? 2 : 1;
 }
 
@@ -98,7 +98,6 @@ Tone tone_of_state(std::string_view state) {
 
 std::string printable(std::string_view given) {
   const std::string text = text::without_turns(given);
-  static constexpr char digits[] = "0123456789abcdef";
   std::string shown;
   shown.reserve(text.size());
   for (std::size_t at = 0; at < text.size(); ++at) {
@@ -109,7 +108,7 @@ std::string printable(std::string_view given) {
     if (byte == '\n' || byte == '\t' || byte == '\r') {
       shown += ' ';
     } else if (byte < 0x20U || byte == 0x7FU) {
-      shown.append("\\x").append(1, digits[byte >> 4U]).append(1, digits[byte & 0xFU]);
+      shown.append("\\x").append(text::hexadecimal({&byte, 1}));
     } else if (c1) {
       shown += '?';
       ++at;

@@ -1,12 +1,9 @@
 #include "host/features/jobs/search/export_line.hpp"
 
-#include <Poco/Base64Decoder.h>
-#include <Poco/Base64Encoder.h>
-
 #include <algorithm>
 #include <iterator>
-#include <sstream>
 
+#include "base/encoding/base64.hpp"
 #include "base/http/text.hpp"
 #include "base/json/json_check.hpp"
 #include "base/json/json_cursor.hpp"
@@ -65,19 +62,13 @@ std::string text_of_record(const ExportRecord& record) {
   writer.version(export_format);
   writer(record);
   const std::string bytes = writer.take();
-  std::ostringstream text;
-  Poco::Base64Encoder encoder(text);
-  encoder.rdbuf()->setLineLength(0);
-  encoder << bytes << plugin::sha256(bytes);
-  encoder.close();
-  return std::move(text).str();
+  return text::base64(bytes + plugin::sha256(bytes));
 }
 
 /// Throws for anything that `text_of_record` has not written.
 ExportRecord record_in(std::string base64) {
-  std::istringstream text(std::move(base64));
-  Poco::Base64Decoder decoder(text);
-  const std::string all(std::istreambuf_iterator<char>(decoder), {});
+  const std::string all =
+      text::from_base64_lines(std::move(base64), text::Base64Padding::ignored).value_or("");
   const std::string_view bytes =
       std::string_view(all).substr(0, all.size() - std::min(all.size(), checksum_bytes));
   if (plugin::sha256(bytes) != all.substr(bytes.size())) {
