@@ -81,7 +81,7 @@ MAY_INCLUDE = {
     "plugins/files": (*BUNDLED, "storage/exports"),
     "plugins/grpc": ("sdk", "base/network"),
     "plugins/http": (*BUNDLED, "base/network", "plugins/files", "plugins/program"),
-    "plugins/long_request": ("sdk", "base/network", "plugins/http"),
+    "plugins/long_request": (*BUNDLED, "base/network", "plugins/http"),
     "plugins/mail": (*BUNDLED, "base/network", "plugins/files"),
     "plugins/mongodb": ("sdk", "plugins/databases", *TEXT),
     "plugins/program": (*BUNDLED, "plugins/files"),

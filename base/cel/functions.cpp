@@ -9,6 +9,7 @@
 #include "base/cel/conversions.hpp"
 #include "base/cel/insertion.hpp"
 #include "base/cel/url.hpp"
+#include "base/encoding/url.hpp"
 
 namespace stepd::expression {
 namespace {
@@ -69,7 +70,7 @@ Value call_matches(const Call& call) {
 Value call_url_encode(const Call& call) {
   const Value plain = as_string(call.evaluation, call.first);
   if (plain.failed()) return plain;
-  return call.evaluation.built(url_encode(plain.string));
+  return call.evaluation.built(text::percent_encoded(plain.string));
 }
 
 Value call_url_path(const Call& call) {

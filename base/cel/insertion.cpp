@@ -6,7 +6,7 @@
 #include <boost/algorithm/string/replace.hpp>
 #include <ranges>
 
-#include "base/cel/url.hpp"
+#include "base/encoding/url.hpp"
 #include "base/json/json_cursor.hpp"
 
 namespace stepd::expression {
@@ -43,7 +43,7 @@ Inserted in_path(const Insertion& place) {
     return std::unexpected(
         "{1} would make the URL name a folder: correct the value, or write raw() around it");
   }
-  return place.is_encoded ? std::string(place.value) : url_encode(place.value);
+  return place.is_encoded ? std::string(place.value) : text::percent_encoded(place.value);
 }
 
 Inserted in_parameters(const Insertion& place) {
@@ -54,7 +54,7 @@ Inserted in_parameters(const Insertion& place) {
               : place.value.starts_with('&') && !place.before.ends_with('=')) {
     return std::unexpected(may_be_parameters);
   }
-  return url_encode(place.value);
+  return text::percent_encoded(place.value);
 }
 
 Inserted in_url(const Insertion& place) {
@@ -217,7 +217,7 @@ Inserted url_path(std::string_view path) {
     if (is_dot_segment(std::string_view(segment))) {
       return std::unexpected("{1} has the segment . or ..: give a path without them");
     }
-    encoded += url_encode(std::string_view(segment)) + '/';
+    encoded += text::percent_encoded(std::string_view(segment)) + '/';
   }
   if (!encoded.empty()) encoded.pop_back();
   return encoded;

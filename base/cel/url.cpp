@@ -27,20 +27,6 @@ bool is_port_suffix(std::string_view text) {
 
 }  // namespace
 
-std::string url_encode(std::string_view text) {
-  constexpr std::string_view hex = "0123456789ABCDEF";
-  std::string encoded;
-  for (const char letter : text) {
-    const auto byte = static_cast<unsigned char>(letter);
-    if (is_alphanumeric_or(letter, "-._~")) {
-      encoded.push_back(letter);
-    } else {
-      encoded.append({'%', hex[byte >> 4U], hex[byte & 0xfU]});
-    }
-  }
-  return encoded;
-}
-
 std::optional<std::string> url_host(std::string_view url) {
   const std::size_t scheme_end = url.find("://");
   if (scheme_end == std::string_view::npos || !is_scheme(url.substr(0, scheme_end))) return {};

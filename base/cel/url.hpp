@@ -6,9 +6,6 @@
 
 namespace stepd::expression {
 
-/// Percent-encodes every byte except the unreserved characters of RFC 3986.
-[[nodiscard]] std::string url_encode(std::string_view text);
-
 /// The host of an absolute URL (RFC 3986) in lower case, without user, port or IPv6 brackets.
 [[nodiscard]] std::optional<std::string> url_host(std::string_view url);
 

@@ -1,13 +1,11 @@
 #include "host/features/request.hpp"
 
-#include <Poco/Exception.h>
-#include <Poco/URI.h>
-
 #include <algorithm>
 #include <boost/json.hpp>
 #include <charconv>
 #include <utility>
 
+#include "base/encoding/url.hpp"
 #include "base/http/problem.hpp"
 #include "base/json/json_value.hpp"
 #include "base/text/spelling.hpp"
@@ -55,14 +53,10 @@ std::string what_is_wrong(const std::string& value, std::string_view type,
 }  // namespace
 
 std::string percent_decoded(std::string_view text) {
-  std::string out;
-  try {
-    Poco::URI::decode(std::string(text), out);
-  } catch (const Poco::SyntaxException&) {
-    bad_parameter("the request target is not percent-encoded properly");
-  }
-  if (out.find('\0') != std::string::npos) bad_parameter("the request target holds a NUL byte");
-  return out;
+  std::optional<std::string> out = text::percent_decoded(text);
+  if (!out) bad_parameter("the request target is not percent-encoded properly");
+  if (out->contains('\0')) bad_parameter("the request target holds a NUL byte");
+  return *std::move(out);
 }
 
 Query::Query(std::string_view text, const operations::Operation& operation)

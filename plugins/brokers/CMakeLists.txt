@@ -2,7 +2,6 @@
 stepd_add_plugin_library(stepd_broker_steps
   body_format.cpp metadata.cpp names.cpp places.cpp receive.cpp rewind.cpp send_queue.cpp
   settings.cpp steps.cpp url.cpp)
-set_source_files_properties(url.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # shadows `mark`
 target_link_libraries(stepd_broker_steps PUBLIC stepd_encoding stepd::sdk Boost::headers
   PRIVATE OpenSSL::Crypto)
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <stdexcept>
 
+#include "base/encoding/url.hpp"
+
 namespace databases {
 namespace {
 
@@ -17,23 +19,6 @@ constexpr std::string_view mark = "{tenant}";
     text.remove_prefix(at + mark.size());
   }
   return whole.append(text);
-}
-
-/// RFC 3986, section 2: a tenant's name adds no part to an address.
-[[nodiscard]] std::string in_url(std::string_view tenant) {
-  constexpr std::string_view hex = "0123456789ABCDEF";
-  std::string text;
-  for (const char c : tenant) {
-    const auto byte = static_cast<unsigned char>(c);
-    const bool is_plain = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-                          (c >= '0' && c <= '9') || c == '-' || c == '.' || c == '_' || c == '~';
-    if (is_plain) {
-      text += c;
-    } else {
-      text += {'%', hex[byte >> 4U], hex[byte & 0xfU]};
-    }
-  }
-  return text;
 }
 
 void require_plain(std::string_view tenant) {
@@ -58,7 +43,7 @@ void require_plain(std::string_view tenant) {
   if (is_any_marked) require_plain(tenant);
   return {.name = std::string{name},
           .file = filled(database.file, tenant),
-          .url = filled(database.url, in_url(tenant)),
+          .url = filled(database.url, stepd::text::percent_encoded(tenant)),
           .password_file = filled(database.password_file, tenant),
           .password_env = database.password_env,
           .sql_steps = database.sql_steps,

@@ -1,8 +1,9 @@
 #include "plugins/databases/mariadb_url.hpp"
 
-#include <charconv>
 #include <stdexcept>
 #include <utility>
+
+#include "base/encoding/url.hpp"
 
 namespace databases {
 namespace {
@@ -14,75 +15,29 @@ namespace {
 }
 
 [[nodiscard]] std::string decoded(std::string_view text) {
-  std::string plain;
-  for (std::size_t at = 0; at < text.size(); ++at) {
-    if (text[at] != '%') {
-      plain += text[at];
-      continue;
-    }
-    const std::string_view digits = text.substr(at + 1, 2);
-    unsigned char byte = 0;
-    const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), byte, 16);
-    if (digits.size() != 2 || read.ptr != digits.data() + 2 || byte == 0) {
-      refuse("its address has a % without two digits");
-    }
-    plain += static_cast<char>(byte);
-    at += 2;
-  }
-  return plain;
-}
-
-/// What stands before the mark, and what after it; without one all stands before it.
-[[nodiscard]] std::pair<std::string_view, std::string_view> split(std::string_view text,
-                                                                  std::string_view mark) {
-  const std::size_t at = text.find(mark);
-  if (at == text.npos) return {text, {}};
-  return {text.substr(0, at), text.substr(at + mark.size())};
-}
-
-[[nodiscard]] std::uint16_t port_in(std::string_view text) {
-  std::uint16_t port = 0;
-  const auto read = std::from_chars(text.data(), text.data() + text.size(), port);
-  if (read.ec != std::errc{} || read.ptr != text.data() + text.size() || port == 0) {
-    refuse("its address has no port from 1 to 65535 after the host");
-  }
-  return port;
-}
-
-void read_place(MariadbUrl& url, std::string_view place) {
-  if (const std::size_t at = place.rfind('@'); at != place.npos) {
-    const auto [user, password] = split(place.substr(0, at), ":");
-    url.user = decoded(user);
-    url.password = decoded(password);
-    place.remove_prefix(at + 1);
-  }
-  const bool is_bracketed = place.starts_with('[');
-  const auto [host, rest] = split(place, is_bracketed ? "]" : ":");
-  url.host = decoded(is_bracketed ? host.substr(1) : host);
-  const std::string_view port = is_bracketed && rest.starts_with(':') ? rest.substr(1) : rest;
-  if (!port.empty()) url.port = port_in(port);
+  auto plain = stepd::text::percent_decoded(text);
+  if (!plain || text.contains("%00")) refuse("its address has a % without two digits");
+  return *std::move(plain);
 }
 
 }  // namespace
 
 MariadbUrl MariadbUrl::from(std::string_view text) {
-  const auto [scheme, address] = split(text, "://");
-  if (scheme != "mysql" && scheme != "mariadb") refuse("it has no address");
-  const auto [front, options] = split(address, "?");
-  const auto [place, database] = split(front, "/");
-  MariadbUrl url;
-  read_place(url, place);
-  url.database = decoded(database);
+  const stepd::text::UrlParts parts = stepd::text::split_url(text);
+  if (parts.scheme != "mysql" && parts.scheme != "mariadb") refuse("it has no address");
+  const std::size_t colon = parts.user_info.find(':');
+  MariadbUrl url{.user = decoded(parts.user_info.substr(0, colon)), .host = decoded(parts.host)};
+  if (colon != text.npos) url.password = decoded(parts.user_info.substr(colon + 1));
+  if (!parts.port) refuse("its address has no port from 1 to 65535 after the host");
+  url.port = *parts.port;
+  url.database = decoded(parts.path);
   if (url.database.empty()) refuse("its address names no database after the host");
-  for (std::string_view rest = options; !rest.empty();) {
-    const auto [option, others] = split(rest, "&");
-    const auto [name, value] = split(option, "=");
+  for (const auto& [name, value] : parts.options) {
     if (name != "socket" && name != "ssl_ca") {
       refuse("its address has the option " + std::string{name} +
              ", and known are socket and ssl_ca");
     }
     (name == "socket" ? url.socket : url.ssl_ca) = decoded(value);
-    rest = others;
   }
   if (url.host.empty() && url.socket.empty()) refuse("its address has neither a host nor a socket");
   return url;

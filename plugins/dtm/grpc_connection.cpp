@@ -2,7 +2,6 @@
 
 #include <Poco/Exception.h>
 #include <Poco/Net/SocketImpl.h>
-#include <Poco/URI.h>
 #include <arpa/inet.h>
 #include <nghttp2/nghttp2.h>
 #include <sys/socket.h>
@@ -15,6 +14,7 @@
 #include <new>
 #include <optional>
 
+#include "base/encoding/url.hpp"
 #include "plugins/http/exchange.hpp"
 
 namespace dtm {
@@ -35,13 +35,7 @@ constexpr std::size_t response_bytes_max = std::size_t{64} << 20U;
 
 /// A malformed `grpc-message` must be kept as it is.
 [[nodiscard]] std::string decoded_message(const std::string& text) {
-  try {
-    std::string decoded;
-    Poco::URI::decode(text, decoded);
-    return decoded;
-  } catch (const Poco::SyntaxException&) {
-    return text;
-  }
+  return stepd::text::percent_decoded(text).value_or(text);
 }
 
 [[nodiscard]] nghttp2_nv header_of(std::pair<std::string, std::string>& field) {

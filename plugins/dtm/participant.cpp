@@ -16,6 +16,7 @@
 
 #include "base/encoding/base64.hpp"
 #include "base/encoding/unicode.hpp"
+#include "base/encoding/url.hpp"
 #include "plugins/dtm/grpc_participant.hpp"
 #include "plugins/http/exchange.hpp"
 
@@ -23,24 +24,20 @@ namespace dtm {
 namespace {
 
 namespace json = boost::json;
+using stepd::text::percent_encoded;
 
 constexpr std::size_t body_bytes_max = std::size_t{16} << 20U;
 constexpr std::size_t shown_bytes_max = 500;
 constexpr std::size_t reason_bytes_max = 8000;
 constexpr int redirects_max = 10;
 
-[[nodiscard]] std::string encoded(const std::string& text) {
-  std::string out;
-  Poco::URI::encode(text, "!#$&'()*+,/:;=?@[]%", out);
-  return out;
-}
-
 /// The URL with what DTM tells each participant.
 [[nodiscard]] std::string url_of(const Question& question) {
   const std::string url = question.url.substr(0, question.url.find('#'));
-  return url + (url.find('?') == std::string::npos ? '?' : '&') + "gid=" + encoded(question.gid) +
-         "&trans_type=" + question.trans_type + "&branch_id=" + encoded(question.branch_id) +
-         "&op=" + encoded(question.op);
+  return url + (url.find('?') == std::string::npos ? '?' : '&') +
+         "gid=" + percent_encoded(question.gid) + "&trans_type=" + question.trans_type +
+         "&branch_id=" + percent_encoded(question.branch_id) +
+         "&op=" + percent_encoded(question.op);
 }
 
 [[nodiscard]] bool is_web(const std::string& url) {
@@ -50,20 +47,8 @@ constexpr int redirects_max = 10;
 
 /// Escapes the bytes that a request line cannot hold, and keeps existing escapes.
 [[nodiscard]] std::string escaped_target(std::string_view target) {
-  constexpr std::string_view digits = "0123456789ABCDEF";
-  constexpr std::string_view not_in_path = "\"<>\\^`{|}";
-  const std::size_t query = target.find('?');
-  std::string escaped;
-  for (std::size_t at = 0; at < target.size(); ++at) {
-    const auto byte = static_cast<unsigned char>(target[at]);
-    if (byte <= ' ' || byte >= 0x7f ||
-        (at < query && not_in_path.find(target[at]) != std::string_view::npos)) {
-      escaped += {'%', digits[byte >> 4U], digits[byte & 0xfU]};
-    } else {
-      escaped += target[at];
-    }
-  }
-  return escaped;
+  const std::string_view path = target.substr(0, target.find('?'));
+  return percent_encoded(path, "\"<>\\^`{|}") + percent_encoded(target.substr(path.size()), "");
 }
 
 /// Turns `user:password@` into Basic authorization (RFC 7617).

@@ -8,6 +8,7 @@
 
 #include "base/encoding/base64.hpp"
 #include "base/encoding/hexadecimal.hpp"
+#include "base/encoding/url.hpp"
 
 namespace http {
 namespace {
@@ -48,18 +49,6 @@ std::string webhook_signature(const Webhook& webhook, const std::vector<std::str
   return signatures;
 }
 
-std::string webhook_id(std::string_view key) {
-  constexpr std::string_view digits = "0123456789ABCDEF";
-  std::string id;
-  for (const char each : key) {
-    const auto byte = static_cast<unsigned char>(each);
-    if (byte > ' ' && byte < 0x7f && each != '.' && each != '%') {
-      id += each;
-    } else {
-      id += {'%', digits[byte >> 4U], digits[byte & 0xfU]};
-    }
-  }
-  return id;
-}
+std::string webhook_id(std::string_view key) { return stepd::text::percent_encoded(key, ".%"); }
 
 }  // namespace http

@@ -13,18 +13,9 @@ namespace {
 /// ampersand and not encode it again; what cannot stand in a request line is encoded (RFC 3986, 2).
 [[nodiscard]] std::string target_of(const std::string& url) {
   constexpr std::string_view never = "\"<>\\^`{|}";
-  constexpr std::string_view digits = "0123456789ABCDEF";
   const auto path = url.find_first_of("/?#", url.find("://") + 3);
-  std::string target;
-  for (const char each : url.substr(std::min(path, url.size()))) {
-    if (each == '#') break;
-    const auto byte = static_cast<unsigned char>(each);
-    if (byte > 0x20 && byte < 0x7f && never.find(each) == std::string_view::npos) {
-      target += each;
-    } else {
-      target += {'%', digits[byte >> 4U], digits[byte & 0xfU]};
-    }
-  }
+  const std::string given = url.substr(std::min(path, url.size()));
+  const std::string target = percent_encoded(given.substr(0, given.find('#')), never);
   return target.starts_with('/') ? target : "/" + target;
 }
 
@@ -64,11 +55,5 @@ Url resolved_url(const Url& base, const std::string& reference) {
 }
 
 std::string origin_of(const Poco::URI& url) { return url.getScheme() + "://" + url.getAuthority(); }
-
-std::string percent_encoded(std::string_view text) {
-  std::string encoded;
-  Poco::URI::encode(std::string{text}, "!#$&'()*+,/:;=?@[]", encoded);
-  return encoded;
-}
 
 }  // namespace http

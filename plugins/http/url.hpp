@@ -6,7 +6,11 @@
 #include <string>
 #include <string_view>
 
+#include "base/encoding/url.hpp"
+
 namespace http {
+
+using stepd::text::percent_encoded;
 
 /// What a request is sent to.
 struct Url {
@@ -27,8 +31,5 @@ struct BadUrl : std::runtime_error {
 
 /// Returns "https://example.org:8443", without a default port (RFC 6454, 6.2).
 [[nodiscard]] std::string origin_of(const Poco::URI& url);
-
-/// Escapes all but the unreserved characters (RFC 3986, 2.3), which suits a query and a form.
-[[nodiscard]] std::string percent_encoded(std::string_view text);
 
 }  // namespace http

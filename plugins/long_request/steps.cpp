@@ -1,7 +1,5 @@
 #include "plugins/long_request/steps.hpp"
 
-#include <Poco/URI.h>
-
 #include <algorithm>
 #include <array>
 #include <boost/json/object.hpp>
@@ -10,6 +8,7 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "base/encoding/url.hpp"
 #include "plugins/http/statuses.hpp"
 
 namespace long_request {
@@ -37,9 +36,7 @@ using namespace std::chrono_literals;
 
 /// A path below an address; the name may hold anything.
 [[nodiscard]] std::string below(const std::string& url, const std::string& name) {
-  std::string encoded;
-  Poco::URI::encode(name, "/?#&+;:@=$,", encoded);
-  return url + (url.ends_with('/') ? "" : "/") + encoded;
+  return url + (url.ends_with('/') ? "" : "/") + stepd::text::percent_encoded(name);
 }
 
 /// The whole answer may come another time: a connection can end in the middle of one.

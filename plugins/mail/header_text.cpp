@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/encoding/base64.hpp"
+#include "base/encoding/url.hpp"
 
 namespace mail {
 namespace {
@@ -48,19 +49,7 @@ constexpr std::size_t line_bytes_max = 900;  // a line has 998 at most (RFC 5322
 
 /// RFC 8187, 3.2.1, as RFC 2231 has it.
 [[nodiscard]] std::string percent_encoded(std::string_view text) {
-  constexpr std::string_view digits = "0123456789ABCDEF";
-  std::string result;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    const bool is_plain = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') ||
-                          (c >= 'A' && c <= 'Z') || c == '.' || c == '-' || c == '_';
-    if (is_plain) {
-      result += c;
-    } else {
-      result += {'%', digits[byte >> 4U], digits[byte & 0xfU]};
-    }
-  }
-  return result;
+  return stepd::text::percent_encoded(text, R"(!"#$%&'()*+,/:;<=>?@[\]^`{|}~)");
 }
 
 }  // namespace

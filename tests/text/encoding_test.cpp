@@ -3,6 +3,7 @@
 #include "base/encoding/base64.hpp"
 #include "base/encoding/hexadecimal.hpp"
 #include "base/encoding/unicode.hpp"
+#include "base/encoding/url.hpp"
 
 namespace stepd::text {
 namespace {
@@ -47,6 +48,37 @@ TEST_CASE("a text is cut between characters") {
   CHECK(whole_characters("a€b", 3) == "a");
   CHECK(whole_characters("a€b", 4) == "a€");
   CHECK(whole_characters("a€b", 9) == "a€b");
+}
+
+TEST_CASE("percent-encoding keeps the unreserved characters or all that are not named") {
+  CHECK(percent_encoded("a-._~ /é%") == "a-._~%20%2F%C3%A9%25");
+  CHECK(percent_encoded("a. /é%", ".") == "a%2E%20/%C3%A9%");
+}
+
+TEST_CASE("percent-decoding passes on what should have been encoded except a percent sign") {
+  CHECK(percent_decoded("a[0]|é+%2f%2541") == "a[0]|é+/%41");
+  for (const char* stray : {"%", "%4", "%4g", "%-1"}) {
+    CHECK_FALSE(percent_decoded(stray));
+    CHECK(percent_decoded_leniently(stray) == stray);
+  }
+}
+
+TEST_CASE("a server's address may have unencoded characters in its password") {
+  const UrlParts parts = split_url("mysql://me:p@s#[@[::1]:3307/a/b?socket=/run/s&x");
+
+  CHECK(parts.scheme == "mysql");
+  CHECK(parts.user_info == "me:p@s#[");
+  CHECK(parts.host == "::1");
+  CHECK(parts.port == 3307);
+  CHECK(parts.path == "a/b");
+  CHECK(parts.options == decltype(parts.options){{"socket", "/run/s"}, {"x", ""}});
+}
+
+TEST_CASE("a port that is not given differs from an invalid one") {
+  CHECK(split_url("redis://here").port == 0);
+  for (const char* bad : {"redis://here:0", "redis://here:65536", "redis://here:1x"}) {
+    CHECK_FALSE(split_url(bad).port);
+  }
 }
 
 }  // namespace

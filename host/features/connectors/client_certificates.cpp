@@ -1,8 +1,6 @@
 #include "host/features/connectors/client_certificates.hpp"
 
-#include <Poco/Exception.h>
-#include <Poco/URI.h>
-
+#include "base/encoding/url.hpp"
 #include "host/features/connectors/database_config.hpp"
 
 namespace stepd::daemon {
@@ -18,15 +16,12 @@ std::set<std::string> certificates_in_table(const boost::json::object& table) {
   return files;
 }
 
-std::string certificate_in_url(const std::string& url) try {
+std::string certificate_in_url(const std::string& url) {
   constexpr std::string_view key = "sslcert=";
   const std::size_t at = url.find(key, url.find('?'));
   if (at == std::string::npos) return {};
-  std::string file;
-  Poco::URI::decode(url.substr(at, url.find('&', at) - at).substr(key.size()), file);
-  return file;
-} catch (const Poco::SyntaxException&) {
-  return {};
+  return text::percent_decoded(url.substr(at, url.find('&', at) - at).substr(key.size()))
+      .value_or("");
 }
 
 }  // namespace

@@ -7,13 +7,13 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <filesystem>
 #include <memory>
 #include <new>
 #include <set>
 #include <utility>
 
+#include "base/encoding/url.hpp"
 #include "plugins/http/connections/token_cache.hpp"
 #include "plugins/http/signature.hpp"
 #include "plugins/http/url.hpp"
@@ -36,16 +36,7 @@ namespace {
   return Poco::DigestEngine::digestToHex(digest);
 }
 
-/// A percent sign that begins no escape stands for itself.
-[[nodiscard]] std::string percent_decoded(std::string text) {
-  for (std::size_t at = 0; at + 2 < text.size(); ++at) {
-    unsigned char byte = 0;
-    const char* const end = text.data() + at + 3;
-    if (text[at] != '%' || std::from_chars(end - 2, end, byte, 16).ptr != end) continue;
-    text.replace(at, 3, 1, static_cast<char>(byte));
-  }
-  return text;
-}
+using stepd::text::percent_decoded_leniently;
 
 [[nodiscard]] std::string encoded_path(const std::string& path) {
   return Poco::replace(percent_encoded(path), "%2F", "/");
@@ -56,8 +47,8 @@ namespace {
   for (const std::string& field : parts_of(Poco::replace(query, "+", "%20"), "&")) {
     const auto sign = field.find('=');
     const auto value = sign == std::string::npos ? "" : field.substr(sign + 1);
-    fields.emplace(percent_encoded(percent_decoded(field.substr(0, sign))),
-                   percent_encoded(percent_decoded(value)));
+    fields.emplace(percent_encoded(percent_decoded_leniently(field.substr(0, sign))),
+                   percent_encoded(percent_decoded_leniently(value)));
   }
   std::string text;
   for (const auto& [name, value] : fields) {
@@ -72,7 +63,7 @@ namespace {
   const auto mark = target.find('?');
   const auto query = mark == std::string::npos ? "" : canonical_query(target.substr(mark + 1));
   const auto given = target.substr(0, mark);
-  const auto path = is_s3 ? encoded_path(percent_decoded(given))
+  const auto path = is_s3 ? encoded_path(percent_decoded_leniently(given))
                           : std::filesystem::path{given}.lexically_normal().string();
   target = query.empty() ? path : path + "?" + query;
   return (is_s3 ? path : encoded_path(path)) + "\n" + query + "\n";

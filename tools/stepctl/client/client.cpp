@@ -7,7 +7,6 @@
 #include <Poco/Net/StreamSocket.h>
 #include <Poco/Timespan.h>
 #include <Poco/Timestamp.h>
-#include <Poco/URI.h>
 #include <Poco/UUIDGenerator.h>
 #include <sys/socket.h>
 
@@ -17,6 +16,7 @@
 #include <mutex>
 #include <thread>
 
+#include "base/encoding/url.hpp"
 #include "base/endpoint/connect.hpp"
 
 namespace stepd::stepctl {
@@ -265,11 +265,7 @@ Client::Opened Client::open_events(const std::string& path) const {
   return {std::move(feed), std::move(answer)};
 }
 
-std::string encoded(const std::string& text) {
-  std::string result;
-  Poco::URI::encode(text, "!#$&'()*+,/:;=?@[]%", result);
-  return result;
-}
+std::string encoded(const std::string& text) { return text::percent_encoded(text); }
 
 std::string random_id() {
   return Poco::UUIDGenerator::defaultGenerator().createRandom().toString();

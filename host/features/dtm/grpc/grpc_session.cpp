@@ -11,6 +11,7 @@
 #include <new>
 #include <optional>
 
+#include "base/encoding/url.hpp"
 #include "base/encoding/utf8.hpp"
 #include "host/features/dtm/grpc/reflection.hpp"
 
@@ -38,17 +39,7 @@ Response too_busy() {
 
 /// The value of `grpc-message`. Spaces are encoded too, because HTTP forbids them at either end.
 std::string encoded_status(const std::string& message) {
-  constexpr std::string_view digits = "0123456789ABCDEF";
-  std::string encoded;
-  for (const char each : text::readable(message, status_message_bytes_max)) {
-    const auto byte = static_cast<unsigned char>(each);
-    if (byte > ' ' && byte <= '~' && byte != '%') {
-      encoded += each;
-    } else {
-      encoded.append({'%', digits[byte >> 4U], digits[byte & 15U]});
-    }
-  }
-  return encoded;
+  return text::percent_encoded(text::readable(message, status_message_bytes_max), "%");
 }
 
 /// Header fields for nghttp2, which copies them but takes only pointers to mutable bytes.
