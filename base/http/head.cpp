@@ -1,28 +1,16 @@
 #include "base/http/head.hpp"
 
 #include <algorithm>
+#include <boost/beast/http/basic_parser.hpp>
 #include <charconv>
+#include <limits>
 
 #include "base/http/problem.hpp"
 
 namespace stepd::http {
 namespace {
 
-char lower(char character) {
-  return character >= 'A' && character <= 'Z' ? static_cast<char>(character + ('a' - 'A'))
-                                              : character;
-}
-
-bool is_token_character(char character) {
-  constexpr std::string_view marks = "!#$%&'*+-.^_`|~";
-  return (character >= '0' && character <= '9') ||
-         (lower(character) >= 'a' && lower(character) <= 'z') ||
-         marks.find(character) != std::string_view::npos;
-}
-
-bool is_token(std::string_view text) {
-  return !text.empty() && std::all_of(text.begin(), text.end(), is_token_character);
-}
+namespace beast = boost::beast;
 
 std::string_view trimmed(std::string_view text) {
   const auto first = text.find_first_not_of(" \t");
@@ -34,23 +22,13 @@ std::string_view trimmed(std::string_view text) {
   refuse(400, "malformed_request", std::move(detail));
 }
 
-/// Takes the next line off the text; lines end with CR LF and hold no other control character.
-std::string_view take_line(std::string_view& text) {
-  const auto end = text.find("\r\n");
-  if (end == std::string_view::npos)
-    malformed("a line of the request head does not end with CR LF");
-  const std::string_view line = text.substr(0, end);
-  text.remove_prefix(end + 2);
-  const auto is_control = [](char character) {
-    return (static_cast<unsigned char>(character) < 0x20 && character != '\t') || character == 0x7F;
-  };
-  if (std::any_of(line.begin(), line.end(), is_control)) {
-    malformed("the request head holds a control character");
-  }
-  return line;
+[[noreturn]] void refuse_target() {
+  malformed("the request target is no path: it begins with / and holds visible ASCII only");
 }
 
-void parse_target(std::string_view target, const HeadLimits& limits, Head& head) {
+[[noreturn]] void refuse_field() { malformed("a header field is not NAME: VALUE"); }
+
+void take_target(std::string_view target, const HeadLimits& limits, Head& head) {
   if (target.size() > limits.target_bytes_max) {
     refuse(414, "target_too_long",
            "the request target has " + std::to_string(target.size()) + " bytes; at most " +
@@ -65,39 +43,97 @@ void parse_target(std::string_view target, const HeadLimits& limits, Head& head)
     head.host = target.substr(0, end);
     target = end == target.size() ? "/" : target.substr(end);
   }
-  if (!target.starts_with('/') || !std::all_of(target.begin(), target.end(), visible)) {
-    malformed("the request target is no path: it begins with / and holds visible ASCII only");
-  }
+  if (!target.starts_with('/') || !std::ranges::all_of(target, visible)) refuse_target();
   const auto question = target.find('?');
   head.path = target.substr(0, question);
   if (question != std::string_view::npos) head.query = target.substr(question + 1);
 }
 
-/// Returns the minor version: HTTP/1.x.
-int parse_request_line(std::string_view line, const HeadLimits& limits, Head& head) {
-  const auto first = line.find(' ');
-  const auto last = line.rfind(' ');
-  if (first == std::string_view::npos || first == last) {
-    malformed("the request line is not METHOD TARGET VERSION");
-  }
-  head.method = line.substr(0, first);
-  if (!is_token(head.method) || head.method.size() > 32) malformed("the method is no token");
-  const std::string_view version = line.substr(last + 1);
+/// Finds out what is wrong with a request line that Beast has refused.
+[[noreturn]] void refuse_request_line(std::string_view line, const beast::error_code& error) {
+  if (std::ranges::count(line, ' ') < 2) malformed("the request line is not METHOD TARGET VERSION");
+  if (error == beast::http::error::bad_method) malformed("the method is no token");
+  const std::string_view version = line.substr(line.rfind(' ') + 1);
   if (!version.starts_with("HTTP/")) malformed("the request line does not end with a version");
   if (version != "HTTP/1.1" && version != "HTTP/1.0") {
     refuse(505, "version_not_supported", "only HTTP/1.1 and HTTP/1.0 are spoken here");
   }
-  parse_target(line.substr(first + 1, last - first - 1), limits, head);
-  return version.back() - '0';
+  refuse_target();
 }
 
-Field parse_field(std::string_view line) {
-  const auto colon = line.find(':');
-  if (colon == std::string_view::npos || !is_token(line.substr(0, colon))) {
-    malformed("a header field is not NAME: VALUE");
+/// Fills a Head with views into the text, which Beast's own messages would copy.
+class HeadParser final : public beast::http::basic_parser<true> {
+ public:
+  HeadParser(Head& head, const HeadLimits& limits) : head_(head), limits_(limits) {
+    // The connection limits the size of a head, and each route that of its body.
+    header_limit(std::numeric_limits<std::uint32_t>::max());
+    body_limit(boost::none);
   }
-  return {line.substr(0, colon), trimmed(line.substr(colon + 1))};
-}
+
+  /// Returns the minor version: HTTP/1.x.
+  int parse(std::string_view text) {
+    // Beast would join a folded line to the one before, in a buffer of its own.
+    if (text.contains("\r\n ") || text.contains("\r\n\t")) refuse_field();
+    for (beast::error_code error;;) {
+      text.remove_prefix(put(boost::asio::buffer(text), error));
+      if (!error) return minor_version_;
+      const std::string_view line = text.substr(0, text.find("\r\n"));
+      take_refused_line(line, error);
+      text.remove_prefix(std::min(line.size() + 2, text.size()));
+    }
+  }
+
+ private:
+  /// Beast also judges the values of Connection, Content-Length and Transfer-Encoding, by other
+  /// rules than ours. Such a field is kept, and judged once all fields are known.
+  void take_refused_line(std::string_view line, const beast::error_code& error) {
+    using Error = beast::http::error;
+    const auto is_control = [](unsigned char byte) {
+      return (byte < ' ' && byte != '\t') || byte == 0x7F;
+    };
+    if (error == Error::bad_line_ending || std::ranges::any_of(line, is_control)) {
+      malformed("the request head holds a control character");
+    }
+    if (head_.method.empty()) refuse_request_line(line, error);
+    if (error == Error::need_more) malformed("a line of the request head does not end with CR LF");
+    if (error == Error::bad_field) refuse_field();
+    const auto colon = line.find(':');
+    add({line.substr(0, colon), trimmed(line.substr(colon + 1))});
+  }
+
+  void add(const Field& field) {
+    if (head_.fields.size() == limits_.fields_max) {
+      refuse(431, "too_many_fields",
+             "the request has more than " + std::to_string(limits_.fields_max) + " header fields");
+    }
+    head_.fields.push_back(field);
+  }
+
+  void on_request_impl(beast::http::verb, beast::string_view method, beast::string_view target,
+                       int version, beast::error_code&) override {
+    if (method.size() > 32) malformed("the method is no token");
+    head_.method = method;
+    take_target(target, limits_, head_);
+    minor_version_ = version % 10;
+  }
+  void on_field_impl(beast::http::field, beast::string_view name, beast::string_view value,
+                     beast::error_code&) override {
+    add({name, value});
+  }
+  void on_response_impl(int, beast::string_view, int, beast::error_code&) override {}
+  void on_header_impl(beast::error_code&) override {}
+  void on_body_init_impl(const boost::optional<std::uint64_t>&, beast::error_code&) override {}
+  std::size_t on_body_impl(beast::string_view, beast::error_code&) override { return 0; }
+  void on_chunk_header_impl(std::uint64_t, beast::string_view, beast::error_code&) override {}
+  std::size_t on_chunk_body_impl(std::uint64_t, beast::string_view, beast::error_code&) override {
+    return 0;
+  }
+  void on_finish_impl(beast::error_code&) override {}
+
+  Head& head_;
+  const HeadLimits& limits_;
+  int minor_version_ = 1;
+};
 
 std::size_t count(const Head& head, std::string_view name) {
   return static_cast<std::size_t>(
@@ -140,8 +176,7 @@ void parse_connection(Head& head, int minor_version) {
 }  // namespace
 
 bool same_name(std::string_view left, std::string_view right) {
-  return std::equal(left.begin(), left.end(), right.begin(), right.end(),
-                    [](char one, char other) { return lower(one) == lower(other); });
+  return beast::iequals(left, right);
 }
 
 bool Head::lists(std::string_view name, std::string_view word) const {
@@ -165,15 +200,8 @@ std::optional<std::string_view> Head::field(std::string_view name) const {
 
 Head parse_head(std::string_view text, const HeadLimits& limits) {
   Head head;
-  const int minor_version = parse_request_line(take_line(text), limits, head);
   head.fields.reserve(8);
-  for (std::string_view line = take_line(text); !line.empty(); line = take_line(text)) {
-    if (head.fields.size() == limits.fields_max) {
-      refuse(431, "too_many_fields",
-             "the request has more than " + std::to_string(limits.fields_max) + " header fields");
-    }
-    head.fields.push_back(parse_field(line));
-  }
+  const int minor_version = HeadParser(head, limits).parse(text);
   parse_framing(head, minor_version);
   parse_connection(head, minor_version);
   return head;

@@ -52,6 +52,7 @@ TEST_CASE("Connection is a list of words") {
   CHECK_FALSE(keeps_alive("Connection: TE, close\r\n"));
   CHECK_FALSE(keeps_alive("Connection: TE\r\nConnection: ,Close ,\r\n"));
   CHECK(keeps_alive("Connection: closed, keep-alive\r\n"));
+  CHECK_FALSE(keeps_alive("Connection: keep-alive;timeout=5\r\nConnection: close\r\n"));
 }
 
 TEST_CASE("a connection ends after a request that says so or is of HTTP 1.0") {
@@ -73,6 +74,8 @@ TEST_CASE("a head that two readers could take for two things is refused") {
       "GET / HTTP/1.1\r\nContent-Length: 99999999999999999999\r\n\r\n",
       "GET / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n",
       "GET / HTTP/1.1\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n",
+      "GET / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\n",
+      "GET / HTTP/1.1\r\nContent-Length: 1, 1\r\n\r\n", "GET / HTTP/1.1\r\nA:\r\n\tb\r\n\r\n",
       "GET / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n",
       "GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n");
 
