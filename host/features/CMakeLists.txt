@@ -1,7 +1,7 @@
 include(GNUInstallDirs)
 
 stepd_add_room(stepd_features FOLDERS * */*
-  LIBRARIES stepd_config stepd_exports stepd_operations stepd_rehearsal stepd_version stepd_workers
+  LIBRARIES stepd_config stepd_exports stepd_operations stepd_version stepd_workers stepd_workshop
   PkgConfig::nghttp2 Poco::NetSSL)
 
 # An entry of the table of operations is served by the function of its name, or by the one it names.
