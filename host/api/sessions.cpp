@@ -1,4 +1,3 @@
-#include "host/features/access/render_access.hpp"
 #include "host/features/audited.hpp"
 #include "host/features/routes.hpp"
 
@@ -6,29 +5,6 @@
 /// the audit and not announced.
 namespace stepd::http {
 namespace {
-
-void write_sign_on(JsonWriter& json, const Scope& scope) {
-  const auto sign_on = scope.access.sign_on();
-  json.key("tenant_roles");
-  json.begin_object();
-  for (const auto& [tenant, role] : scope.caller.tenant_roles) json.member(tenant, name_of(role));
-  json.end_object();
-  json.member_or_null("sign_out_url", sign_on ? sign_on->settings().sign_out_url : "");
-}
-
-Reply caller_reply(const Scope& scope, const std::string& secret = {}) {
-  const access::Caller& caller = scope.caller;
-  Reply reply{.status = secret.empty() ? 200 : 201};
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("actor", caller.actor);
-  json.member("role", name_of(caller.role));
-  write_tenants(json, caller.tenants);
-  if (caller.claim) write_sign_on(json, scope);
-  if (!secret.empty()) json.member("secret", secret);
-  json.end_object();
-  return reply;
-}
 
 /// Otherwise a session could last for ever, or outlast the sign-in at a proxy.
 void refuse_session(const Scope& scope) {
@@ -50,26 +26,34 @@ Answer show_dashboard(const Scope& scope, Request& request) {
            "[\"unix:PATH\", \"tcp:127.0.0.1:7711\"] into its configuration and start it again");
   }
   note(scope, request, access::outcome_done);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("address", address + "/#code=" + scope.access.sessions.invite(scope.caller));
-  json.end_object();
-  return reply;
+  return reply_of(api::Dashboard{address + "/#code=" + scope.access.sessions.invite(scope.caller)});
+}
+
+api::Caller show_caller(const Scope& scope, const api::ShowCallerRequest&) {
+  const access::Caller& caller = scope.caller;
+  api::Caller response{.actor = caller.actor,
+                       .role = std::string(name_of(caller.role)),
+                       .tenants = unless_empty(caller.tenants)};
+  if (!caller.claim) return response;
+  auto& roles = response.tenant_roles.emplace();
+  for (const auto& [tenant, role] : caller.tenant_roles) roles.emplace_back(tenant, name_of(role));
+  const auto sign_on = scope.access.sign_on();
+  response.sign_out_url = unless_empty(sign_on ? sign_on->settings().sign_out_url : "");
+  return response;
 }
 
 Answer log_in(const Scope& scope, Request& request) {
   refuse_session(scope);
   note(scope, request, access::outcome_done);
-  return caller_reply(scope, scope.access.sessions.begin(scope.caller));
+  api::Caller caller = show_caller(scope, request);
+  caller.secret = scope.access.sessions.begin(scope.caller);
+  return reply_of(caller, 201);
 }
-
-Answer show_caller(const Scope& scope, Request&) { return caller_reply(scope); }
 
 Answer log_out(const Scope& scope, Request& request) {
   scope.access.sessions.end(scope.caller);
   note(scope, request, access::outcome_done);
-  return caller_reply(scope);
+  return reply_of(show_caller(scope, request));
 }
 
 }  // namespace stepd::http

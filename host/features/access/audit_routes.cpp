@@ -1,5 +1,4 @@
 #include "base/http/text.hpp"
-#include "base/json/json_writer.hpp"
 #include "host/features/access/render_access.hpp"
 #include "host/features/access/secret_text.hpp"
 #include "host/features/routes.hpp"
@@ -7,14 +6,13 @@
 namespace stepd::http {
 namespace {
 
-storage::AuditFilter audit_filter_in(const Query& query, engine::TimePoint now) {
-  storage::AuditFilter filter{.actor = query.one("by").value_or(""),
-                              .verb = query.one("verb").value_or(""),
-                              .object = query.one("object").value_or(""),
-                              .tenant = query.one("of_tenant").value_or("")};
-  if (const auto before = query.number("before"))
-    filter.before = static_cast<std::int64_t>(*before);
-  const auto since = query.one("since");
+storage::AuditFilter audit_filter_in(const api::ListAuditRequest& request, engine::TimePoint now) {
+  storage::AuditFilter filter{.actor = request.by.value_or(""),
+                              .verb = request.verb.value_or(""),
+                              .object = request.object.value_or(""),
+                              .tenant = request.of_tenant.value_or("")};
+  if (request.before) filter.before = static_cast<std::int64_t>(*request.before);
+  const std::optional<std::string>& since = request.since;
   if (!since) return filter;
   const auto span = text::parse_span(*since);
   const auto begin = span ? now - *span : instant_or_date(*since);
@@ -27,61 +25,44 @@ storage::AuditFilter audit_filter_in(const Query& query, engine::TimePoint now) 
   return filter;
 }
 
-void write_deed(JsonWriter& json, const storage::AuditRow& row) {
+api::AuditPageAudit audit_entry(const storage::AuditRow& row) {
   const access::Deed& deed = row.deed;
-  json.begin_object();
-  json.member("number", row.number);
-  json.member("at", to_text(row.at));
-  json.member_or_null("actor", deed.actor);
-  json.member_or_null("on_behalf_of", deed.on_behalf_of);
-  json.member_or_null("door", deed.door);
-  json.member_or_null("tenant", deed.tenant);
-  json.member("verb", deed.verb);
-  json.member_or_null("object", deed.object);
-  json.member_or_null("details", deed.details);
-  json.member_or_null("request_id", deed.request);
-  json.member_or_null("reason", deed.reason);
-  json.member("outcome", deed.outcome.empty() ? "unknown" : deed.outcome);
-  json.end_object();
+  return {.number = row.number,
+          .at = to_text(row.at),
+          .actor = unless_empty(deed.actor),
+          .on_behalf_of = unless_empty(deed.on_behalf_of),
+          .door = unless_empty(deed.door),
+          .tenant = unless_empty(deed.tenant),
+          .verb = deed.verb,
+          .object = unless_empty(deed.object),
+          .details = unless_empty(deed.details),
+          .request_id = unless_empty(deed.request),
+          .reason = unless_empty(deed.reason),
+          .outcome = deed.outcome.empty() ? "unknown" : deed.outcome};
 }
 
 }  // namespace
 
-Answer list_audit(const Scope& scope, Request& request) {
-  const std::size_t limit = request.query.limit();
-  auto rows =
-      scope.access.store.deeds(audit_filter_in(request.query, scope.host.now().wall), limit + 1);
-  const bool more = cut_to(limit, rows);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("audit");
-  json.begin_array();
-  for (const storage::AuditRow& row : rows) write_deed(json, row);
-  json.end_array();
-  json.key("next");
-  more ? json.integer(rows.back().number) : json.null();
-  json.end_object();
-  return reply;
+api::AuditPage list_audit(const Scope& scope, const api::ListAuditRequest& request) {
+  const storage::AuditFilter filter = audit_filter_in(request, scope.host.now().wall);
+  api::AuditPage page{
+      .audit = list_of(scope.access.store.deeds(filter, request.limit + 1), audit_entry)};
+  if (cut_to(request.limit, page.audit)) page.next = page.audit.back().number;
+  return page;
 }
 
-Answer verify_audit(const Scope& scope, Request& request) {
-  const std::string head = request.query.one("head").value_or("");
+api::AuditVerdict verify_audit(const Scope& scope, const api::VerifyAuditRequest& request) {
+  const std::string head = request.head.value_or("");
   if (!head.empty() && head.size() != access::hash_of({}).size()) {
     refuse(
         400, "bad_parameter",
         "the parameter head is not a hash of 64 digits: take one from the log's line `audit head`");
   }
   const access::ChainVerdict verdict = access::verify_chain(scope.access.store, head);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("rows", verdict.rows);
-  json.member_or_null("since", verdict.rows == 0 ? "" : to_text(verdict.since));
-  json.member_or_null("head", verdict.head);
-  json.member_or_null("fault", verdict.fault);
-  json.end_object();
-  return reply;
+  return {.rows = verdict.rows,
+          .since = unless_empty(verdict.rows == 0 ? "" : to_text(verdict.since)),
+          .head = unless_empty(verdict.head),
+          .fault = unless_empty(verdict.fault)};
 }
 
 }  // namespace stepd::http

@@ -18,12 +18,6 @@ inline void write_strings(JsonWriter& json, std::string_view name,
   json.end_array();
 }
 
-/// The member "tenants"; null where there are none, which stands for all.
-inline void write_tenants(JsonWriter& json, const std::vector<std::string>& tenants) {
-  if (tenants.empty()) return json.member("tenants", nullptr);
-  write_strings(json, "tenants", tenants);
-}
-
 /// A date stands for its begin, in UTC.
 [[nodiscard]] inline std::optional<engine::TimePoint> instant_or_date(const std::string& said) {
   if (const auto time = text::parse_zoned_time(said).time) return time->instant();

@@ -1,5 +1,4 @@
 #include "base/http/text.hpp"
-#include "base/json/json_value.hpp"
 #include "host/features/access/render_access.hpp"
 #include "host/features/audited.hpp"
 #include "host/features/json_body.hpp"
@@ -10,8 +9,8 @@
 namespace stepd::http {
 namespace {
 
-void require_word(const std::string& word, const std::string& pointer, const JsonBody& body) {
-  const std::size_t bytes_max = body.limits().name_bytes_max;
+void require_word(const Scope& scope, const std::string& word, const std::string& pointer) {
+  const std::size_t bytes_max = scope.settings.limits.name_bytes_max;
   if (engine::is_word(word) && word.size() <= bytes_max) return;
   invalid("bad_name", pointer,
           "must have 1 to " + std::to_string(bytes_max) +
@@ -19,27 +18,20 @@ void require_word(const std::string& word, const std::string& pointer, const Jso
 }
 
 /// Who names a tenant as in any other request does not mean all.
-std::vector<std::string> tenants_in(const JsonBody& body, const Request& request) {
-  std::vector<std::string> tenants;
-  if (!body.member("tenants").starts_with('[')) {
-    if (request.head.field("X-Stepd-Tenant")) tenants.push_back(request.tenant);
-    return tenants;
+std::vector<std::string> tenants_in(const Scope& scope, const api::TokenToAdd& body,
+                                    const Request& request) {
+  if (!body.tenants) {
+    if (request.head.field("X-Stepd-Tenant")) return {request.tenant};
+    return {};
   }
-  const boost::json::value listed = text::value_of(body.member("tenants"));
-  for (const auto& tenant : listed.get_array()) {
-    require_word(tenants.emplace_back(tenant.as_string()), "/tenants", body);
-  }
-  return tenants;
+  for (const std::string& tenant : *body.tenants) require_word(scope, tenant, "/tenants");
+  return *body.tenants;
 }
 
-access::TokenRole role_in(const JsonBody& body) {
-  access::TokenRole role{.name = body.name("role")};
-  if (body.member("steps").starts_with('[')) {
-    const boost::json::value listed = text::value_of(body.member("steps"));
-    for (const auto& prefix : listed.get_array()) {
-      require_word(role.step_prefixes.emplace_back(prefix.as_string()), "/steps", body);
-    }
-  }
+access::TokenRole role_in(const Scope& scope, const api::TokenToAdd& body) {
+  access::TokenRole role{.name = checked_name(scope, "role", body.role)};
+  if (body.steps) role.step_prefixes = *body.steps;
+  for (const std::string& prefix : role.step_prefixes) require_word(scope, prefix, "/steps");
   if (role.name == "work" && role.step_prefixes.empty()) {
     invalid("wrong_value", "/steps",
             "is required for the role work: name the prefixes of the step types that the worker "
@@ -51,9 +43,10 @@ access::TokenRole role_in(const JsonBody& body) {
   return role;
 }
 
-std::optional<engine::TimePoint> end_in(const JsonBody& body, engine::TimePoint now) {
-  if (!body.member("expires").starts_with('"')) return std::nullopt;
-  const std::string said = body.name("expires");
+std::optional<engine::TimePoint> end_in(const Scope& scope, const api::TokenToAdd& body,
+                                        engine::TimePoint now) {
+  if (!body.expires) return std::nullopt;
+  const std::string said = checked_name(scope, "expires", body.expires);
   const auto span = text::parse_span(said);
   const auto end = span ? now + *span : instant_or_date(said);
   if (end && *end > now) return end;
@@ -63,56 +56,46 @@ std::optional<engine::TimePoint> end_in(const JsonBody& body, engine::TimePoint 
               in_quotes(said));
 }
 
-void write_token(JsonWriter& json, const access::Tokens::Made& made, engine::TimePoint now) {
-  const storage::TokenRow& row = made.row;
-  json.begin_object();
-  json.member("id", row.id);
-  json.member("name", row.name);
+api::Token described_token(const storage::TokenRow& row, engine::TimePoint now) {
   const access::TokenRole role = access::role_of(row);
-  json.member("role", role.name);
-  if (!role.step_prefixes.empty()) write_strings(json, "steps", role.step_prefixes);
-  write_tenants(json, row.tenants);
-  json.member("state", name_of(access::state_of(row, now)));
-  json.member("created_at", to_text(row.made_at));
-  json.member_or_null("expires_at", row.expires_at ? to_text(*row.expires_at) : "");
-  json.member_or_null("used_on", row.used_on ? to_text(*row.used_on).substr(0, 10) : "");
-  if (!made.token.empty()) json.member("token", made.token);
-  json.end_object();
+  return {.id = row.id,
+          .name = row.name,
+          .role = role.name,
+          .steps = unless_empty(role.step_prefixes),
+          .tenants = unless_empty(row.tenants),
+          .state = std::string(name_of(access::state_of(row, now))),
+          .created_at = to_text(row.made_at),
+          .expires_at = maybe_text(row.expires_at),
+          .used_on = unless_empty(row.used_on ? to_text(*row.used_on).substr(0, 10) : "")};
 }
 
 }  // namespace
 
 Answer add_token(const Scope& scope, Request& request) {
-  const JsonBody body = json_body_of(scope, request);
+  api::TokenToAdd body;
+  read_body(scope, request, body);
   const engine::TimePoint now = scope.host.now().wall;
-  const access::TokenRole role = role_in(body);
-  const storage::TokenRow wanted{.name = body.needed_name("name"),
+  const access::TokenRole role = role_in(scope, body);
+  const storage::TokenRow wanted{.name = required_name(scope, "name", body.name),
                                  .role = access::stored_text(role),
-                                 .tenants = tenants_in(body, request),
-                                 .expires_at = end_in(body, now)};
-  require_word(wanted.name, "/name", body);
+                                 .tenants = tenants_in(scope, body, request),
+                                 .expires_at = end_in(scope, body, now)};
+  require_word(scope, wanted.name, "/name");
   if (!wanted.tenants.empty() &&
       (role.name == "administer" || role.name == "observe" || role.name == "work")) {
     invalid("wrong_value", "/tenants",
             "must be left out: the role " + role.name + " is about the whole daemon");
   }
-  Reply reply{.status = 201};
-  JsonWriter json(reply.body);
-  write_token(json, scope.access.tokens.add(wanted), now);
-  return reply;
+  const access::Tokens::Made made = scope.access.tokens.add(wanted);
+  api::Token token = described_token(made.row, now);
+  token.token = made.token;
+  return reply_of(token, 201);
 }
 
-Answer list_tokens(const Scope& scope, Request&) {
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("tokens");
-  json.begin_array();
-  for (const auto& row : scope.access.tokens.all())
-    write_token(json, {row, {}}, scope.host.now().wall);
-  json.end_array();
-  json.end_object();
-  return reply;
+api::Tokens list_tokens(const Scope& scope, const api::ListTokensRequest&) {
+  const engine::TimePoint now = scope.host.now().wall;
+  return {list_of(scope.access.tokens.all(),
+                  [now](const auto& row) { return described_token(row, now); })};
 }
 
 /// Noted, not announced: who fills the disk must not keep his token by that.
@@ -138,10 +121,7 @@ Answer revoke_token(const Scope& scope, Request& request) {
     refuse(404, "no_such_token",
            "no token has the id " + in_quotes(request.subject) + " (see: GET /v1/tokens)");
   }
-  Reply reply;
-  JsonWriter json(reply.body);
-  write_token(json, {*row, {}}, scope.host.now().wall);
-  return reply;
+  return reply_of(described_token(*row, scope.host.now().wall));
 }
 
 }  // namespace stepd::http

@@ -1,5 +1,4 @@
 #include "base/encoding/utf8.hpp"
-#include "base/json/json_writer.hpp"
 #include "host/features/doctor/upkeep.hpp"
 #include "host/features/routes.hpp"
 
@@ -20,12 +19,8 @@ std::string reload_summary(const ConfigReload& reload) {
   return text::readable(summary, reload_summary_bytes_max);
 }
 
-void write_reload_list(JsonWriter& json, std::string_view key,
-                       const std::vector<std::string>& names) {
-  json.key(key);
-  json.begin_array();
-  for (const std::string& name : names) json.text(name);
-  json.end_array();
+api::ConfigReloadChange listed_change(const ConfigChange& change) {
+  return {.key = change.key, .change = std::string(change_word(change.kind))};
 }
 
 }  // namespace
@@ -41,26 +36,13 @@ std::string to_text(const std::vector<ConfigChange>& changes) {
 Answer reload_config(const Scope& scope, Request& request) {
   static_cast<void>(request.body.all(1024));
   const ConfigReload reload = scope.settings.upkeep->reload();
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("host", reload.host);
-  json.member_or_null("file", reload.file);
-  json.key("changes");
-  json.begin_array();
-  for (const ConfigChange& change : reload.changes) {
-    json.begin_object();
-    json.member("key", change.key);
-    json.member("change", change_word(change.kind));
-    json.end_object();
-  }
-  json.end_array();
-  write_reload_list(json, "plugins", reload.plugins);
-  write_reload_list(json, "needs_restart", reload.needs_restart);
-  if (!reload.warnings.empty()) write_reload_list(json, "warnings", reload.warnings);
-  json.member("summary", reload_summary(reload));
-  json.end_object();
-  return reply;
+  return reply_of(api::ConfigReload{.host = reload.host,
+                                    .file = unless_empty(reload.file),
+                                    .changes = list_of(reload.changes, listed_change),
+                                    .plugins = reload.plugins,
+                                    .needs_restart = reload.needs_restart,
+                                    .warnings = unless_empty(reload.warnings),
+                                    .summary = reload_summary(reload)});
 }
 
 }  // namespace stepd::http

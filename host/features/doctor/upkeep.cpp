@@ -5,7 +5,6 @@
 #include <cstdlib>
 #include <memory>
 
-#include "base/json/json_writer.hpp"
 #include "base/system/thread_clock.hpp"
 #include "base/time/span.hpp"
 #include "host/features/audited.hpp"
@@ -56,6 +55,15 @@ class BackupSource final : public Source {
   engine::Duration worked_{};
 };
 
+api::FindingsFinding listed_finding(const Finding& finding) {
+  return {.check = finding.check,
+          .state = std::string(name_of(finding.state)),
+          .fact = finding.fact,
+          .remedy = unless_empty(finding.remedy),
+          .code = finding.code,
+          .values = {finding.values.begin(), finding.values.end()}};
+}
+
 }  // namespace
 
 std::string_view name_of(Finding::State state) {
@@ -85,9 +93,10 @@ Answer back_up(const Scope& scope, Request& request) {
   return Download{bytes, std::make_shared<BackupSource>(std::move(backup), announced)};
 }
 
-Answer confirm_backup(const Scope& scope, Request& request) {
+api::ConfirmBackupResponse confirm_backup(const Scope& scope,
+                                          const api::ConfirmBackupRequest& request) {
   // The audit entry of this request keeps the interval.
-  if (const auto every = request.query.one("every"); every && !text::parse_span(*every)) {
+  if (request.every && !text::parse_span(*request.every)) {
     refuse(400, "bad_parameter", "every must be a duration such as 1h");
   }
   const auto made = scope.access.store.deeds({.verb = "back_up", .object = request.subject}, 1);
@@ -95,46 +104,19 @@ Answer confirm_backup(const Scope& scope, Request& request) {
     refuse(404, "no_such_backup",
            "no backup of this stepd ends with these digits (see: POST /v1/backup)");
   }
-  const std::uint64_t damaged = damaged_records_in(made.front().deed.details);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("damaged_records", damaged);
-  json.key("erasures");
-  json.begin_array();
+  api::ConfirmBackupResponse report{.damaged_records =
+                                        damaged_records_in(made.front().deed.details)};
+  auto& erasures = report.erasures.emplace();
   if (ErasureMarks* marks = scope.settings.erasure_marks) {
-    const std::string file = request.query.one("file").value_or("");
+    const std::string file = request.file.value_or("");
     if (file.starts_with('/') && !file.contains('\n')) marks->note_backup(file);
-    for (const std::string& mark : marks->all()) json.text(mark);
+    for (const std::string& mark : marks->all()) erasures.push_back(mark);
   }
-  json.end_array();
-  json.end_object();
-  return reply;
+  return report;
 }
 
-Answer examine_host(const Scope& scope, Request& request) {
-  const bool is_deep = request.query.truth("deep").value_or(false);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("findings");
-  json.begin_array();
-  for (const Finding& finding : scope.settings.upkeep->examine(is_deep)) {
-    json.begin_object();
-    json.member("check", finding.check);
-    json.member("state", name_of(finding.state));
-    json.member("fact", finding.fact);
-    json.member_or_null("remedy", finding.remedy);
-    json.member("code", finding.code);
-    json.key("values");
-    json.begin_object();
-    for (const auto& [name, value] : finding.values) json.member(name, value);
-    json.end_object();
-    json.end_object();
-  }
-  json.end_array();
-  json.end_object();
-  return reply;
+api::Findings examine_host(const Scope& scope, const api::ExamineHostRequest& request) {
+  return {list_of(scope.settings.upkeep->examine(request.deep.value_or(false)), listed_finding)};
 }
 
 }  // namespace stepd::http

@@ -49,21 +49,20 @@ HostLine find_host(const std::string& subject, const HostList& list) {
              ": give one of the epochs " + epochs + " instead (see: GET /v1/hosts)");
 }
 
-void write_host_fields(JsonWriter& json, const Scope& scope, const HostLine& host,
-                       const HostList& list) {
-  json.member("name", host.identity.name);
-  json.member("epoch", host.epoch.value);
-  json.member("number", host.number);
-  json.member("state", name_of(state_of(host, list)));
-  json.member("this_host", host.epoch == scope.host.epoch());
-  json.member("version", host.identity.version);
-  write_time(json, "started_at", host.started_at);
-  write_time(json, "last_beat_at", host.beat_at);
-  write_span(json, "silent_for", silence_of(host, list));
-  write_span(json, "lease", host.identity.lease);
-  json.member("workers", host.identity.workers);
-  json.member("jobs_held", host.jobs_held);
-  json.member("calls_running", host.calls_running);
+api::Host described_host(const Scope& scope, const HostLine& host, const HostList& list) {
+  return {.name = host.identity.name,
+          .epoch = host.epoch.value,
+          .number = host.number,
+          .state = std::string(name_of(state_of(host, list))),
+          .this_host = host.epoch == scope.host.epoch(),
+          .version = host.identity.version,
+          .started_at = to_text(host.started_at),
+          .last_beat_at = to_text(host.beat_at),
+          .silent_for = unless_zero(silence_of(host, list)),
+          .lease = unless_zero(host.identity.lease),
+          .workers = host.identity.workers,
+          .jobs_held = host.jobs_held,
+          .calls_running = host.calls_running};
 }
 
 engine::Catalogue catalogue_of(const Scope& scope, const HostLine& host) {
@@ -97,8 +96,9 @@ HostList once_host_knows(storage::Hosts& hosts, engine::Epoch epoch) {
   return list;
 }
 
-Reply set_host_draining(const Scope& scope, Request& request, bool draining) {
-  const std::string actor = json_body_of(scope, request).name("actor");
+api::Host set_host_draining(const Scope& scope, const api::DrainHostRequest& request,
+                            bool draining) {
+  const std::string actor = checked_name(scope, "actor", request.body.actor);
   storage::Hosts* hosts = scope.host.hosts();
   const HostLine before = find_host(request.subject, all_hosts(scope));
   const bool changes = before.draining != draining;
@@ -109,74 +109,49 @@ Reply set_host_draining(const Scope& scope, Request& request, bool draining) {
   const HostList list = hosts == nullptr ? all_hosts(scope) : once_host_knows(*hosts, before.epoch);
   const HostLine* host = host_with(list, before.epoch);
   if (host == nullptr) refuse_unknown_host(request.subject, list);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  write_host_fields(json, scope, *host, list);
-  json.member("changed", changes);
-  json.end_object();
-  return reply;
+  api::Host response = described_host(scope, *host, list);
+  response.changed = changes;
+  return response;
 }
 
 }  // namespace
 
-Answer list_hosts(const Scope& scope, Request&) {
-  const bool is_shared = scope.host.hosts() != nullptr;
+api::Hosts list_hosts(const Scope& scope, const api::ListHostsRequest&) {
   const HostList list = all_hosts(scope);
-  Reply reply;
-  JsonWriter json(reply.body);
-  const auto write_host = [&](const HostLine& host) {
-    json.begin_object();
-    write_host_fields(json, scope, host, list);
-    json.end_object();
-  };
-  json.begin_object();
-  json.member("shared", is_shared);
-  json.key("hosts");
-  json.begin_array();
-  if (is_shared) std::ranges::for_each(list.hosts, write_host);
-  json.end_array();
-  if (!is_shared) {
-    json.key("only_host");
-    write_host(list.hosts.front());
+  if (scope.host.hosts() == nullptr) {
+    return {.only_host = described_host(scope, list.hosts.front(), list)};
   }
-  json.end_object();
-  return reply;
+  api::Hosts response{.shared = true};
+  for (const HostLine& host : list.hosts)
+    response.hosts.push_back(described_host(scope, host, list));
+  return response;
 }
 
-Answer show_host(const Scope& scope, Request& request) {
+api::Host show_host(const Scope& scope, const api::ShowHostRequest& request) {
   const HostList list = all_hosts(scope);
   const HostLine host = find_host(request.subject, list);
   const engine::Catalogue catalogue = catalogue_of(scope, host);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  write_host_fields(json, scope, host, list);
-  json.key("step_types");
-  json.begin_array();
+  api::Host response = described_host(scope, host, list);
+  auto& types = response.step_types.emplace();
   for (const auto& [name, type] : catalogue.types) {
-    json.begin_object();
-    json.member("type", name);
-    json.member("version", type.version);
-    json.member("plugin", type.plugin);
-    json.member("module", to_text(type.module));
-    json.end_object();
+    types.push_back({.type = name,
+                     .version = type.version,
+                     .plugin = type.plugin,
+                     .module = to_text(type.module)});
   }
-  json.end_array();
-  json.end_object();
-  return reply;
+  return response;
 }
 
-Answer drain_host(const Scope& scope, Request& request) {
+api::Host drain_host(const Scope& scope, const api::DrainHostRequest& request) {
   return set_host_draining(scope, request, true);
 }
 
-Answer resume_host(const Scope& scope, Request& request) {
+api::Host resume_host(const Scope& scope, const api::ResumeHostRequest& request) {
   return set_host_draining(scope, request, false);
 }
 
-Answer bury_host(const Scope& scope, Request& request) {
-  const std::string actor = json_body_of(scope, request).name("actor");
+api::Burial bury_host(const Scope& scope, const api::BuryHostRequest& request) {
+  const std::string actor = checked_name(scope, "actor", request.body.actor);
   storage::Hosts& hosts = shared_hosts(scope);
   const HostList list = hosts.list();
   const HostLine host = find_host(request.subject, list);
@@ -193,14 +168,7 @@ Answer bury_host(const Scope& scope, Request& request) {
                ", and its calls may still run: drain it and stop it instead");
   }
   log_host_verb(scope, "host buried by request", host, actor);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("name", host.identity.name);
-  json.member("epoch", host.epoch.value);
-  json.member("jobs_freed", host.jobs_held);
-  json.end_object();
-  return reply;
+  return {.name = host.identity.name, .epoch = host.epoch.value, .jobs_freed = host.jobs_held};
 }
 
 }  // namespace stepd::http

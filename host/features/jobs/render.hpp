@@ -47,8 +47,6 @@ void write_journal_rows(JsonWriter& json, const std::vector<engine::StoredRow>& 
 
 void write_child(JsonWriter& json, const storage::ChildLine& line, const StepIds& steps);
 
-void write_plugin(JsonWriter& json, const plugin::PluginLine& line);
-
 enum class Detail { line, whole };
 /// The retry policies are those in force where a job gives none of its own.
 void write_step_type(JsonWriter& json, const engine::StepType& type, Detail detail,

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "base/json/json_value.hpp"
-#include "base/json/json_writer.hpp"
 #include "host/core/definition/argument_check.hpp"
 #include "host/core/rules/step_bodies.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
@@ -40,8 +39,9 @@ bool needs_own_undo(const engine::JobState& job, engine::StepIndex step) {
 
 class DeployCheck {
  public:
-  DeployCheck(const JsonBody& body, const engine::Catalogue& catalogue) : catalogue_(catalogue) {
-    const boost::json::value steps = text::value_of(body.member("steps"));
+  DeployCheck(const api::StepTypesToCheck& body, const engine::Catalogue& catalogue)
+      : catalogue_(catalogue) {
+    const boost::json::value steps = text::value_of(body.steps.view());
     for (const auto& entry : steps.as_object()) {
       try {
         engine::StepType type = workers::read_worker_type(entry.key(), entry.value());
@@ -50,9 +50,7 @@ class DeployCheck {
         invalid("wrong_value", "/steps", error.what());
       }
     }
-    if (!body.member("removed").starts_with('[')) return;
-    const boost::json::value removed = text::value_of(body.member("removed"));
-    for (const boost::json::value& name : removed.as_array()) removed_.emplace(name.as_string());
+    if (body.removed) removed_.insert(body.removed->begin(), body.removed->end());
   }
 
   /// A function that has started an operation is left to the replay of its history.
@@ -162,18 +160,12 @@ std::size_t check_schedules(DeployCheck& check, const Scope& scope, const std::s
   return count;
 }
 
-void write_stranded(JsonWriter& json, const std::set<StrandedStep>& found) {
-  json.begin_array();
-  for (const StrandedStep& each : found) {
-    json.begin_object();
-    json.member_or_null("job", each.job);
-    json.member_or_null("schedule", each.schedule);
-    json.member("step", each.step);
-    json.member("step_type", each.type);
-    json.member("message", each.message);
-    json.end_object();
-  }
-  json.end_array();
+api::StrandedStepsProblem stranded_problem(const StrandedStep& stranded) {
+  return {.job = unless_empty(stranded.job),
+          .schedule = unless_empty(stranded.schedule),
+          .step = stranded.step,
+          .step_type = stranded.type,
+          .message = stranded.message};
 }
 
 }  // namespace
@@ -181,8 +173,9 @@ void write_stranded(JsonWriter& json, const std::set<StrandedStep>& found) {
 Answer check_step_types(const Scope& scope, Request& request) {
   constexpr std::size_t page_jobs = 1000;
   constexpr std::size_t steps_bytes_max = std::size_t{4} << 20U;
-  const JsonBody body = json_body_of(scope, request, steps_bytes_max);
-  const std::string cursor = body.name("after");
+  const auto body =
+      api::from_json<api::StepTypesToCheck>(json_body_of(scope, request, steps_bytes_max).whole());
+  const std::string cursor = checked_name(scope, "after", body.after);
   const std::optional<engine::JobId> after = engine::parse_job_id(cursor);
   if (!after && !cursor.empty()) invalid("wrong_value", "/after", "must be the `next` of a page");
   const auto catalogue = scope.host.catalogue();
@@ -198,15 +191,10 @@ Answer check_step_types(const Scope& scope, Request& request) {
     const auto job = engine::unless_damaged(scope.host.reader().find(lines[at].id));
     if (job) check.add_job(engine::fold(*job));
   });
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("checked", schedules + lines.size());
-  json.key("problems");
-  write_stranded(json, check.found());
-  json.member_or_null("next", lines.size() == page_jobs ? engine::to_text(lines.back().id) : "");
-  json.end_object();
-  return reply;
+  api::StrandedSteps page{.checked = schedules + lines.size(),
+                          .problems = list_of(check.found(), stranded_problem)};
+  if (lines.size() == page_jobs) page.next = engine::to_text(lines.back().id);
+  return reply_of(page);
 }
 
 }  // namespace stepd::http

@@ -2,10 +2,8 @@
 #include <thread>
 
 #include "base/encoding/utf8.hpp"
-#include "base/json/json_cursor.hpp"
 #include "base/time/span.hpp"
 #include "host/core/rules/rules.hpp"
-#include "host/features/jobs/render.hpp"
 #include "host/features/json_body.hpp"
 #include "host/features/routes.hpp"
 #include "host/features/workers/worker_figures.hpp"
@@ -72,8 +70,8 @@ void await_records(const Scope& scope, const std::string& name, std::vector<engi
 
 }  // namespace
 
-Answer bury_worker(const Scope& scope, Request& request) {
-  const std::string actor = json_body_of(scope, request).name("actor");
+api::WorkerBurial bury_worker(const Scope& scope, const api::BuryWorkerRequest& request) {
+  const std::string actor = checked_name(scope, "actor", request.body.actor);
   const std::string& name = request.subject;
   const workers::SilentCalls silent = silent_calls(scope);
   std::vector<engine::CallId> calls;
@@ -91,13 +89,7 @@ Answer bury_worker(const Scope& scope, Request& request) {
   scope.settings.note("worker buried by request worker=" + text::in_quotes(name) +
                       " actor=" + text::in_quotes(actor));
   await_records(scope, name, calls);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("name", name);
-  json.member("calls_ended", calls.size());
-  json.end_object();
-  return reply;
+  return {.name = name, .calls_ended = calls.size()};
 }
 
 }  // namespace stepd::http

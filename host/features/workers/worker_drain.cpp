@@ -2,7 +2,6 @@
 
 #include "base/encoding/utf8.hpp"
 #include "base/text/spelling.hpp"
-#include "host/features/jobs/render.hpp"
 #include "host/features/json_body.hpp"
 #include "host/features/posting.hpp"
 #include "host/features/routes.hpp"
@@ -51,8 +50,9 @@ bool store_drain(const Scope& scope, const std::string& name, bool is_drained) {
          "other requests keep changing the definitions, and nothing was stored: try again");
 }
 
-Reply set_worker_drained(const Scope& scope, Request& request, bool is_drained) {
-  const std::string actor = json_body_of(scope, request).name("actor");
+api::WorkerDrain set_worker_drained(const Scope& scope, const api::DrainWorkerRequest& request,
+                                    bool is_drained) {
+  const std::string actor = checked_name(scope, "actor", request.body.actor);
   const std::string& name = request.subject;
   const bool has_changed = store_drain(scope, name, is_drained);
   if (scope.settings.workers != nullptr) scope.settings.workers->follow_drains();
@@ -64,24 +64,16 @@ Reply set_worker_drained(const Scope& scope, Request& request, bool is_drained) 
   for (const workers::WorkerLine& line : listed_workers(scope)) {
     if (line.name == name) calls += line.calls;
   }
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("name", name);
-  json.member("drained", is_drained);
-  json.member("calls", calls);
-  json.member("changed", has_changed);
-  json.end_object();
-  return reply;
+  return {.name = name, .drained = is_drained, .calls = calls, .changed = has_changed};
 }
 
 }  // namespace
 
-Answer drain_worker(const Scope& scope, Request& request) {
+api::WorkerDrain drain_worker(const Scope& scope, const api::DrainWorkerRequest& request) {
   return set_worker_drained(scope, request, true);
 }
 
-Answer resume_worker(const Scope& scope, Request& request) {
+api::WorkerDrain resume_worker(const Scope& scope, const api::ResumeWorkerRequest& request) {
   return set_worker_drained(scope, request, false);
 }
 

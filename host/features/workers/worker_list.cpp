@@ -1,4 +1,5 @@
-#include "host/features/access/render_access.hpp"
+#include <ranges>
+
 #include "host/features/jobs/render.hpp"
 #include "host/features/routes.hpp"
 #include "host/features/workers/worker_figures.hpp"
@@ -6,139 +7,101 @@
 namespace stepd::http {
 namespace {
 
-struct ListedWorker {
-  const workers::WorkerLine& line;
-  std::vector<std::string> resting{};
-};
-
-template <typename Line>
-void write_listed(JsonWriter& json, std::string_view name, const std::vector<Line>& lines);
-
-void write_listed_fields(JsonWriter& json, const workers::RefusedFile& refused) {
-  json.member("file", refused.file);
-  json.member("sha256", refused.sha256);
-  json.member("reason", refused.reason);
+api::WorkersWorkerRefusal listed_refusal(const workers::RefusedFile& refused) {
+  return {.file = refused.file, .sha256 = refused.sha256, .reason = refused.reason};
 }
 
-void write_listed_fields(JsonWriter& json, const workers::RunningCall& call) {
-  json.member("job", to_text(call.id.job));
-  json.member("tenant", call.tenant);
-  json.member("step", call.step);
-  json.member("type", call.type);
-  write_time(json, "started_at", call.started_at);
+api::WorkersWorkerRunning listed_call(const workers::RunningCall& call) {
+  return {.job = to_text(call.id.job),
+          .tenant = call.tenant,
+          .step = call.step,
+          .type = call.type,
+          .started_at = to_text(call.started_at)};
 }
 
-void write_listed_fields(JsonWriter& json, const workers::CallFailure& failure) {
-  json.member("job", to_text(failure.job));
-  json.member("tenant", failure.tenant);
-  json.member("step", failure.step);
-  json.member("type", failure.type);
-  json.member("code", failure.code);
-  write_time(json, "at", failure.at);
+api::WorkersWorkerFailure listed_failure(const workers::CallFailure& failure) {
+  return {.job = to_text(failure.job),
+          .tenant = failure.tenant,
+          .step = failure.step,
+          .type = failure.type,
+          .code = failure.code,
+          .at = to_text(failure.at)};
 }
 
-void write_plugin(JsonWriter& json, const workers::PluginBuild& plugin) {
-  json.key("plugin");
-  if (plugin.file.empty()) return json.null();
-  json.begin_object();
-  json.member("file", plugin.file);
-  json.member("name", plugin.name);
-  json.member("version", plugin.version);
-  json.member("sha256", plugin.sha256);
-  json.end_object();
+std::optional<api::WorkersWorkerPlugin> served_plugin(const workers::PluginBuild& plugin) {
+  if (plugin.file.empty()) return std::nullopt;
+  return api::WorkersWorkerPlugin{
+      .file = plugin.file, .name = plugin.name, .version = plugin.version, .sha256 = plugin.sha256};
 }
 
-void write_listed_fields(JsonWriter& json, const ListedWorker& listed) {
-  const workers::WorkerLine& worker = listed.line;
-  json.member("name", worker.name);
-  json.member("state", worker_state_name(worker.state));
-  json.member("slots", worker.slots);
-  json.member("calls", worker.calls);
-  json.member("capacity", worker.capacity);
-  json.member("turn_slots", worker.turn_slots);
-  json.member("suspect_calls", worker.suspect_calls);
-  json.member("pool", to_text(worker.pool));
-  json.member_or_null("build", worker.build_label);
-  json.member_or_null("host", worker.host);
-  json.member("actor", worker.actor);
-  json.member("address", worker.address);
-  write_time(json, "connected_at", worker.connected_at);
-  write_strings(json, "step_types", worker.step_types);
-  write_strings(json, "warnings", worker.warnings);
-  write_strings(json, "labels", worker.labels);
-  json.member("drained", worker.is_drained);
-  write_strings(json, "resting", listed.resting);
-  write_plugin(json, worker.plugin);
-  write_listed(json, "refusals", worker.refusals);
-  write_listed(json, "running", worker.running);
-  write_listed(json, "failures", worker.failures);
+api::WorkersWorker listed_worker(const workers::WorkerLine& worker,
+                                 const engine::Catalogue& catalogue) {
+  return {.name = worker.name,
+          .state = std::string(worker_state_name(worker.state)),
+          .slots = worker.slots,
+          .calls = worker.calls,
+          .capacity = worker.capacity,
+          .turn_slots = worker.turn_slots,
+          .suspect_calls = worker.suspect_calls,
+          .pool = to_text(worker.pool),
+          .build = unless_empty(worker.build_label),
+          .host = unless_empty(worker.host),
+          .actor = worker.actor,
+          .address = worker.address,
+          .connected_at = to_text(worker.connected_at),
+          .step_types = worker.step_types,
+          .warnings = worker.warnings,
+          .labels = worker.labels,
+          .drained = worker.is_drained,
+          .resting = resting_types(catalogue, worker),
+          .plugin = served_plugin(worker.plugin),
+          .refusals = list_of(worker.refusals, listed_refusal),
+          .running = list_of(worker.running, listed_call),
+          .failures = list_of(worker.failures, listed_failure)};
 }
 
-void write_listed_fields(JsonWriter& json, const AwaitedWorker& worker) {
-  json.member("name", worker.name);
-  json.member("calls", worker.calls);
-  write_time(json, "since", worker.since);
-  write_time(json, "until", worker.until);
+api::WorkersAwaited listed_awaited(const AwaitedWorker& worker) {
+  return {.name = worker.name,
+          .calls = worker.calls,
+          .since = to_text(worker.since),
+          .until = to_text(worker.until)};
 }
 
-void write_listed_fields(JsonWriter& json, const PoolFigures& pool) {
-  json.member("pool", to_text(pool.pool));
-  json.member_or_null("build", pool.build_label);
-  json.member("state", std::string_view(pool.is_serving ? "serving" : "vacant"));
-  json.member("workers", pool.workers);
-  json.member("slots", pool.slots);
-  json.member("calls", pool.calls);
-  write_time(json, "since", pool.since);
-  write_strings(json, "step_types", pool.step_types);
-  write_strings(json, "labels", pool.labels);
+api::WorkersPool listed_pool(const PoolFigures& pool) {
+  return {.pool = to_text(pool.pool),
+          .build = unless_empty(pool.build_label),
+          .state = pool.is_serving ? "serving" : "vacant",
+          .workers = pool.workers,
+          .slots = pool.slots,
+          .calls = pool.calls,
+          .since = to_text(pool.since),
+          .step_types = pool.step_types,
+          .labels = pool.labels};
 }
 
-void write_listed_fields(JsonWriter& json, const BacklogFigures& backlog) {
-  json.member("type", backlog.type);
-  if (!backlog.label.empty()) json.member("label", backlog.label);
-  json.member("waits_for", backlog.waits_for);
-  json.member("jobs", backlog.jobs);
-  write_time(json, "oldest_created_at", backlog.oldest_created_at);
-}
-
-template <typename Line>
-void write_listed(JsonWriter& json, std::string_view name, const std::vector<Line>& lines) {
-  json.key(name);
-  json.begin_array();
-  for (const Line& line : lines) {
-    json.begin_object();
-    write_listed_fields(json, line);
-    json.end_object();
-  }
-  json.end_array();
+api::WorkersBacklog listed_backlog(const BacklogFigures& backlog) {
+  return {.type = backlog.type,
+          .label = unless_empty(backlog.label),
+          .waits_for = std::string(backlog.waits_for),
+          .jobs = backlog.jobs,
+          .oldest_created_at = maybe_text(backlog.oldest_created_at)};
 }
 
 }  // namespace
 
-Answer list_workers(const Scope& scope, Request&) {
+api::Workers list_workers(const Scope& scope, const api::ListWorkersRequest&) {
   constexpr std::size_t backlogs_max = 1000;
   const std::vector<workers::WorkerLine> lines = listed_workers(scope);
-  std::vector<BacklogFigures> backlogs =
+  const std::vector<BacklogFigures> backlogs =
       of_step_types(backlog_figures(scope, scope.host.step_loads()));
-  if (backlogs.size() > backlogs_max) backlogs.resize(backlogs_max);
   const auto catalogue = scope.host.catalogue();
-  std::vector<ListedWorker> listed;
-  listed.reserve(lines.size());
-  for (const workers::WorkerLine& line : lines)
-    listed.push_back({line, resting_types(*catalogue, line)});
-  std::vector<std::string> drained;
-  for (auto& row : scope.host.reader().definitions_of_kind(engine::DefinitionKind::worker))
-    drained.push_back(std::move(row.key.name));
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  write_listed(json, "workers", listed);
-  write_strings(json, "drained", drained);
-  write_listed(json, "awaited", awaited_workers(silent_calls(scope)));
-  write_listed(json, "pools", pool_figures(*catalogue, lines));
-  write_listed(json, "backlogs", backlogs);
-  json.end_object();
-  return reply;
+  const auto drained = scope.host.reader().definitions_of_kind(engine::DefinitionKind::worker);
+  return {
+      .workers = list_of(lines, [&](const auto& line) { return listed_worker(line, *catalogue); }),
+      .drained = list_of(drained, [](const auto& row) { return row.key.name; }),
+      .awaited = list_of(awaited_workers(silent_calls(scope)), listed_awaited),
+      .pools = list_of(pool_figures(*catalogue, lines), listed_pool),
+      .backlogs = list_of(backlogs | std::views::take(backlogs_max), listed_backlog)};
 }
 
 }  // namespace stepd::http

@@ -1311,8 +1311,6 @@ export type PluginRestart = {
 };
 
 export type Plugins = {
-  /** Where `stepctl plugin deploy` copies a build to have it checked. */
-  staging_folder?: string;
   plugins: Array<{
     id: string | null;
     version: string | null;
@@ -1321,6 +1319,14 @@ export type Plugins = {
     module: string | null;
     sdk: string | null;
     step_types: Array<string>;
+    /**
+     * `loaded`: accepts new jobs. `replaced`: superseded by a later build; finishes the work it
+     * started. `withdrawn`: its file was removed, it was rolled back, or its rebuild was refused
+     * under `--dev`; it executes nothing and only compensates its own steps.
+     */
+    state: "loaded" | "refused" | "replaced" | "withdrawn";
+    /** Cause and cure, if its state is that. */
+    refused: string | null;
     /** Its code runs in the daemon's own process. */
     in_process: boolean;
     /** It may open sockets. */
@@ -1338,15 +1344,9 @@ export type Plugins = {
     signed_by: string | null;
     /** A problem with the loaded plugin, and its fix; null: none. */
     warning: string | null;
-    /** Cause and cure, if its state is that. */
-    refused: string | null;
-    /**
-     * `loaded`: accepts new jobs. `replaced`: superseded by a later build; finishes the work it
-     * started. `withdrawn`: its file was removed, it was rolled back, or its rebuild was refused
-     * under `--dev`; it executes nothing and only compensates its own steps.
-     */
-    state: "loaded" | "refused" | "replaced" | "withdrawn";
   }>;
+  /** Where `stepctl plugin deploy` copies a build to have it checked. */
+  staging_folder?: string;
 };
 
 /** -100 to 100; higher runs sooner. Each point counts as 10 s of waiting. */
@@ -1764,6 +1764,13 @@ export type Status = {
   early_letters: number;
   /** Open circuit breakers of all limits and their keys. */
   breakers_open?: number;
+  /** Schedules of all tenants whose last firing was refused. */
+  schedules_failing?: number;
+  /** The first 10 of those. */
+  failing_schedules?: Array<{
+    tenant: string;
+    name: string;
+  }>;
   /** Schedules of all tenants that are not paused and have `consecutive_failures`. */
   schedules_with_failed_jobs?: number;
   /** The first 10 of those, each with its `last_failed_job`. */
@@ -1772,27 +1779,11 @@ export type Status = {
     name: string;
     job: JobId;
   }>;
-  /** Unserved backlogs, broken sources and refusing webhooks, at most 50 of each. */
-  problems?: Array<{
-    /** The `code` of the doctor's finding, such as `worker_missing`. */
-    kind: string;
-    severity: "warning" | "fault";
-    message: string;
-    remedy: string;
-    values: Record<string, string>;
-  }>;
   /** The first 10 webhooks of all tenants that are `refusing`. */
   refusing_webhooks?: Array<{
     tenant: string;
     name: string;
     refusing: string;
-  }>;
-  /** Schedules of all tenants whose last firing was refused. */
-  schedules_failing?: number;
-  /** The first 10 of those. */
-  failing_schedules?: Array<{
-    tenant: string;
-    name: string;
   }>;
   jobs_in_memory: number;
   calls_running: number;
@@ -1806,6 +1797,15 @@ export type Status = {
    * `unlimited`, or `unknown` if nothing of that kind is deleted until a host states one.
    */
   retention?: Record<string, string>;
+  /** Unserved backlogs, broken sources and refusing webhooks, at most 50 of each. */
+  problems?: Array<{
+    /** The `code` of the doctor's finding, such as `worker_missing`. */
+    kind: string;
+    severity: "warning" | "fault";
+    message: string;
+    remedy: string;
+    values: Record<string, string>;
+  }>;
   /**
    * A restore in the last seven days, and what is wrong with retention or with plugins that are
    * loaded, each with its remedy.
@@ -1955,11 +1955,13 @@ export type StepType = {
   kind: "plain" | "saga";
   title: string | null;
   plugin: string;
-  description: string | null;
+  /** Only for a workflow function. */
+  workflow_function?: boolean;
   /** Present if only other hosts of a shared store have this build. */
   elsewhere?: boolean;
   /** Present if workers offer the type; true while one of them takes calls. */
   workers?: boolean;
+  description: string | null;
   args_schema: Record<string, unknown> | null;
   output_schema: Record<string, unknown> | null;
   retry: RetryPolicy;
@@ -1967,16 +1969,14 @@ export type StepType = {
   timeout: MaybeSpan;
   heartbeat: MaybeSpan;
   compensate_timeout: MaybeSpan;
+  /** Only for a type of this host that sends requests: how long a service may work on one. */
+  request_timeout?: string | null;
   /**
    * Only if the type states it: a call outlasts at most so long an outage, within its timeout and
    * `worker_outage`.
    */
   outage?: string;
-  /** Only for a type of this host that sends requests: how long a service may work on one. */
-  request_timeout?: string;
   probe: boolean;
-  /** Only for a workflow function. */
-  workflow_function?: boolean;
   not_repeatable: boolean;
   /**
    * Whether its calls only read. An object names one argument and lists the values for which they
@@ -1992,13 +1992,13 @@ export type StepTypes = {
     version: number;
     kind: "plain" | "saga";
     title: string | null;
+    plugin: string;
+    /** Only for a workflow function. */
+    workflow_function?: boolean;
     /** Present if only other hosts of a shared store have this build. */
     elsewhere?: boolean;
     /** Present if workers offer the type; true while one of them takes calls. */
     workers?: boolean;
-    /** Only for a workflow function. */
-    workflow_function?: boolean;
-    plugin: string;
   }>;
 };
 
@@ -2278,9 +2278,9 @@ export type Token = {
   id: string;
   name: string;
   role: Role;
-  tenants: Tenants;
   /** The prefixes of step types; present for the role work. */
   steps?: Array<string>;
+  tenants: Tenants;
   state: "active" | "expired" | "revoked";
   created_at: Time;
   expires_at: MaybeTime;
@@ -2507,15 +2507,6 @@ export type WorkerDrain = {
 };
 
 export type Workers = {
-  /** The workers that are out of reach while they have calls, by name. Their jobs wait. */
-  awaited?: Array<{
-    /** `unknown` stands for the workers whose host has ended, if no host knows their names. */
-    name: string;
-    calls: number;
-    since: Time;
-    /** The last of the calls counts as lost then. */
-    until: Time;
-  }>;
   /** By name. The figures of other hosts' workers are a few seconds old. */
   workers: Array<{
     name: string;
@@ -2536,8 +2527,6 @@ export type Workers = {
     pool: string;
     /** The worker's build label. */
     build: string | null;
-    /** The labels that `runs_on` can name. */
-    labels?: Array<string>;
     /** The host that it is connected to; null unless the store is shared. */
     host: string | null;
     /** As named in the audit log. */
@@ -2548,6 +2537,8 @@ export type Workers = {
     step_types: Array<string>;
     /** Why step types were omitted. */
     warnings: Array<string>;
+    /** The labels that `runs_on` can name. */
+    labels?: Array<string>;
     /** An operator has drained it, so its state is `draining`. */
     drained?: boolean;
     /** It keeps failing these step types, and gets only trial calls of them. */
@@ -2585,13 +2576,20 @@ export type Workers = {
   }>;
   /** The names of the drained workers, whether or not they are connected. */
   drained?: Array<string>;
+  /** The workers that are out of reach while they have calls, by name. Their jobs wait. */
+  awaited?: Array<{
+    /** `unknown` stands for the workers whose host has ended, if no host knows their names. */
+    name: string;
+    calls: number;
+    since: Time;
+    /** The last of the calls counts as lost then. */
+    until: Time;
+  }>;
   /** Workers with the same steps, build and labels form a pool. The youngest comes first. */
   pools: Array<{
     pool: string;
     /** The build label of its listed workers. */
     build: string | null;
-    /** The labels that `runs_on` can name. */
-    labels?: Array<string>;
     state: "serving" | "vacant";
     /** Those in the state `connected`. */
     workers: number;
@@ -2600,6 +2598,8 @@ export type Workers = {
     calls: number;
     since: Time;
     step_types: Array<string>;
+    /** The labels that `runs_on` can name. */
+    labels?: Array<string>;
   }>;
   /** The 1,000 largest, in that order. */
   backlogs: Array<{

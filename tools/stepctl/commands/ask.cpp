@@ -10,9 +10,8 @@
 #include "tools/stepctl/client/yaml_reader.hpp"
 #include "tools/stepctl/commands/follow.hpp"
 #include "tools/stepctl/commands/job_input.hpp"
-#include "tools/stepctl/views/build_views.hpp"
-#include "tools/stepctl/views/config_views.hpp"
 #include "tools/stepctl/views/definition_lists.hpp"
+#include "tools/stepctl/views/plugin_views.hpp"
 #include "tools/stepctl/views/quota_views.hpp"
 #include "tools/stepctl/views/submitted_jobs.hpp"
 #include "tools/stepctl/views/value_views.hpp"
@@ -199,7 +198,8 @@ ExitCode run(const Session& session, const Ask& command) {
   session.output.print(indented(answer.body));
   const bool is_partial = view == view_letters_replayed &&
                           number_at(*document, "refused") + number_at(*document, "left") > 0;
-  return is_partial || tells_of_fault(*document) ? ExitCode::refused : ExitCode::done;
+  return is_partial || tells_of_fault({asked, answer, *document}) ? ExitCode::refused
+                                                                  : ExitCode::done;
 }
 
 }  // namespace stepd::stepctl

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/time/instant.hpp"
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/response.hpp"
 #include "tools/stepctl/client/wall_clock.hpp"
 #include "tools/stepctl/commands/backup_target.hpp"
 #include "tools/stepctl/commands/commands.hpp"
@@ -122,10 +122,10 @@ void print_all(Output& output, std::string_view piece) {
 }
 
 /// A restore of an earlier backup in this folder then repeats the erasures since (D19).
-void keep_marks_beside(const fs::path& backup, const json::array& marks) {
+void keep_marks_beside(const fs::path& backup, std::span<const std::string> marks) {
   const fs::path folder = backup.parent_path() / ".stepd-erasures";
-  for (const json::value& mark : marks) {
-    const fs::path file = folder / fs::path(std::string(mark.as_string())).filename();
+  for (const std::string& mark : marks) {
+    const fs::path file = folder / fs::path(mark).filename();
     fs::create_directory(folder);
     if (!fs::exists(file)) WholeFile(file).finish();
   }
@@ -143,10 +143,11 @@ json::value confirm(const Session& session, const std::string& hash, const fs::p
   try {
     const Answer told = send(session.client, stored);
     if (!told.is_good()) throw std::runtime_error("it answered " + std::to_string(told.status));
-    const json::object report = parse_object(told.body).value_or(json::object{});
-    if (!file.empty()) keep_marks_beside(file, list_at(report, "erasures"));
-    if (member(report, "damaged_records") == nullptr) return nullptr;
-    const std::int64_t damaged = number_at(report, "damaged_records");
+    const auto report = response_in<api::ConfirmBackupResponse>(told);
+    if (!report) return nullptr;
+    if (!file.empty()) keep_marks_beside(file, items_of(report->erasures));
+    if (!report->damaged_records) return nullptr;
+    const std::int64_t damaged = *report->damaged_records;
     if (damaged != 0) {
       session.output.note("warning: the backup has damaged records (" + std::to_string(damaged) +
                           "): keep the earlier backups (see: stepctl doctor --deep)\n");

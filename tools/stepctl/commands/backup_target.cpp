@@ -7,7 +7,7 @@
 #include <memory>
 #include <utility>
 
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/response.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -64,8 +64,8 @@ void warn_if_beside_store(const Session& session, const fs::path& backup) try {
       ::stat(backup.c_str(), &file) != 0 || !S_ISREG(file.st_mode)) {
     return;
   }
-  const auto status = parse_object(session.client.get("/v1/status").body);
-  const std::string place = status ? text_at(object_at(*status, "storage"), "place") : "";
+  const auto status = response_in<api::Status>(session.client.get("/v1/status"));
+  const std::string place = status ? status->storage.place : "";
   struct stat store {};
   if (::stat(place.c_str(), &store) != 0 || store.st_dev != file.st_dev) return;
   session.output.note(

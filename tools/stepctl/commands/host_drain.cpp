@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <chrono>
 #include <thread>
 
@@ -13,11 +14,11 @@ ExitCode wait_until_drained(const Session& session, Answer answer, std::optional
   constexpr int not_found = 404;
   constexpr int unavailable = 503;
   const auto begin = std::chrono::steady_clock::now();
-  json::object host = parse_object(answer.body).value_or(json::object());
-  const std::string path = "/v1/hosts/" + text_at(host, "epoch");
-  const std::string title = "host " + printable(text_at(host, "name"));
+  auto host = api::from_json<api::Host>(answer.body);
+  const std::string path = "/v1/hosts/" + std::to_string(host.epoch);
+  const std::string title = "host " + printable(host.name);
   ExitCode code = ExitCode::done;
-  while (text_at(host, "state") != "drained") {
+  while (host.state != "drained") {
     if (at_most && std::chrono::steady_clock::now() - begin >= *at_most) {
       session.output.say(error_line(title + " is not drained after " + span_text(*at_most) + ": " +
                                         host_work_text(host) + "; it keeps draining",
@@ -31,35 +32,26 @@ ExitCode wait_until_drained(const Session& session, Answer answer, std::optional
     if (next.status == not_found) break;
     if (!next.is_good()) return refuse(session, next);
     answer = std::move(next);
-    host = parse_object(answer.body).value_or(json::object());
+    host = response_in<api::Host>(answer).value_or(api::Host{});
   }
   if (session.json) {
     session.output.print(indented(answer.body));
   } else if (code == ExitCode::done) {
-    const bool is_drained = text_at(host, "state") == "drained";
+    const bool is_drained = host.state == "drained";
     session.output.note(title + (is_drained ? " is drained\n" : " has ended and holds no job\n"));
   }
   return code;
 }
 
-/// The epoch of the host that has sent this list; empty if it is not in it.
-std::string own_epoch(const json::object& list) {
-  for (const json::value& entry : list_at(list, "hosts")) {
-    const json::object* host = entry.if_object();
-    if (host != nullptr && true_at(*host, "this_host")) return text_at(*host, "epoch");
-  }
-  return {};
-}
-
 /// Succeeds, so that the same shutdown hook serves one host and several. The only host of a store
 /// would fail its readiness check for as long as its longest call runs.
-ExitCode report_nothing_to_drain(const Session& session, const json::object& list) {
+ExitCode report_nothing_to_drain(const Session& session, const api::Hosts& list) {
   if (session.json) {
     session.output.print(indented(R"({"changed":false})"));
-  } else if (true_at(list, "shared")) {
+  } else if (list.shared) {
     session.output.note("nothing to drain: this host has not joined its store\n");
   } else {
-    const std::string name = printable(text_at(object_at(list, "only_host"), "name"));
+    const std::string name = list.only_host ? printable(list.only_host->name) : "";
     session.output.note(
         "nothing to drain: this stepd is the only host of its SQLite store, and works until it is "
         "stopped" +
@@ -75,20 +67,20 @@ ExitCode run(const Session& session, const DrainHost& command) {
   Asked asked = command.asked;
   if (command.self) {
     const Answer listed = session.client.get("/v1/hosts");
-    const std::optional<json::object> list = parse_object(listed.body);
-    if (!listed.is_good() || !list) return refuse(session, listed);
+    const auto list = response_in<api::Hosts>(listed);
+    if (!list) return refuse(session, listed);
+    const auto own = std::ranges::find_if(list->hosts, &api::Host::this_host);
+    if (own == list->hosts.end()) return report_nothing_to_drain(session, *list);
     // Unlike the name, the epoch is not shared with a predecessor or a successor.
-    const std::string epoch = own_epoch(*list);
-    if (epoch.empty()) return report_nothing_to_drain(session, *list);
-    asked.set("host", epoch);
+    asked.set("host", std::to_string(own->epoch));
   }
   sign(asked);
   Answer answer = send(session.client, asked);
-  const std::optional<json::object> host = parse_object(answer.body);
-  if (!answer.is_good() || !host) return refuse(session, answer);
-  const std::string state = text_at(*host, "state");
+  const auto host = response_in<api::Host>(answer);
+  if (!host) return refuse(session, answer);
+  const std::string& state = host->state;
   if (!session.json && (state != "drained" || !command.wait.wanted)) {
-    session.output.note("host " + printable(text_at(*host, "name")) + " is " + printable(state) +
+    session.output.note("host " + printable(host->name) + " is " + printable(state) +
                         (state == "drained" ? "" : ": " + host_work_text(*host)) + "\n");
   }
   if (command.wait.wanted) {

@@ -129,6 +129,7 @@ ExitCode run(const Session& session, const WatchStepTypes& command) {
     std::optional<StepUsage> usage =
         answer.is_good() ? parse_step_usage(answer.body) : std::nullopt;
     if (!usage) return refuse(session, answer);
+    const std::string at = usage->counts.at;
     looks.add(*std::move(usage));
     if (looks.can_be_compared()) {
       RateTable rates = looks.rates();
@@ -137,7 +138,7 @@ ExitCode run(const Session& session, const WatchStepTypes& command) {
       if (live) {
         session.output.status(text_of(rates, session.output.err()));
       } else if (session.json) {
-        session.output.print(json_of(rates, text_at(*parse_object(answer.body), "at")) + "\n");
+        session.output.print(json_of(rates, at) + "\n");
       } else {
         Screen whole = session.output.out();
         whole.lines = 0;

@@ -35,7 +35,7 @@ using SeenWorkers = std::map<std::string, WorkerBuilds>;
 
 /// The workers that are to serve the build, with what keeps each from it.
 struct Rollout {
-  json::array serving{};
+  std::vector<std::string> serving{};
   json::object refusing{};
   json::object lagging{};
 
@@ -51,40 +51,37 @@ AwaitedBuild awaited_build(const std::filesystem::path& file) {
   return {file.filename().string(), Poco::DigestEngine::digestToHex(hash.digest())};
 }
 
-void add_session(WorkerBuilds& builds, const json::object& session, const AwaitedBuild& awaited) {
-  for (const json::value& entry : list_at(session, "refusals")) {
-    const json::object* refused = entry.if_object();
-    if (refused == nullptr || text_at(*refused, "file") != awaited.file) continue;
+void add_session(WorkerBuilds& builds, const api::WorkersWorker& session,
+                 const AwaitedBuild& awaited) {
+  for (const auto& refused : items_of(session.refusals)) {
+    if (refused.file != awaited.file) continue;
     builds.knows_file = true;
-    if (text_at(*refused, "sha256") == awaited.sha256) builds.refusal = text_at(*refused, "reason");
+    if (refused.sha256 == awaited.sha256) builds.refusal = refused.reason;
   }
-  const json::object& plugin = object_at(session, "plugin");
-  const std::string state = text_at(session, "state");
-  builds.is_reachable = builds.is_reachable || state != "disconnected";
-  const bool is_current = state != "draining" || true_at(session, "drained");
-  if (text_at(plugin, "sha256") == awaited.sha256 && is_current) {
+  builds.is_reachable = builds.is_reachable || session.state != "disconnected";
+  const auto plugin = session.plugin.value_or(std::nullopt);
+  if (!plugin) return;
+  const bool is_current = session.state != "draining" || session.drained == true;
+  if (plugin->sha256 == awaited.sha256 && is_current) {
     builds.serves = builds.knows_file = true;
-  } else if (text_at(plugin, "file") == awaited.file) {
+  } else if (plugin->file == awaited.file) {
     builds.knows_file = true;
-    builds.other_version =
-        text_at(plugin, "version") + " " + text_at(plugin, "sha256").substr(0, 8);
-  } else if (!plugin.empty()) {
-    builds.other_files.insert(text_at(plugin, "file"));
+    builds.other_version = plugin->version + " " + plugin->sha256.substr(0, 8);
+  } else {
+    builds.other_files.insert(plugin->file);
   }
 }
 
 /// A worker has no session for a moment between two builds, so one that has left is kept for a
 /// while. One that was out of reach is kept, because it may be frozen on its old build.
-void update_seen_workers(SeenWorkers& workers, const json::object& list,
+void update_seen_workers(SeenWorkers& workers, const api::Workers& list,
                          const AwaitedBuild& awaited) {
   constexpr std::chrono::seconds awaited_for(10);
   const auto now = std::chrono::steady_clock::now();
-  for (const json::value& entry : list_at(list, "workers")) {
-    const json::object* session = entry.if_object();
-    if (session == nullptr) continue;
-    WorkerBuilds& builds = workers[text_at(*session, "name")];
+  for (const api::WorkersWorker& session : list.workers) {
+    WorkerBuilds& builds = workers[session.name];
     if (builds.listed_at != now) builds = {.listed_at = now};
-    add_session(builds, *session, awaited);
+    add_session(builds, session, awaited);
   }
   std::erase_if(workers, [&](const auto& each) {
     return each.second.is_reachable && now - each.second.listed_at > awaited_for;
@@ -141,7 +138,7 @@ ExitCode run(const Session& session, const WaitForBuild& command) {
   const auto begin = std::chrono::steady_clock::now();
   SeenWorkers workers;
   Rollout rollout;
-  const auto refusal = poll_workers(session, command.at_most, [&](const json::object& list) {
+  const auto refusal = poll_workers(session, command.at_most, [&](const api::Workers& list) {
     update_seen_workers(workers, list, awaited);
     rollout = rollout_of(workers);
     return rollout.is_over() && std::chrono::steady_clock::now() - begin >= watched_at_least;
@@ -149,11 +146,12 @@ ExitCode run(const Session& session, const WaitForBuild& command) {
   if (refusal) return *refusal;
   const bool is_served = rollout.is_over() && rollout.refusing.empty();
   if (session.json) {
-    session.output.print(indented(json::serialize(json::object{{"file", awaited.file},
-                                                               {"sha256", awaited.sha256},
-                                                               {"serving", rollout.serving},
-                                                               {"refusing", rollout.refusing},
-                                                               {"lagging", rollout.lagging}})));
+    session.output.print(
+        indented(json::serialize(json::object{{"file", awaited.file},
+                                              {"sha256", awaited.sha256},
+                                              {"serving", json::value_from(rollout.serving)},
+                                              {"refusing", rollout.refusing},
+                                              {"lagging", rollout.lagging}})));
   } else if (!rollout.serving.empty()) {
     session.output.note(printable(awaited.file + " " + awaited.sha256.substr(0, 8) +
                                   " is served by " + comma_list(rollout.serving)) +

@@ -5,7 +5,7 @@
 #include "tools/stepctl/commands/job_input.hpp"
 #include "tools/stepctl/deploy/staged_build.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
-#include "tools/stepctl/views/build_views.hpp"
+#include "tools/stepctl/views/plugin_views.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -36,39 +36,40 @@ Answer rescan_plugin_folders(const Session& session) try {
 
 std::set<std::string> types_of_workers(const Session& session) {
   const Answer answer = session.client.get("/v1/step-types");
-  const json::object listing = parse_object(answer.body).value_or(json::object());
   std::set<std::string> types;
-  for (const json::value& entry : list_at(listing, "step_types")) {
-    if (true_at(entry.as_object(), "workers")) types.insert(text_at(entry.as_object(), "type"));
+  for (const auto& type :
+       response_in<api::StepTypes>(answer).value_or(api::StepTypes{}).step_types) {
+    if (type.workers == true) types.insert(type.type);
   }
   return types;
 }
 
-void say_taken_types(const Session& session, const json::object& build,
-                     const std::set<std::string>& of_workers, const std::string& verb) {
-  json::array taken;
-  for (const json::value& type : list_at(build, "step_types")) {
-    if (of_workers.contains(std::string(type.as_string()))) taken.push_back(type);
+void say_taken_types(const Session& session, const std::string& id,
+                     std::span<const std::string> types, const std::set<std::string>& of_workers,
+                     const std::string& verb) {
+  std::vector<std::string> taken;
+  for (const std::string& type : types) {
+    if (of_workers.contains(type)) taken.push_back(type);
   }
   if (taken.empty()) return;
-  session.output.say("plugin " + text_at(build, "id") + " " + verb +
+  session.output.say("plugin " + id + " " + verb +
                      " these step types from workers: " + comma_list(taken) + "\n");
 }
 
 /// Returns an exit code if the deploy ends with the replay.
-std::optional<ExitCode> report_replay(const Session& session, const json::object& plan,
-                                      bool is_dry_run) {
-  const json::array& unfit = list_at(plan, "unfit");
-  const std::string functions = one_line(plan.at("replayed")) + " running functions";
+std::optional<ExitCode> report_replay(const Session& session, const Answer& checked,
+                                      const api::DeployPlan& plan, bool is_dry_run) {
+  if (!plan.replayed) return std::nullopt;
+  const auto unfit = items_of(plan.unfit);
+  const std::string functions = std::to_string(*plan.replayed) + " running functions";
   if (session.json && (is_dry_run || !unfit.empty())) {
-    session.output.print(indented(one_line(plan)));
+    session.output.print(indented(checked.body));
   } else {
-    for (const json::value& entry : unfit) {
-      const json::object& function = entry.as_object();
-      const std::string tenant = text_at(function, "tenant");
-      session.output.print(text_at(function, "job") + " " + text_at(function, "step_type") +
+    for (const api::DeployPlanUnfit& function : unfit) {
+      const std::string& tenant = function.tenant;
+      session.output.print(function.job + " " + function.step_type +
                            (tenant == "default" ? "" : " (tenant " + tenant + ")") + ": " +
-                           printable(text_at(function, "message")) + "\n");
+                           printable(function.message) + "\n");
     }
   }
   if (!unfit.empty()) {
@@ -86,21 +87,21 @@ ExitCode deploy_into(const Session& session, const DeployPlugin& command, const 
   StagedBuild staged(staging);
   const fs::path root = staged.write(build);
   std::map<std::string, std::string> sources{{root.string(), build.root.string()}};
-  json::object request{{"file", (root / build.plugin).lexically_relative(staging).string()}};
-  if (command.replay || command.dry_run) request["replay"] = true;
+  api::StagedPlugin request{.file = (root / build.plugin).lexically_relative(staging).string()};
+  if (command.replay || command.dry_run) request.replay = true;
   const std::set<std::string> of_workers = types_of_workers(session);
-  const Answer checked = session.client.post_patiently("/v1/plugins:check", one_line(request));
-  const json::object plan = parse_object(checked.body).value_or(json::object());
-  if (text_at(plan, "code") == "plugin_refused") {
-    return not_deployed(session, with_source_paths(text_at(plan, "detail"), sources));
+  const Answer checked = session.client.post_patiently("/v1/plugins:check", api::to_json(request));
+  const auto plan = response_in<api::DeployPlan>(checked);
+  if (!plan) {
+    const json::object problem = parse_object(checked.body).value_or(json::object());
+    if (text_at(problem, "code") != "plugin_refused") return refuse(session, checked);
+    return not_deployed(session, with_source_paths(text_at(problem, "detail"), sources));
   }
-  if (!checked.is_good()) return refuse(session, checked);
-  if (command.dry_run) say_taken_types(session, plan, of_workers, "would take");
-  if (plan.contains("replayed")) {
-    if (const auto end = report_replay(session, plan, command.dry_run)) return *end;
-  }
+  if (command.dry_run)
+    say_taken_types(session, plan->id, items_of(plan->step_types), of_workers, "would take");
+  if (const auto end = report_replay(session, checked, *plan, command.dry_run)) return *end;
 
-  const std::string target = text_at(plan, "file");
+  const std::string& target = plan->file;
   Answer scanned;
   try {
     staged.install(build, fs::path(target).filename());
@@ -111,18 +112,16 @@ ExitCode deploy_into(const Session& session, const DeployPlugin& command, const 
     staged.revert();
     throw;
   }
-  const json::object listing = parse_object(scanned.body).value_or(json::object());
+  const api::Plugins listing = response_in<api::Plugins>(scanned).value_or(api::Plugins{});
   std::string reason = "stepd has not loaded the file; see its log";
-  for (const json::value& entry : list_at(listing, "plugins")) {
-    const json::object& line = entry.as_object();
-    if (text_at(line, "state") == "loaded" && text_at(line, "module") == text_at(plan, "module")) {
-      session.output.print(session.json ? indented(one_line(line)) : loaded_build_text(line));
-      say_taken_types(session, line, of_workers, "takes");
+  for (std::size_t at = 0; at < listing.plugins.size(); ++at) {
+    const api::PluginsPlugin& line = listing.plugins[at];
+    if (line.state == "loaded" && line.module == plan->module) {
+      session.output.print(session.json ? plugin_json(scanned, at) : loaded_build_text(line));
+      say_taken_types(session, plan->id, line.step_types, of_workers, "takes");
       return ExitCode::done;
     }
-    if (text_at(line, "state") == "refused" && text_at(line, "file") == target) {
-      reason = text_at(line, "refused");
-    }
+    if (line.state == "refused" && line.file == target) reason = line.refused.value_or("");
   }
   staged.revert();
   if (!scanned.is_good()) return refuse(session, scanned);
@@ -141,9 +140,9 @@ ExitCode run(const Session& session, const DeployPlugin& command) {
   }
   const BuildFiles build = read_build(command.file);
   const Answer answer = session.client.get("/v1/plugins");
-  const std::optional<json::object> listing = parse_object(answer.body);
-  if (!answer.is_good() || !listing) return refuse(session, answer);
-  const fs::path staging = text_at(*listing, "staging_folder");
+  const auto listing = response_in<api::Plugins>(answer);
+  if (!listing) return refuse(session, answer);
+  const fs::path staging = listing->staging_folder.value_or("");
   // A deploy removes unused files there, so no folder of another name will do.
   if (staging.filename() != ".builds") {
     return not_deployed(session, "this stepd is too old; copy the file into its plugin folder");

@@ -13,6 +13,7 @@
 #include "base/schema/schema_example.hpp"
 #include "tools/stepctl/client/job_reader.hpp"
 #include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/response.hpp"
 #include "tools/stepctl/commands/job_input.hpp"
 #include "tools/stepctl/commands/workshop.hpp"
 #include "tools/stepctl/dev/child_process.hpp"
@@ -160,7 +161,7 @@ void print_next_steps(const Session& session, const RunDev& dev, const fs::path&
   const Answer link = send(session.client, Asked(operations::operation("show_dashboard")));
   const std::string server = for_shell(to_text(session.client.address()));
   std::string text = "stepd is running on " + state.string() + ". Press Ctrl-C to stop it.\n\n";
-  text += "  Dashboard:    " + text_at(parse_object(link.body).value_or(json::object()), "address");
+  text += "  Dashboard:    " + response_in<api::Dashboard>(link).value_or(api::Dashboard{}).address;
   text +=
       "\n                The link works once, within a minute. For another: stepctl dashboard\n";
   text += "  Other shells: export STEPD_SERVER=" + server + "\n";

@@ -4,9 +4,8 @@
 #include <filesystem>
 #include <utility>
 
-#include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
-#include "tools/stepctl/views/build_views.hpp"
+#include "tools/stepctl/views/plugin_views.hpp"
 
 namespace stepd::stepctl {
 
@@ -14,22 +13,19 @@ PluginReport::PluginReport(const Session& session, std::vector<std::string> foll
     : session_(session), followed_(std::move(followed)) {}
 
 void PluginReport::poll() {
-  const Answer answer = session_.client.get("/v1/plugins");
-  const std::optional<json::object> listing = parse_object(answer.body);
-  if (!answer.is_good() || !listing) return;
+  const auto listing = response_in<api::Plugins>(session_.client.get("/v1/plugins"));
+  if (!listing) return;
   Output& output = session_.output;
   std::set<std::string> current;
   const auto is_new = [&](const std::string& fact) {
     return current.insert(fact).second && !(reported_ && reported_->contains(fact));
   };
-  for (const json::value& entry : list_at(*listing, "plugins")) {
-    const json::object& plugin = entry.as_object();
-    if (!is_new(one_line(plugin))) continue;
-    const std::string state = text_at(plugin, "state");
-    const bool is_followed = std::ranges::count(followed_, text_at(plugin, "file")) != 0;
-    if (state == "loaded" && (reported_ || is_followed)) output.print(loaded_build_text(plugin));
-    if (state != "refused") continue;
-    output.say(error_line("plugin refused: " + text_at(plugin, "refused"), output.err()));
+  for (const api::PluginsPlugin& plugin : listing->plugins) {
+    if (!is_new(api::to_json(plugin))) continue;
+    const bool is_shown = reported_ || std::ranges::count(followed_, plugin.file) != 0;
+    if (plugin.state == "loaded" && is_shown) output.print(loaded_build_text(plugin));
+    if (plugin.state != "refused") continue;
+    output.say(error_line("plugin refused: " + plugin.refused.value_or(""), output.err()));
   }
   for (const std::string& file : followed_) {
     std::error_code unknown;

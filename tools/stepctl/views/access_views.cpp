@@ -4,32 +4,28 @@
 namespace stepd::stepctl {
 namespace {
 
-std::string time_or_never(const json::object& object, std::string_view name) {
-  const auto instant = parse_instant(text_at(object, name));
+std::string time_or_never(const std::optional<std::string>& time) {
+  const auto instant = parse_instant(time.value_or(""));
   return instant ? local_text(*instant) : "never";
 }
 
-std::string token_role_text(const json::object& token) {
-  const std::string prefixes = comma_list(list_at(token, "steps"));
-  return text_at(token, "role") + (prefixes.empty() ? "" : " (" + prefixes + ")");
+std::string token_role_text(const api::Token& token) {
+  const std::string prefixes = comma_list(items_of(token.steps));
+  return token.role + (prefixes.empty() ? "" : " (" + prefixes + ")");
 }
 
-std::string who_did(const json::object& deed) {
-  std::string who = text_at(deed, "actor");
-  if (who.empty()) who = "nobody";
-  const std::string claimed = text_at(deed, "on_behalf_of");
-  const std::string door = text_at(deed, "door");
-  if (!door.empty() && door != "unix") who += " at " + door;
-  return claimed.empty() ? who : who + " for " + cut(claimed, 24, false);
+std::string who_did(const api::AuditPageAudit& deed) {
+  std::string who = deed.actor.value_or("nobody");
+  if (deed.door && deed.door != "unix") who += " at " + *deed.door;
+  return deed.on_behalf_of ? who + " for " + cut(*deed.on_behalf_of, 24, false) : who;
 }
 
-std::string what_about(const json::object& deed) {
-  const std::string tenant = text_at(deed, "tenant");
-  const std::string reason = text_at(deed, "reason");
+std::string what_about(const api::AuditPageAudit& deed) {
+  const std::string tenant = deed.tenant.value_or("default");
   std::string about;
   for (const std::string& part :
-       {text_at(deed, "object"), tenant.empty() || tenant == "default" ? "" : "tenant=" + tenant,
-        text_at(deed, "details"), reason.empty() ? "" : "(" + reason + ")"}) {
+       {deed.object.value_or(""), tenant == "default" ? "" : "tenant=" + tenant,
+        deed.details.value_or(""), deed.reason ? "(" + *deed.reason + ")" : ""}) {
     if (!part.empty()) about += (about.empty() ? "" : " ") + part;
   }
   return about;
@@ -39,12 +35,12 @@ std::string what_about(const json::object& deed) {
 
 /// Alone on stdout, to be put into a file.
 ExitCode view_new_token(const Session& session, const Answered& answered) {
-  const json::object& token = answered.document;
-  session.output.print(printable(text_at(token, "token")) + "\n");
-  session.output.note(printable("token " + text_at(token, "id") + " has the role " +
-                                token_role_text(token) + " for " +
-                                tenants_text(token, "all tenants") +
-                                "; expires: " + time_or_never(token, "expires_at")) +
+  const auto token = answered.as<api::Token>();
+  session.output.print(printable(token.token.value_or("")) + "\n");
+  session.output.note(printable("token " + token.id + " has the role " + token_role_text(token) +
+                                " for " +
+                                (token.tenants ? comma_list(*token.tenants) : "all tenants") +
+                                "; expires: " + time_or_never(token.expires_at)) +
                       "; it is not shown again\n");
   return ExitCode::done;
 }
@@ -52,19 +48,15 @@ ExitCode view_new_token(const Session& session, const Answered& answered) {
 ExitCode view_tokens(const Session& session, const Answered& answered) {
   Table table({"ID", "NAME", "ROLE", "STATE", "EXPIRES", "USED", "TENANTS"});
   std::string ids;
-  for (const json::value& entry : list_at(answered.document, "tokens")) {
-    if (!entry.is_object()) continue;
-    const json::object& token = entry.get_object();
-    const std::string state = text_at(token, "state");
-    const std::string used = text_at(token, "used_on");
-    ids += text_at(token, "id") + "\n";
-    table.add({{text_at(token, "id")},
-               {text_at(token, "name")},
+  for (const api::Token& token : answered.as<api::Tokens>().tokens) {
+    ids += token.id + "\n";
+    table.add({{token.id},
+               {token.name},
                {token_role_text(token)},
-               {state, state == "active" ? Tone::good : Tone::dim},
-               {time_or_never(token, "expires_at")},
-               {used.empty() ? "never" : used},
-               {tenants_text(token, "all")}});
+               {token.state, token.state == "active" ? Tone::good : Tone::dim},
+               {time_or_never(token.expires_at)},
+               {token.used_on.value_or("never")},
+               {token.tenants ? comma_list(*token.tenants) : "all"}});
   }
   if (ids.empty()) session.output.note("no tokens (see: stepctl token add --help)\n");
   session.output.print(ids.empty() || session.output.quiet() ? ids
@@ -73,65 +65,61 @@ ExitCode view_tokens(const Session& session, const Answered& answered) {
 }
 
 ExitCode view_tenants(const Session& session, const Answered& answered) {
+  const auto page = answered.as<api::TenantPage>();
+  const auto count = [](std::int64_t number, Tone tone) {
+    return Cell{std::to_string(number), number > 0 ? tone : Tone::dim};
+  };
   Table table({"TENANT", "NEED ATTENTION", "DEAD LETTERS", "EARLY LETTERS"});
   std::string names;
-  for (const json::value& entry : list_at(answered.document, "tenants")) {
-    if (!entry.is_object()) continue;
-    const json::object& tenant = entry.get_object();
-    const auto count = [&tenant](std::string_view name, Tone tone) {
-      return Cell{text_at(tenant, name), number_at(tenant, name) > 0 ? tone : Tone::dim};
-    };
-    names += text_at(tenant, "name") + "\n";
-    table.add({{text_at(tenant, "name")},
-               count("attention", Tone::bad),
-               count("dead_letters", Tone::bad),
-               count("early_letters", Tone::warn)});
+  for (const auto& tenant : page.tenants) {
+    names += tenant.name + "\n";
+    table.add({{tenant.name},
+               count(tenant.attention, Tone::bad),
+               count(tenant.dead_letters, Tone::bad),
+               count(tenant.early_letters, Tone::warn)});
   }
   session.output.print(session.output.quiet() ? names : table.text(session.output.out()));
-  const std::string next = text_at(answered.document, "next");
-  if (!next.empty()) session.output.note("there are more: --limit N, or --after " + next + "\n");
+  if (page.next) session.output.note("there are more: --limit N, or --after " + *page.next + "\n");
   return ExitCode::done;
 }
 
 ExitCode view_revoked(const Session& session, const Answered& answered) {
-  session.output.note(printable("token " + text_at(answered.document, "id") + " of " +
-                                text_at(answered.document, "name")) +
-                      " is revoked\n");
+  const auto token = answered.as<api::Token>();
+  session.output.note(printable("token " + token.id + " of " + token.name) + " is revoked\n");
   return ExitCode::done;
 }
 
 ExitCode view_audit(const Session& session, const Answered& answered) {
-  if (list_at(answered.document, "audit").empty()) {
+  const auto page = answered.as<api::AuditPage>();
+  if (page.audit.empty()) {
     session.output.note("no matching audit entries (see: stepctl audit list --help)\n");
     return ExitCode::done;
   }
   Table table({"WHEN", "WHO", "VERB", "OUTCOME", "ABOUT"});
-  for (const json::value& entry : list_at(answered.document, "audit")) {
-    if (!entry.is_object()) continue;
-    const json::object& deed = entry.get_object();
-    const std::string outcome = text_at(deed, "outcome");
-    table.add({{time_or_never(deed, "at")},
+  for (const auto& deed : page.audit) {
+    const bool is_good = deed.outcome == "done" || deed.outcome == "loaded";
+    table.add({{time_or_never(deed.at)},
                {who_did(deed)},
-               {text_at(deed, "verb")},
-               {outcome, outcome == "done" || outcome == "loaded" ? Tone::plain : Tone::warn},
+               {deed.verb},
+               {deed.outcome, is_good ? Tone::plain : Tone::warn},
                {what_about(deed)}});
   }
   session.output.print(table.text(session.output.out()));
-  const std::string next = text_at(answered.document, "next");
-  if (!next.empty()) session.output.note("there are more: --before " + printable(next) + "\n");
+  if (page.next)
+    session.output.note("there are more: --before " + std::to_string(*page.next) + "\n");
   return ExitCode::done;
 }
 
 ExitCode view_audit_verdict(const Session& session, const Answered& answered) {
-  const json::object& verdict = answered.document;
-  if (tells_of_fault(verdict)) {
-    session.output.say(error_line("the audit log was altered: " + text_at(verdict, "fault"),
-                                  session.output.err()));
+  const auto verdict = answered.as<api::AuditVerdict>();
+  if (verdict.fault) {
+    session.output.say(
+        error_line("the audit log was altered: " + *verdict.fault, session.output.err()));
     return ExitCode::refused;
   }
-  session.output.print("the hash chain is intact: " + counted(number_at(verdict, "rows"), "row") +
-                       " since " + time_or_never(verdict, "since") + "; the latest hash is\n" +
-                       printable(text_at(verdict, "head")) + "\n");
+  session.output.print("the hash chain is intact: " + counted(verdict.rows, "row") + " since " +
+                       time_or_never(verdict.since) + "; the latest hash is\n" +
+                       printable(verdict.head.value_or("")) + "\n");
   return ExitCode::done;
 }
 

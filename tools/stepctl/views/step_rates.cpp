@@ -2,24 +2,17 @@
 
 #include <algorithm>
 #include <cmath>
+#include <map>
 
 namespace stepd::stepctl {
 namespace {
 
 using Classes = std::map<std::int64_t, std::int64_t>;
 
-Classes classes_at(const json::object& type, std::string_view name) {
-  Classes classes;
-  for (const json::value& one : list_at(type, name)) {
-    if (!one.is_object()) continue;
-    classes[number_at(one.get_object(), "below_us")] = number_at(one.get_object(), "calls");
-  }
-  return classes;
-}
-
-Classes difference(const Classes& before, const Classes& after) {
-  Classes between = after;
-  for (const auto& [below, calls] : before) between[below] -= calls;
+Classes difference(const std::vector<api::Span>& before, const std::vector<api::Span>& after) {
+  Classes between;
+  for (const api::Span& each : after) between[each.below_us] += each.calls;
+  for (const api::Span& each : before) between[each.below_us] -= each.calls;
   return between;
 }
 
@@ -37,14 +30,15 @@ std::optional<Span> quantile(const Classes& classes, double part) {
   return std::nullopt;
 }
 
-StepRates rates_of(const StepUsage::Type& before, const StepUsage::Type& after, double seconds) {
+StepRates rates_of(const api::StepUsageStepType& before, const api::StepUsageStepType& after,
+                   double seconds) {
   constexpr double percent = 100;
   constexpr double micros = 1e6;
   const std::int64_t calls = after.calls - before.calls;
   const std::int64_t cpu_us = after.cpu_us - before.cpu_us;
   const std::int64_t measured = calls - (after.cpu_unknown - before.cpu_unknown);
   const Classes ran = difference(before.ran, after.ran);
-  StepRates rates{.type = {},
+  StepRates rates{.type = after.type,
                   .calls_per_second = double(calls) / seconds,
                   .running = after.running,
                   .waiting = after.waiting,
@@ -58,7 +52,7 @@ StepRates rates_of(const StepUsage::Type& before, const StepUsage::Type& after, 
     rates.cpu_percent = percent * double(cpu_us) / micros / seconds;
     rates.cpu_per_call = Span(cpu_us / measured);
   }
-  if (after.memory_bytes > 0) rates.memory_bytes = after.memory_bytes;
+  if (after.memory_bytes) rates.memory_bytes = after.memory_bytes->value;
   return rates;
 }
 
@@ -82,26 +76,13 @@ double rank_by(std::string_view key, const StepRates& rates) {
 }  // namespace
 
 std::optional<StepUsage> parse_step_usage(std::string_view body) {
-  const std::optional<json::object> document = parse_object(body);
-  if (!document) return std::nullopt;
-  const std::optional<Instant> at = parse_instant(text_at(*document, "at"));
-  const std::optional<Instant> since = parse_instant(text_at(*document, "since"));
+  if (!parse_object(body)) return std::nullopt;
+  auto counts = api::from_json<api::StepUsage>(body);
+  const std::optional<Instant> at = parse_instant(counts.at);
+  const std::optional<Instant> since = parse_instant(counts.since);
   if (!at || !since) return std::nullopt;
-  StepUsage usage{.at = *at, .since = *since, .types = {}};
-  for (const json::value& one : list_at(*document, "step_types")) {
-    if (!one.is_object()) continue;
-    const json::object& type = one.get_object();
-    usage.types[text_at(type, "type")] = {.running = number_at(type, "running"),
-                                          .waiting = number_at(type, "waiting"),
-                                          .calls = number_at(type, "calls"),
-                                          .failed = number_at(type, "failed"),
-                                          .cpu_us = number_at(type, "cpu_us"),
-                                          .cpu_unknown = number_at(type, "cpu_unknown"),
-                                          .ran = classes_at(type, "ran"),
-                                          .waited = classes_at(type, "waited"),
-                                          .memory_bytes = number_at(type, "memory_bytes")};
-  }
-  return usage;
+  std::ranges::sort(counts.step_types, {}, &api::StepUsageStepType::type);
+  return StepUsage{.at = *at, .since = *since, .counts = std::move(counts)};
 }
 
 RateTable rates_between(const StepUsage& before, const StepUsage& after) {
@@ -109,12 +90,11 @@ RateTable rates_between(const StepUsage& before, const StepUsage& after) {
   const Span window = after.at - (anew ? after.since : before.at);
   const double seconds = std::max(std::chrono::duration<double>(window).count(), 1e-6);
   RateTable table{.window = window, .types = {}};
-  for (const auto& [name, type] : after.types) {
-    const auto known = before.types.find(name);
-    const bool is_new = anew || known == before.types.end();
-    StepRates rates = rates_of(is_new ? StepUsage::Type{} : known->second, type, seconds);
-    rates.type = name;
-    table.types.push_back(std::move(rates));
+  const auto& earlier = before.counts.step_types;
+  for (const api::StepUsageStepType& type : after.counts.step_types) {
+    const auto known = std::ranges::find(earlier, type.type, &api::StepUsageStepType::type);
+    const bool is_new = anew || known == earlier.end();
+    table.types.push_back(rates_of(is_new ? api::StepUsageStepType{} : *known, type, seconds));
   }
   return table;
 }

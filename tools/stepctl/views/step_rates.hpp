@@ -1,12 +1,12 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "host/operations/types.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/client/span_text.hpp"
 
@@ -14,20 +14,9 @@ namespace stepd::stepctl {
 
 /// What the daemon has counted of its step types by one moment.
 struct StepUsage {
-  struct Type {
-    std::int64_t running = 0;
-    std::int64_t waiting = 0;
-    std::int64_t calls = 0;
-    std::int64_t failed = 0;
-    std::int64_t cpu_us = 0;
-    std::int64_t cpu_unknown = 0;
-    std::map<std::int64_t, std::int64_t> ran;     // below so many microseconds: calls
-    std::map<std::int64_t, std::int64_t> waited;  // likewise
-    std::int64_t memory_bytes = 0;                // 0: not known
-  };
   Instant at{};
   Instant since{};  // the daemon's start: it counts from there
-  std::map<std::string, Type> types;
+  api::StepUsage counts{};
 };
 /// Absent where it is no such document.
 [[nodiscard]] std::optional<StepUsage> parse_step_usage(std::string_view body);

@@ -44,9 +44,6 @@ struct Answered {
 /// Joins the elements with commas.
 [[nodiscard]] std::string comma_list(const json::array& words);
 
-/// Prints one field of each entry on a line of its own, for --quiet.
-void print_column(const Session& session, const json::array& list, std::string_view name);
-
 /// Those of a database or a token, one after the other.
 [[nodiscard]] std::string tenants_text(const json::object& holder, const std::string& of_none);
 
@@ -85,8 +82,10 @@ class TenantTable {
 void note_more_before(const Session& session, std::optional<std::int64_t> next);
 
 /// "3 jobs held, 1 call running", of a host.
-[[nodiscard]] std::string host_work_text(const json::object& host);
+[[nodiscard]] std::string host_work_text(const api::Host& host);
 /// "worker-2 (epoch 17)", and for how long it has been silent, if it is.
+[[nodiscard]] std::string host_text(const std::string& name, std::int64_t epoch,
+                                    const std::optional<std::string>& silent_for = {});
 [[nodiscard]] std::string host_text(const json::object& host);
 
 [[nodiscard]] ExitCode view_why(const Session& session, const Answered& answered);
@@ -147,8 +146,9 @@ void note_more_before(const Session& session, std::optional<std::int64_t> next);
 [[nodiscard]] ExitCode view_audit(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_audit_verdict(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_findings(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_config_reload(const Session& session, const Answered& answered);
 
 /// Whether the doctor, or a look at the audit, has found one: that shows in the exit code.
-[[nodiscard]] bool tells_of_fault(const json::object& document);
+[[nodiscard]] bool tells_of_fault(const Answered& answered);
 
 }  // namespace stepd::stepctl

@@ -1950,6 +1950,12 @@ class Plugins_plugins(TypedDict):
     module: str | None
     sdk: str | None
     step_types: list[str]
+    # `loaded`: accepts new jobs. `replaced`: superseded by a later build; finishes the work it
+    # started. `withdrawn`: its file was removed, it was rolled back, or its rebuild was refused
+    # under `--dev`; it executes nothing and only compensates its own steps.
+    state: Literal["loaded", "refused", "replaced", "withdrawn"]
+    # Cause and cure, if its state is that.
+    refused: str | None
     # Its code runs in the daemon's own process.
     in_process: bool
     # It may open sockets.
@@ -1964,18 +1970,12 @@ class Plugins_plugins(TypedDict):
     signed_by: str | None
     # A problem with the loaded plugin, and its fix; null: none.
     warning: str | None
-    # Cause and cure, if its state is that.
-    refused: str | None
-    # `loaded`: accepts new jobs. `replaced`: superseded by a later build; finishes the work it
-    # started. `withdrawn`: its file was removed, it was rolled back, or its rebuild was refused
-    # under `--dev`; it executes nothing and only compensates its own steps.
-    state: Literal["loaded", "refused", "replaced", "withdrawn"]
 
 
 class Plugins(TypedDict):
+    plugins: list[Plugins_plugins]
     # Where `stepctl plugin deploy` copies a build to have it checked.
     staging_folder: NotRequired[str]
-    plugins: list[Plugins_plugins]
 
 
 class DeployPlan_unfit(TypedDict):
@@ -2031,13 +2031,13 @@ class StepTypes_step_types(TypedDict):
     version: int
     kind: Literal["plain", "saga"]
     title: str | None
+    plugin: str
+    # Only for a workflow function.
+    workflow_function: NotRequired[bool]
     # Present if only other hosts of a shared store have this build.
     elsewhere: NotRequired[bool]
     # Present if workers offer the type; true while one of them takes calls.
     workers: NotRequired[bool]
-    # Only for a workflow function.
-    workflow_function: NotRequired[bool]
-    plugin: str
 
 
 class StepTypes(TypedDict):
@@ -2050,11 +2050,13 @@ class StepType(TypedDict):
     kind: Literal["plain", "saga"]
     title: str | None
     plugin: str
-    description: str | None
+    # Only for a workflow function.
+    workflow_function: NotRequired[bool]
     # Present if only other hosts of a shared store have this build.
     elsewhere: NotRequired[bool]
     # Present if workers offer the type; true while one of them takes calls.
     workers: NotRequired[bool]
+    description: str | None
     args_schema: dict[str, Any] | None
     output_schema: dict[str, Any] | None
     retry: RetryPolicy
@@ -2062,14 +2064,12 @@ class StepType(TypedDict):
     timeout: MaybeSpan
     heartbeat: MaybeSpan
     compensate_timeout: MaybeSpan
+    # Only for a type of this host that sends requests: how long a service may work on one.
+    request_timeout: NotRequired[str | None]
     # Only if the type states it: a call outlasts at most so long an outage, within its timeout and
     # `worker_outage`.
     outage: NotRequired[str]
-    # Only for a type of this host that sends requests: how long a service may work on one.
-    request_timeout: NotRequired[str]
     probe: bool
-    # Only for a workflow function.
-    workflow_function: NotRequired[bool]
     not_repeatable: bool
     # Whether its calls only read. An object names one argument and lists the values for which they
     # do.
@@ -2093,10 +2093,21 @@ class Status_host(TypedDict):
     state: HostState
 
 
+class Status_failing_schedules(TypedDict):
+    tenant: str
+    name: str
+
+
 class Status_failed_schedule_jobs(TypedDict):
     tenant: str
     name: str
     job: JobId
+
+
+class Status_refusing_webhooks(TypedDict):
+    tenant: str
+    name: str
+    refusing: str
 
 
 class Status_problems(TypedDict):
@@ -2106,17 +2117,6 @@ class Status_problems(TypedDict):
     message: str
     remedy: str
     values: dict[str, str]
-
-
-class Status_refusing_webhooks(TypedDict):
-    tenant: str
-    name: str
-    refusing: str
-
-
-class Status_failing_schedules(TypedDict):
-    tenant: str
-    name: str
 
 
 class Status(TypedDict):
@@ -2144,18 +2144,16 @@ class Status(TypedDict):
     early_letters: int
     # Open circuit breakers of all limits and their keys.
     breakers_open: NotRequired[int]
-    # Schedules of all tenants that are not paused and have `consecutive_failures`.
-    schedules_with_failed_jobs: NotRequired[int]
-    # The first 10 of those, each with its `last_failed_job`.
-    failed_schedule_jobs: NotRequired[list[Status_failed_schedule_jobs]]
-    # Unserved backlogs, broken sources and refusing webhooks, at most 50 of each.
-    problems: NotRequired[list[Status_problems]]
-    # The first 10 webhooks of all tenants that are `refusing`.
-    refusing_webhooks: NotRequired[list[Status_refusing_webhooks]]
     # Schedules of all tenants whose last firing was refused.
     schedules_failing: NotRequired[int]
     # The first 10 of those.
     failing_schedules: NotRequired[list[Status_failing_schedules]]
+    # Schedules of all tenants that are not paused and have `consecutive_failures`.
+    schedules_with_failed_jobs: NotRequired[int]
+    # The first 10 of those, each with its `last_failed_job`.
+    failed_schedule_jobs: NotRequired[list[Status_failed_schedule_jobs]]
+    # The first 10 webhooks of all tenants that are `refusing`.
+    refusing_webhooks: NotRequired[list[Status_refusing_webhooks]]
     jobs_in_memory: int
     calls_running: int
     # Loaded ones.
@@ -2166,6 +2164,8 @@ class Status(TypedDict):
     # How long the store keeps each kind of `[retention]`, and `audit`: a duration such as `7d`,
     # `unlimited`, or `unknown` if nothing of that kind is deleted until a host states one.
     retention: NotRequired[dict[str, str]]
+    # Unserved backlogs, broken sources and refusing webhooks, at most 50 of each.
+    problems: NotRequired[list[Status_problems]]
     # A restore in the last seven days, and what is wrong with retention or with plugins that are
     # loaded, each with its remedy.
     warnings: list[str]
@@ -2219,15 +2219,6 @@ class Burial(TypedDict):
     jobs_freed: int
 
 
-class Workers_awaited(TypedDict):
-    # `unknown` stands for the workers whose host has ended, if no host knows their names.
-    name: str
-    calls: int
-    since: Time
-    # The last of the calls counts as lost then.
-    until: Time
-
-
 class Workers_workers_plugin(TypedDict):
     file: str
     name: str
@@ -2275,8 +2266,6 @@ class Workers_workers(TypedDict):
     pool: str
     # The worker's build label.
     build: str | None
-    # The labels that `runs_on` can name.
-    labels: NotRequired[list[str]]
     # The host that it is connected to; null unless the store is shared.
     host: str | None
     # As named in the audit log.
@@ -2287,6 +2276,8 @@ class Workers_workers(TypedDict):
     step_types: list[str]
     # Why step types were omitted.
     warnings: list[str]
+    # The labels that `runs_on` can name.
+    labels: NotRequired[list[str]]
     # An operator has drained it, so its state is `draining`.
     drained: NotRequired[bool]
     # It keeps failing these step types, and gets only trial calls of them.
@@ -2301,12 +2292,19 @@ class Workers_workers(TypedDict):
     failures: NotRequired[list[Workers_workers_failures]]
 
 
+class Workers_awaited(TypedDict):
+    # `unknown` stands for the workers whose host has ended, if no host knows their names.
+    name: str
+    calls: int
+    since: Time
+    # The last of the calls counts as lost then.
+    until: Time
+
+
 class Workers_pools(TypedDict):
     pool: str
     # The build label of its listed workers.
     build: str | None
-    # The labels that `runs_on` can name.
-    labels: NotRequired[list[str]]
     state: Literal["serving", "vacant"]
     # Those in the state `connected`.
     workers: int
@@ -2315,6 +2313,8 @@ class Workers_pools(TypedDict):
     calls: int
     since: Time
     step_types: list[str]
+    # The labels that `runs_on` can name.
+    labels: NotRequired[list[str]]
 
 
 class Workers_backlogs(TypedDict):
@@ -2330,12 +2330,12 @@ class Workers_backlogs(TypedDict):
 
 
 class Workers(TypedDict):
-    # The workers that are out of reach while they have calls, by name. Their jobs wait.
-    awaited: NotRequired[list[Workers_awaited]]
     # By name. The figures of other hosts' workers are a few seconds old.
     workers: list[Workers_workers]
     # The names of the drained workers, whether or not they are connected.
     drained: NotRequired[list[str]]
+    # The workers that are out of reach while they have calls, by name. Their jobs wait.
+    awaited: NotRequired[list[Workers_awaited]]
     # Workers with the same steps, build and labels form a pool. The youngest comes first.
     pools: list[Workers_pools]
     # The 1,000 largest, in that order.
@@ -2434,9 +2434,9 @@ class Token(TypedDict):
     id: str
     name: str
     role: Role
-    tenants: Tenants
     # The prefixes of step types; present for the role work.
     steps: NotRequired[list[str]]
+    tenants: Tenants
     state: Literal["active", "expired", "revoked"]
     created_at: Time
     expires_at: MaybeTime

@@ -18,17 +18,49 @@
 namespace stepd::http {
 namespace {
 
+std::string standing_word(plugin::Standing standing) {
+  switch (standing) {
+    case plugin::Standing::loaded:
+      return "loaded";
+    case plugin::Standing::refused:
+      return "refused";
+    case plugin::Standing::replaced:
+      return "replaced";
+    case plugin::Standing::withdrawn:
+      return "withdrawn";
+  }
+  return "";
+}
+
+api::PluginsPluginLibrary listed_library(const plugin::LibraryLine& library) {
+  return {.file = library.file, .sha256 = library.sha256};
+}
+
+api::PluginsPlugin listed_plugin(const plugin::PluginLine& line) {
+  return {.id = unless_empty(line.id),
+          .version = unless_empty(line.version),
+          .file = line.file,
+          .module = unless_empty(line.module == engine::ModuleHash{} ? "" : to_text(line.module)),
+          .sdk = unless_empty(line.sdk),
+          .step_types = line.step_types,
+          .state = standing_word(line.standing),
+          .refused = unless_empty(line.refused),
+          .in_process = line.in_process,
+          .network = line.fence.network,
+          .writes = line.fence.writes,
+          .sha256 = unless_empty(line.sha256),
+          .libraries = list_of(line.libraries, listed_library),
+          .signed_by = unless_empty(line.signed_by),
+          .warning = unless_empty(line.warning)};
+}
+
 PluginControl& plugin_control(const Scope& scope) {
   if (scope.settings.plugins != nullptr) return *scope.settings.plugins;
   refuse(503, "plugins_fixed", "the plugins of this server cannot be changed");
 }
 
 /// The build of a plugin that takes calls on one host.
-struct BuildOnHost {
-  std::string host{};
-  std::string version{};
-  engine::ModuleHash module{};
-};
+using BuildOnHost = api::ReinstatementOtherHost;
 
 std::vector<BuildOnHost> builds_on_other_hosts(const Scope& scope, const std::string& id) {
   std::vector<BuildOnHost> builds;
@@ -42,7 +74,9 @@ std::vector<BuildOnHost> builds_on_other_hosts(const Scope& scope, const std::st
     const engine::Catalogue catalogue = engine::decode_catalogue(*announced);
     for (const auto& [name, type] : catalogue.types) {
       if (!type.plugin.starts_with(id + " ") || type.is_of_workers()) continue;
-      builds.push_back({reference_to(host, list), type.plugin.substr(id.size() + 1), type.module});
+      builds.push_back({.host = reference_to(host, list),
+                        .version = type.plugin.substr(id.size() + 1),
+                        .module = to_text(type.module)});
       break;
     }
   }
@@ -51,10 +85,10 @@ std::vector<BuildOnHost> builds_on_other_hosts(const Scope& scope, const std::st
 
 /// The other hosts learn of a reinstatement within a second, and then have to load the build.
 std::vector<BuildOnHost> once_hosts_agree(const Scope& scope, const std::string& id,
-                                          engine::ModuleHash module) {
+                                          const std::string& module) {
   constexpr std::chrono::milliseconds between_looks(250);
   constexpr int looks_max = 24;
-  const auto agrees = [module](const BuildOnHost& build) { return build.module == module; };
+  const auto agrees = [&module](const BuildOnHost& build) { return build.module == module; };
   std::vector<BuildOnHost> builds = builds_on_other_hosts(scope, id);
   for (int looks = 0; looks < looks_max && !std::ranges::all_of(builds, agrees); ++looks) {
     std::this_thread::sleep_for(between_looks);
@@ -76,34 +110,26 @@ void refuse_if_deployed_build_is_refused(const std::vector<plugin::PluginLine>& 
   }
 }
 
-void write_replay(JsonWriter& json, const BuildReplay& replay) {
-  json.member("replayed", replay.functions);
-  json.key("unfit");
-  json.begin_array();
-  for (const UnfitFunction& each : replay.unfit) {
-    json.begin_object();
-    json.member("job", engine::to_text(each.job));
-    json.member("tenant", each.tenant);
-    json.member("step", each.step);
-    json.member("step_type", each.type);
-    json.member("message", each.message);
-    json.end_object();
-  }
-  json.end_array();
-}
-
-void write_names(JsonWriter& json, std::string_view key, const std::set<std::string>& names) {
-  json.key(key);
-  json.begin_array();
-  for (const std::string& name : names) json.text(name);
-  json.end_array();
+api::DeployPlanUnfit listed_unfit(const UnfitFunction& function) {
+  return {.job = engine::to_text(function.job),
+          .tenant = function.tenant,
+          .step = function.step,
+          .step_type = function.type,
+          .message = function.message};
 }
 
 }  // namespace
 
-Answer check_plugin(const Scope& scope, Request& request) {
-  const JsonBody body = json_body_of(scope, request);
-  const std::filesystem::path file = body.needed("file", PATH_MAX);
+api::Plugins list_plugins(const Scope& scope, const api::ListPluginsRequest&) {
+  api::Plugins list{.plugins = list_of(scope.host.plugins(), listed_plugin)};
+  if (const PluginControl* plugins = scope.settings.plugins) {
+    list.staging_folder = plugins->staging_folder().string();
+  }
+  return list;
+}
+
+api::DeployPlan check_plugin(const Scope& scope, const api::CheckPluginRequest& request) {
+  const std::filesystem::path file = required_text("file", request.body.file, PATH_MAX);
   PluginControl& plugins = plugin_control(scope);
   if (file.is_absolute() || std::count(file.begin(), file.end(), "..") != 0) {
     invalid("bad_value", "/file",
@@ -116,34 +142,30 @@ Answer check_plugin(const Scope& scope, Request& request) {
     replay = replay_in(build, scope.host);
   };
   const auto checked = plugins.check(plugins.staging_folder() / file,
-                                     body.member("replay") == "true" ? preview : nullptr);
+                                     request.body.replay.value_or(false) ? preview : nullptr);
   if (const auto* refusal = std::get_if<plugin::Refusal>(&checked)) {
     refuse(409, "plugin_refused", refusal->sentence);
   }
   const auto& plan = std::get<plugin::DeployPlan>(checked);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("id", plan.id);
-  json.member("version", plan.version);
-  json.member("module", to_text(plan.module));
-  json.member("file", plan.target.string());
+  api::DeployPlan response{.id = plan.id,
+                           .version = plan.version,
+                           .module = to_text(plan.module),
+                           .file = plan.target.string()};
   if (replay) {
-    write_names(json, "step_types", types);
-    write_replay(json, *replay);
+    response.step_types.emplace(types.begin(), types.end());
+    response.replayed = replay->functions;
+    response.unfit = list_of(replay->unfit, listed_unfit);
   }
-  json.end_object();
-  return reply;
+  return response;
 }
 
 Answer rescan_plugins(const Scope& scope, Request& request) {
   static_cast<void>(request.body.all(1024));
   plugin_control(scope).rescan();
-  return list_plugins(scope, request);
+  return reply_of(list_plugins(scope, request));
 }
 
-Answer restart_plugin(const Scope& scope, Request& request) {
-  static_cast<void>(json_body_of(scope, request));
+api::PluginRestart restart_plugin(const Scope& scope, const api::RestartPluginRequest& request) {
   const std::string& id = request.subject;
   bool is_here = false;
   for (const plugin::PluginLine& line : scope.host.plugins()) {
@@ -171,31 +193,23 @@ Answer restart_plugin(const Scope& scope, Request& request) {
     refuse(409, "plugin_refused", "the old processes go on, because plugin " + id + " " + fault);
   }
   if (workers != nullptr) workers->restart_plugin(id);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("id", id);
-  json.member("restarted", is_here);
-  write_names(json, "other_hosts", hosts);
-  write_names(json, "workers", names);
-  json.end_object();
-  return reply;
+  return {.id = id,
+          .restarted = is_here,
+          .other_hosts = {hosts.begin(), hosts.end()},
+          .workers = {names.begin(), names.end()}};
 }
 
-Answer reinstate_plugin(const Scope& scope, Request& request) {
-  static_cast<void>(json_body_of(scope, request));
+api::Reinstatement reinstate_plugin(const Scope& scope,
+                                    const api::ReinstatePluginRequest& request) {
   const std::string& id = request.subject;
   if (std::ranges::count(scope.host.plugins(), id, &plugin::PluginLine::id) == 0 &&
       builds_on_other_hosts(scope, id).empty()) {
     refuse(404, "no_such_plugin",
            "there is no plugin " + in_quotes(id) + " (see: GET /v1/plugins)");
   }
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("id", id);
+  api::Reinstatement response{.id = id};
   try {
-    json.member("changed", plugin_control(scope).reinstate(id));
+    response.changed = plugin_control(scope).reinstate(id);
   } catch (const std::system_error& error) {
     refuse(507, "not_stored", std::string(error.what()) + "; make room, and try again");
   }
@@ -203,25 +217,12 @@ Answer reinstate_plugin(const Scope& scope, Request& request) {
   std::erase_if(lines, [&id](const plugin::PluginLine& line) { return line.id != id; });
   refuse_if_deployed_build_is_refused(lines);
   engine::ModuleHash loaded;
-  json.key("plugins");
-  json.begin_array();
   for (const plugin::PluginLine& line : lines) {
     if (line.standing == plugin::Standing::loaded) loaded = line.module;
-    write_plugin(json, line);
+    response.plugins.emplace_back(api::to_json(listed_plugin(line)));
   }
-  json.end_array();
-  json.key("other_hosts");
-  json.begin_array();
-  for (const BuildOnHost& build : once_hosts_agree(scope, id, loaded)) {
-    json.begin_object();
-    json.member("host", build.host);
-    json.member("version", build.version);
-    json.member("module", to_text(build.module));
-    json.end_object();
-  }
-  json.end_array();
-  json.end_object();
-  return reply;
+  response.other_hosts = once_hosts_agree(scope, id, to_text(loaded));
+  return response;
 }
 
 }  // namespace stepd::http
