@@ -128,6 +128,8 @@ stepd_add_test(network PCH plain LIBRARIES stepd_network)
 stepd_add_test(http THREADS PCH plain LIBRARIES stepd_http)
 stepd_add_test(api TOGETHER MORE_THREADS LIBRARIES stepd_api stepd_storage_sqlite)
 stepd_add_test(daemon TOGETHER MORE_THREADS LIBRARIES stepd_daemon)
+set_source_files_properties(daemon/config_reference_test.cpp
+  PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")
 stepd_add_test(plugins TOGETHER MORE_THREADS PCH plugin
   LIBRARIES stepd_bank stepd_http_request stepd_long_request
   Poco::NetSSL OpenSSL::Crypto ${CMAKE_DL_LIBS})

@@ -169,17 +169,6 @@ struct Config {
 /// The values of the environment variables that set configuration keys, by name.
 using ConfigVariables = std::map<std::string, std::string>;
 
-/// What the environment says of where things are.
-struct Surroundings {
-  bool root = false;
-  std::filesystem::path home;               // of the user; empty: unknown
-  std::filesystem::path state_home;         // $XDG_STATE_HOME; empty: not set
-  std::filesystem::path installed_plugins;  // empty: there is no such folder
-  ConfigVariables variables{};
-  bool is_worker = false;  // `stepd worker` has another default state folder.
-};
-[[nodiscard]] Surroundings surroundings_of_process();
-
 /// What the command line says; absent or empty: nothing.
 struct Overrides {
   std::optional<std::filesystem::path> config_file;
@@ -210,18 +199,7 @@ struct LoadedConfig {
   std::filesystem::path file;  // that was read; empty: none
   std::vector<ConfigProblem> problems;
 };
-/// Reads and completes the configuration. With any problem it is not to be used.
-[[nodiscard]] LoadedConfig load_config(const Overrides& overrides,
-                                       const Surroundings& surroundings);
-
-/// The tables of plugins that are not there: "process.bank".
-[[nodiscard]] std::vector<std::string> unclaimed(const Config& config,
-                                                 const std::vector<plugin::PluginLine>& plugins);
-
-/// The whole configuration in effect, as a file that could be read again.
-[[nodiscard]] std::string to_toml(const Config& config);
 
 inline constexpr std::size_t workers_max = 1024;
-[[nodiscard]] bool is_log_level(std::string_view text);
 
 }  // namespace stepd::daemon

@@ -206,17 +206,21 @@ std::optional<fs::path> state_dir_in(const ConfigVariables& variables) {
 }
 
 void read_file_and_variables(LoadedConfig& loaded, const ConfigVariables& variables,
-                             const ReadConfig& read) {
+                             const std::function<void(TomlReader& top_level)>& read) {
   std::optional<toml::table> table = table_of_file(loaded);
   if (!table) return;
   VariableOverlay overlay(*table, loaded.problems);
   for (const auto& [name, text] : variables) overlay.add(name, text);
-  TomlReader at(
-      *table, {},
-      {.file = loaded.file, .problems = loaded.problems, .variables = &overlay.variables()});
   std::error_code unknown;  // A working folder that is gone leaves paths relative.
-  read(at, loaded.config,
-       loaded.file.empty() ? fs::current_path(unknown) : fs::absolute(loaded.file).parent_path());
+  const fs::path base =
+      loaded.file.empty() ? fs::current_path(unknown) : fs::absolute(loaded.file).parent_path();
+  TomlReader at(*table, {},
+                {.file = loaded.file,
+                 .base = base,
+                 .config = loaded.config,
+                 .problems = loaded.problems,
+                 .variables = &overlay.variables()});
+  read(at);
 }
 
 void name_variables(std::vector<ConfigProblem>& problems, const ConfigVariables& variables) {

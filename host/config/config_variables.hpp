@@ -24,13 +24,9 @@ class TomlReader;
 /// The state folder that the variables name, which decides where the default file is.
 [[nodiscard]] std::optional<std::filesystem::path> state_dir_in(const ConfigVariables& variables);
 
-/// Reads the top-level table. Relative paths are relative to `base`.
-using ReadConfig =
-    std::function<void(TomlReader& at, Config& config, const std::filesystem::path& base)>;
-
 /// Reads `loaded.file`, if there is one, with the variables laid over it.
 void read_file_and_variables(LoadedConfig& loaded, const ConfigVariables& variables,
-                             const ReadConfig& read);
+                             const std::function<void(TomlReader& top_level)>& read);
 
 /// Adds the name of the variable to each problem that names only the key that it sets.
 void name_variables(std::vector<ConfigProblem>& problems, const ConfigVariables& variables);

@@ -1,8 +1,6 @@
 #include "host/config/toml_reader.hpp"
 
 #include <algorithm>
-#include <array>
-#include <charconv>
 #include <fstream>
 #include <sstream>
 #include <utility>
@@ -17,7 +15,11 @@ namespace stepd::daemon {
 namespace {
 
 boost::json::value to_value(const toml::node& node) {
-  if (const auto* table = node.as_table()) return to_json(*table);
+  if (const auto* table = node.as_table()) {
+    boost::json::object object;
+    for (const auto& [key, member] : *table) object.emplace(key.str(), to_value(member));
+    return object;
+  }
   if (const auto* list = node.as_array()) {
     boost::json::array array;
     for (const auto& element : *list) array.push_back(to_value(element));
@@ -52,18 +54,8 @@ std::vector<std::string> between_commas(std::string_view text) {
 
 }  // namespace
 
-std::string text_list(const std::vector<std::string>& texts) {
-  std::string list = "[";
-  for (const auto& text : texts) list += (list.size() > 1 ? ", " : "") + in_quotes(text);
-  return list + "]";
-}
-
-std::string decimal(double value) {
-  std::array<char, 32> text{};
-  const auto end = std::to_chars(text.data(), text.data() + text.size(), value).ptr;
-  const std::string_view digits(text.data(), static_cast<std::size_t>(end - text.data()));
-  const bool whole = digits.find_first_not_of("-0123456789") == std::string_view::npos;
-  return std::string(digits) + (whole ? ".0" : "");
+std::string to_text(const ConfigProblem& problem) {
+  return problem.place + ": " + (problem.key.empty() ? "" : problem.key + ": ") + problem.message;
 }
 
 std::string remedy_for(const std::filesystem::path& file, std::size_t line) {
@@ -89,12 +81,6 @@ std::string remedy_for(const std::filesystem::path& file, std::size_t line) {
   }
   return "; a string needs straight quotes: " +
          std::string(trimmed(std::string_view(text).substr(0, sign))) + " = " + in_quotes(value);
-}
-
-boost::json::object to_json(const toml::table& table) {
-  boost::json::object object;
-  for (const auto& [key, node] : table) object.emplace(key.str(), to_value(node));
-  return object;
 }
 
 TomlReader::TomlReader(const toml::table& table, std::string prefix, Origin origin)
@@ -171,6 +157,20 @@ std::optional<std::vector<std::string>> TomlReader::texts(std::string_view key) 
   if (good) return texts;
   note(key, "must be a list of texts, as in [\"one\", \"two\"]");
   return std::nullopt;
+}
+
+std::optional<std::filesystem::path> TomlReader::path(std::string_view key) {
+  const auto given = text(key);
+  if (!given) return std::nullopt;
+  return (base() / *given).lexically_normal();
+}
+
+std::optional<std::vector<std::filesystem::path>> TomlReader::paths(std::string_view key) {
+  const auto given = texts(key);
+  if (!given) return std::nullopt;
+  std::vector<std::filesystem::path> paths;
+  for (const std::string& each : *given) paths.push_back((base() / each).lexically_normal());
+  return paths;
 }
 
 std::optional<std::int64_t> TomlReader::number(std::string_view key, const Range& range) {
@@ -284,6 +284,11 @@ std::optional<boost::json::value> TomlReader::any(std::string_view key) {
   return to_value(*node);
 }
 
+boost::json::object TomlReader::whole() {
+  for (const auto& [key, node] : table_) known_.emplace(key.str());
+  return to_value(table_).as_object();
+}
+
 void TomlReader::table(std::string_view key, const std::function<void(TomlReader&)>& read) {
   const auto* node = find(key);
   if (!node) return;
@@ -298,13 +303,12 @@ void TomlReader::table(std::string_view key, const std::function<void(TomlReader
   read(within);
 }
 
-void TomlReader::each_table(
-    const std::function<void(const std::string&, const toml::table&)>& read) {
+void TomlReader::each_table(const std::function<void(const std::string& name)>& read) {
   const std::vector<std::string_view> keys(known_.begin(), known_.end());
   for (const auto& [name, node] : table_) {
     if (!known_.emplace(name.str()).second) continue;
-    if (const auto* table = node.as_table()) {
-      read(std::string(name.str()), *table);
+    if (node.is_table()) {
+      read(std::string(name.str()));
     } else {
       const std::string meant = text::suggestion(name.str(), keys);
       note(name.str(), meant.empty() ? "must be a table: write [" + prefix_ + "\"" +

@@ -29,6 +29,8 @@ class TomlReader {
   using Variables = std::map<const toml::node*, Variable>;
   struct Origin {
     std::filesystem::path file;
+    std::filesystem::path base;  // Relative paths start here.
+    const Config& config;
     std::vector<ConfigProblem>& problems;
     const Variables* variables = nullptr;  // They are borrowed.
   };
@@ -39,12 +41,21 @@ class TomlReader {
   TomlReader(const TomlReader&) = delete;
   TomlReader& operator=(const TomlReader&) = delete;
 
+  /// The configuration as far as it has been read.
+  [[nodiscard]] const Config& config() const { return origin_.config; }
+  [[nodiscard]] const std::filesystem::path& base() const { return origin_.base; }
+  /// Looking at the table does not make its keys known.
+  [[nodiscard]] const toml::table& source() const { return table_; }
+
   struct Range {
     std::int64_t least = 0;
     std::int64_t most = 0;
   };
   [[nodiscard]] std::optional<std::string> text(std::string_view key);
   [[nodiscard]] std::optional<std::vector<std::string>> texts(std::string_view key);
+  /// These two return normalized paths.
+  [[nodiscard]] std::optional<std::filesystem::path> path(std::string_view key);
+  [[nodiscard]] std::optional<std::vector<std::filesystem::path>> paths(std::string_view key);
   [[nodiscard]] std::optional<std::int64_t> number(std::string_view key, const Range& range);
   [[nodiscard]] std::optional<std::vector<std::int64_t>> numbers(std::string_view key,
                                                                  const Range& range);
@@ -61,10 +72,12 @@ class TomlReader {
   [[nodiscard]] std::vector<std::string> environment(std::string_view key);
   /// Returns the value as JSON, whatever its type, for a caller that checks it itself.
   [[nodiscard]] std::optional<boost::json::value> any(std::string_view key);
+  /// Returns all keys as JSON, in which dates and times are text.
+  [[nodiscard]] boost::json::object whole();
   /// Reads a table within this one, if it is there.
   void table(std::string_view key, const std::function<void(TomlReader&)>& read);
   /// Every table within this one that has not been read yet, by its name.
-  void each_table(const std::function<void(const std::string&, const toml::table&)>& read);
+  void each_table(const std::function<void(const std::string& name)>& read);
 
   void note(std::string_view key, std::string message);
 
@@ -81,15 +94,9 @@ class TomlReader {
 
 /// As TOML writes a text, too.
 using text::in_quotes;
-[[nodiscard]] std::string text_list(const std::vector<std::string>& texts);
-/// The shortest text that reads back as the same number, and as a fraction.
-[[nodiscard]] std::string decimal(double value);
 
 /// What a person most likely meant by a line that is no TOML, to be put behind what is wrong with
 /// it; empty: nobody knows.
 [[nodiscard]] std::string remedy_for(const std::filesystem::path& file, std::size_t line);
-
-/// A TOML value as JSON; dates and times become text.
-[[nodiscard]] boost::json::object to_json(const toml::table& table);
 
 }  // namespace stepd::daemon

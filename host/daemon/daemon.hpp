@@ -1,6 +1,6 @@
 #pragma once
 
-#include "host/config/config.hpp"
+#include "host/daemon/config.hpp"
 #include "host/daemon/open_files.hpp"
 
 namespace stepd::daemon {

@@ -9,6 +9,7 @@
 #include "base/http/problem.hpp"
 #include "base/system/thread_clock.hpp"
 #include "host/config/log.hpp"
+#include "host/daemon/config.hpp"
 #include "host/daemon/reload/config_reloader.hpp"
 #include "host/features/backup/modest_pace.hpp"
 #include "host/features/backup/work_folder.hpp"
@@ -119,6 +120,7 @@ std::vector<http::Finding> LiveUpkeep::examine(bool is_deep) {
   const auto catalogue = at_.host.catalogue();
   const Config current = with_current_login(*config);
   Patient patient{.config = current,
+                  .settings_hash = shared_settings_hash(current),
                   .now = at_.host.now().wall,
                   .goes_on = [this] { return !ending_; },
                   .plugins = at_.host.plugins(),

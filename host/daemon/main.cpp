@@ -13,11 +13,11 @@
 #include <vector>
 
 #include "base/network/certificate_authorities.hpp"
-#include "host/config/config.hpp"
 #include "host/config/config_variables.hpp"
 #include "host/config/log.hpp"
 #include "host/daemon/bundled_zones.hpp"
 #include "host/daemon/command_line.hpp"
+#include "host/daemon/config.hpp"
 #include "host/daemon/daemon.hpp"
 #include "host/daemon/exit_codes.hpp"
 #include "host/daemon/open_files.hpp"
@@ -99,7 +99,10 @@ bool concerns_serving_alone(const ConfigProblem& problem) {
 /// Also where no daemon could start.
 int run_errand(const Run& command, const Config& config) {
   try {
-    if (command.doctor) return print_findings(config, command.deep) ? exit_ok : exit_failed;
+    if (command.doctor) {
+      return print_findings(config, shared_settings_hash(config), command.deep) ? exit_ok
+                                                                                : exit_failed;
+    }
     if (command.downgrade) downgrade(config, command.dry_run);
     if (command.compact) compact_store(config);
     if (command.forget_store) accept_any_store(config);

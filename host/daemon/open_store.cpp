@@ -9,6 +9,7 @@
 #include "base/system/durable_files.hpp"
 #include "base/version/version.hpp"
 #include "host/config/log.hpp"
+#include "host/daemon/config.hpp"
 #include "host/daemon/service_manager.hpp"
 #include "host/features/access/token_file.hpp"
 #include "host/features/backup/remembered_store.hpp"

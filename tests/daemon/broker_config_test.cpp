@@ -2,6 +2,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "host/daemon/config.hpp"
 #include "host/features/connectors/database_config.hpp"
 #include "tests/support/temporary_folder.hpp"
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "host/config/config.hpp"
+#include "host/daemon/config.hpp"
 #include "tests/support/temporary_folder.hpp"
 
 namespace stepd::daemon {

@@ -1,5 +1,6 @@
 #include <catch2/catch.hpp>
 
+#include "host/features/plugins/plugin_config.hpp"
 #include "tests/daemon/config_files.hpp"
 
 namespace stepd::daemon {

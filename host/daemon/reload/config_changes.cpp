@@ -4,8 +4,8 @@
 #include <boost/json/serialize.hpp>
 #include <iterator>
 
-#include "base/encoding/utf8.hpp"
-#include "host/config/toml_reader.hpp"
+#include "base/json/json_cursor.hpp"
+#include "host/daemon/config.hpp"
 #include "host/features/access/secret_text.hpp"
 #include "host/features/connectors/database_config.hpp"
 #include "host/features/hosts/store_config.hpp"
@@ -34,21 +34,6 @@ std::vector<DatabaseConfig> reloadable_databases(const Config& running, const Co
   return databases;
 }
 
-/// All keys with their values, including the passwords that `to_toml` leaves out.
-json::object config_as_json(const Config& config) {
-  const std::string printed = to_toml(config);
-  // A path need not be UTF-8, but TOML must be.
-  const bool is_utf8 = text::utf8_prefix(printed) == printed.size();
-  json::object keys =
-      to_json(toml::parse(is_utf8 ? printed : text::readable(printed, 4 * printed.size())));
-  if (!config.store.url.empty()) keys["store"].as_object()["url"] = config.store.url;
-  for (const DatabaseConfig& each : config.databases) {
-    if (!each.url.empty()) keys["database"].as_object()[each.name].as_object()["url"] = each.url;
-  }
-  for (const auto& [name, table] : config.connections) keys["connection"].as_object()[name] = table;
-  return keys;
-}
-
 /// A table such as `[secret]`, which only holds named tables.
 bool is_group(const json::value& value) {
   const json::object* table = value.if_object();
@@ -59,7 +44,7 @@ bool is_group(const json::value& value) {
 std::string as_toml_key(const std::string& key) {
   constexpr std::string_view bare =
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
-  return key.find_first_not_of(bare) == key.npos ? key : in_quotes(key);
+  return key.find_first_not_of(bare) == key.npos ? key : text::in_quotes(key);
 }
 
 std::vector<http::ConfigChange> differences(const json::object& before, const json::object& after,
@@ -98,8 +83,8 @@ std::string secrets_in(const json::value& value, const plugin::SecretPlaces& pla
     if (place == places.end()) return {};
     const auto secret = plugin::read_secret(*name, place->second);
     const auto* content = std::get_if<std::string>(&secret);
-    return text_list(
-        {place->second.file.string(), place->second.variable, content != nullptr ? *content : ""});
+    return json::serialize(json::array{place->second.file.string(), place->second.variable,
+                                       content != nullptr ? *content : ""});
   }
   if (const auto* object = value.if_object()) {
     for (const auto& member : *object) found += secrets_in(member.value(), places);
@@ -113,23 +98,19 @@ std::string secrets_in(const json::value& value, const plugin::SecretPlaces& pla
 
 Config reloadable_part(const Config& running, const Config& wanted,
                        const std::set<std::string>& in_process) {
-  Config next = with_current_login(running);
-  next.log_level = wanted.log_level;
-  next.quotas = wanted.quotas;
-  next.sso = wanted.sso;
+  Config next = with_reloadable_keys(with_current_login(running), wanted);
   next.sso_source = wanted.sso_source;
-  next.secrets = wanted.secrets;
   next.databases = reloadable_databases(running, wanted, in_process);
-  if (!in_process.contains(engine::http_plugin_id)) next.connections = wanted.connections;
-  std::erase_if(next.plugin, [&](const auto& each) { return !in_process.contains(each.first); });
-  for (const auto& [id, table] : wanted.plugin) {
-    if (!in_process.contains(id)) next.plugin.emplace(id, table);
+  if (in_process.contains(engine::http_plugin_id)) next.connections = running.connections;
+  for (const std::string& id : in_process) {
+    next.plugin.erase(id);
+    if (running.plugin.contains(id)) next.plugin.emplace(id, running.plugin.at(id));
   }
   return next;
 }
 
 std::vector<http::ConfigChange> changes_between(const Config& before, const Config& after) {
-  return differences(config_as_json(before), config_as_json(after), "");
+  return differences(to_json(before), to_json(after), "");
 }
 
 std::map<std::string, PluginFingerprint> plugin_fingerprints(const Config& config) {

@@ -7,7 +7,6 @@
 #include "host/config/log.hpp"
 #include "host/features/access/sso_config.hpp"
 #include "host/features/files/job_folders.hpp"
-#include "host/features/hosts/store_config.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -13,6 +13,7 @@
 #include "base/time/span.hpp"
 #include "host/config/config_variables.hpp"
 #include "host/config/log.hpp"
+#include "host/daemon/config.hpp"
 #include "host/daemon/end_watch.hpp"
 #include "host/daemon/exit_codes.hpp"
 #include "host/daemon/service_manager.hpp"

@@ -1,12 +1,9 @@
-#include "host/features/access/door_config.hpp"
-
 #include <algorithm>
 
 #include "base/http/listener.hpp"
-#include "base/time/span.hpp"
-#include "host/config/toml_reader.hpp"
 #include "host/features/access/sso_config.hpp"
 #include "host/features/access/token_file.hpp"
+#include "host/features/config_keys.hpp"
 #include "host/features/proxy/proxy_config.hpp"
 
 namespace stepd::daemon {
@@ -67,44 +64,20 @@ void check_certificate(LoadedConfig& loaded, bool is_needed) {
   }
 }
 
-void read_webhooks(TomlReader& table, WebhooksConfig& webhooks) {
-  webhooks.listen = table.text("listen").value_or(webhooks.listen);
-  const auto url = table.text("url");
-  if (!url) return;
-  webhooks.url = url->substr(0, url->find_last_not_of('/') + 1);
-  const bool is_http = webhooks.url.starts_with("http://") || webhooks.url.starts_with("https://");
-  if (is_http && webhooks.url.find_first_of("@?# ") == std::string::npos) return;
-  table.note("url",
-             "must be the URL under which senders reach the listener, without a password or a "
-             "query: \"https://hooks.example.com\"");
-}
-
 }  // namespace
 
-void read_doors(TomlReader& at, Config& config, const std::filesystem::path& base) {
-  if (const auto connections = at.number("connections_max", {1, 1'000'000})) {
-    config.connections_max = static_cast<std::size_t>(*connections);
-  }
-  at.table("tls", [&](TomlReader& table) {
-    if (const auto file = table.text("certificate")) config.tls.certificate = base / *file;
-    if (const auto file = table.text("key")) config.tls.key = base / *file;
-  });
-  at.table("audit", [&](TomlReader& table) {
-    if (const auto kept = table.span("kept", std::chrono::seconds(1))) {
-      config.retention["audit"] = std::chrono::floor<std::chrono::seconds>(*kept);
-    }
-    config.audit.submits = table.truth("submits").value_or(config.audit.submits);
-  });
-  at.table("webhooks", [&](TomlReader& table) { read_webhooks(table, config.webhooks); });
-  at.table("proxy", [&](TomlReader& table) { read_proxy(table, config.proxy); });
-  at.table("sso", [&](TomlReader& table) { read_sso(table, config, base); });
-  at.table("dtm", [&](TomlReader& table) {
-    config.listen_dtm = table.text("listen_without_token").value_or(config.listen_dtm);
-    config.listen_dtm_grpc = table.text("grpc_without_token").value_or(config.listen_dtm_grpc);
-    for (std::string& type : table.texts("steps").value_or(std::vector<std::string>{})) {
-      config.dtm_steps.insert(std::move(type));
-    }
-  });
+Keys<Config> door_keys() {
+  return {{"listen", &Config::listen, list_of_texts()},
+          {"token_file", &Config::token_file, file_path()},
+          {"connections_max", &Config::connections_max, between(1, 1'000'000)},
+          key_table("tls", &Config::tls,
+                    {{"certificate", &http::CertificateFiles::certificate, literal_path()},
+                     {"key", &http::CertificateFiles::key, literal_path()}})
+              .shown_if([](const Config& config) { return !config.tls.key.empty(); }),
+          key_table<Config>("audit",
+                            {retention_period("kept", "audit"),
+                             keys_within(&Config::audit,
+                                         {{"submits", &AuditConfig::submits, true_or_false()}})})};
 }
 
 void check_doors(LoadedConfig& loaded) {
@@ -140,30 +113,6 @@ void check_doors(LoadedConfig& loaded) {
   check_token(loaded, addresses);
   check_sso(loaded);
   check_certificate(loaded, std::ranges::any_of(taken, &ListenAddress::has_tls));
-}
-
-std::string door_tables(const Config& config) {
-  std::string said;
-  if (!config.tls.key.empty()) {
-    said += "\n[tls]\ncertificate = " + in_quotes(config.tls.certificate.string()) +
-            "\nkey = " + in_quotes(config.tls.key.string()) + "\n";
-  }
-  said += proxy_table(config.proxy) + sso_tables(config.sso);
-  const WebhooksConfig& webhooks = config.webhooks;
-  if (!webhooks.listen.empty() || !webhooks.url.empty()) said += "\n[webhooks]\n";
-  if (!webhooks.listen.empty()) said += "listen = " + in_quotes(webhooks.listen) + "\n";
-  if (!webhooks.url.empty()) said += "url = " + in_quotes(webhooks.url) + "\n";
-  said += "\n[audit]\n";
-  if (const auto kept = config.retention.find("audit"); kept != config.retention.end()) {
-    said += "kept = " + in_quotes(text::to_text(kept->second)) + "\n";
-  }
-  said += std::string("submits = ") + (config.audit.submits ? "true" : "false") + "\n\n[dtm]\n";
-  if (!config.listen_dtm_grpc.empty()) {
-    said += "grpc_without_token = " + in_quotes(config.listen_dtm_grpc) + "\n";
-  }
-  if (!config.listen_dtm.empty())
-    said += "listen_without_token = " + in_quotes(config.listen_dtm) + "\n";
-  return said + "steps = " + text_list({config.dtm_steps.begin(), config.dtm_steps.end()}) + "\n";
 }
 
 }  // namespace stepd::daemon

@@ -1,44 +1,36 @@
-#include "host/features/access/secret_config.hpp"
-
 #include <boost/json/array.hpp>
 #include <boost/json/value.hpp>
 #include <cstdlib>
 
-#include "host/config/toml_reader.hpp"
 #include "host/executors/plugin_loader/connectors.hpp"
+#include "host/features/config_keys.hpp"
 
 namespace stepd::daemon {
 namespace {
 
 namespace json = boost::json;
+using plugin::SecretPlace;
 
 /// Where systemd puts what LoadCredential= names.
 constexpr const char* credentials_variable = "CREDENTIALS_DIRECTORY";
 
-plugin::SecretPlace read_place(TomlReader& at, const std::filesystem::path& base) {
-  const auto file = at.text("file");
-  const auto variable = at.text("env");
-  const auto credential = at.text("credential");
-  if (int{file.has_value()} + int{variable.has_value()} + int{credential.has_value()} != 1) {
-    at.note("file", "say where the secret is, with one of file, env and credential");
-    return {};
-  }
-  if (file) return plugin::secret_file((base / *file).lexically_normal());
-  if (variable) return {.file = {}, .variable = *variable};
+/// It is read after `file` and `env`. A credential is a file, and is printed as one.
+void read_credential(TomlReader& at, std::string_view key, SecretPlace& place) {
+  const auto credential = at.text(key);
   const char* const folder = std::getenv(credentials_variable);  // NOLINT(concurrency-mt-unsafe)
-  if (credential && folder != nullptr) {
-    return plugin::secret_file(std::filesystem::path(folder) / *credential);
+  if (int{!place.file.empty()} + int{!place.variable.empty()} + int{credential.has_value()} != 1) {
+    at.note("file", "say where the secret is, with one of file, env and credential");
+  } else if (!place.file.empty()) {
+    place = plugin::secret_file(place.file);
+  } else if (credential && folder != nullptr) {
+    place = plugin::secret_file(std::filesystem::path(folder) / *credential);
+  } else if (credential) {
+    at.note(key, "there are no credentials: systemd hands them to a unit with LoadCredential=");
   }
-  at.note("credential",
-          "there are no credentials: systemd hands them to a unit with LoadCredential=");
-  return {};
 }
 
-void read_names(TomlReader& at, const char* key, std::vector<std::string>& names) {
-  names = at.texts(key).value_or(names);
-  for (const std::string& name : names) {
-    if (name.find('*') != std::string::npos) at.note(key, name + " is a pattern: name each");
-  }
+std::string fault_of_granted_name(const std::string& name) {
+  return name.contains('*') ? name + " is a pattern: name each" : "";
 }
 
 /// `place` is what the value is called in messages.
@@ -64,15 +56,20 @@ void look_for_unknown(const json::value& value, const std::string& place, Loaded
 
 }  // namespace
 
-void read_secrets(TomlReader& at, Config& config, const std::filesystem::path& base) {
-  at.each_table([&](const std::string& name, const toml::table&) {
-    at.table(name, [&](TomlReader& table) {
-      engine::SecretGrant& grant = (config.secrets[name] = read_place(table, base)).grant;
-      read_names(table, "steps", grant.steps);
-      read_names(table, "tenants", grant.tenants);
-      config.secrets[name].is_for_webhooks = table.truth("webhooks").value_or(false);
-    });
-  });
+Keys<Config> secret_keys() {
+  using engine::SecretGrant;
+  const auto even_if_empty = [](const SecretPlace& place, Setting& key) {
+    if (place.variable.empty()) key.value = place.file.string();
+  };
+  const Keys<SecretPlace> secret{
+      Key{"file", &SecretPlace::file, file_path()}.shown(even_if_empty),
+      {"env", &SecretPlace::variable, a_text()},
+      {"credential", read_credential},
+      keys_within(&SecretPlace::grant,
+                  {{"steps", &SecretGrant::steps, list_of_texts(fault_of_granted_name)},
+                   {"tenants", &SecretGrant::tenants, list_of_texts(fault_of_granted_name)}}),
+      {"webhooks", &SecretPlace::is_for_webhooks, if_set(true_or_false())}};
+  return {key_table<Config>("secret", {named_tables(&Config::secrets, secret)}).reloadable()};
 }
 
 void check_secrets(LoadedConfig& loaded) {
@@ -91,19 +88,6 @@ void check_secrets(LoadedConfig& loaded) {
            .message = R"(tenants must be a list of names, such as ["shop"], or ["*"] for all)"});
     }
   }
-}
-
-std::string secret_tables(const Config& config) {
-  std::string text;
-  for (const auto& [name, place] : config.secrets) {
-    text += "\n[secret." + in_quotes(name) + "]\n";
-    text += place.variable.empty() ? "file = " + in_quotes(place.file.string())
-                                   : "env = " + in_quotes(place.variable);
-    text += "\nsteps = " + text_list(place.grant.steps) +
-            "\ntenants = " + text_list(place.grant.tenants) + "\n";
-    if (place.is_for_webhooks) text += "webhooks = true\n";
-  }
-  return text;
 }
 
 }  // namespace stepd::daemon

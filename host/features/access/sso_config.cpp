@@ -3,82 +3,89 @@
 #include <algorithm>
 #include <string_view>
 
-#include "host/config/toml_reader.hpp"
 #include "host/features/access/token_file.hpp"
+#include "host/features/config_keys.hpp"
 #include "model/name_check.hpp"
 
 namespace stepd::daemon {
 namespace {
 
+using access::RoleMapping;
+using access::SignOnSettings;
 using operations::Role;
 
-access::RoleMapping read_mapping(TomlReader& table) {
-  const Role role = operations::parse_role(table.text("role").value_or("")).value_or(Role::none);
-  if (role < Role::read) {
-    table.note("role", R"(must be "read", "submit", "operate" or "administer")");
-  }
-  const auto tenants = table.texts("tenants");
-  if (!tenants) return {.role = role};
-  if (role == Role::administer) {
-    table.note("tenants", "must be left out: the role administer covers the whole daemon");
+std::optional<Role> read_role(TomlReader& at, std::string_view key) {
+  const Role role = operations::parse_role(at.text(key).value_or("")).value_or(Role::none);
+  if (role < Role::read) at.note(key, R"(must be "read", "submit", "operate" or "administer")");
+  return role;
+}
+
+void read_mapped_tenants(TomlReader& at, std::string_view key, RoleMapping& mapping) {
+  const auto tenants = at.texts(key);
+  if (!tenants) return;
+  if (mapping.role == Role::administer) {
+    at.note(key, "must be left out: the role administer covers the whole daemon");
   } else if (tenants->empty() || !std::ranges::all_of(*tenants, engine::is_word)) {
-    table.note("tenants",
-               "must list names of letters, digits, dots, dashes and underscores; leave it out to "
-               "cover all tenants");
+    at.note(key,
+            "must list names of letters, digits, dots, dashes and underscores; leave it out to "
+            "cover all tenants");
   }
-  return {.role = role, .tenants = *tenants};
+  mapping.tenants = *tenants;
 }
 
-access::RoleMappings read_mappings(TomlReader& at) {
-  access::RoleMappings mappings;
-  at.each_table([&](const std::string& name, const toml::table&) {
-    if (name.empty() || name.find(',') != std::string::npos) {
-      at.note(name, "must be a name without commas, because commas separate a header's names");
-    }
-    at.table(name, [&](TomlReader& table) { mappings[name] = read_mapping(table); });
-  });
-  return mappings;
+void show_mapped_tenants(const RoleMapping& mapping, Setting& key) {
+  if (!mapping.tenants.empty()) key.value = as_stated(mapping.tenants);
 }
 
-std::string read_header_name(TomlReader& table, std::string_view key, const std::string& usual) {
-  std::string name = table.text(key).value_or(usual);
-  if (!engine::is_word(name)) table.note(key, "must name a header, such as " + in_quotes(usual));
-  return name;
-}
-
-std::string mapping_tables(std::string_view kind, const access::RoleMappings& mappings) {
-  std::string text;
-  for (const auto& [name, mapping] : mappings) {
-    text.append("\n[sso.").append(kind).append(".").append(in_quotes(name));
-    text.append("]\nrole = ").append(in_quotes(name_of(mapping.role))).append("\n");
-    if (mapping.tenants.empty()) continue;
-    text.append("tenants = ").append(text_list(mapping.tenants)).append("\n");
+RoleMapping empty_mapping(TomlReader& at, const std::string& name) {
+  if (name.empty() || name.contains(',')) {
+    at.note(name, "must be a name without commas, because commas separate a header's names");
   }
-  return text;
+  return {};
+}
+
+Key<SignOnSettings> mapping_tables(const std::string& name,
+                                   access::RoleMappings SignOnSettings::*mappings) {
+  const Form<Role> role{read_role, [](Role each) { return boost::json::value(name_of(each)); }};
+  const Keys<RoleMapping> mapping{{"role", &RoleMapping::role, role},
+                                  {"tenants", read_mapped_tenants, show_mapped_tenants}};
+  return key_table<SignOnSettings>(name, {named_tables(mappings, mapping, empty_mapping)});
+}
+
+Key<SignOnSettings> header_key(const std::string& name, std::string SignOnSettings::*header) {
+  const auto fault = [usual = SignOnSettings{}.*header](const std::string& given) {
+    return engine::is_word(given) ? "" : "must name a header, such as " + in_quotes(usual);
+  };
+  return Key{name, header, a_text(fault)}.shown_if(
+      [](const SignOnSettings& sso) { return !sso.secret_file.empty(); });
+}
+
+std::string fault_of_sign_out_url(const std::string& url) {
+  if (url.starts_with('/') || url.starts_with("https://") || url.starts_with("http://")) return {};
+  return R"(must be a URL or a path, such as "/oauth2/sign_out")";
+}
+
+void require_secret_and_proxy(TomlReader& at, const SignOnSettings& sso) {
+  if (sso.secret_file.empty()) {
+    at.note("secret_file", "is required: name the file with the secret that the proxy sends");
+  }
+  if (at.config().proxy.public_url.empty() || at.config().proxy.trusted.empty()) {
+    at.note("secret_file", "needs a proxy: set proxy.public_url and proxy.trusted");
+  }
 }
 
 }  // namespace
 
-void read_sso(TomlReader& table, Config& config, const std::filesystem::path& base) {
-  access::SignOnSettings& sso = config.sso;
-  if (const auto file = table.text("secret_file")) {
-    sso.secret_file = base / *file;
-  } else {
-    table.note("secret_file", "is required: name the file with the secret that the proxy sends");
-  }
-  if (config.proxy.public_url.empty() || config.proxy.trusted.empty()) {
-    table.note("secret_file", "needs a proxy: set proxy.public_url and proxy.trusted");
-  }
-  sso.user_header = read_header_name(table, "user_header", sso.user_header);
-  sso.groups_header = read_header_name(table, "groups_header", sso.groups_header);
-  if (const auto url = table.text("sign_out_url")) {
-    sso.sign_out_url = *url;
-    if (!url->starts_with('/') && !url->starts_with("https://") && !url->starts_with("http://")) {
-      table.note("sign_out_url", R"(must be a URL or a path, such as "/oauth2/sign_out")");
-    }
-  }
-  table.table("groups", [&](TomlReader& groups) { sso.groups = read_mappings(groups); });
-  table.table("users", [&](TomlReader& users) { sso.users = read_mappings(users); });
+Keys<Config> sso_keys() {
+  const Keys<SignOnSettings> sso{
+      {"secret_file", &SignOnSettings::secret_file, literal_path()},
+      table_check(require_secret_and_proxy),
+      header_key("user_header", &SignOnSettings::user_header),
+      header_key("groups_header", &SignOnSettings::groups_header),
+      {"sign_out_url", &SignOnSettings::sign_out_url, a_text(fault_of_sign_out_url)},
+      mapping_tables("groups", &SignOnSettings::groups),
+      mapping_tables("users", &SignOnSettings::users)};
+  return {key_table("sso", &Config::sso, sso).reloadable()};
 }
 
 void check_sso(LoadedConfig& loaded) try {
@@ -91,17 +98,6 @@ void check_sso(LoadedConfig& loaded) try {
 std::shared_ptr<const access::SignOn> sign_on_of(const Config& config) {
   if (!config.sso_source) return nullptr;
   return std::make_shared<const access::SignOn>(config.sso, logged_source(config.sso_source));
-}
-
-std::string sso_tables(const access::SignOnSettings& sso) {
-  std::string keys;
-  if (!sso.secret_file.empty()) {
-    keys = "\n[sso]\nsecret_file = " + in_quotes(sso.secret_file.string()) +
-           "\nuser_header = " + in_quotes(sso.user_header) +
-           "\ngroups_header = " + in_quotes(sso.groups_header) + "\n";
-  }
-  if (!sso.sign_out_url.empty()) keys += "sign_out_url = " + in_quotes(sso.sign_out_url) + "\n";
-  return keys + mapping_tables("groups", sso.groups) + mapping_tables("users", sso.users);
 }
 
 }  // namespace stepd::daemon

@@ -232,13 +232,15 @@ void restore(const Config& config, const fs::path& backup, TakeOver how) {
             << folder.string() << (how.accepts_damage ? " --accept-damage\n" : "\n");
 }
 
-bool print_findings(const Config& config, bool is_deep) {
+bool print_findings(const Config& config, const std::string& settings_hash, bool is_deep) {
   if (config.store.url.empty()) {
     require_store_present(config);
     require_jobs(config.state_dir);
   }
-  const auto findings =
-      examine({.config = config, .now = runtime::SystemClock().now().wall, .is_deep = is_deep});
+  const auto findings = examine({.config = config,
+                                 .settings_hash = settings_hash,
+                                 .now = runtime::SystemClock().now().wall,
+                                 .is_deep = is_deep});
   for (const http::Finding& each : findings) {
     std::cout << std::left << std::setw(9) << name_of(each.state) << std::setw(13) << each.check
               << each.fact << "\n";

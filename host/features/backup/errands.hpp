@@ -30,7 +30,8 @@ void restore(const Config& config, const std::filesystem::path& backup, TakeOver
 void compact_store(const Config& config);
 
 /// Prints what the doctor finds. False: a fault is among it.
-[[nodiscard]] bool print_findings(const Config& config, bool is_deep);
+[[nodiscard]] bool print_findings(const Config& config, const std::string& settings_hash,
+                                  bool is_deep);
 
 /// Lets the state folder start on another or an empty store (D9).
 void accept_any_store(const Config& config);

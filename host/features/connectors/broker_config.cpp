@@ -1,12 +1,14 @@
 #include "host/features/connectors/broker_config.hpp"
 
+#include <algorithm>
+#include <array>
 #include <boost/json/array.hpp>
 #include <sstream>
 
 #include "base/cel/expression.hpp"
-#include "host/config/toml_reader.hpp"
 #include "host/core/definition/message_check.hpp"
 #include "host/features/access/render_access.hpp"
+#include "host/features/config_keys.hpp"
 #include "model/database.hpp"
 
 namespace stepd::daemon {
@@ -26,22 +28,19 @@ std::string fault_in(const std::variant<expression::Expression, expression::Synt
   return {};
 }
 
-std::string read_pattern(TomlReader& at, std::string_view key) {
-  std::string pattern = at.text(key).value_or("");
-  if (std::string fault = fault_in(expression::Expression::parse_text(pattern)); !fault.empty()) {
-    at.note(key, std::move(fault));
-  }
-  return pattern;
+std::string fault_of_pattern(const std::string& pattern) {
+  return fault_in(expression::Expression::parse_text(pattern));
 }
 
-std::string read_type(TomlReader& at, std::string_view key) {
-  std::string type = read_pattern(at, key);
-  if (has_placeholder(type)) {
-    if (engine::is_dotted_name(type.substr(0, type.find("${")) + "x")) return type;
+std::optional<std::string> read_type(TomlReader& at, std::string_view key) {
+  auto type = a_text(fault_of_pattern).read(at, key);
+  if (!type) return type;
+  if (has_placeholder(*type)) {
+    if (engine::is_dotted_name(type->substr(0, type->find("${")) + "x")) return type;
     at.note(key,
             "must begin with a fixed lower case word and a dot, or a publisher could reach every "
             "subscriber: \"shop.${body.type}\"");
-  } else if (!type.empty() && !engine::is_message_type(type)) {
+  } else if (!engine::is_message_type(*type)) {
     at.note(key,
             "must name a type of messages, lower case words with dots between them: "
             "\"shop.ordered\"");
@@ -49,11 +48,8 @@ std::string read_type(TomlReader& at, std::string_view key) {
   return type;
 }
 
-SourceRoute read_route(TomlReader& at, const toml::table& given) {
-  SourceRoute route{.type = read_type(at, "type"),
-                    .id = read_pattern(at, "id"),
-                    .correlation = read_pattern(at, "correlation"),
-                    .key = read_pattern(at, "key")};
+void check_route(TomlReader& at, const SourceRoute& route) {
+  const toml::table& given = at.source();
   if (!route.id.empty() && !has_placeholder(route.id)) {
     at.note("id", "must differ between messages: write a placeholder, such as \"${body.id}\"");
   }
@@ -64,119 +60,108 @@ SourceRoute read_route(TomlReader& at, const toml::table& given) {
     if (!given.contains("key") || !given.contains(name)) continue;
     at.note(name, "belongs to a message, but key makes an event: remove one of them");
   }
-  return route;
 }
 
-std::string read_condition(TomlReader& at) {
-  const auto condition = at.text("if");
-  if (!condition) return {};
-  if (std::string fault = fault_in(expression::Expression::parse(*condition)); !fault.empty()) {
-    at.note("if", std::move(fault));
-  }
-  return *condition;
+Keys<SourceRoute> keys_of_route() {
+  return {{"type", &SourceRoute::type, Form<std::string>{read_type}},
+          {"id", &SourceRoute::id, a_text(fault_of_pattern)},
+          {"correlation", &SourceRoute::correlation, a_text(fault_of_pattern)},
+          {"key", &SourceRoute::key, a_text(fault_of_pattern)},
+          table_check(check_route)};
 }
 
-std::string read_format(TomlReader& at) {
-  const auto format = at.text("format");
-  if (format && format != "json" && format != "text" && format != "bytes" &&
-      format != "confluent" && format != "confluent_protobuf") {
-    at.note("format", R"(must be "json", "text", "bytes", "confluent" or "confluent_protobuf")");
-  }
-  return format.value_or("");
+std::string fault_of_condition(const std::string& condition) {
+  return fault_in(expression::Expression::parse(condition));
+}
+
+std::string fault_of_format(const std::string& format) {
+  constexpr std::array formats{"json", "text", "bytes", "confluent", "confluent_protobuf"};
+  if (std::ranges::contains(formats, format)) return {};
+  return R"(must be "json", "text", "bytes", "confluent" or "confluent_protobuf")";
 }
 
 /// TOML has times without quotes too, which `any` returns as text.
-std::string read_start(TomlReader& at, const std::string& driver) {
-  const auto given = at.any("start");
-  if (!given) return {};
-  std::string start = given->is_string() ? std::string(given->get_string()) : "";
-  if (driver != "kafka") {
-    at.note("start", "is only for Kafka topics: remove it");
-  } else if (start != "earliest" && start != "latest" && !http::instant_or_date(start)) {
-    at.note("start", R"(must be "earliest", "latest", a date such as "2030-12-31" or a time )"
-                     R"(with its zone such as "2030-12-31T08:00:00Z")");
-  }
-  return start;
+Form<std::string> start_of_topic(const std::string& driver) {
+  return {[driver](TomlReader& at, std::string_view key) -> std::optional<std::string> {
+    const auto given = at.any(key);
+    if (!given) return std::nullopt;
+    std::string start = given->is_string() ? std::string(given->get_string()) : "";
+    if (driver != "kafka") {
+      at.note(key, "is only for Kafka topics: remove it");
+    } else if (start != "earliest" && start != "latest" && !http::instant_or_date(start)) {
+      at.note(key, R"(must be "earliest", "latest", a date such as "2030-12-31" or a time )"
+                   R"(with its zone such as "2030-12-31T08:00:00Z")");
+    }
+    return start;
+  }};
 }
 
-SourceOptions read_options(TomlReader& at, const SourceRoute& route, const std::string& driver) {
-  SourceOptions options{.condition = read_condition(at),
-                        .format = read_format(at),
-                        .start = read_start(at, driver),
-                        .waits_for_subscription = at.truth("wait_for_subscription")};
+Keys<SourceOptions> keys_of_options(const std::string& driver) {
+  return {{"if", &SourceOptions::condition, a_text(fault_of_condition)},
+          {"format", &SourceOptions::format, a_text(fault_of_format)},
+          {"start", &SourceOptions::start, start_of_topic(driver)},
+          {"wait_for_subscription", &SourceOptions::waits_for_subscription, true_or_false()}};
+}
+
+void read_routed_source(TomlReader& at, const std::string& source, BrokerConfig& broker) {
+  SourceRoute& route = broker.routes[source];
+  SourceOptions options;
+  read_keys(keys_of_route(), at, route);
+  read_keys(keys_of_options(broker.driver), at, options);
   if (options.waits_for_subscription == true &&
       (!route.key.empty() || has_placeholder(route.type))) {
     at.note("wait_for_subscription", "needs a fixed type, whose subscription it waits for");
   }
-  return options;
+  if (options != SourceOptions{}) broker.options.emplace(source, std::move(options));
 }
 
-void read_sources(TomlReader& at, const toml::table& sources, BrokerConfig& broker) {
-  for (const auto& [key, node] : sources) {
-    const std::string source(key.str());
-    SourceRoute route;
-    if (const toml::table* given = node.as_table()) {
-      at.table(source, [&](TomlReader& table) {
-        route = read_route(table, *given);
-        SourceOptions options = read_options(table, route, broker.driver);
-        if (options != SourceOptions{}) broker.options.emplace(source, std::move(options));
-      });
-    } else {
-      route.type = read_type(at, source);
+void read_sources(TomlReader& at, std::string_view key, BrokerConfig& broker) {
+  at.table(key, [&](TomlReader& sources) {
+    for (const auto& [name, node] : sources.source()) {
+      const std::string source(name.str());
+      broker.receive[source] = unrouted_type;
+      if (node.is_table()) {
+        sources.table(source,
+                      [&](TomlReader& table) { read_routed_source(table, source, broker); });
+      } else if (auto type = read_type(sources, source).value_or(""); has_placeholder(type)) {
+        broker.routes[source].type = std::move(type);
+      } else {
+        broker.receive[source] = std::move(type);
+      }
     }
-    const bool is_fixed = !node.is_table() && !has_placeholder(route.type);
-    broker.receive.emplace(source, is_fixed ? route.type : std::string(unrouted_type));
-    if (!is_fixed) broker.routes.emplace(source, std::move(route));
+  });
+}
+
+void show_sources(const BrokerConfig& broker, Setting& key) {
+  boost::json::object& sources = key.value.emplace_object();
+  for (const auto& [source, type] : broker.receive) sources[source] = type;
+  for (const auto& [source, route] : broker.routes) {
+    Settings table = settings_of(keys_of_route(), route);
+    if (broker.options.contains(source)) {
+      table.append_range(settings_of(keys_of_options(broker.driver), broker.options.at(source)));
+    }
+    sources[source] = to_json(table);
   }
 }
 
-boost::json::object route_table(const SourceRoute& route) {
-  boost::json::object table;
-  if (!route.type.empty()) table["type"] = route.type;
-  if (!route.id.empty()) table["id"] = route.id;
-  if (!route.correlation.empty()) table["correlation"] = route.correlation;
-  if (!route.key.empty()) table["key"] = route.key;
-  return table;
-}
-
-void add_options(boost::json::object& table, const SourceOptions& options) {
-  if (!options.condition.empty()) table["if"] = options.condition;
-  if (!options.format.empty()) table["format"] = options.format;
-  if (!options.start.empty()) table["start"] = options.start;
-  if (const auto waits = options.waits_for_subscription) table["wait_for_subscription"] = *waits;
-}
-
 /// The plugin gets several addresses as lines of one text.
-std::string read_addresses(TomlReader& at, const toml::table& all) {
-  if (all.get_as<toml::array>("url") == nullptr) return at.text("url").value_or("");
+std::optional<std::string> read_addresses(TomlReader& at, std::string_view key) {
+  if (!at.source()[key].is_array()) return at.text(key);
   std::string lines;
-  for (const std::string& url : at.texts("url").value_or(std::vector<std::string>{})) {
+  for (const std::string& url : at.texts(key).value_or(std::vector<std::string>{})) {
     lines += (lines.empty() ? "" : "\n") + url;
   }
   return lines;
 }
 
-boost::json::value addresses_of(const BrokerConfig& broker) {
+boost::json::value show_addresses(const std::string& urls) {
   boost::json::array all;
-  std::istringstream lines(broker.url);
+  std::istringstream lines(urls);
   for (std::string url; std::getline(lines, url);) all.emplace_back(url);
   return all.size() == 1 ? all.front() : boost::json::value(all);
 }
 
-BrokerConfig read_broker(TomlReader& at, std::string name, const toml::table& all,
-                         const std::filesystem::path& base) {
-  BrokerConfig broker{.name = std::move(name),
-                      .driver = at.text("driver").value_or(""),
-                      .url = read_addresses(at, all),
-                      .password_env = at.text("password_env").value_or("")};
-  if (const auto file = at.text("password_file")) {
-    broker.password_file = (base / *file).lexically_normal().string();
-  }
-  broker.client = at.text("client").value_or(broker.client);
-  broker.tenants = at.texts("tenants").value_or(broker.tenants);
-  at.table("receive", [&](TomlReader& table) {
-    read_sources(table, *all.get_as<toml::table>("receive"), broker);
-  });
+void check_broker_table(TomlReader& at, const BrokerConfig& broker) {
   if (broker.driver.empty()) {
     at.note("driver",
             "is missing: name the plugin that speaks to it, \"rabbitmq\", \"redis\", \"nats\", "
@@ -184,33 +169,34 @@ BrokerConfig read_broker(TomlReader& at, std::string name, const toml::table& al
   }
   if (broker.url.empty()) at.note("url", "is missing: say where the broker is");
   if (broker.tenants.empty()) at.note("tenants", "must name at least one");
-  return broker;
+}
+
+Keys<BrokerConfig> keys_of_broker() {
+  return {{"driver", &BrokerConfig::driver, a_text()},
+          {"url", &BrokerConfig::url, Form<std::string>{read_addresses, show_addresses}},
+          {"password_file", &BrokerConfig::password_file, file_path()},
+          {"password_env", &BrokerConfig::password_env, a_text()},
+          {"client", &BrokerConfig::client, a_text()},
+          {"tenants", &BrokerConfig::tenants, list_of_texts()},
+          {"receive", read_sources, show_sources},
+          table_check(check_broker_table)};
 }
 
 }  // namespace
 
-void read_brokers(TomlReader& at, Config& config, const std::filesystem::path& base) {
-  at.each_table([&](const std::string& name, const toml::table& all) {
-    at.table(name, [&](TomlReader& table) {
-      config.brokers.push_back(read_broker(table, name, all, base));
-    });
-  });
+Keys<Config> broker_keys() {
+  const auto named = [](TomlReader&, const std::string& name) {
+    return BrokerConfig{.name = name};
+  };
+  const auto quote_keys = [](const Config&, Setting& table) {
+    for (Setting& key : table.keys) key.is_quoted = true;
+  };
+  return {key_table<Config>(
+      "broker", {named_tables(&Config::brokers, keys_of_broker(), named).shown(quote_keys)})};
 }
 
 boost::json::object broker_table(const BrokerConfig& broker) {
-  boost::json::object table{{"driver", broker.driver}, {"url", addresses_of(broker)}};
-  if (!broker.password_file.empty()) table["password_file"] = broker.password_file;
-  if (!broker.password_env.empty()) table["password_env"] = broker.password_env;
-  if (!broker.client.empty()) table["client"] = broker.client;
-  table["tenants"] = boost::json::array(broker.tenants.begin(), broker.tenants.end());
-  boost::json::object receive;
-  for (const auto& [source, type] : broker.receive) receive[source] = type;
-  for (const auto& [source, route] : broker.routes) receive[source] = route_table(route);
-  for (const auto& [source, options] : broker.options) {
-    add_options(receive[source].as_object(), options);
-  }
-  table["receive"] = std::move(receive);
-  return table;
+  return to_json(settings_of(keys_of_broker(), broker));
 }
 
 /// An MQTT broker drops what it has to keep for long, so its messages wait in the store.

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <boost/json/object.hpp>
-#include <filesystem>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -11,17 +10,12 @@
 /// The tables [broker.NAME]: where messages go to and come from outside.
 namespace stepd::daemon {
 
-class TomlReader;
-
 /// A plugin publishes the messages of a source with a route as this type, which the host replaces.
 inline constexpr std::string_view unrouted_type = "stepd.unrouted";
 
 [[nodiscard]] inline bool has_placeholder(std::string_view pattern) {
   return pattern.find("${") != std::string_view::npos;
 }
-
-/// Paths are relative to `base`.
-void read_brokers(TomlReader& at, Config& config, const std::filesystem::path& base);
 
 /// Returns what stands in the table.
 [[nodiscard]] boost::json::object broker_table(const BrokerConfig& broker);

@@ -8,7 +8,7 @@
 #include <memory>
 #include <stdexcept>
 
-#include "host/config/toml_reader.hpp"
+#include "host/features/config_keys.hpp"
 
 namespace stepd::daemon {
 namespace {
@@ -52,13 +52,13 @@ bool is_response_pattern(const json::value& value) {
          std::ranges::all_of(value.get_object(), is_part);
 }
 
-/// Checks one table, and copies it into the form that the http plugin reads.
+/// Checks one table, and copies it into the form that the http plugin reads. The keys that it may
+/// have depend on its `login`.
 class ConnectionReader {
  public:
-  ConnectionReader(TomlReader& at, const toml::table& source, const std::filesystem::path& base)
-      : at_(at), source_(source), base_(base) {}
+  explicit ConnectionReader(TomlReader& at) : at_(at) {}
 
-  json::object read(const std::vector<std::string>& environment) {
+  json::object read() {
     if (url("url").find('?') != std::string::npos) {
       at_.note("url", "must not have a query; give it in the step's query");
     }
@@ -80,7 +80,7 @@ class ConnectionReader {
     if (const auto kind = at_.text("login")) {
       table_["login"] = *kind;
       login(*kind);
-      if (kind != "command" && !has_aws_command()) secret(environment);
+      if (kind != "command" && !has_aws_command()) secret();
     }
     return table_;
   }
@@ -98,7 +98,7 @@ class ConnectionReader {
       required("client_id");
       token_request();
     } else if (kind == "jwt") {
-      if (source_.contains("token_url")) url("token_url");
+      if (at_.source().contains("token_url")) url("token_url");
       token_request();
     } else if (kind == "command") {
       command();
@@ -114,7 +114,7 @@ class ConnectionReader {
   }
 
   [[nodiscard]] bool has_aws_command() const {
-    return source_["login"] == "aws" && source_.contains("command");
+    return at_.source()["login"] == "aws" && at_.source().contains("command");
   }
 
   void aws_command() {
@@ -138,7 +138,7 @@ class ConnectionReader {
     }
     const std::string program(list->front().get_string());
     if (program.find('/') != std::string::npos) {
-      list->front() = (base_ / program).lexically_normal().string();
+      list->front() = (at_.base() / program).lexically_normal().string();
     }
     table_["command"] = std::move(words);
   }
@@ -154,7 +154,7 @@ class ConnectionReader {
              R"(body, as in {json.error = "ratelimited"})");
   }
 
-  void secret(const std::vector<std::string>& environment) {
+  void secret() {
     const std::string variable = at_.text("secret_env").value_or("");
     if (!variable.empty()) table_["secret_env"] = variable;
     const auto named = at_.any("secret");
@@ -167,7 +167,7 @@ class ConnectionReader {
     } else if (places > 1 || (places == 0 && !is_key_user)) {
       at_.note("secret_file",
                "say where the secret is, with one of secret_file, secret_env and secret");
-    } else if (!variable.empty() && std::ranges::count(environment, variable) == 0) {
+    } else if (!variable.empty() && std::ranges::count(at_.config().environment, variable) == 0) {
       at_.note("secret_env", "no plugin sees the variable " + variable +
                                  ": add it to environment, or use secret_file");
     }
@@ -188,7 +188,7 @@ class ConnectionReader {
   }
 
   std::string required(std::string_view key) {
-    if (!source_.contains(key)) at_.note(key, "is missing; add it to this connection");
+    if (!at_.source().contains(key)) at_.note(key, "is missing; add it to this connection");
     return copy(key);
   }
 
@@ -201,8 +201,8 @@ class ConnectionReader {
   }
 
   bool path(std::string_view key) {
-    const auto file = at_.text(key);
-    if (file) table_[key] = (base_ / *file).lexically_normal().string();
+    const auto file = at_.path(key);
+    if (file) table_[key] = file->string();
     return file.has_value();
   }
 
@@ -214,15 +214,13 @@ class ConnectionReader {
   void strings(std::string_view key) {
     at_.table(key, [&](TomlReader& within) {
       json::object& values = table_[key].emplace_object();
-      for (const auto& entry : *source_.get_as<toml::table>(key)) {
+      for (const auto& entry : within.source()) {
         values[entry.first.str()] = text_or_secret(within, entry.first.str());
       }
     });
   }
 
   TomlReader& at_;
-  const toml::table& source_;
-  const std::filesystem::path& base_;
   json::object table_;
 };
 
@@ -241,15 +239,32 @@ void collect_secrets(const json::value& value, json::array& found) {
   }
 }
 
+/// These values often are further credentials.
+void hide_connection_key(const json::object& /*table*/, Setting& key) {
+  const auto leave_out = [](json::value& value) {
+    if (value.is_string()) value = "[left out]";
+  };
+  Settings printed{key};
+  json::value& value = printed.front().value;
+  if (key.name == "user") leave_out(value);
+  if (key.name == "headers" || key.name == "token_parameters") {
+    for (auto& field : value.as_object()) leave_out(field.value());
+  }
+  key.lines = to_toml(printed);
+}
+
+json::object empty_connection(TomlReader& at, const std::string& name) {
+  if (!is_plain_name(name)) at.note(name, "must be named with letters, digits, _, - and .");
+  return {};
+}
+
 }  // namespace
 
-void read_connections(TomlReader& at, Config& config, const std::filesystem::path& base) {
-  at.each_table([&](const std::string& name, const toml::table& source) {
-    if (!is_plain_name(name)) at.note(name, "must be named with letters, digits, _, - and .");
-    at.table(name, [&](TomlReader& table) {
-      config.connections[name] = ConnectionReader(table, source, base).read(config.environment);
-    });
-  });
+Keys<Config> connection_keys() {
+  const auto read = [](TomlReader& at) { return ConnectionReader(at).read(); };
+  const Keys<json::object> keys{keys_as_json(read).shown(hide_connection_key)};
+  const auto connections = named_tables(&Config::connections, keys, empty_connection);
+  return {key_table<Config>("connection", {connections}).reloadable()};
 }
 
 json::object connections_for_plugin(const Config& config) {
@@ -274,18 +289,6 @@ json::object without_credentials(json::object table) {
     if (value.is_object()) value = without_credentials(value.get_object());
     if (value.is_string() && (member.key() == "token" || member.key() == "password"))
       value = "[left out]";
-  }
-  return table;
-}
-
-json::object without_keys(json::object table) {
-  const auto leave_out = [](json::value& value) {
-    if (value.is_string()) value = "[left out]";
-  };
-  if (auto* user = table.if_contains("user")) leave_out(*user);
-  for (const char* key : {"headers", "token_parameters"}) {
-    if (!table.contains(key)) continue;
-    for (auto& field : table.at(key).as_object()) leave_out(field.value());
   }
   return table;
 }

@@ -6,11 +6,10 @@
 #include <boost/json/string.hpp>
 #include <boost/json/value_from.hpp>
 
-#include "host/config/toml_reader.hpp"
+#include "host/features/config_keys.hpp"
 #include "host/features/connectors/broker_config.hpp"
 #include "host/features/connectors/connection_config.hpp"
 #include "host/features/files/file_plugins.hpp"
-#include "host/features/hosts/store_config.hpp"
 #include "model/http_connection.hpp"
 
 namespace stepd::daemon {
@@ -25,26 +24,15 @@ bool may_lack_address(const DatabaseConfig& database) {
          std::ranges::find(bundled, database.driver) == bundled.end();
 }
 
-DatabaseConfig read_database(TomlReader& at, std::string name, const std::filesystem::path& base) {
-  const auto path = [&](std::string_view key) {
-    const auto text = at.text(key);
-    return text ? (base / *text).lexically_normal().string() : std::string{};
-  };
-  DatabaseConfig database{.name = std::move(name),
-                          .driver = at.text("driver").value_or(""),
-                          .file = path("file"),
-                          .url = at.text("url").value_or(""),
-                          .password_file = path("password_file"),
-                          .password_env = at.text("password_env").value_or("")};
-  database.sql_steps = at.truth("sql_steps").value_or(false);
-  const bool is_of_each = database.name.find(engine::tenant_mark) != std::string::npos;
-  database.outbox = at.truth("outbox");
-  const std::vector<std::string> whose{"default"};
-  database.tenants = at.texts("tenants").value_or(is_of_each ? std::vector<std::string>{} : whose);
+DatabaseConfig default_database(TomlReader& /*at*/, const std::string& name) {
+  if (name.contains(engine::tenant_mark)) return {.name = name};
+  return {.name = name, .tenants = {"default"}};
+}
+
+void check_database_table(TomlReader& at, const DatabaseConfig& database) {
   if (database.outbox == true && database.tenants.empty()) {
     at.note("outbox", "needs to know in whose databases to look: name them, tenants = [\"acme\"]");
   }
-  database.read_only = at.truth("read_only").value_or(false);
   if (database.read_only && (database.outbox == true || database.driver == "mongodb")) {
     at.note("read_only", "is only for an SQL database without an outbox: remove it");
   }
@@ -54,43 +42,36 @@ DatabaseConfig read_database(TomlReader& at, std::string name, const std::filesy
             "\"mariadb\" (also for MySQL) or \"mongodb\"");
   }
   const std::string& place = database.file.empty() ? database.url : database.file;
-  if (place.empty() && may_lack_address(database)) return database;
+  if (place.empty() && may_lack_address(database)) return;
   if (database.file.empty() == database.url.empty()) {
     at.note("url", "say where the database is, with either file or url");
   }
-  if (is_of_each && place.find(engine::tenant_mark) == std::string::npos) {
+  if (database.name.contains(engine::tenant_mark) && !place.contains(engine::tenant_mark)) {
     at.note(database.file.empty() ? "url" : "file",
             "must hold {tenant}, as the name does: each tenant has a database of its own");
   }
-  return database;
 }
 
-json::object as_json(const DatabaseConfig& database) {
-  json::object object{{"name", database.name}, {"sql_steps", database.sql_steps}};
-  if (database.outbox) object["outbox"] = *database.outbox;
-  const auto put = [&object](std::string_view key, const std::string& value) {
-    if (!value.empty()) object[key] = value;
-  };
-  put("file", database.file);
-  put("url", database.url);
-  put("password_file", database.password_file);
-  put("password_env", database.password_env);
-  // Plugins of releases up to 1.1 do not know this key.
-  if (database.read_only) object["read_only"] = true;
-  json::array tenants;
-  for (const std::string& tenant : database.tenants) tenants.emplace_back(tenant);
-  if (!tenants.empty()) object["tenants"] = std::move(tenants);
-  return object;
+Keys<DatabaseConfig> keys_of_database() {
+  return {{"driver", &DatabaseConfig::driver, a_text()},
+          {"file", &DatabaseConfig::file, file_path()},
+          Key{"url", &DatabaseConfig::url, a_text()}.shown(
+              [](const DatabaseConfig&, Setting& url) { leave_out_password(url); }),
+          {"password_file", &DatabaseConfig::password_file, file_path()},
+          {"password_env", &DatabaseConfig::password_env, a_text()},
+          {"tenants", &DatabaseConfig::tenants, if_set(list_of_texts())},
+          {"sql_steps", &DatabaseConfig::sql_steps, true_or_false()},
+          {"outbox", &DatabaseConfig::outbox, true_or_false()},
+          // Plugins of releases up to 1.1 do not know this key.
+          {"read_only", &DatabaseConfig::read_only, if_set(true_or_false())},
+          table_check(check_database_table)};
 }
 
 }  // namespace
 
-void read_databases(TomlReader& at, Config& config, const std::filesystem::path& base) {
-  at.each_table([&](const std::string& name, const toml::table&) {
-    at.table(name, [&](TomlReader& table) {
-      config.databases.push_back(read_database(table, name, base));
-    });
-  });
+Keys<Config> database_keys() {
+  const auto databases = named_tables(&Config::databases, keys_of_database(), default_database);
+  return {key_table<Config>("database", {databases}).reloadable()};
 }
 
 bool is_left_to_workers(const DatabaseConfig& database) {
@@ -133,7 +114,10 @@ std::map<std::string, json::object, std::less<>> plugin_tables(const Config& con
   }
   std::map<std::string, json::array> of_driver;
   for (const DatabaseConfig& each : config.databases) {
-    of_driver[each.driver].push_back(as_json(each));
+    json::object database = to_json(settings_of(keys_of_database(), each));
+    database.erase("driver");
+    database["name"] = each.name;
+    of_driver[each.driver].push_back(std::move(database));
   }
   for (auto& [driver, databases] : of_driver) tables[driver]["databases"] = std::move(databases);
   std::map<std::string, json::array> brokers_of;
@@ -156,37 +140,6 @@ std::map<std::string, json::object, std::less<>> plugin_tables(const Config& con
     tables[engine::http_plugin_id].erase("connections");  // Only checked tables may stand there.
   }
   return tables;
-}
-
-std::string database_tables(const Config& config) {
-  std::string text;
-  for (const DatabaseConfig& each : config.databases) {
-    const auto put = [&text](std::string_view key, const std::string& value) {
-      if (!value.empty()) text += std::string(key) + " = " + in_quotes(value) + "\n";
-    };
-    text += "\n[database." + in_quotes(each.name) + "]\n";
-    put("driver", each.driver);
-    put("file", each.file);
-    const std::string shown = without_password(each.url);
-    if (shown == each.url) {
-      put("url", shown);
-    } else {
-      text += "url = " + in_quotes(shown) + "  # password left out\n";
-    }
-    put("password_file", each.password_file);
-    put("password_env", each.password_env);
-    if (!each.tenants.empty()) {
-      text += "tenants = [";
-      for (const std::string& tenant : each.tenants) {
-        text += (&tenant == &each.tenants.front() ? "" : ", ") + in_quotes(tenant);
-      }
-      text += "]\n";
-    }
-    text += std::string("sql_steps = ") + (each.sql_steps ? "true" : "false") + "\n";
-    if (each.outbox) text += each.outbox == true ? "outbox = true\n" : "outbox = false\n";
-    if (each.read_only) text += "read_only = true\n";
-  }
-  return text;
 }
 
 }  // namespace stepd::daemon

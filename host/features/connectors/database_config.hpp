@@ -1,7 +1,6 @@
 #pragma once
 
 #include <boost/json/object.hpp>
-#include <filesystem>
 #include <map>
 #include <string>
 #include <vector>
@@ -12,18 +11,10 @@
 /// The tables [database.NAME]: where the databases of applications are, and who may name them.
 namespace stepd::daemon {
 
-class TomlReader;
-
-/// Paths are relative to `base`.
-void read_databases(TomlReader& at, Config& config, const std::filesystem::path& base);
-
 /// Whether the database has no address, so that a worker answers its check-backs (P18).
 [[nodiscard]] bool is_left_to_workers(const DatabaseConfig& database);
 
 [[nodiscard]] bool may_have_outbox(const DatabaseConfig& database);
-
-/// Notes passwords that no plugin could see, those of brokers as well.
-void check_passwords(LoadedConfig& loaded);
 
 /// What jobs may name.
 [[nodiscard]] std::vector<engine::Database> known_databases(const Config& config);
@@ -32,8 +23,5 @@ void check_passwords(LoadedConfig& loaded);
 /// brokers and connections they drive. A broker that states no `client` gets this one.
 [[nodiscard]] std::map<std::string, boost::json::object, std::less<>> plugin_tables(
     const Config& config, const std::string& client = "stepd");
-
-/// As a file would say it that could be read again.
-[[nodiscard]] std::string database_tables(const Config& config);
 
 }  // namespace stepd::daemon

@@ -20,6 +20,7 @@
 #include "host/features/doctor/integrity/ungranted_definitions.hpp"
 #include "host/features/doctor/problems.hpp"
 #include "host/features/doctor/store_doctor.hpp"
+#include "host/features/plugins/plugin_config.hpp"
 #include "model/codec.hpp"
 #include "model/worker_label.hpp"
 #include "model/worker_pool.hpp"
@@ -148,7 +149,7 @@ class Doctor {
   }
 
   void shared_store() {
-    SharedStoreReport report = examine_shared_store(patient_.config);
+    SharedStoreReport report = examine_shared_store(patient_.config, patient_.settings_hash);
     findings_ = std::move(report.findings);
     is_readable_ = report.is_readable;
     run("store", &Doctor::shared_jobs, found::shared_store_damaged);

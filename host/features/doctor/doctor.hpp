@@ -14,6 +14,7 @@ namespace stepd::daemon {
 /// What is examined, with what only a daemon knows that runs.
 struct Patient {
   const Config& config;
+  std::string settings_hash;  // The other hosts of a shared store should have the same.
   engine::TimePoint now{};
   storage::GoesOn goes_on = [] { return true; };
   std::optional<std::vector<plugin::PluginLine>> plugins{};  // none: no daemon runs

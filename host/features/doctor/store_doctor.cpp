@@ -10,7 +10,6 @@
 #include "host/core/runtime/clock.hpp"
 #include "host/features/backup/remembered_store.hpp"
 #include "host/features/doctor/finding_texts.hpp"
-#include "host/features/hosts/store_config.hpp"
 #include "model/codec.hpp"
 #include "model/shared_catalogue.hpp"
 #include "storage/postgres/opening.hpp"
@@ -25,7 +24,8 @@ namespace postgres = storage::postgres;
 
 class SharedStoreDoctor {
  public:
-  explicit SharedStoreDoctor(const Config& config) : config_(config) {}
+  SharedStoreDoctor(const Config& config, const std::string& settings_hash)
+      : config_(config), settings_hash_(settings_hash) {}
 
   SharedStoreReport report() && {
     try {
@@ -103,7 +103,6 @@ class SharedStoreDoctor {
     constexpr std::chrono::seconds silent_after{2};
     storage::PostgresHosts on_record(config_.store.url);
     const storage::HostList list = on_record.list();
-    const std::string own_settings = shared_settings_hash(config_);
     std::size_t working = 0;
     for (const storage::HostLine& host : list.hosts) {
       const std::string& name = host.identity.name;
@@ -116,7 +115,7 @@ class SharedStoreDoctor {
              {{"host", name}, {"span", in_seconds(list.now - host.beat_at)}});
         continue;
       }
-      settings(host, own_settings);
+      settings(host, settings_hash_);
       if (host.draining) continue;
       ++working;
       if (const auto announced = on_record.catalogue(host.epoch)) step_types(name, *announced);
@@ -166,6 +165,7 @@ class SharedStoreDoctor {
   }
 
   const Config& config_;
+  const std::string& settings_hash_;
   SharedStoreReport report_;
   std::map<std::string, Owner> owners_;                    // by step type
   std::set<std::pair<std::string, std::string>> clashes_;  // plugins that were reported
@@ -173,8 +173,8 @@ class SharedStoreDoctor {
 
 }  // namespace
 
-SharedStoreReport examine_shared_store(const Config& config) {
-  return SharedStoreDoctor(config).report();
+SharedStoreReport examine_shared_store(const Config& config, const std::string& settings_hash) {
+  return SharedStoreDoctor(config, settings_hash).report();
 }
 
 }  // namespace stepd::daemon

@@ -15,6 +15,7 @@ struct SharedStoreReport {
 
 /// The doctor's checks of a PostgreSQL server and of the hosts on it, over connections of its own.
 /// Changes nothing and does not throw StoreErrors. Any thread.
-[[nodiscard]] SharedStoreReport examine_shared_store(const Config& config);
+[[nodiscard]] SharedStoreReport examine_shared_store(const Config& config,
+                                                     const std::string& settings_hash);
 
 }  // namespace stepd::daemon

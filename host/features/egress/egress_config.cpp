@@ -6,7 +6,7 @@
 #include <system_error>
 
 #include "base/network/egress_rule.hpp"
-#include "host/config/toml_reader.hpp"
+#include "host/features/config_keys.hpp"
 #include "host/features/egress/cluster_listeners.hpp"
 #include "host/features/egress/token_free_listeners.hpp"
 
@@ -37,12 +37,6 @@ AddressEntries read_address_list(TomlReader& at, std::string_view key) {
   return entries;
 }
 
-EgressConfig read_egress_keys(TomlReader& at) {
-  return {.allow = read_address_list(at, "allow"),
-          .deny = read_address_list(at, "deny"),
-          .allow_own_ports = at.truth("allow_own_ports")};
-}
-
 std::string egress_table_name(const std::string& plugin) {
   return plugin.empty() ? "egress" : "egress." + plugin;
 }
@@ -50,6 +44,26 @@ std::string egress_table_name(const std::string& plugin) {
 EgressConfig egress_table_of(const Config& config, const std::string& plugin) {
   const auto found = config.egress.find(plugin);
   return found == config.egress.end() ? EgressConfig{} : found->second;
+}
+
+/// The keys of one plugin's table, or of the general table if `plugin` is empty.
+Key<Config> egress_keys_of(const std::string& plugin) {
+  const Form<std::vector<std::string>> addresses{read_address_list};
+  const Keys<EgressConfig> keys{
+      {"allow", &EgressConfig::allow, addresses},
+      {"deny", &EgressConfig::deny, addresses},
+      {"allow_own_ports", &EgressConfig::allow_own_ports, true_or_false()}};
+  Key<Config> all;
+  all.names = names_of(keys);
+  all.read = [=](TomlReader& at, Config& config) {
+    EgressConfig table;
+    read_keys(keys, at, table);
+    if (table != EgressConfig{}) config.egress[plugin] = std::move(table);
+  };
+  all.show = [=](const Config& config) {
+    return settings_of(keys, egress_table_of(config, plugin));
+  };
+  return all;
 }
 
 /// Throws std::runtime_error for an entry that is not valid.
@@ -98,25 +112,12 @@ network::EgressRule egress_rule_of(const Config& config, const std::string& plug
 
 }  // namespace
 
-void read_egress(TomlReader& at, Config& config) {
-  config.egress[""] = read_egress_keys(at);
+Keys<Config> egress_keys() {
+  Keys<Config> keys{egress_keys_of("")};
   for (const char* plugin : plugins_with_egress) {
-    at.table(plugin, [&](TomlReader& table) { config.egress[plugin] = read_egress_keys(table); });
+    keys.push_back(key_table<Config>(plugin, {egress_keys_of(plugin)}));
   }
-  std::erase_if(config.egress, [](const auto& table) { return table.second == EgressConfig{}; });
-}
-
-std::string egress_tables(const Config& config) {
-  std::string text;
-  for (const auto& [plugin, table] : config.egress) {
-    text += "\n[" + egress_table_name(plugin) + "]\n";
-    if (table.allow) text += "allow = " + text_list(*table.allow) + "\n";
-    if (table.deny) text += "deny = " + text_list(*table.deny) + "\n";
-    if (table.allow_own_ports) {
-      text += *table.allow_own_ports ? "allow_own_ports = true\n" : "allow_own_ports = false\n";
-    }
-  }
-  return text;
+  return {key_table("egress", keys)};
 }
 
 void export_egress_rules(const Config& config, const TokenFreeListeners& listeners) {

@@ -16,27 +16,12 @@
 #include <system_error>
 #include <vector>
 
-#include "model/name_check.hpp"
-
 namespace stepd::daemon {
 namespace {
 
 namespace fs = std::filesystem;
 
 constexpr const char* inherited_list = "system.posix_acl_default";
-
-/// A container's group often has only a number.
-std::optional<gid_t> group_number(const std::string& name) {
-  gid_t number = 0;
-  const char* const end = name.data() + name.size();
-  const auto parsed = std::from_chars(name.data(), end, number);
-  if (parsed.ec == std::errc() && parsed.ptr == end) return number;
-  std::vector<char> members(std::size_t{1} << 20U);
-  ::group entry{};
-  ::group* found = nullptr;
-  ::getgrnam_r(name.c_str(), &entry, members.data(), members.size(), &found);
-  return found == nullptr ? std::nullopt : std::optional(found->gr_gid);
-}
 
 /// This is an access control list as Linux stores it in an extended attribute.
 struct AccessList {
@@ -88,35 +73,16 @@ void open_tenant_folder(const fs::path& folder, gid_t group) {
 
 }  // namespace
 
-void read_files_groups(TomlReader& at, Config& config) {
-  const auto groups = at.any("files_groups");
-  if (!groups) return;
-  if (!groups->is_object() || config.files.empty()) {
-    return at.note("files_groups", R"(needs the key files, and the form {default = "GROUP"})");
-  }
-  for (const auto& each : groups->get_object()) {
-    const std::string tenant(each.key());
-    const boost::json::value& given = each.value();
-    const std::string group = given.is_string()  ? std::string(given.get_string())
-                              : given.is_int64() ? std::to_string(given.get_int64())
-                                                 : "";
-    if (!engine::is_word(tenant) || tenant == "." || tenant == "..") {
-      at.note("files_groups", "has " + in_quotes(tenant) + ", which is not a tenant's name");
-    } else if (!group_number(group)) {
-      at.note("files_groups", "names the group " + in_quotes(group) +
-                                  ", which this machine lacks: create it, or give its number");
-    }
-    config.files_groups[tenant] = group;
-  }
-}
-
-std::string files_groups_line(const Config& config) {
-  std::string line;
-  for (const auto& [tenant, group] : config.files_groups) {
-    line.append(line.empty() ? "files_groups = {" : ", ").append(in_quotes(tenant));
-    line.append(" = ").append(in_quotes(group));
-  }
-  return line.empty() ? line : line + "}\n";
+std::optional<gid_t> group_number(const std::string& name) {
+  gid_t number = 0;
+  const char* const end = name.data() + name.size();
+  const auto parsed = std::from_chars(name.data(), end, number);
+  if (parsed.ec == std::errc() && parsed.ptr == end) return number;
+  std::vector<char> members(std::size_t{1} << 20U);
+  ::group entry{};
+  ::group* found = nullptr;
+  ::getgrnam_r(name.c_str(), &entry, members.data(), members.size(), &found);
+  return found == nullptr ? std::nullopt : std::optional(found->gr_gid);
 }
 
 void open_files_to_groups(const Config& config) {

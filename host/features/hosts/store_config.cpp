@@ -7,9 +7,7 @@
 #include <ranges>
 #include <utility>
 
-#include "base/http/text.hpp"
-#include "host/config/toml_reader.hpp"
-#include "host/features/access/secret_text.hpp"
+#include "host/features/config_keys.hpp"
 #include "storage/postgres/connection.hpp"
 
 namespace stepd::daemon {
@@ -68,9 +66,11 @@ bool is_host_name(std::string_view name) {
          !name.starts_with('.');
 }
 
-constexpr const char* host_name_rule =
-    "must have 1 to 100 letters, digits, dots, hyphens and underscores, not begin with a dot or "
-    "hyphen, and not be a number";
+std::string fault_of_host_name(const std::string& name) {
+  if (is_host_name(name)) return {};
+  return "must have 1 to 100 letters, digits, dots, hyphens and underscores, not begin with a dot "
+         "or hyphen, and not be a number";
+}
 
 std::string name_of_machine() {
   std::array<char, 256> buffer{};
@@ -103,23 +103,56 @@ std::string read_url_file(StoreConfig& store) {
          "; write the URL into it, readable for the user that stepd runs as";
 }
 
+void check_store(TomlReader& at, const StoreConfig& store) {
+  if (!store.url.empty() && !store.url_file.empty()) {
+    at.note("url_file", "cannot be set together with url; remove one");
+  }
+  if (store.lease < lease_min || store.lease > lease_max) at.note("lease", "must be from 6s to 1h");
+}
+
+/// A URL from `url_file` is compared on a reload, but not printed.
+void hide_store_url(const StoreConfig& store, Setting& url) {
+  leave_out_password(url);
+  if (!store.url_file.empty()) url.lines = "";
+}
+
+void read_call_slots(TomlReader& at, std::string_view key, Config& config) {
+  const auto slots = at.number(key, {1, workers_max});
+  if (!slots) return;
+  if (config.spare_slots == 0)
+    at.note(key, "is another name for call_slots: keep only one of them");
+  config.workers = static_cast<std::size_t>(*slots);
+  config.spare_slots = 0;
+}
+
+/// The default is printed as a comment, because stating it would remove the spare slots (Q8).
+void show_call_slots(const Config& config, Setting& key) {
+  if (config.spare_slots == 0) {
+    key.value = config.workers;
+  } else {
+    key.lines = "# workers = " + std::to_string(config.workers) + ", and spare slots\n";
+  }
+}
+
 }  // namespace
 
-void read_store(TomlReader& at, StoreConfig& store, const std::filesystem::path& base) {
-  if (const auto url = at.text("url")) {
-    store.url = *url;
-    if (auto fault = fault_of_store_url(*url); !fault.empty()) at.note("url", std::move(fault));
-  }
-  if (const auto file = at.text("url_file")) {
-    store.url_file = (base / *file).lexically_normal();
-    if (!store.url.empty()) at.note("url_file", "cannot be set together with url; remove one");
-  }
-  if (const auto name = at.text("host_name")) {
-    store.host_name = *name;
-    if (!is_host_name(*name)) at.note("host_name", host_name_rule);
-  }
-  store.lease = at.span("lease").value_or(store.lease);
-  if (store.lease < lease_min || store.lease > lease_max) at.note("lease", "must be from 6s to 1h");
+Keys<Config> host_keys() {
+  const Keys<StoreConfig> store{
+      Key{"url", &StoreConfig::url, a_text(fault_of_store_url)}.shown(hide_store_url),
+      {"url_file", &StoreConfig::url_file, file_path()},
+      {"host_name", &StoreConfig::host_name, a_text(fault_of_host_name)},
+      {"lease", &StoreConfig::lease, at_least(0s)},
+      table_check(check_store)};
+  const auto even_if_empty = [](const Config& config, Setting& key) {
+    key.value = config.state_dir.string();
+  };
+  return {Key{"state_dir", &Config::state_dir, file_path()}.shown(even_if_empty),
+          {"call_slots", read_call_slots},
+          {"workers", read_call_slots, show_call_slots},
+          {"stop_grace", &Config::stop_grace, at_least(0s)},
+          key_table("store", &Config::store, store).shown_if([](const Config& config) {
+            return !config.store.url.empty();
+          })};
 }
 
 void complete_store(LoadedConfig& loaded, const Overrides& overrides) {
@@ -137,7 +170,7 @@ void complete_store(LoadedConfig& loaded, const Overrides& overrides) {
   }
   if (overrides.host_name) {
     store.host_name = *overrides.host_name;
-    if (!is_host_name(store.host_name)) note("--host-name", "", host_name_rule);
+    note("--host-name", "", fault_of_host_name(store.host_name));
   }
   if (!is_shared && !store.host_name.empty()) {
     note("store", "host_name", "needs a PostgreSQL store; add --store, or url in [store]");
@@ -185,20 +218,14 @@ std::string without_password(std::string_view url) {
   return shown;
 }
 
-std::string store_table(const StoreConfig& store) {
-  if (store.url.empty()) return {};
-  std::string text = "\n[store]\n";
-  if (store.url_file.empty()) {
-    const std::string shown = without_password(store.url);
-    text += "url = " + in_quotes(shown) + (shown == store.url ? "\n" : "  # password left out\n");
-  } else {
-    text += "url_file = " + in_quotes(store.url_file.string()) + "\n";
-  }
-  return text + "host_name = " + in_quotes(store.host_name) +
-         "\nlease = " + in_quotes(http::to_text(store.lease)) + "\n";
+void leave_out_password(Setting& url) {
+  if (url.value.is_null()) return;
+  const std::string shown = without_password(url.value.get_string());
+  if (shown == url.value.get_string()) return;
+  url.lines = url.name + " = " + in_quotes(shown) + "  # password left out\n";
 }
 
-std::string shared_settings_hash(const Config& config) {
+Config shared_settings(const Config& config) {
   Config shared;
   shared.limits = config.limits;
   shared.retry = config.retry;
@@ -226,7 +253,7 @@ std::string shared_settings_hash(const Config& config) {
   for (const auto& [name, table] : config.connections) {
     shared.connections[name]["tenants"] = table.at("tenants");
   }
-  return access::hash_of(to_toml(shared));
+  return shared;
 }
 
 }  // namespace stepd::daemon

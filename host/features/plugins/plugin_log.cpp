@@ -5,6 +5,7 @@
 
 #include "base/json/json_cursor.hpp"
 #include "host/config/log.hpp"
+#include "host/features/plugins/plugin_config.hpp"
 #include "host/features/plugins/step_server_watch.hpp"
 #include "storage/store.hpp"
 

@@ -2,37 +2,40 @@
 
 #include <variant>
 
-#include "host/config/toml_reader.hpp"
+#include "host/features/config_keys.hpp"
 
 namespace stepd::daemon {
+namespace {
 
-void read_proxy(TomlReader& table, ProxyConfig& proxy) {
-  if (const auto text = table.text("public_url")) {
-    const auto url = http::parse_public_url(*text);
-    if (const auto* fault = std::get_if<std::string>(&url)) {
-      table.note("public_url", *fault);
-    } else {
-      proxy.public_url = http::to_text(std::get<http::PublicUrl>(url));
-    }
-  }
-  const auto trusted = table.texts("trusted");
-  if (!trusted) return;
-  proxy.trusted.clear();
-  for (const std::string& text : *trusted) {
-    const auto range = network::parse_address_range(text);
-    if (const auto* fault = std::get_if<std::string>(&range)) {
-      table.note("trusted", *fault);
-    } else {
-      proxy.trusted.push_back(text);
-    }
-  }
+std::optional<std::string> read_public_url(TomlReader& at, std::string_view key) {
+  const auto text = at.text(key);
+  if (!text) return std::nullopt;
+  const auto url = http::parse_public_url(*text);
+  if (const auto* parsed = std::get_if<http::PublicUrl>(&url)) return http::to_text(*parsed);
+  at.note(key, std::get<std::string>(url));
+  return std::nullopt;
 }
 
-std::string proxy_table(const ProxyConfig& proxy) {
-  std::string keys;
-  if (!proxy.public_url.empty()) keys += "public_url = " + in_quotes(proxy.public_url) + "\n";
-  if (!proxy.trusted.empty()) keys += "trusted = " + text_list(proxy.trusted) + "\n";
-  return keys.empty() ? keys : "\n[proxy]\n" + keys;
+std::optional<std::vector<std::string>> read_ranges(TomlReader& at, std::string_view key) {
+  std::vector<std::string> ranges;
+  for (const std::string& text : at.texts(key).value_or(std::vector<std::string>{})) {
+    const auto range = network::parse_address_range(text);
+    if (const auto* fault = std::get_if<std::string>(&range)) {
+      at.note(key, *fault);
+    } else {
+      ranges.push_back(text);
+    }
+  }
+  return ranges;
+}
+
+}  // namespace
+
+Keys<Config> proxy_keys() {
+  const Keys<ProxyConfig> proxy{
+      {"public_url", &ProxyConfig::public_url, Form<std::string>{read_public_url}},
+      {"trusted", &ProxyConfig::trusted, if_set(Form<std::vector<std::string>>{read_ranges})}};
+  return {key_table("proxy", &Config::proxy, proxy)};
 }
 
 http::PublicUrl public_url(const ProxyConfig& proxy) {

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <string>
 #include <vector>
 
 #include "base/http/listener.hpp"
@@ -10,12 +9,6 @@
 
 /// The table `[proxy]`.
 namespace stepd::daemon {
-
-class TomlReader;
-
-void read_proxy(TomlReader& table, ProxyConfig& proxy);
-/// Returns the table as TOML, or an empty text if nothing is set.
-[[nodiscard]] std::string proxy_table(const ProxyConfig& proxy);
 
 [[nodiscard]] http::PublicUrl public_url(const ProxyConfig& proxy);
 [[nodiscard]] std::vector<network::AddressRange> trusted_proxies(const ProxyConfig& proxy);

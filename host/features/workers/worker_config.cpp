@@ -1,0 +1,10 @@
+#include "host/features/config_keys.hpp"
+
+namespace stepd::daemon {
+
+Keys<Config> worker_keys() {
+  return {{"worker_lease", &Config::worker_lease, at_least(2s)},
+          {"worker_outage", &Config::worker_outage, at_least(0s)}};
+}
+
+}  // namespace stepd::daemon
