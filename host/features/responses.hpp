@@ -40,6 +40,11 @@ template <class Body>
 [[nodiscard]] std::vector<api::Remark> remarks_of(const std::vector<text::Problem>& problems);
 [[nodiscard]] std::vector<api::WhyReason> reason_fields(const std::vector<engine::Reason>& reasons);
 
+/// It is for an optional field without a schema, which would omit an empty value.
+[[nodiscard]] inline api::Json or_null(api::Json value) {
+  return value.empty() ? api::Json("null") : std::move(value);
+}
+
 /// Returns the items of a list of which each needs reads of its own, which share their round trips.
 /// `item_at` is subject to the rules of `Reader::read_each`, and may return nothing for an item.
 template <class Item, class ItemAt>

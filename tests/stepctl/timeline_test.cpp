@@ -6,19 +6,21 @@
 #include "tools/stepctl/views/steps_board.hpp"
 
 using namespace stepd::stepctl;
+namespace api = stepd::api;
 using namespace std::chrono_literals;
 
 namespace {
 
-json::object row(int number, const std::string& seconds, const std::string& entries) {
-  return *parse_object(R"({"row":)" + std::to_string(number) + R"(,"at":"2026-03-01T12:00:)" +
-                       seconds + R"(Z","entries":[)" + entries + "]}");
+api::Row row(int number, const std::string& seconds, const std::string& entries) {
+  return api::from_json<api::Row>(R"({"row":)" + std::to_string(number) +
+                                  R"(,"at":"2026-03-01T12:00:)" + seconds + R"(Z","entries":[)" +
+                                  entries + "]}");
 }
 
-std::string told(const std::vector<json::object>& rows) {
+std::string told(const std::vector<api::Row>& rows) {
   Timeline timeline;
   std::vector<TimelineLine> lines;
-  for (const json::object& one : rows) {
+  for (const api::Row& one : rows) {
     for (TimelineLine& line : timeline.add(one)) lines.push_back(std::move(line));
   }
   return timeline_text(lines, 0, Screen{});
@@ -32,7 +34,7 @@ const std::string start_out =
 }  // namespace
 
 TEST_CASE("what a call used is told in a journal and not while a job is watched") {
-  const json::object ended =
+  const api::Row ended =
       row(1, "00.000000",
           R"({"type":"call_ended","step":"out","call":1,"outcome":"succeeded","output":null,
           "used":{"waited":"30ms","ran":"1200us","cpu":null,"memory_bytes":1048576}})");
@@ -170,7 +172,7 @@ TEST_CASE("an entry that this program does not know is told by its name") {
 
 namespace {
 
-const json::object two_steps = *parse_object(
+const auto two_steps = api::from_json<api::Job>(
     R"({"id":"J","name":"transfer","created_at":"2026-03-01T12:00:00Z",
         "steps":[{"id":"out","type":"bank.out"},{"id":"in","type":"bank.in"}]})");
 
@@ -203,13 +205,11 @@ TEST_CASE("the board counts down to the next attempt and says what went wrong") 
 }
 
 TEST_CASE("the board of a long job shows the steps at work and counts the rest") {
-  json::object job = two_steps;
-  json::array steps;
+  api::Job job = two_steps;
+  job.steps.clear();
   for (int number = 0; number < 100; ++number) {
-    const std::string id = "s" + std::to_string(number);
-    steps.push_back(json::object{{"id", id}, {"type", "t"}});
+    job.steps.push_back({.id = "s" + std::to_string(number), .type = "t"});
   }
-  job["steps"] = steps;
   StepsBoard board(job);
   board.add_row(row(1, "00.000000",
                     R"({"type":"step_moved","step":"s0","phase":"execute","state":"succeeded"},

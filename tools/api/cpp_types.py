@@ -18,6 +18,9 @@ SIMPLE_TYPES = {"string": "std::string", "integer": "Integer", "number": "double
 QUERY_TYPES = {"string": "std::string", "integer": "std::uint64_t", "boolean": "bool",
                "array": "std::vector<std::string>"}
 KEYWORDS = ("catch", "class", "default", "delete", "else", "if", "new", "not", "this")
+# A list of these keeps its items as text. A plan has a StepPlan in place of a FlowBodyStep. An
+# Entry has ten times the size of its text, and the order of its fields depends on its type.
+KEPT_AS_TEXT = ("FlowBodyStep", "Entry")
 
 
 class Field(NamedTuple):
@@ -74,7 +77,8 @@ class Structs:
         if kind == "array":
             item = re.sub("s$", "", re.sub("ies$", "y", name))
             item += "Item" * (item in self._table.schemas)
-            return f"std::vector<{self.type_of(schema.get('items', {}), item)}>"
+            inner = self.type_of(schema.get("items", {}), item)
+            return f"std::vector<{'Json' if inner in KEPT_AS_TEXT else inner}>"
         if kind != "object":
             return SIMPLE_TYPES[kind]
         if "properties" not in schema:

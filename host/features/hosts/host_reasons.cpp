@@ -65,15 +65,12 @@ const storage::HostLine* HostReasons::holder() const {
   return holder_ ? host_with(list_, *holder_) : nullptr;
 }
 
-void HostReasons::write_holder(JsonWriter& json) const {
+std::optional<api::WhyHolder> HostReasons::holder_field() const {
   const storage::HostLine* host = holder();
-  json.key("holder");
-  if (host == nullptr) return json.null();
-  json.begin_object();
-  json.member("name", host->identity.name);
-  json.member("epoch", host->epoch.value);
-  write_span(json, "silent_for", silence_of(*host, list_));
-  json.end_object();
+  if (host == nullptr) return std::nullopt;
+  return api::WhyHolder{.name = host->identity.name,
+                        .epoch = host->epoch.value,
+                        .silent_for = unless_zero(silence_of(*host, list_))};
 }
 
 HostReasons::Group HostReasons::read_group(bool draining) const {

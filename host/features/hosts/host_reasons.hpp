@@ -5,6 +5,7 @@
 
 #include "base/http/problem.hpp"
 #include "host/core/rules/why.hpp"
+#include "host/features/responses.hpp"
 #include "model/record.hpp"
 #include "storage/hosts.hpp"
 
@@ -26,8 +27,7 @@ class HostReasons {
 
   /// `reasons` with a silent holder, the hosts that a ready step waits for, and that all drain.
   [[nodiscard]] std::vector<engine::Reason> added_to(std::vector<engine::Reason> reasons) const;
-  /// The member `holder`.
-  void write_holder(JsonWriter& json) const;
+  [[nodiscard]] std::optional<api::WhyHolder> holder_field() const;
 
  private:
   /// Hosts of `list_`, and at the same positions their own builds.

@@ -11,7 +11,6 @@
 #include "base/schema/schema.hpp"
 #include "host/core/definition/job_parser.hpp"
 #include "host/core/definition/queue_check.hpp"
-#include "host/features/access/render_access.hpp"
 #include "host/features/audited.hpp"
 #include "host/features/definitions/named_jobs.hpp"
 #include "host/features/job_refused.hpp"
@@ -183,44 +182,20 @@ rehearsal::JsonByAddress outputs_by_address(const Asked& asked, const rehearsal:
   return outputs;
 }
 
-void write_rows(JsonWriter& json, const std::vector<engine::JournalRow>& rows,
-                const StepIds& steps) {
-  json.key("journal");
-  json.begin_array();
-  for (const engine::JournalRow& row : rows) {
-    json.begin_object();
-    json.member("row", row.number);
-    json.member("at", to_text(row.at));
-    json.key("entries");
-    write_entries(json, row.entries, steps);
-    json.end_object();
+api::PathResult shown_result(const PathResult& result, const StepIds& of_job) {
+  api::PathResult shown{.path = result.path,
+                        .verdict = std::string(rehearsal::name_of(result.verdict)),
+                        .ended = std::string(engine::name_of(result.ended)),
+                        .calls = result.calls,
+                        .took = to_text(result.took),
+                        .remarks = result.remarks};
+  if (result.rows.empty()) return shown;
+  const StepIds steps = result.steps.empty() ? of_job : StepIds{result.steps};
+  auto& journal = shown.journal.emplace();
+  for (const engine::JournalRow& row : result.rows) {
+    journal.push_back(shown_row(row.number, row.at, row.entries, steps));
   }
-  json.end_array();
-}
-
-void write_result(JsonWriter& json, const PathResult& result, const StepIds& steps) {
-  json.begin_object();
-  json.member("path", result.path);
-  json.member("verdict", rehearsal::name_of(result.verdict));
-  json.member("ended", engine::name_of(result.ended));
-  json.member("calls", result.calls);
-  json.member("took", to_text(result.took));
-  write_strings(json, "remarks", result.remarks);
-  if (!result.rows.empty())
-    write_rows(json, result.rows, result.steps.empty() ? steps : StepIds{result.steps});
-  json.end_object();
-}
-
-void write_counts(JsonWriter& json, const std::vector<PathResult>& results) {
-  json.key("verdicts");
-  json.begin_object();
-  for (const Verdict verdict :
-       {Verdict::ok, Verdict::parked, Verdict::waits, Verdict::starts_jobs, Verdict::effect_stays,
-        Verdict::bad_arguments, Verdict::step_at_fault, Verdict::broken}) {
-    const auto count = std::ranges::count(results, verdict, &PathResult::verdict);
-    json.member(rehearsal::name_of(verdict), count);
-  }
-  json.end_object();
+  return shown;
 }
 
 Rehearsed rehearse(const RehearsalSetting& setting, const std::string& name) {
@@ -323,30 +298,26 @@ Rehearsed rehearse_as_asked(const Scope& scope, const Asked& asked, RehearsalSet
   return rehearsed;
 }
 
-void write_test(JsonWriter& json, const RehearsalSetting& setting, const Asked& asked,
-                const Rehearsed& rehearsed) {
-  const StepIds steps = step_ids(*setting.job);
-  json.member("name", setting.job->name);
-  json.member("steps", steps.ids.size());
-  json.member("paths", rehearsed.paths);
-  json.member("played", rehearsed.results.size());
-  if (asked.real) json.member("code_calls", code_calls_in(rehearsed));
-  if (!rehearsed.cut_short.empty()) json.member("cut_short", rehearsed.cut_short);
-  if (!rehearsed.plain_run.empty()) json.member("plain_run", rehearsed.plain_run);
-  write_counts(json, rehearsed.results);
-  json.key("results");
-  json.begin_array();
-  for (const PathResult& result : rehearsed.results) write_result(json, result, steps);
-  json.end_array();
-  json.key("omitted");
-  json.begin_array();
-  for (const Paths::Omitted& omitted : rehearsed.omitted) {
-    json.begin_object();
-    json.member("path", omitted.path);
-    json.member("why", omitted.why);
-    json.end_object();
+api::JobTest shown_test(const engine::JobDefinition& job, const Rehearsed& rehearsed) {
+  api::JobTest test{.name = job.name,
+                    .steps = job.steps.size(),
+                    .paths = rehearsed.paths,
+                    .played = rehearsed.results.size(),
+                    .cut_short = unless_empty(rehearsed.cut_short),
+                    .plain_run = unless_empty(rehearsed.plain_run)};
+  for (const Verdict verdict :
+       {Verdict::ok, Verdict::parked, Verdict::waits, Verdict::starts_jobs, Verdict::effect_stays,
+        Verdict::bad_arguments, Verdict::step_at_fault, Verdict::broken}) {
+    test.verdicts.emplace_back(
+        rehearsal::name_of(verdict),
+        std::ranges::count(rehearsed.results, verdict, &PathResult::verdict));
   }
-  json.end_array();
+  const StepIds steps = step_ids(job);
+  for (const PathResult& each : rehearsed.results)
+    test.results.push_back(shown_result(each, steps));
+  for (const Paths::Omitted& each : rehearsed.omitted)
+    test.omitted.push_back({each.path, each.why});
+  return test;
 }
 
 Rehearsed rehearse_flow(const Scope& scope, const Asked& asked, RehearsalSetting& setting) {
@@ -388,8 +359,8 @@ Rehearsed rehearse_flow(const Scope& scope, const Asked& asked, RehearsalSetting
 }
 
 /// On what was made up, where it was, and on real steps.
-std::vector<std::string> remarks_of(const RehearsalSetting& setting, const Rehearsed& rehearsed,
-                                    std::vector<std::string> made_up) {
+std::vector<std::string> test_remarks(const RehearsalSetting& setting, const Rehearsed& rehearsed,
+                                      std::vector<std::string> made_up) {
   std::vector<std::string> remarks;
   if (setting.real.empty()) remarks = std::move(made_up);
   remarks.insert(remarks.end(), rehearsed.remarks.begin(), rehearsed.remarks.end());
@@ -418,15 +389,11 @@ Answer test_job(const Scope& scope, Request& request) {
   const Rehearsed rehearsed =
       has_flow ? rehearse_flow(scope, asked, setting) : rehearse_as_asked(scope, asked, setting);
 
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  write_test(json, setting, asked, rehearsed);
-  write_strings(json, "remarks", remarks_of(setting, rehearsed, std::move(made.remarks)));
-  json.key("warnings");
-  write_problems(json, warnings);
-  json.end_object();
-  return reply;
+  api::JobTest test = shown_test(*setting.job, rehearsed);
+  if (asked.real) test.code_calls = code_calls_in(rehearsed);
+  test.remarks = test_remarks(setting, rehearsed, std::move(made.remarks));
+  test.warnings = remarks_of(warnings);
+  return reply_of(test);
 }
 
 }  // namespace stepd::http

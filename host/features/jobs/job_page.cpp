@@ -262,7 +262,8 @@ JobPage page_of(runtime::Host& host, JobQuery query, PageAsked asked) {
   return page;
 }
 
-JobPage page_of_all_tenants(const Scope& scope, JobQuery query, PageAsked asked) {
+JobPage page_for(const Scope& scope, JobQuery query, PageAsked asked) {
+  if (!query.all_tenants) return page_of(scope.host, std::move(query), asked);
   const std::set<std::string> tenants = tenants_to_search(scope, query);
   query.filter.tenant.clear();
   if (tenants.empty()) return page_of(scope.host, std::move(query), asked);

@@ -49,8 +49,8 @@ struct PageAsked {
 /// itself. At most 20,000 are looked at, or 10,000 for a search (R2).
 [[nodiscard]] JobPage page_of(runtime::Host& host, JobQuery query, PageAsked asked);
 
-/// The same across all tenants that the caller may see; the filter's tenant is ignored.
-[[nodiscard]] JobPage page_of_all_tenants(const Scope& scope, JobQuery query, PageAsked asked);
+/// The same, but with `all_tenants` across all tenants that the caller may see.
+[[nodiscard]] JobPage page_for(const Scope& scope, JobQuery query, PageAsked asked);
 
 /// Returns the job as an explained page would list it, or nothing if it is gone.
 [[nodiscard]] std::optional<ListedJob> explained_job(runtime::Host& host, engine::JobId id);

@@ -1,26 +1,29 @@
+#include "base/encoding/utf8.hpp"
 #include "base/http/text.hpp"
+#include "host/core/flow/functions/function_record.hpp"
 #include "host/core/rules/why.hpp"
 #include "host/features/hosts/host_reasons.hpp"
 #include "host/features/jobs/explain/blocking_child.hpp"
 #include "host/features/jobs/job_page.hpp"
 #include "host/features/jobs/labels/argument_summary.hpp"
+#include "host/features/jobs/labels/error_class.hpp"
 #include "host/features/jobs/render.hpp"
 #include "host/features/jobs/reruns/prepared_reruns.hpp"
 #include "host/features/jobs/search/reruns.hpp"
-#include "host/features/jobs/search/tenants.hpp"
 #include "host/features/routes.hpp"
 #include "host/features/workers/worker_reasons.hpp"
 #include "model/codec.hpp"
+#include "model/name_check.hpp"
 #include "model/names.hpp"
 #include "model/tags.hpp"
+#include "storage/key_holder.hpp"
 #include "storage/pages.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::http {
 namespace {
 
-std::optional<engine::JobId> cursor_of(const Query& query) {
-  const auto text = query.one("before");
+std::optional<engine::JobId> cursor_of(const std::optional<std::string>& text) {
   if (!text) return std::nullopt;
   const auto id = engine::parse_job_id(*text);
   if (!id) refuse(400, "bad_parameter", "the parameter before is \"" + *text + "\", not a job id");
@@ -32,29 +35,73 @@ std::optional<engine::JobId> cursor_of(const Query& query) {
          "there is no job " + subject + "; it may have been removed (see: GET /v1/jobs)");
 }
 
-std::optional<engine::StepIndex> step_in(const Query& query, std::string_view parameter,
-                                         const engine::JobDefinition& job) {
-  const auto id = query.one(parameter);
+std::optional<engine::StepIndex> step_in(const engine::JobDefinition& job,
+                                         const std::optional<std::string>& id) {
   if (!id) return std::nullopt;
   const auto step = engine::find_step(job, *id);
   if (!step) refuse(400, "bad_parameter", "the job has no step \"" + *id + "\"");
   return step;
 }
 
-void write_child_counts(JsonWriter& json, const std::vector<engine::ChildCounts>& steps,
-                        const StepIds& ids) {
-  json.key("steps");
-  json.begin_array();
-  for (const engine::ChildCounts& counts : steps) {
-    if (ids.id_of(counts.step).empty()) continue;
-    json.begin_object();
-    json.member("step", ids.id_of(counts.step));
-    json.member("started", counts.spawned);
-    json.member("settled", counts.settled);
-    json.member("unsuccessful", counts.unsuccessful);
-    json.end_object();
+api::ChildrenChildren listed_child(const storage::ChildLine& line, const StepIds& steps) {
+  api::ChildrenChildren child{.step = std::string(steps.id_of(line.step)),
+                              .key = line.key,
+                              .id = engine::to_text(line.job),
+                              .word = state_field(line.word),
+                              .settled_at = std::optional<std::string>()};
+  if (!line.operation.empty()) {
+    child.operation = flow::operation_name(line.operation);
+    child.discarded = line.discarded;
   }
-  json.end_array();
+  if (const auto& outcome = line.outcome) {
+    child.state = engine::name_of(outcome->word);
+    child.output = outcome->output;
+    child.error = error_field(outcome->error);
+    child.settled_at = maybe_text(outcome->settled_at);
+  }
+  return child;
+}
+
+api::JobLineError listed_error(const ListedError& error) {
+  constexpr std::size_t message_bytes_max = 500;
+  return {.code = unless_empty(error.code),
+          .class_ = unless_empty(error_class(error.code, error.message)),
+          .message = text::readable(error.message, message_bytes_max),
+          .truncated = error.message.size() > message_bytes_max,
+          .step = unless_empty(error.step),
+          .step_type = unless_empty(error.step_type),
+          .place = error.place};
+}
+
+api::JobLine listed_line(const ListedJob& job) {
+  const storage::JobLine& line = job.line;
+  api::JobLine shown{
+      .id = engine::to_text(line.id),
+      .name = line.name,
+      // The key of a firing is internal (S1).
+      .key = engine::is_printable(line.key) ? unless_empty(line.key) : std::nullopt,
+      .tenant = line.tenant,
+      .state = std::string(engine::name_of(line.head.word)),
+      .attention = line.head.attention,
+      .priority = line.head.priority,
+      .created_at = to_text(engine::created_at(line.id)),
+      .due = maybe_text(line.head.due),
+      .needs = unless_empty(engine::needed_type(line.head.needs)),
+      .waits_for = unless_empty(job.waits_for),
+      .waits_code = unless_empty(job.waits_code),
+      .park_reason = unless_empty(job.park_reason),
+      .error = job.error.transform(listed_error),
+      .settled_at = maybe_text(line.head.settled_at),
+      .body = line.is_body,
+      .tags = job.tags,
+      .summary = job.summary,
+  };
+  if (!job.summary.empty()) {
+    shown.instance = unless_empty(job.instance);
+    shown.generated_key = storage::is_generated_key(line.key);
+  }
+  if (job.rerun) shown.rerun = {engine::to_text(job.rerun->job), state_field(job.rerun->word)};
+  return shown;
 }
 
 void add_reruns(std::vector<ListedJob>& jobs, storage::Survey& survey) {
@@ -163,34 +210,27 @@ engine::LoadedJob find_job(const Scope& scope, const api::Target& request) {
   return std::move(*loaded);
 }
 
-Answer list_jobs(const Scope& scope, Request& request) {
-  const std::size_t limit = request.query.limit();
+api::JobPage list_jobs(const Scope& scope, const api::ListJobsRequest& request) {
   const JobQuery query = job_query_in(request, scope.host.now().wall);
-  const PageAsked asked{.before = cursor_of(request.query), .limit = limit + 1, .explained = true};
-  auto [jobs, next] = asks_for_all_tenants(request) ? page_of_all_tenants(scope, query, asked)
-                                                    : page_of(scope.host, query, asked);
-  if (cut_to(limit, jobs)) next = jobs.back().line.id;
+  auto [jobs, next] = page_for(
+      scope, query,
+      {.before = cursor_of(request.before), .limit = request.limit + 1, .explained = true});
+  if (cut_to(request.limit, jobs)) next = jobs.back().line.id;
   add_reruns(jobs, *scope.settings.survey);
-  const LineDetails wanted{.tags = request.query.truth("with_tags").value_or(false),
-                           .summary = request.query.truth("with_summary").value_or(false)};
+  const LineDetails wanted{.tags = request.with_tags.value_or(false),
+                           .summary = request.with_summary.value_or(false)};
   if (wanted.tags || wanted.summary) {
     scope.host.reader().read_each(jobs.size(), [&, &all = jobs](std::size_t at) {
       add_details(all[at], scope.host, wanted);
     });
   }
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("jobs");
-  json.begin_array();
-  for (const ListedJob& job : jobs) write_line(json, job);
-  json.end_array();
-  json.member_or_null("next", next ? engine::to_text(*next) : std::string{});
-  json.end_object();
-  return reply;
+  api::JobPage page{.next = maybe_text(next)};
+  page.jobs.reserve(jobs.size());
+  for (const ListedJob& job : jobs) page.jobs.push_back(listed_line(job));
+  return page;
 }
 
-Answer show_job(const Scope& scope, Request& request) {
+api::Job show_job(const Scope& scope, const api::ShowJobRequest& request) {
   const engine::LoadedJob loaded = find_job(scope, request);
   const engine::JobState job = engine::fold(loaded);
   JobKin kin = kin_of(scope.host.reader(), loaded, job);
@@ -199,21 +239,21 @@ Answer show_job(const Scope& scope, Request& request) {
     std::string worker = running_worker(scope.settings.workers, job, step);
     if (!worker.empty()) kin.running_on.emplace(step, std::move(worker));
   }
-  return Reply{.body = job_json(job, engine::word_of(job, loaded.head), kin,
-                                scope.settings.limits.output_bytes_max)};
+  return shown_job(job, engine::word_of(job, loaded.head), kin,
+                   scope.settings.limits.output_bytes_max);
 }
 
-Answer list_children(const Scope& scope, Request& request) {
-  const std::size_t limit = request.query.limit();
-  const std::string after_key = request.query.one("after_key").value_or("");
+api::Children list_children(const Scope& scope, const api::ListChildrenRequest& request) {
+  const std::size_t limit = request.limit;
   const engine::LoadedJob loaded = find_job(scope, request);
   const engine::JobDefinition job = engine::decode_definition(loaded.definition);
   std::optional<storage::ChildPlace> after;
-  if (const auto step = step_in(request.query, "after_step", job)) after = {*step, after_key};
-  const storage::ChildFilter filter{
-      .step = step_in(request.query, "step", job),
-      .unsuccessful_only = request.query.truth("unsuccessful").value_or(false)};
-  const bool is_numeric = request.query.one("order") || filter.step || filter.unsuccessful_only;
+  if (const auto step = step_in(job, request.after_step)) {
+    after = {*step, request.after_key.value_or("")};
+  }
+  const storage::ChildFilter filter{.step = step_in(job, request.step),
+                                    .unsuccessful_only = request.unsuccessful.value_or(false)};
+  const bool is_numeric = request.order || filter.step || filter.unsuccessful_only;
   const auto read = [&](const storage::ChildLine* last, std::size_t count) {
     if (last != nullptr) after = {.step = last->step, .key = last->key};
     return is_numeric ? scope.settings.survey->numbered_children(loaded.id, filter, after, count)
@@ -223,79 +263,59 @@ Answer list_children(const Scope& scope, Request& request) {
   const auto [lines, more] = storage::read_page<storage::ChildLine>(
       limit, read, is_numeric ? limit + 1 : storage::lines_per_read);
   const StepIds steps = step_ids(job);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("children");
-  json.begin_array();
-  for (const storage::ChildLine& line : lines) write_child(json, line, steps);
-  json.end_array();
-  json.member("more", more);
-  write_child_counts(json, loaded.mail.children, steps);
-  json.end_object();
-  return reply;
+  api::Children page{.more = more};
+  for (const storage::ChildLine& line : lines) page.children.push_back(listed_child(line, steps));
+  for (const engine::ChildCounts& counts : loaded.mail.children) {
+    if (steps.id_of(counts.step).empty()) continue;
+    page.steps.push_back({.step = std::string(steps.id_of(counts.step)),
+                          .started = counts.spawned,
+                          .settled = counts.settled,
+                          .unsuccessful = counts.unsuccessful});
+  }
+  return page;
 }
 
-Answer show_job_message(const Scope& scope, Request& request) {
+api::JobMessage show_job_message(const Scope& scope, const api::ShowJobMessageRequest& request) {
   const auto found = starting_message(scope.host.reader(), find_job(scope, request));
-  if (!found) return Reply{.body = R"({"message":null})"};
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("message");
-  json.begin_object();
-  json.member("id", found->link.id);
-  json.member("type", found->link.type);
-  json.member("correlation", found->link.correlation);
-  json.member("subscriber", found->link.subscriber);
-  json.member("job", engine::to_text(found->job));
-  json.end_object();
-  json.end_object();
-  return reply;
+  if (!found) return {};
+  return {api::JobMessageMessage{.id = found->link.id,
+                                 .type = found->link.type,
+                                 .correlation = found->link.correlation,
+                                 .subscriber = found->link.subscriber,
+                                 .job = engine::to_text(found->job)}};
 }
 
-Answer show_journal(const Scope& scope, Request& request) {
-  const std::size_t limit = request.query.limit();
-  const std::uint64_t after = request.query.number("after").value_or(0);
+api::JournalPage show_journal(const Scope& scope, const api::ShowJournalRequest& request) {
   const engine::LoadedJob loaded = find_job(scope, request);
   const StepIds steps = step_ids(engine::decode_definition(loaded.definition));
-  auto rows = scope.host.reader().journal(loaded.id, after, limit + 1);
-  const bool more = cut_to(limit, rows);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("rows");
-  write_journal_rows(json, rows, steps);
-  json.key("next");
-  more ? json.integer(rows.back().number) : json.null();
-  json.end_object();
-  return reply;
+  auto rows = scope.host.reader().journal(loaded.id, request.after, request.limit + 1);
+  api::JournalPage page;
+  if (cut_to(request.limit, rows)) page.next = rows.back().number;
+  page.rows = shown_rows(rows, steps);
+  return page;
 }
 
-Answer show_why(const Scope& scope, Request& request) {
+api::Why show_why(const Scope& scope, const api::ShowWhyRequest& request) {
   const engine::LoadedJob loaded = find_job(scope, request);
   const engine::JobState job = engine::fold(loaded);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("id", engine::to_text(job.id));
-  json.member("state", engine::name_of(engine::word_of(job, loaded.head)));
-  if (const auto& around = job.definition->enclosure)
-    write_job_id(json, "part_of", around->outermost);
+  api::Why why{.id = engine::to_text(job.id),
+               .state = std::string(engine::name_of(engine::word_of(job, loaded.head)))};
+  if (const auto& around = job.definition->enclosure) {
+    why.part_of = engine::to_text(around->outermost);
+  }
   std::vector<engine::Reason> reasons = why_with_bodies(scope, job, loaded.mail);
   if (storage::Hosts* hosts = scope.host.hosts()) {
     const HostReasons of_hosts(*hosts, job);
-    of_hosts.write_holder(json);
+    why.holder = of_hosts.holder_field();
     reasons = of_hosts.added_to(std::move(reasons));
   }
   if (scope.host.is_draining()) add_only_host_draining(reasons, job);
-  write_reasons(json, "reasons", reasons);
+  why.reasons = reason_fields(reasons);
   if (is_resumable(scope, loaded, job)) {
-    json.member("resumable", true);
-    if (is_resumable_with_latest(scope, loaded, job)) json.member("resumable_with_latest", true);
+    why.resumable = true;
+    why.resumable_with_latest = if_true(is_resumable_with_latest(scope, loaded, job));
   }
-  json.end_object();
-  return reply;
+  return why;
 }
 
 }  // namespace stepd::http

@@ -34,6 +34,13 @@ struct Accepted {
   bool existing = false;
 };
 
+void write_warnings(JsonWriter& json, const Judged& judged) {
+  json.key("warnings");
+  json.begin_array();
+  for (const api::Remark& warning : remarks_of(judged.warnings)) api::write(json, warning);
+  json.end_array();
+}
+
 /// What the application needs to put into its transaction (P3).
 void write_transaction_terms(JsonWriter& json, const Scope& scope, engine::JobId job) {
   const engine::CallRequest call{.id = {job, 0},
@@ -90,8 +97,7 @@ void write_accepted(JsonWriter& json, const Scope& scope, const Accepted& accept
   if (status) json.member("status", *status);
   json.member("id", engine::to_text(accepted.id));
   json.member("existing", accepted.existing);
-  json.key("warnings");
-  write_problems(json, judged.warnings);
+  write_warnings(json, judged);
   if (judged.in_transaction) {
     write_transaction_state(json, scope.host, accepted);
     write_transaction_terms(json, scope, accepted.id);
@@ -113,15 +119,14 @@ class WaitAnswer {
       : accepted_(accepted), prefix_(scope.settings.public_url.prefix) {
     JsonWriter json(fields_);
     json.member("existing", accepted.existing);
-    json.key("warnings");
-    write_problems(json, judged.warnings);
+    write_warnings(json, judged);
     if (judged.in_transaction) write_transaction_terms(json, scope, accepted.id);
   }
 
   [[nodiscard]] Reply with(const Scope& scope, const AwaitedJob& job) const {
-    return added_to(job_json(job.state, engine::word_of(job.state, job.loaded.head),
-                             kin_of(scope.host.reader(), job.loaded, job.state),
-                             scope.settings.limits.output_bytes_max));
+    return added_to(api::to_json(shown_job(job.state, engine::word_of(job.state, job.loaded.head),
+                                           kin_of(scope.host.reader(), job.loaded, job.state),
+                                           scope.settings.limits.output_bytes_max)));
   }
 
   [[nodiscard]] Reply without_job(bool is_removed) const {

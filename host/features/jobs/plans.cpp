@@ -11,69 +11,51 @@
 namespace stepd::http {
 namespace {
 
-void write_longest(JsonWriter& json, const engine::Longest& longest) {
-  json.key("longest");
-  longest ? json.text(to_text(*longest)) : json.null();
+std::optional<std::string> longest_field(const engine::Longest& longest) {
+  return longest ? std::optional(to_text(*longest)) : std::nullopt;
 }
 
-void write_ids(JsonWriter& json, std::string_view name, const engine::JobDefinition& job,
-               const std::vector<engine::StepIndex>& steps) {
-  json.key(name);
-  json.begin_array();
-  for (const engine::StepIndex step : steps) json.text(job.steps[step].id);
-  json.end_array();
-}
-
-void write_compensation(JsonWriter& json, const engine::StepTypeSnapshot& type,
-                        const engine::Longest& longest) {
-  json.key("compensation");
-  if (type.kind != engine::StepKind::saga) return json.null();
-  json.begin_object();
-  write_policy(json, "retry", type.compensate_retry);
-  write_span(json, "timeout", type.compensate_timeout);
-  write_longest(json, longest);
-  json.end_object();
-}
-
-void write_type(JsonWriter& json, const engine::StepTypeSnapshot& type,
-                const engine::StepPlan& plan) {
-  json.member("kind", engine::name_of(type.kind));
-  json.member("version", type.version);
+void add_type(api::StepPlan& shown, const engine::StepTypeSnapshot& type,
+              const engine::StepPlan& plan) {
   engine::RetryPolicy retry = type.retry;
   if (plan.behind_pivot) retry.attempts_max = 0;
-  write_policy(json, "retry", retry);
-  write_span(json, "timeout", type.timeout);
-  write_span(json, "heartbeat", type.heartbeat);
-  write_longest(json, plan.forward);
-  write_compensation(json, type, plan.back);
+  shown.kind = engine::name_of(type.kind);
+  shown.version = type.version;
+  shown.retry = policy_field(retry);
+  shown.timeout = unless_zero(type.timeout);
+  shown.heartbeat = unless_zero(type.heartbeat);
+  shown.longest = longest_field(plan.forward);
+  if (type.kind != engine::StepKind::saga) return;
+  shown.compensation = {.retry = policy_field(type.compensate_retry),
+                        .timeout = unless_zero(type.compensate_timeout),
+                        .longest = longest_field(plan.back)};
 }
 
-void write_step(JsonWriter& json, const engine::JobDefinition& job, engine::StepIndex index,
-                const engine::StepPlan& plan, const engine::Catalogue& catalogue) {
+api::StepPlan planned_step(const engine::JobDefinition& job, engine::StepIndex index,
+                           const engine::StepPlan& plan, const engine::Catalogue& catalogue) {
   const engine::StepDefinition& step = job.steps[index];
   const engine::StepType* type = catalogue.find(step.type);
-  json.begin_object();
-  json.member("id", step.id);
-  json.member("step", step.type);
-  write_ids(json, "after", job, step.after);
-  json.member("pivot", step.pivot);
-  json.member_or_null("plugin", type ? type->plugin : std::string{});
-  write_control_flow(json, step, [&](const engine::JobDefinition& body) {
+  const auto steps_of = [&](const engine::JobDefinition& body) {
     const bool is_cleanup = step.is_finally || step.compensation;
     const engine::JobPlan inner = engine::plan_of(body, plan.behind_pivot || is_cleanup);
+    std::vector<api::Json> steps;
+    steps.reserve(inner.order.size());
     for (const engine::StepIndex each : inner.order) {
-      write_step(json, body, each, inner.steps[each], catalogue);
+      steps.emplace_back(api::to_json(planned_step(body, each, inner.steps[each], catalogue)));
     }
-  });
-  if (step.snapshot) {
-    write_type(json, *step.snapshot, plan);
-  } else {
-    for (const std::string_view unknown :
-         {"kind", "version", "retry", "timeout", "heartbeat", "longest", "compensation"}) {
-      json.member(unknown, nullptr);
-    }
-  }
-  json.end_object();
+    return steps;
+  };
+  api::StepPlan shown{.id = step.id,
+                      .step = step.type,
+                      .after = ids_of_steps(job, step.after),
+                      .pivot = step.pivot,
+                      .plugin = type ? unless_empty(type->plugin) : std::nullopt,
+                      .condition = condition_field(step),
+                      .finally = if_true(step.is_finally),
+                      .compensate = compensate_field(step, steps_of),
+                      .flow = flow_field(step, steps_of)};
+  if (step.snapshot) add_type(shown, *step.snapshot, plan);
+  return shown;
 }
 
 }  // namespace
@@ -90,27 +72,15 @@ Answer plan_job(const Scope& scope, Request& request) {
   const engine::JobDefinition& job = validated.definition;
   const engine::JobPlan plan = engine::plan_of(job);
 
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("name", job.name);
-  write_span(json, "deadline", job.deadline.value_or(engine::Duration{}));
-  json.key("steps");
-  json.begin_array();
+  api::Plan shown{.name = job.name,
+                  .deadline = unless_zero(job.deadline.value_or(engine::Duration{})),
+                  .longest = longest_field(plan.forward),
+                  .compensation = {ids_of_steps(job, plan.compensations), longest_field(plan.back)},
+                  .warnings = remarks_of(validated.warnings)};
   for (const engine::StepIndex step : plan.order) {
-    write_step(json, job, step, plan.steps[step], *catalogue);
+    shown.steps.push_back(planned_step(job, step, plan.steps[step], *catalogue));
   }
-  json.end_array();
-  write_longest(json, plan.forward);
-  json.key("compensation");
-  json.begin_object();
-  write_ids(json, "order", job, plan.compensations);
-  write_longest(json, plan.back);
-  json.end_object();
-  json.key("warnings");
-  write_problems(json, validated.warnings);
-  json.end_object();
-  return reply;
+  return reply_of(shown);
 }
 
 }  // namespace stepd::http

@@ -13,6 +13,7 @@
 #include "host/core/rules/why.hpp"
 #include "host/features/jobs/job_page.hpp"
 #include "host/features/jobs/kin.hpp"
+#include "host/features/responses.hpp"
 #include "model/catalogue.hpp"
 #include "model/entry.hpp"
 #include "storage/store.hpp"
@@ -21,10 +22,12 @@
 namespace stepd::http {
 
 /// An output of more than `output_bytes_max` bytes is told as `output_error`.
-[[nodiscard]] std::string job_json(const engine::JobState& job, engine::JobWord state,
-                                   const JobKin& kin, std::size_t output_bytes_max);
+[[nodiscard]] api::Job shown_job(const engine::JobState& job, engine::JobWord state,
+                                 const JobKin& kin, std::size_t output_bytes_max);
 
-void write_line(JsonWriter& json, const ListedJob& job);
+[[nodiscard]] std::optional<std::string> state_field(std::optional<engine::JobWord> state);
+[[nodiscard]] std::vector<std::string> ids_of_steps(const engine::JobDefinition& job,
+                                                    const std::vector<engine::StepIndex>& steps);
 
 /// The ids of a job's steps by their place, for entries that know the place alone.
 struct StepIds {
@@ -38,14 +41,11 @@ struct StepIds {
 };
 [[nodiscard]] StepIds step_ids(const engine::JobDefinition& definition);
 
-void write_entries(JsonWriter& json, const std::vector<engine::Entry>& entries,
-                   const StepIds& steps);
-
-/// A list of `{"row","at","entries"}`. Throws UnreadableRecord.
-void write_journal_rows(JsonWriter& json, const std::vector<engine::StoredRow>& rows,
-                        const StepIds& steps);
-
-void write_child(JsonWriter& json, const storage::ChildLine& line, const StepIds& steps);
+[[nodiscard]] api::Row shown_row(std::uint64_t number, engine::TimePoint at,
+                                 const std::vector<engine::Entry>& entries, const StepIds& steps);
+/// Throws UnreadableRecord.
+[[nodiscard]] std::vector<api::Row> shown_rows(const std::vector<engine::StoredRow>& rows,
+                                               const StepIds& steps);
 
 enum class Detail { line, whole };
 /// The retry policies are those in force where a job gives none of its own.

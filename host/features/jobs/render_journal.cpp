@@ -1,4 +1,5 @@
 #include "base/http/text.hpp"
+#include "base/json/json_cursor.hpp"
 #include "host/core/flow/functions/function_record.hpp"
 #include "host/features/jobs/render.hpp"
 #include "host/features/jobs/search/dtm_secrets.hpp"
@@ -9,291 +10,259 @@
 namespace stepd::http {
 namespace {
 
-/// One entry; a member for every fact of it that a reader of journals may need.
-class EntryText {
+std::optional<api::Integer> letter_field(engine::EventNumber number) {
+  if (number == engine::EventNumber{}) return std::nullopt;
+  return number.value;
+}
+
+std::optional<api::EntryUsed> usage_field(const engine::Usage& used) {
+  if (used == engine::Usage{}) return std::nullopt;
+  const auto span = [](const std::optional<engine::Duration>& value) {
+    return value ? std::optional(to_text(*value)) : std::nullopt;
+  };
+  api::EntryUsed field{.waited = span(used.waited), .ran = span(used.ran), .cpu = span(used.cpu)};
+  if (used.memory_kib) field.memory_bytes = *used.memory_kib * 1024;
+  return field;
+}
+
+/// Returns an entry with a field for each of its facts that a reader of journals may need.
+class ShownEntry {
  public:
-  EntryText(JsonWriter& json, const StepIds& steps) : json_(json), steps_(steps) {}
+  explicit ShownEntry(const StepIds& steps) : steps_(steps) {}
 
-  void operator()(const engine::Submitted&) { type("submitted"); }
+  api::Entry operator()(const engine::Submitted&) const { return {"submitted"}; }
+  api::Entry operator()(const engine::DeadlinePassed&) const { return {"deadline_passed"}; }
+  api::Entry operator()(const engine::Paused&) const { return {"paused"}; }
+  api::Entry operator()(const engine::Resumed&) const { return {"resumed"}; }
 
-  void operator()(const engine::SnapshotCompleted& entry) {
-    type("snapshot_completed");
-    step(entry.step);
-    json_.member("version", entry.snapshot.version);
+  api::Entry operator()(const engine::SnapshotCompleted& entry) const {
+    return {
+        .type = "snapshot_completed", .step = id(entry.step), .version = entry.snapshot.version};
   }
 
-  void operator()(const engine::ArgumentsResolved& entry) {
-    type("arguments_resolved");
-    step(entry.step);
-    json_.member("args", without_dtm_secrets(entry.args, steps_.dtm));
+  api::Entry operator()(const engine::ArgumentsResolved& entry) const {
+    return {.type = "arguments_resolved", .step = id(entry.step), .args = data(entry.args)};
   }
 
-  void operator()(const engine::LabelResolved& entry) {
-    type("label_resolved");
-    step(entry.step);
-    json_.member("runs_on", entry.runs_on);
+  api::Entry operator()(const engine::LabelResolved& entry) const {
+    const std::string_view label = entry.runs_on.view();
+    return {
+        .type = "label_resolved",
+        .step = id(entry.step),
+        .runs_on = label.starts_with('"') ? std::optional(text::unquoted(label)) : std::nullopt};
   }
 
-  void operator()(const engine::AvoidanceEnded& entry) {
-    type("avoidance_ended");
-    step(entry.step);
+  api::Entry operator()(const engine::AvoidanceEnded& entry) const {
+    return {.type = "avoidance_ended", .step = id(entry.step)};
   }
 
-  void operator()(const engine::CallStarted& entry) {
-    type("call_started");
-    step(entry.step);
-    json_.member("phase", engine::name_of(entry.phase));
-    json_.member("call", entry.call);
-    json_.member("attempt", entry.attempt);
-    json_.member("version", entry.version);
-    json_.member("module", to_text(entry.module));
+  api::Entry operator()(const engine::CallStarted& entry) const {
+    return {.type = "call_started",
+            .step = id(entry.step),
+            .phase = word(entry.phase),
+            .call = entry.call,
+            .attempt = entry.attempt,
+            .version = entry.version,
+            .module = to_text(entry.module)};
   }
 
-  void operator()(const engine::CallEnded& entry) {
-    type("call_ended");
-    step(entry.step);
-    json_.member("call", entry.call);
-    json_.member("outcome", engine::name_of(entry.outcome));
-    json_.member("output", without_dtm_secrets(entry.output, steps_.dtm));
-    write_error(json_, "error", entry.error);
-    usage(entry.used);
-    if (!entry.worker.empty()) json_.member("worker", entry.worker);
+  api::Entry operator()(const engine::CallEnded& entry) const {
+    return {.type = "call_ended",
+            .step = id(entry.step),
+            .call = entry.call,
+            .outcome = word(entry.outcome),
+            .output = data(entry.output),
+            .error = error_field(entry.error),
+            .used = usage_field(entry.used),
+            .worker = unless_empty(entry.worker)};
   }
 
-  void operator()(const engine::StepMoved& entry) {
-    type("step_moved");
-    step(entry.step);
-    json_.member("phase", engine::name_of(entry.phase));
-    json_.member("state", engine::name_of(entry.to));
-    json_.member("effect", engine::name_of(entry.effect));
-    json_.member("attempts", entry.attempts);
-    condition(entry.to);
-  }
-
-  void operator()(const engine::AttentionRaised& entry) {
-    type("attention_raised");
-    step(entry.step);
-  }
-
-  void operator()(const engine::TurnedBack& entry) {
-    type("turned_back");
-    cause(entry.cause);
-  }
-
-  void operator()(const engine::CancelNoted& entry) {
-    type("cancel_noted");
-    cause(entry.cause);
-  }
-
-  void operator()(const engine::DeadlinePassed&) { type("deadline_passed"); }
-  void operator()(const engine::Paused&) { type("paused"); }
-  void operator()(const engine::Resumed&) { type("resumed"); }
-
-  void operator()(const engine::Notice& notice) {
-    type("notice");
-    step(notice.step);
-    json_.member("code", engine::name_of(notice.code));
-    json_.member("reason", engine::message_of(notice));
-  }
-
-  void operator()(const engine::OperatorActed& entry) {
-    type("operator_acted");
-    json_.member("verb", entry.verb);
-    json_.member("request_id", entry.request_id);
-    json_.member_or_null("actor", entry.actor);
-    json_.member_or_null("reason", entry.reason);
-    if (entry.step) {
-      step(*entry.step);
-    } else {
-      json_.member("step", nullptr);
-    }
-  }
-
-  void operator()(const engine::ChildrenSpawned& entry) {
-    type("children_spawned");
-    step(entry.step);
-    json_.member("count", entry.count);
-  }
-
-  void operator()(const engine::ChildrenSettled& entry) {
-    type("children_settled");
-    step(entry.step);
-    json_.member("spawned", entry.spawned);
-    json_.member("settled", entry.settled);
-    json_.member("unsuccessful", entry.unsuccessful);
-  }
-
-  void operator()(const engine::WaitEnded& entry) {
-    type("wait_ended");
-    step(entry.step);
-    json_.member("key", entry.as.key);
-    json_.key("event");
-    if (!entry.as.event) return json_.null();
-    json_.begin_object();
-    json_.member("id", entry.as.event->id);
-    json_.member("data", without_dtm_secrets(entry.as.event->data, steps_.dtm));
-    json_.member("at", to_text(entry.as.event->at));
-    json_.end_object();
-  }
-
-  void operator()(const engine::PriorityChanged& entry) {
-    type("priority_changed");
-    json_.member("priority", entry.priority);
-  }
-
-  void operator()(const engine::BuildBound& entry) {
-    type("build_bound");
-    step(entry.step);
-    json_.member_or_null(
-        "module", entry.module == engine::ModuleHash{} ? std::string() : to_text(entry.module));
-  }
-
-  void operator()(const engine::LetterTaken& entry) {
-    const engine::Letter& letter = entry.letter;
-    type("letter_taken");
-    step(entry.step);
-    json_.key("letter");
-    letter.number == engine::EventNumber{} ? json_.null() : json_.integer(letter.number.value);
-    json_.key("message");
-    json_.begin_object();
-    json_.member_or_null("id", letter.id);
-    json_.member("type", letter.type);
-    json_.member("correlation", letter.correlation);
-    json_.member("body", letter.body);
-    if (!letter.headers.empty()) json_.member("headers", letter.headers);
-    json_.member("at", to_text(letter.at));
-    json_.end_object();
-  }
-
-  void operator()(const engine::LetterDropped& entry) {
-    type("letter_dropped");
-    step(entry.step);
-    json_.key("letter");
-    entry.letter == engine::EventNumber{} ? json_.null() : json_.integer(entry.letter.value);
-    write_error(json_, "error", entry.error);
-  }
-
-  void operator()(const engine::TimeoutsSet& entry) {
-    type("timeouts_set");
-    step(entry.step);
-    json_.key("timeouts");
-    json_.begin_array();
-    for (const engine::Timeout& timeout : entry.timeouts) {
-      json_.begin_object();
-      json_.member("name", timeout.name);
-      json_.member("due", to_text(timeout.due.at));
-      json_.end_object();
-    }
-    json_.end_array();
-  }
-
-  void operator()(const engine::Admitted& entry) {
-    type("admitted");
-    json_.member("gate", engine::name_of(entry.gate));
-    if (entry.key) json_.member("key", *entry.key);
-  }
-
-  void operator()(const engine::Rescheduled& entry) {
-    type("rescheduled");
-    const auto& [run_at, delay] = entry.start;
-    if (run_at) json_.member("run_at", to_text(*run_at));
-    if (delay) json_.member("delay", to_text(*delay));
-  }
-
-  void operator()(const engine::StepDeferred& entry) {
-    type("step_deferred");
-    step(entry.step);
-    json_.member("operation", flow::operation_name(entry.deferred.operation));
-  }
-
-  void operator()(const engine::DeferredStarted& entry) {
-    type("deferred_started");
-    step(entry.step);
-    json_.member("iteration", entry.number);
-  }
-
-  void operator()(const engine::ConditionEvaluated& entry) {
-    type("condition_evaluated");
-    step(entry.step);
-    json_.member("result", entry.choice.branch == 0U);
-    json_.key("branch");
-    entry.choice.branch ? json_.integer(*entry.choice.branch) : json_.null();
-    json_.member("values", entry.choice.values);
-  }
-
-  void operator()(const engine::Settled& entry) {
-    type("settled");
-    json_.member("state", engine::name_of(entry.state));
-  }
-
- private:
-  void type(std::string_view name) { json_.member("type", name); }
-
-  void step(engine::StepIndex index) { json_.member_or_null("step", steps_.id_of(index)); }
-
-  void usage(const engine::Usage& used) {
-    const auto span = [this](std::string_view name, const std::optional<engine::Duration>& value) {
-      if (value) {
-        json_.member(name, to_text(*value));
-      } else {
-        json_.member(name, nullptr);
-      }
-    };
-    if (used == engine::Usage{}) return json_.member("used", nullptr);
-    json_.key("used");
-    json_.begin_object();
-    span("waited", used.waited);
-    span("ran", used.ran);
-    span("cpu", used.cpu);
-    if (used.memory_kib) {
-      json_.member("memory_bytes", *used.memory_kib * 1024);
-    } else {
-      json_.member("memory_bytes", nullptr);
-    }
-    json_.end_object();
-  }
-
-  void cause(const engine::Cause& cause) {
-    json_.member("cause", engine::name_of(cause.kind));
-    if (cause.kind == engine::Cause::Kind::step_abandoned) {
-      step(cause.step);
-    } else {
-      json_.member("step", nullptr);
-    }
-    write_error(json_, "error", cause.error);
-  }
-
-  /// `due`, `waits_for`, `reason` and `error`, null where the new state has none.
-  void condition(const engine::StepCondition& to) {
+  /// `due`, `waits_for`, `reason` and `error` are null where the new state has none.
+  api::Entry operator()(const engine::StepMoved& entry) const {
     std::optional<engine::TimePoint> due;
     std::string_view waits_for;
     std::string_view reason;
     engine::Error error;
-    if (const auto* retrying = std::get_if<engine::Retrying>(&to)) due = retrying->due.at;
-    if (const auto* suspended = std::get_if<engine::Suspended>(&to)) {
+    if (const auto* retrying = std::get_if<engine::Retrying>(&entry.to)) due = retrying->due.at;
+    if (const auto* suspended = std::get_if<engine::Suspended>(&entry.to)) {
       if (suspended->wait.due) due = suspended->wait.due->at;
       waits_for = suspended->wait.key;
     }
-    if (const auto* stopping = std::get_if<engine::Stopping>(&to)) {
+    if (const auto* stopping = std::get_if<engine::Stopping>(&entry.to)) {
       reason = engine::name_of(stopping->cause);
     }
-    if (const auto* parked = std::get_if<engine::Parked>(&to)) {
+    if (const auto* parked = std::get_if<engine::Parked>(&entry.to)) {
       reason = engine::name_of(parked->reason);
       error = parked->error;
     }
-    if (const auto* abandoned = std::get_if<engine::Abandoned>(&to)) {
+    if (const auto* abandoned = std::get_if<engine::Abandoned>(&entry.to)) {
       reason = engine::name_of(abandoned->reason);
       error = abandoned->error;
     }
-    write_time(json_, "due", due);
-    json_.member_or_null("waits_for", waits_for);
-    json_.member_or_null("reason", reason);
-    write_error(json_, "error", error);
+    return {.type = "step_moved",
+            .step = id(entry.step),
+            .phase = word(entry.phase),
+            .state = word(entry.to),
+            .effect = word(entry.effect),
+            .attempts = entry.attempts,
+            .due = maybe_text(due),
+            .waits_for = unless_empty(waits_for),
+            .reason = unless_empty(reason),
+            .error = error_field(error)};
   }
 
-  JsonWriter& json_;
+  api::Entry operator()(const engine::AttentionRaised& entry) const {
+    return {.type = "attention_raised", .step = id(entry.step)};
+  }
+
+  api::Entry operator()(const engine::TurnedBack& entry) const {
+    return with_cause("turned_back", entry.cause);
+  }
+
+  api::Entry operator()(const engine::CancelNoted& entry) const {
+    return with_cause("cancel_noted", entry.cause);
+  }
+
+  api::Entry operator()(const engine::Notice& notice) const {
+    return {.type = "notice",
+            .step = id(notice.step),
+            .code = std::string(engine::name_of(notice.code)),
+            .reason = engine::message_of(notice)};
+  }
+
+  api::Entry operator()(const engine::ChildrenSpawned& entry) const {
+    return {.type = "children_spawned", .step = id(entry.step), .count = entry.count};
+  }
+
+  api::Entry operator()(const engine::ChildrenSettled& entry) const {
+    return {.type = "children_settled",
+            .step = id(entry.step),
+            .spawned = entry.spawned,
+            .settled = entry.settled,
+            .unsuccessful = entry.unsuccessful};
+  }
+
+  api::Entry operator()(const engine::WaitEnded& entry) const {
+    std::optional<api::EntryEvent> field;
+    if (const auto& event = entry.as.event) {
+      field = {.id = event->id, .data = data(event->data), .at = to_text(event->at)};
+    }
+    return {.type = "wait_ended", .step = id(entry.step), .key = entry.as.key, .event = field};
+  }
+
+  api::Entry operator()(const engine::PriorityChanged& entry) const {
+    return {.type = "priority_changed", .priority = entry.priority};
+  }
+
+  api::Entry operator()(const engine::BuildBound& entry) const {
+    const bool is_bound = entry.module != engine::ModuleHash{};
+    return {.type = "build_bound",
+            .step = id(entry.step),
+            .module = unless_empty(is_bound ? to_text(entry.module) : "")};
+  }
+
+  api::Entry operator()(const engine::LetterTaken& entry) const {
+    const engine::Letter& letter = entry.letter;
+    return {.type = "letter_taken",
+            .step = id(entry.step),
+            .letter = letter_field(letter.number),
+            .message = api::EntryMessage{.id = unless_empty(letter.id),
+                                         .type = letter.type,
+                                         .correlation = letter.correlation,
+                                         .body = letter.body,
+                                         .headers = letter.headers,
+                                         .at = to_text(letter.at)}};
+  }
+
+  api::Entry operator()(const engine::LetterDropped& entry) const {
+    return {.type = "letter_dropped",
+            .step = id(entry.step),
+            .letter = letter_field(entry.letter),
+            .error = error_field(entry.error)};
+  }
+
+  api::Entry operator()(const engine::TimeoutsSet& entry) const {
+    std::vector<api::EntryTimeout> timeouts;
+    timeouts.reserve(entry.timeouts.size());
+    for (const engine::Timeout& timeout : entry.timeouts) {
+      timeouts.push_back({.name = timeout.name, .due = to_text(timeout.due.at)});
+    }
+    return {.type = "timeouts_set", .step = id(entry.step), .timeouts = std::move(timeouts)};
+  }
+
+  api::Entry operator()(const engine::Admitted& entry) const {
+    return {.type = "admitted", .gate = word(entry.gate), .key = entry.key};
+  }
+
+  api::Entry operator()(const engine::Rescheduled& entry) const {
+    const auto& [run_at, delay] = entry.start;
+    return {.type = "rescheduled",
+            .run_at = maybe_text(run_at),
+            .delay = delay ? std::optional(to_text(*delay)) : std::nullopt};
+  }
+
+  api::Entry operator()(const engine::StepDeferred& entry) const {
+    return {.type = "step_deferred",
+            .step = id(entry.step),
+            .operation = std::string(flow::operation_name(entry.deferred.operation))};
+  }
+
+  api::Entry operator()(const engine::DeferredStarted& entry) const {
+    return {.type = "deferred_started", .step = id(entry.step), .iteration = entry.number};
+  }
+
+  api::Entry operator()(const engine::ConditionEvaluated& entry) const {
+    return {.type = "condition_evaluated",
+            .step = id(entry.step),
+            .result = entry.choice.branch == 0U,
+            .branch = std::optional<api::Integer>(entry.choice.branch),
+            .values = or_null(entry.choice.values)};
+  }
+
+  api::Entry operator()(const engine::Settled& entry) const {
+    return {.type = "settled", .state = word(entry.state)};
+  }
+
+ private:
+  static std::string word(const auto& value) { return std::string(engine::name_of(value)); }
+
+  [[nodiscard]] std::optional<std::string> id(engine::StepIndex step) const {
+    return unless_empty(steps_.id_of(step));
+  }
+
+  [[nodiscard]] api::Json data(const text::JsonText& value) const {
+    return or_null(without_dtm_secrets(value, steps_.dtm));
+  }
+
+  [[nodiscard]] api::Entry with_cause(std::string type, const engine::Cause& cause) const {
+    const bool is_of_step = cause.kind == engine::Cause::Kind::step_abandoned;
+    return {.type = std::move(type),
+            .cause = word(cause.kind),
+            .step = is_of_step ? id(cause.step) : std::nullopt,
+            .error = error_field(cause.error)};
+  }
+
   const StepIds& steps_;
 };
+
+/// Only this type of entry has `step` behind `reason`, so an api::Entry cannot write it.
+std::string entry_json(const engine::OperatorActed& entry, const StepIds& steps) {
+  std::string text;
+  JsonWriter json(text);
+  json.begin_object();
+  json.member("type", "operator_acted");
+  json.member("verb", entry.verb);
+  json.member("request_id", entry.request_id);
+  json.member_or_null("actor", entry.actor);
+  json.member_or_null("reason", entry.reason);
+  json.member_or_null("step", entry.step ? steps.id_of(*entry.step) : "");
+  json.end_object();
+  return text;
+}
+
+std::string entry_json(const auto& entry, const StepIds& steps) {
+  return api::to_json(ShownEntry(steps)(entry));
+}
 
 }  // namespace
 
@@ -304,29 +273,24 @@ StepIds step_ids(const engine::JobDefinition& definition) {
   return {.ids = std::move(ids), .dtm = definition.dtm};
 }
 
-void write_entries(JsonWriter& json, const std::vector<engine::Entry>& entries,
-                   const StepIds& steps) {
-  json.begin_array();
+api::Row shown_row(std::uint64_t number, engine::TimePoint at,
+                   const std::vector<engine::Entry>& entries, const StepIds& steps) {
+  api::Row row{.row = number, .at = to_text(at)};
+  row.entries.reserve(entries.size());
   for (const engine::Entry& entry : entries) {
-    json.begin_object();
-    std::visit(EntryText(json, steps), entry);
-    json.end_object();
+    row.entries.emplace_back(
+        std::visit([&steps](const auto& each) { return entry_json(each, steps); }, entry));
   }
-  json.end_array();
+  return row;
 }
 
-void write_journal_rows(JsonWriter& json, const std::vector<engine::StoredRow>& rows,
-                        const StepIds& steps) {
-  json.begin_array();
+std::vector<api::Row> shown_rows(const std::vector<engine::StoredRow>& rows, const StepIds& steps) {
+  std::vector<api::Row> shown;
+  shown.reserve(rows.size());
   for (const engine::StoredRow& row : rows) {
-    json.begin_object();
-    json.member("row", row.number);
-    json.member("at", to_text(row.at));
-    json.key("entries");
-    write_entries(json, engine::decode_entries(row.entries), steps);
-    json.end_object();
+    shown.push_back(shown_row(row.number, row.at, engine::decode_entries(row.entries), steps));
   }
-  json.end_array();
+  return shown;
 }
 
 }  // namespace stepd::http

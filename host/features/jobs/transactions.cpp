@@ -1,7 +1,6 @@
 #include <chrono>
 
 #include "base/http/text.hpp"
-#include "base/json/json_writer.hpp"
 #include "base/time/span.hpp"
 #include "host/core/rules/dtm_verbs.hpp"
 #include "host/core/rules/why.hpp"
@@ -27,25 +26,13 @@ engine::Duration wait_in(const JsonBody& body) {
 
 Reply checked(engine::JobId id, const std::optional<engine::JobState>& job) {
   if (!job) refuse(404, "not_found", "job " + engine::to_text(id) + " has been removed");
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("id", engine::to_text(id));
-  json.member("state", engine::name_of(engine::word_of(*job)));
-  json.end_object();
-  return reply;
+  return reply_of(api::JobChecked{.id = engine::to_text(id),
+                                  .state = std::string(engine::name_of(engine::word_of(*job)))});
 }
 
 bool is_decided(const engine::JobState& job) { return !engine::is_prepared(job); }
 
-Reply undecided(engine::JobId id) {
-  Reply reply{.status = 202};
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("id", engine::to_text(id));
-  json.end_object();
-  return reply;
-}
+Reply undecided(engine::JobId id) { return reply_of(api::JobTold{engine::to_text(id)}, 202); }
 
 /// The submit of one of DTM's messages counts without a check-back (Y3).
 bool can_ask_database(const Scope& scope, const Request& request) {
@@ -75,9 +62,9 @@ Answer submit_transaction(const Scope& scope, Request& request) {
     scope.host.tell(id, verb, request.tenant);
     return undecided(id);
   }
-  Answer accepted = act_on_job(scope, request, verb);
+  Reply accepted = reply_of(act_on_job(scope, request, verb));
   if (!verb.asks_database) return accepted;
-  const auto answer = [id, reply = std::get<Reply>(std::move(accepted))](
+  const auto answer = [id, reply = std::move(accepted)](
                           const Scope&, const std::optional<engine::JobState>& job) {
     if (job && job->settled == engine::SettledState::discarded) refuse_discarded(id);
     return job && is_decided(*job) ? reply : undecided(id);

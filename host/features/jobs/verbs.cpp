@@ -5,7 +5,6 @@
 #include "base/http/text.hpp"
 #include "base/json/json_cursor.hpp"
 #include "base/json/json_value.hpp"
-#include "base/json/json_writer.hpp"
 #include "base/schema/schema.hpp"
 #include "host/core/rules/dtm_verbs.hpp"
 #include "host/core/rules/rules.hpp"
@@ -210,10 +209,11 @@ std::string actor_of(const Scope& scope, const std::optional<std::string>& param
 Answer act_on_job(const Scope& scope, Request& request) {
   const std::string_view path = request.operation.path;
   const auto kind = engine::parse_verb(path.substr(path.rfind(':') + 1));
-  return act_on_job(scope, request, verb_in(scope, json_body_of(scope, request), kind.value()));
+  const Verb verb = verb_in(scope, json_body_of(scope, request), kind.value());
+  return reply_of(act_on_job(scope, request, verb));
 }
 
-Answer act_on_job(const Scope& scope, Request& request, const Verb& verb) {
+api::VerbAnswer act_on_job(const Scope& scope, const api::Target& request, const Verb& verb) {
   const engine::LoadedJob job = find_job(scope, request);
   require_priority_within_quota(scope, job.tenant, verb.priority);
   engine::Verdict verdict = ask(scope, job, verb);
@@ -230,29 +230,25 @@ Answer act_on_job(const Scope& scope, Request& request, const Verb& verb) {
     throw Refusal(problem_of(scope.host, *refused));
   }
   const auto& [made, changed] = std::get<engine::Accepted>(verdict);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("id", engine::to_text(job.id));
-  json.member("verb", engine::name_of(verb.kind));
-  json.member("request_id", verb.request_id);
-  json.member("accepted", true);
-  json.member("changed", changed);
-  if (made != engine::JobId{}) json.member("job", engine::to_text(made));
-  if (verb.kind == Verb::Kind::rerun) {
-    const bool new_keys = has_new_keys(scope, made);
-    json.member("new_keys", new_keys);
-    if (new_keys) write_repeated_effects(json, scope.host.reader(), job, verb.step);
+  api::VerbAnswer answer{.id = engine::to_text(job.id),
+                         .verb = std::string(engine::name_of(verb.kind)),
+                         .request_id = verb.request_id,
+                         .changed = changed};
+  if (made != engine::JobId{}) answer.job = engine::to_text(made);
+  if (verb.kind != Verb::Kind::rerun) return answer;
+  answer.new_keys = has_new_keys(scope, made);
+  if (answer.new_keys == true) {
+    std::tie(answer.repeats, answer.repeats_more) =
+        repeated_effects(scope.host.reader(), job, verb.step);
   }
-  json.end_object();
-  return reply;
+  return answer;
 }
 
 /// Once only: with the job goes every trace of what was asked of it.
-Answer remove_job(const Scope& scope, Request& request) {
+api::Removed remove_job(const Scope& scope, const api::RemoveJobRequest& request) {
   Verb verb;
   verb.kind = Verb::Kind::remove;
-  verb.actor = actor_of(scope, request.query.one("actor"));
+  verb.actor = actor_of(scope, request.actor);
   const engine::LoadedJob job = find_job(scope, request);
   const engine::JobId id = job.id;
   if (JobFiles* files = scope.settings.job_files) files->claim_jobs(job.tenant, {first_id_of(job)});
@@ -262,14 +258,7 @@ Answer remove_job(const Scope& scope, Request& request) {
   }
   scope.settings.note("job deleted job=" + engine::to_text(id) + " tenant=" + request.tenant +
                       " actor=" + in_quotes(verb.actor));
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("id", engine::to_text(id));
-  json.member("verb", engine::name_of(verb.kind));
-  json.member("accepted", true);
-  json.end_object();
-  return reply;
+  return {.id = engine::to_text(id)};
 }
 
 }  // namespace stepd::http

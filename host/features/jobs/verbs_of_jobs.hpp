@@ -5,6 +5,7 @@
 #include "base/http/problem.hpp"
 #include "host/core/engine/engine.hpp"
 #include "host/features/scope.hpp"
+#include "host/operations/types.hpp"
 #include "model/record.hpp"
 
 /// What verbs about one job and verbs about many share.
@@ -19,7 +20,8 @@ namespace stepd::http {
                                               const std::vector<engine::Verdict>& reruns);
 
 /// Asks for it and answers as every verb is answered.
-[[nodiscard]] Answer act_on_job(const Scope& scope, Request& request, const engine::Verb& verb);
+[[nodiscard]] api::VerbAnswer act_on_job(const Scope& scope, const api::Target& request,
+                                         const engine::Verb& verb);
 
 /// Stores a cancel or abandon of a TCC or XA transaction as its decision, before the engine is
 /// asked. The verb is refused if a submit was first (Y2). Does nothing for other jobs and verbs.

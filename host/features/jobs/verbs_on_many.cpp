@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "base/http/text.hpp"
-#include "base/json/json_writer.hpp"
 #include "host/core/rules/job_state.hpp"
 #include "host/features/definitions/named_jobs.hpp"
 #include "host/features/doctor/upkeep.hpp"
@@ -146,16 +145,8 @@ JobId leave_out_already_rerun(Matches& matches, storage::Survey& survey, const V
   return reruns.newest();
 }
 
-void write_left_out(JsonWriter& json, const Matches& matches) {
-  json.key("left_out");
-  json.begin_object();
-  json.member("bodies", matches.bodies);
-  json.member("already_rerun", matches.already_rerun);
-  json.end_object();
-}
-
 /// Groups the newest of the jobs by their state and listed error, the largest group first (R15).
-void write_causes(JsonWriter& json, runtime::Host& host, std::vector<JobId> jobs) {
+std::vector<api::ManyAnswersCause> causes_among(runtime::Host& host, std::vector<JobId> jobs) {
   constexpr std::size_t examined_max = 200;
   using Cause = std::tuple<std::string_view, std::string, std::string>;
   std::ranges::sort(jobs, std::ranges::greater{});
@@ -169,19 +160,15 @@ void write_causes(JsonWriter& json, runtime::Host& host, std::vector<JobId> jobs
     ++counts[{engine::name_of(job->line.head.word), code_with_class(error.code, error.message),
               error.step_type}];
   }
-  std::vector<std::pair<Cause, std::size_t>> causes(counts.begin(), counts.end());
-  std::ranges::stable_sort(causes, std::ranges::greater{}, &std::pair<Cause, std::size_t>::second);
-  json.key("causes");
-  json.begin_array();
-  for (const auto& [cause, count] : causes) {
-    json.begin_object();
-    json.member("state", std::get<0>(cause));
-    json.member_or_null("error", std::get<1>(cause));
-    json.member_or_null("step_type", std::get<2>(cause));
-    json.member("jobs", count);
-    json.end_object();
+  std::vector<api::ManyAnswersCause> causes;
+  causes.reserve(counts.size());
+  for (const auto& [cause, count] : counts) {
+    const auto& [state, error, step_type] = cause;
+    causes.push_back({std::string(state), unless_empty(error), unless_empty(step_type), count});
   }
-  json.end_array();
+  std::ranges::stable_sort(causes, std::ranges::greater{},
+                           [](const api::ManyAnswersCause& cause) { return cause.jobs.value; });
+  return causes;
 }
 
 /// Of several runs of one key the latest alone is run again, or the work would be done for each.
@@ -203,20 +190,20 @@ bool goes_oldest_first(Verb::Kind kind) {
          kind == Verb::Kind::reschedule;
 }
 
-/// Asks the jobs one handful after the other and writes what each was answered.
+/// Asks the jobs one handful after the other and keeps what each was answered.
 class Asking {
  public:
-  Asking(const Scope& scope, const Verb& verb, const std::set<JobId>& two_phase, JsonWriter& json)
-      : scope_(scope), verb_(verb), two_phase_(two_phase), json_(json) {}
+  Asking(const Scope& scope, const Verb& verb, const std::set<JobId>& two_phase)
+      : scope_(scope), verb_(verb), two_phase_(two_phase) {}
 
-  void ask(std::vector<JobId> jobs) {
+  [[nodiscard]] std::vector<api::ManyAnswersJob> ask(std::vector<JobId> jobs) {
     if (goes_oldest_first(verb_.kind)) std::ranges::reverse(jobs);
     for (std::size_t at = 0; at < jobs.size() && !host_refuses_;) {
       at += ask_some(std::span(jobs).subspan(at, std::min(verbs_per_commit, jobs.size() - at)));
     }
     left_ = jobs.size() - accepted_ - refused_ - already_rerun_;
     if (goes_oldest_first(verb_.kind)) std::ranges::reverse(results_);
-    for (std::string& result : results_) json_.json(text::JsonText(std::move(result)));
+    return std::move(results_);
   }
 
   [[nodiscard]] std::size_t accepted() const { return accepted_; }
@@ -259,7 +246,7 @@ class Asking {
     engine::PreparedReruns replaced;
     for (std::size_t at = 0; at < count; ++at) {
       const auto& [problem, replacement] = checked[at];
-      if (problem) write_refused(ids[at], *problem);
+      if (problem) record_refused(ids[at], *problem);
       if (problem || (!verb_.latest && is_refused_for_dtm(ids[at]))) continue;
       jobs.push_back(ids[at]);
       if (replacement) replaced[ids[at]].replacement = replacement;
@@ -270,7 +257,7 @@ class Asking {
     const bool reruns = verb_.kind == Verb::Kind::rerun;
     const auto new_keys = reruns ? have_new_keys(scope_, verdicts) : std::vector<bool>();
     for (std::size_t at = 0; at < jobs.size(); ++at) {
-      write(jobs[at], verdicts.at(at), reruns && new_keys[at]);
+      record(jobs[at], verdicts.at(at), reruns && new_keys[at]);
     }
     return count;
   }
@@ -279,15 +266,15 @@ class Asking {
     const auto job = two_phase_.contains(id) ? scope_.host.reader().find(id) : std::nullopt;
     try {
       const auto refused = job ? decide_for_dtm(scope_, *job, verb_) : std::nullopt;
-      if (refused) write(id, *refused);
+      if (refused) record(id, *refused);
       return refused.has_value();
     } catch (const Refusal& refusal) {
-      write_refused(id, refusal.problem);
+      record_refused(id, refusal.problem);
       return true;
     }
   }
 
-  void write(JobId id, const engine::Verdict& verdict, bool has_new_keys = false) {
+  void record(JobId id, const engine::Verdict& verdict, bool has_new_keys = false) {
     if (const auto* refused = std::get_if<engine::Refused>(&verdict)) {
       if (refused->why == engine::Refused::Why::already_rerun) {
         ++already_rerun_;
@@ -295,40 +282,29 @@ class Asking {
       }
       // A retrying job that has settled since it was selected needs no retry (R10).
       if (verb_.from_ancestor && refused->why == engine::Refused::Why::wrong_state) {
-        write(id, engine::Accepted{.changed = false});
+        record(id, engine::Accepted{.changed = false});
         return;
       }
       host_refuses_ = host_refuses_ || is_of_the_host(refused->why);
-      return write_refused(id, problem_of(scope_.host, *refused));
+      return record_refused(id, problem_of(scope_.host, *refused));
     }
     ++accepted_;
     const auto& [made, changed] = std::get<engine::Accepted>(verdict);
-    JsonWriter json(results_.emplace_back());
-    json.begin_object();
-    json.member("id", engine::to_text(id));
-    json.member("accepted", true);
-    json.member("changed", changed);
-    if (made != JobId{}) json.member("job", engine::to_text(made));
-    if (verb_.kind == Verb::Kind::rerun) json.member("new_keys", has_new_keys);
-    json.end_object();
+    api::ManyAnswersJob result{.id = engine::to_text(id), .accepted = true, .changed = changed};
+    if (made != JobId{}) result.job = engine::to_text(made);
+    if (verb_.kind == Verb::Kind::rerun) result.new_keys = has_new_keys;
+    results_.push_back(std::move(result));
   }
 
-  void write_refused(JobId id, const Problem& problem) {
+  void record_refused(JobId id, const Problem& problem) {
     ++refused_;
-    JsonWriter json(results_.emplace_back());
-    json.begin_object();
-    json.member("id", engine::to_text(id));
-    json.member("accepted", false);
-    json.member("code", problem.code);
-    json.member("detail", problem.detail);
-    json.end_object();
+    results_.push_back({.id = engine::to_text(id), .code = problem.code, .detail = problem.detail});
   }
 
   const Scope& scope_;
   const Verb& verb_;
   const std::set<JobId>& two_phase_;
-  JsonWriter& json_;
-  std::vector<std::string> results_;  // Each is a JSON object.
+  std::vector<api::ManyAnswersJob> results_;
   std::size_t accepted_ = 0;
   std::size_t refused_ = 0;
   std::size_t already_rerun_ = 0;
@@ -353,8 +329,8 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
   Verb verb = verb_of(scope, body);
   require_priority_within_quota(scope, request.tenant, verb.priority);
   const auto expected = body.whole_number("expect");
-  JobQuery query = job_query_in(JsonBody(body.member("filter"), scope.settings.limits),
-                                request.tenant, scope.host.now().wall);
+  JobQuery query = job_query_of(scope, request.tenant,
+                                api::from_json<api::ActOnJobsFilter>(body.member("filter")));
   storage::JobFilter& filter = query.filter;
   filter.not_made_by = verb.request_id;  // or a repeat would find what the first one has made
   // A retry of retrying jobs must not also wake their sleeps and waits.
@@ -377,30 +353,25 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
   }
   if (expected) require_expected(jobs.size(), query, *expected);
 
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("verb", engine::name_of(verb.kind));
-  json.member("request_id", verb.request_id);
-  json.member("carried_out", expected.has_value());
-  json.key("jobs");
-  json.begin_array();
-  Asking asking(scope, verb, matches.two_phase, json);
-  if (expected) asking.ask(jobs);
-  json.end_array();
-  matches.already_rerun += asking.already_rerun();
-  json.member("matched", jobs.size() - asking.already_rerun());
-  write_left_out(json, matches);
-  if (!expected) write_causes(json, scope.host, jobs);
-  json.member("accepted", asking.accepted());
-  json.member("refused", asking.refused());
-  json.member("left", asking.left());
-  json.end_object();
+  Asking asking(scope, verb, matches.two_phase);
+  api::ManyAnswers answers{.verb = std::string(engine::name_of(verb.kind)),
+                           .request_id = verb.request_id,
+                           .carried_out = expected.has_value()};
+  if (expected) {
+    answers.jobs = asking.ask(jobs);
+  } else {
+    answers.causes = causes_among(scope.host, jobs);
+  }
+  answers.matched = jobs.size() - asking.already_rerun();
+  answers.left_out = {matches.bodies, matches.already_rerun + asking.already_rerun()};
+  answers.accepted = asking.accepted();
+  answers.refused = asking.refused();
+  answers.left = asking.left();
   if (verb.kind == Verb::Kind::remove && expected) {
     scope.settings.note("jobs deleted count=" + std::to_string(asking.accepted()) +
                         " tenant=" + request.tenant + " actor=" + in_quotes(verb.actor));
   }
-  return reply;
+  return reply_of(answers);
 }
 
 }  // namespace stepd::http

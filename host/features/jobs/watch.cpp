@@ -57,10 +57,13 @@ std::string journal_event(const Row& row, const StepIds& steps, std::optional<en
   JsonWriter json(text);
   json.begin_object();
   if (job) json.member("job", engine::to_text(*job));
-  json.member("row", row.number);
-  json.member("at", to_text(row.at));
+  const api::Row shown = shown_row(row.number, row.at, row.entries, steps);
+  json.member("row", shown.row.value);
+  json.member("at", shown.at);
   json.key("entries");
-  write_entries(json, row.entries, steps);
+  json.begin_array();
+  for (const api::Json& entry : shown.entries) json.json(entry);
+  json.end_array();
   json.end_object();
   return event_text("journal", {row.number, chunk}, std::move(text));
 }
@@ -305,8 +308,9 @@ class JobStream final : public Source {
     if (sends_values_ && !kin.values.empty()) values_.note_job(job);
     write_values(out);
     // A client that connects again with this id has seen the end.
-    out += event_text("settled", {last_ + 1, chunk_position()},
-                      job_json(job, engine::word_of(job, loaded->head), kin, output_bytes_max_));
+    out += event_text(
+        "settled", {last_ + 1, chunk_position()},
+        api::to_json(shown_job(job, engine::word_of(job, loaded->head), kin, output_bytes_max_)));
   }
 
   runtime::Host& host_;

@@ -98,7 +98,7 @@ Answer write_off_job(const Scope& scope, Request& request) {
            "job " + id + " is not damaged, so it cannot be written off; cancel it instead (see: " +
                "POST /v1/jobs/" + id + ":cancel)");
   }
-  return act_on_job(scope, request, verb);
+  return reply_of(act_on_job(scope, request, verb));
 }
 
 }  // namespace stepd::http

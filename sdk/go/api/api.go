@@ -79,13 +79,13 @@ type FlowBody struct {
 	Form string `json:"form"`
 	// A duration, or the reference or expression that yields it.
 	Timeout json.RawMessage `json:"timeout,omitzero"`
-	Race    []FlowBodyRace  `json:"race,omitzero"`
+	Fail    json.RawMessage `json:"fail,omitzero"`
+	Output  json.RawMessage `json:"output,omitzero"`
 	// NAME@VERSION
-	Workflow string          `json:"workflow,omitzero"`
-	Fail     json.RawMessage `json:"fail,omitzero"`
-	Output   json.RawMessage `json:"output,omitzero"`
+	Workflow string `json:"workflow,omitzero"`
 	// In a plan, each is a StepPlan.
 	Steps []FlowBodySteps `json:"steps"`
+	Race  []FlowBodyRace  `json:"race,omitzero"`
 }
 
 // FlowBodyRace belongs to [FlowBody.Race].
@@ -100,6 +100,9 @@ type FlowBodySteps struct {
 	ID        string         `json:"id"`
 	Step      string         `json:"step"`
 	Condition *StepCondition `json:"condition,omitzero"`
+	Finally   bool           `json:"finally,omitzero"`
+	// A FlowCompensation.
+	Compensate json.RawMessage `json:"compensate,omitzero"`
 	// A StepFlow.
 	Flow []json.RawMessage `json:"flow,omitzero"`
 }
@@ -134,8 +137,6 @@ type Job struct {
 	Name   string `json:"name"`
 	Key    string `json:"key"`
 	Tenant string `json:"tenant"`
-	// The workflow version that the job is a copy of.
-	Workflow *JobWorkflow `json:"workflow,omitzero"`
 	// An actor as named in the audit log, or `job:ID` if a function of that job submitted it;
 	// null: a step, a message or an operator action created the job.
 	SubmittedBy string `json:"submitted_by,omitzero"`
@@ -144,36 +145,33 @@ type Job struct {
 	Reason string `json:"reason"`
 	// The error for which the job rolls back or has ended without success. Null for an undo.
 	Error *JobError `json:"error,omitzero"`
-	// Only if its workflow functions have set any: the latest value of each name.
-	Values json.RawMessage `json:"values,omitzero"`
-	// Only if its workflow functions have submitted jobs: the newest 100. The tag
-	// `submitted_by=job:ID` finds all.
-	Submitted []JobSubmitted `json:"submitted,omitzero"`
 	// Only while the job runs its `finally`: the state in which it will settle.
 	SettlesAs string `json:"settles_as,omitzero"`
+	// Only of a quarantined job: the assertion that failed.
+	Quarantine string `json:"quarantine,omitzero"`
 	// The job, or one of its bodies, needs an operator.
 	Attention bool `json:"attention"`
 	// Present if a body needs attention: the oldest such body.
-	Trouble   *JobTrouble `json:"trouble,omitzero"`
-	CreatedAt time.Time   `json:"created_at"`
-	SettledAt time.Time   `json:"settled_at"`
-	Deadline  time.Time   `json:"deadline"`
+	Trouble *JobTrouble `json:"trouble,omitzero"`
 	// The tags fixed at acceptance: the job's own, `workflow`, `queue` and `schedule`.
-	Tags map[string]string `json:"tags,omitzero"`
-	// Only for a job in a queue.
-	Queue string `json:"queue,omitzero"`
-	// Only for a job with `run_at` or `delay`: its earliest start.
-	RunAt time.Time `json:"run_at,omitzero"`
-	// Only for a job that a schedule has submitted.
-	Schedule   *JobSchedule `json:"schedule,omitzero"`
-	ImportedAt time.Time    `json:"imported_at,omitzero"`
-	// Only of a quarantined job: the assertion that failed.
-	Quarantine string `json:"quarantine,omitzero"`
+	Tags       map[string]string `json:"tags,omitzero"`
+	ImportedAt time.Time         `json:"imported_at,omitzero"`
+	CreatedAt  time.Time         `json:"created_at"`
+	SettledAt  time.Time         `json:"settled_at"`
+	Deadline   time.Time         `json:"deadline"`
 	// The pivot has succeeded, so the job can no longer roll back.
 	PastPivot bool  `json:"past_pivot"`
 	Priority  int64 `json:"priority"`
 	// Which build of a plugin its steps run on when plugins are replaced.
 	Pin string `json:"pin"`
+	// The workflow version that the job is a copy of.
+	Workflow *JobWorkflow `json:"workflow,omitzero"`
+	// Only for a job in a queue.
+	Queue string `json:"queue,omitzero"`
+	// Only for a job with `run_at` or `delay`: its earliest start.
+	RunAt time.Time `json:"run_at,omitzero"`
+	// Only for a job that a schedule has submitted.
+	Schedule *JobSchedule `json:"schedule,omitzero"`
 	// After a resume or a rerun from a step, and in some undos: the first job of that series.
 	FirstID string `json:"first_id,omitzero"`
 	// The job it was made from.
@@ -190,9 +188,14 @@ type Job struct {
 	// The message that created the job, and the subscriber that the job belongs to.
 	Message *JobMessageField `json:"message"`
 	// How many jobs its steps have started, undos of those included; null: none.
-	Children *JobChildren    `json:"children"`
-	Args     json.RawMessage `json:"args"`
-	Output   json.RawMessage `json:"output"`
+	Children *JobChildren `json:"children"`
+	// Only if its workflow functions have submitted jobs: the newest 100. The tag
+	// `submitted_by=job:ID` finds all.
+	Submitted []JobSubmitted `json:"submitted,omitzero"`
+	// Only if its workflow functions have set any: the latest value of each name.
+	Values json.RawMessage `json:"values,omitzero"`
+	Args   json.RawMessage `json:"args"`
+	Output json.RawMessage `json:"output"`
 	// Why a successful job has no output: its expression refers to a missing value, or the result
 	// exceeds the limit. The code is `output_left_out` if the result is that of a loop.
 	OutputError *Error `json:"output_error"`
@@ -264,6 +267,8 @@ type JobLine struct {
 	SettledAt time.Time     `json:"settled_at"`
 	// Whether it runs or undoes a body of another job.
 	Body bool `json:"body"`
+	// Only with `with_tags`.
+	Tags map[string]string `json:"tags,omitzero"`
 	// Only with `with_summary`, like the next two: up to three short top-level fields of the
 	// arguments, for people. Which fields it has may change.
 	Summary json.RawMessage `json:"summary,omitzero"`
@@ -271,8 +276,6 @@ type JobLine struct {
 	Instance string `json:"instance,omitzero"`
 	// Whether the key has the mark of one that a client has generated.
 	GeneratedKey bool `json:"generated_key,omitzero"`
-	// Only with `with_tags`.
-	Tags map[string]string `json:"tags,omitzero"`
 	// The newest of its reruns, and of theirs, that has succeeded, is unsettled or has been
 	// removed. A bulk rerun leaves out a job that has one.
 	Rerun *JobLineRerun `json:"rerun"`
@@ -281,8 +284,6 @@ type JobLine struct {
 // JobLineError belongs to [JobLine.Error].
 type JobLineError struct {
 	Code string `json:"code"`
-	// Only with `with_summary`: the step's name for people. It is empty if the job's name says it.
-	Place string `json:"place,omitzero"`
 	// Only for the code `exception`: the class with which the message begins.
 	Class string `json:"class,omitzero"`
 	// Cut after 500 bytes.
@@ -291,6 +292,8 @@ type JobLineError struct {
 	// The step's id; null if the job's deadline has passed.
 	Step     string `json:"step"`
 	StepType string `json:"step_type"`
+	// Only with `with_summary`: the step's name for people. It is empty if the job's name says it.
+	Place string `json:"place,omitzero"`
 }
 
 // JobLineRerun belongs to [JobLine.Rerun].
@@ -313,10 +316,10 @@ type JobMessageField struct {
 type JobOrigin struct {
 	Kind string `json:"kind"`
 	Job  string `json:"job"`
-	// Only if true: the rerun continues where that job failed.
-	Resumed bool `json:"resumed,omitzero"`
 	// The step or operation that a rerun begins at; null: all of it runs, unless it is `resumed`.
 	From string `json:"from"`
+	// Only if true: the rerun continues where that job failed.
+	Resumed bool `json:"resumed,omitzero"`
 }
 
 // JobParent belongs to [Job.Parent].
@@ -448,40 +451,40 @@ type Step struct {
 	// Calls of this phase charged to the retry policy.
 	Attempts int64 `json:"attempts"`
 	// Calls of this phase.
-	Calls     int64           `json:"calls"`
-	Args      json.RawMessage `json:"args"`
-	Output    json.RawMessage `json:"output"`
-	Condition *StepCondition  `json:"condition,omitzero"`
-	Flow      []StepFlow      `json:"flow,omitzero"`
-	// Only for a step with `compensate`.
-	Compensate *FlowCompensation `json:"compensate,omitzero"`
-	// Only for the last step, which runs the job's `finally`.
-	Finally bool `json:"finally,omitzero"`
-	// Only for a step whose compensation has begun although one of its requests was never
-	// answered.
-	CompensatedInDoubt bool `json:"compensated_in_doubt,omitzero"`
-	// Only for a workflow function, whose operations count as `iterations`.
-	WorkflowFunction bool `json:"workflow_function,omitzero"`
-	// Only for a loop that has begun and runs steps. An iteration is finished when it has
-	// succeeded or failed.
-	Iterations *StepIterations `json:"iterations,omitzero"`
-	// The label that its worker needs, if any.
-	RunsOn string `json:"runs_on,omitzero"`
-	// Only for a running call that has reported progress, and only in a job or tree that is read
-	// by its id.
-	Progress *StepProgress `json:"progress,omitzero"`
-	// The worker that runs its call, or ran the last one. A call on another host shows after some
-	// seconds.
-	Worker string `json:"worker,omitzero"`
+	Calls  int64           `json:"calls"`
+	Args   json.RawMessage `json:"args"`
+	Output json.RawMessage `json:"output"`
 	// The job that this outcome comes from: a rerun kept it, or a resumed undo found it done.
 	KeptFrom string    `json:"kept_from"`
 	Due      time.Time `json:"due"`
 	// The key of the event, or the name of the sleep, that it is suspended for.
 	WaitsFor string `json:"waits_for"`
+	// The label that its worker needs, if any.
+	RunsOn string `json:"runs_on,omitzero"`
+	// The worker that runs its call, or ran the last one. A call on another host shows after some
+	// seconds.
+	Worker string `json:"worker,omitzero"`
 	// Why the step is parked. `chain_limit`: it failed at the end of a chain of 1000 messages.
 	// `state_unreadable`: a saga cannot read its saved state.
 	ParkReason string `json:"park_reason"`
 	Error      *Error `json:"error"`
+	// Only for a running call that has reported progress, and only in a job or tree that is read
+	// by its id.
+	Progress  *StepProgress  `json:"progress,omitzero"`
+	Condition *StepCondition `json:"condition,omitzero"`
+	// Only for the last step, which runs the job's `finally`.
+	Finally bool `json:"finally,omitzero"`
+	// Only for a step with `compensate`.
+	Compensate *FlowCompensation `json:"compensate,omitzero"`
+	Flow       []StepFlow        `json:"flow,omitzero"`
+	// Only for a workflow function, whose operations count as `iterations`.
+	WorkflowFunction bool `json:"workflow_function,omitzero"`
+	// Only for a step whose compensation has begun although one of its requests was never
+	// answered.
+	CompensatedInDoubt bool `json:"compensated_in_doubt,omitzero"`
+	// Only for a loop that has begun and runs steps. An iteration is finished when it has
+	// succeeded or failed.
+	Iterations *StepIterations `json:"iterations,omitzero"`
 }
 
 // StepCondition is the schema StepCondition of the HTTP API.
@@ -543,16 +546,16 @@ type VerbAnswer struct {
 	Accepted  bool   `json:"accepted"`
 	// False: the job was already in the requested state.
 	Changed bool `json:"changed,omitzero"`
+	// The new one, of a rerun or an undo.
+	Job string `json:"job,omitzero"`
+	// Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that
+	// the earlier run had.
+	NewKeys bool `json:"new_keys,omitzero"`
 	// Only with `new_keys`: up to eight steps whose effects stand or may stand, and which run
 	// again. They are named for people.
 	Repeats []string `json:"repeats,omitzero"`
 	// There may be more such steps than `repeats` has.
 	RepeatsMore bool `json:"repeats_more,omitzero"`
-	// Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that
-	// the earlier run had.
-	NewKeys bool `json:"new_keys,omitzero"`
-	// The new one, of a rerun or an undo.
-	Job string `json:"job,omitzero"`
 }
 
 // WhyReason is the schema WhyReason of the HTTP API.

@@ -167,15 +167,16 @@ export type Children = {
     /** How it stands now: the state that the list of jobs tells. */
     word: string | null;
     output: unknown;
-    /** Also null if a version before 1.0 has recorded its end. */
-    settled_at?: MaybeTime;
     /**
      * For a child that settled unsuccessfully. Code `not_made`: the undo was never created, because
      * another job undid the original first or a rerun keeps its effects; `id` then refers to no
      * job.
      */
     error: Error;
+    /** Also null if a version before 1.0 has recorded its end. */
+    settled_at?: MaybeTime;
   }>;
+  more: boolean;
   /** The number of children of each step that has some, whatever the filter. */
   steps: Array<{
     step: string;
@@ -183,7 +184,6 @@ export type Children = {
     settled: number;
     unsuccessful: number;
   }>;
-  more: boolean;
 };
 
 /** False, only with `quick`: some jobs were not read, and the figures are lower bounds. */
@@ -358,30 +358,7 @@ export type Entry = {
     "wait_ended" | "children_spawned" | "children_settled" | "priority_changed" | "build_bound" |
     "letter_taken" | "letter_dropped" | "timeouts_set" | "condition_evaluated" | "admitted" |
     "rescheduled" | "step_deferred" | "deferred_started" | "notice";
-  /** The code of a notice, whose message is in `reason`. */
-  code?: string;
-  /** The name of a step that a workflow function has deferred. */
-  operation?: string;
-  /** The label that was computed for the step. */
-  runs_on?: string | null;
-  /** The worker that had the call. */
-  worker?: string;
-  /** The number of a deferred step in paths such as `order[9]`. */
-  iteration?: number;
-  /** The new start time. */
-  run_at?: Time;
-  /** Instead of `run_at`: the job starts this long after the entry. */
-  delay?: string;
-  /** What the job no longer waits for. */
-  gate?: "start_time" | "schedule" | "queue";
-  /** Whether the step's `if` is true. */
-  result?: boolean;
-  /**
-   * The branch that runs: 0 is the step's own, 1 its `else`, and so on. Null: the step is skipped.
-   */
-  branch?: number | null;
-  /** The values that the conditions read, up to 1 KiB. */
-  values?: Record<string, unknown> | null;
+  cause?: "step_abandoned" | "cancel" | "deadline" | "undo" | "transaction";
   step?: string | null;
   phase?: Phase;
   call?: number;
@@ -393,36 +370,20 @@ export type Entry = {
    */
   module?: string | null;
   args?: unknown;
+  /** The label that was computed for the step. */
+  runs_on?: string | null;
   outcome?:
     "succeeded" | "retry" | "refused" | "failed" | "suspended" | "effect_unknown" | "timed_out" |
     "crashed" | "lost" | "cancelled" | "no_effect" | "bad_answer" | "not_started" | "interrupted";
   output?: unknown;
-  error?: Error;
   state?: string;
   effect?: Effect;
   attempts?: number;
   due?: MaybeTime;
   waits_for?: string | null;
-  /** Jobs that the call started. */
-  count?: number;
-  /** Jobs that the step has started. */
-  spawned?: number;
-  settled?: number;
-  unsuccessful?: number;
-  /** Of the wait that ended, or the job's key in its queue. */
-  key?: string;
-  /** That ended it; null: its time was up. */
-  event?: {
-    id: string;
-    data: unknown;
-    at: Time;
-  } | null;
+  /** The code of a notice, whose message is in `reason`. */
+  code?: string;
   reason?: string | null;
-  cause?: "step_abandoned" | "cancel" | "deadline" | "undo" | "transaction";
-  verb?: string;
-  request_id?: string;
-  actor?: string | null;
-  priority?: number;
   /** Its number; null: it is a time-out. */
   letter?: number | null;
   /** The type of the delivered message. A timeout has the type `timeout:NAME`. */
@@ -435,11 +396,7 @@ export type Entry = {
     headers?: Record<string, unknown>;
     at: Time;
   };
-  /** The instance's complete new state. */
-  timeouts?: Array<{
-    name: string;
-    due: Time;
-  }>;
+  error?: Error;
   /** By the call that ended; null where nothing is known. */
   used?: {
     /** The time from ready to start */
@@ -454,6 +411,49 @@ export type Entry = {
     /** The peak resident memory of the plugin's whole process */
     memory_bytes: number | null;
   } | null;
+  /** The worker that had the call. */
+  worker?: string;
+  /** Jobs that the call started. */
+  count?: number;
+  /** Jobs that the step has started. */
+  spawned?: number;
+  settled?: number;
+  unsuccessful?: number;
+  /** What the job no longer waits for. */
+  gate?: "start_time" | "schedule" | "queue";
+  /** Of the wait that ended, or the job's key in its queue. */
+  key?: string;
+  /** That ended it; null: its time was up. */
+  event?: {
+    id: string;
+    data: unknown;
+    at: Time;
+  } | null;
+  priority?: number;
+  /** The instance's complete new state. */
+  timeouts?: Array<{
+    name: string;
+    due: Time;
+  }>;
+  /** The new start time. */
+  run_at?: Time;
+  /** Instead of `run_at`: the job starts this long after the entry. */
+  delay?: string;
+  /** The name of a step that a workflow function has deferred. */
+  operation?: string;
+  /** The number of a deferred step in paths such as `order[9]`. */
+  iteration?: number;
+  /** Whether the step's `if` is true. */
+  result?: boolean;
+  /**
+   * The branch that runs: 0 is the step's own, 1 its `else`, and so on. Null: the step is skipped.
+   */
+  branch?: number | null;
+  /** The values that the conditions read, up to 1 KiB. */
+  values?: Record<string, unknown> | null;
+  verb?: string;
+  request_id?: string;
+  actor?: string | null;
 };
 
 export type Error = {
@@ -512,6 +512,7 @@ export type Failures = {
     /** The code. Null: any error; a step type has this group if it has failed without a code. */
     error: string | null;
     step_type: string;
+    jobs: number;
     /**
      * Only if true: `jobs` is a lower bound, because only the newest jobs were read for their
      * class.
@@ -521,7 +522,6 @@ export type Failures = {
     connections?: Record<string, number>;
     /** The group's jobs by their workflow. Absent if none has one. */
     workflows?: Record<string, number>;
-    jobs: number;
   }>;
   /** There are more groups than `limit`. */
   more: boolean;
@@ -546,22 +546,25 @@ export type FlowBody = {
   form: "step" | "steps" | "workflow" | "fail" | "output" | "race";
   /** A duration, or the reference or expression that yields it. */
   timeout?: string | Record<string, unknown>;
-  race?: Array<{
-    id: string;
-    /** A FlowBody. */
-    body: Record<string, unknown>;
-  }>;
-  /** NAME@VERSION */
-  workflow?: string;
   fail?: Record<string, unknown>;
   output?: unknown;
+  /** NAME@VERSION */
+  workflow?: string;
   /** In a plan, each is a StepPlan. */
   steps: Array<{
     id: string;
     step: string;
     condition?: StepCondition;
+    finally?: boolean;
+    /** A FlowCompensation. */
+    compensate?: Record<string, unknown>;
     /** A StepFlow. */
     flow?: Array<unknown>;
+  }>;
+  race?: Array<{
+    id: string;
+    /** A FlowBody. */
+    body: Record<string, unknown>;
   }>;
 };
 
@@ -581,12 +584,12 @@ export type FlowHandler = {
 export type FunctionHistory = {
   step_type: string;
   job: JobId;
+  outermost_job?: JobId;
+  first_job?: JobId;
   step: string;
   tenant: string;
   idempotency_key: string;
   args: Record<string, unknown>;
-  outermost_job?: JobId;
-  first_job?: JobId;
   /** A turn of the workflow function protocol, with its `history`. */
   workflow: Record<string, unknown>;
 };
@@ -674,11 +677,6 @@ export type Job = {
   name: string;
   key: string | null;
   tenant: string;
-  /** The workflow version that the job is a copy of. */
-  workflow?: {
-    name: string;
-    version: number;
-  } | null;
   /**
    * An actor as named in the audit log, or `job:ID` if a function of that job submitted it; null: a
    * step, a message or an operator action created the job.
@@ -695,19 +693,10 @@ export type Job = {
     /** The step that failed; null after a cancel or a deadline. */
     step: string | null;
   } | null;
-  /** Only if its workflow functions have set any: the latest value of each name. */
-  values?: Record<string, unknown>;
-  /**
-   * Only if its workflow functions have submitted jobs: the newest 100. The tag
-   * `submitted_by=job:ID` finds all.
-   */
-  submitted?: Array<{
-    id: JobId;
-    name: string;
-    state: JobWord;
-  }>;
   /** Only while the job runs its `finally`: the state in which it will settle. */
   settles_as?: string;
+  /** Only of a quarantined job: the assertion that failed. */
+  quarantine?: string;
   /** The job, or one of its bodies, needs an operator. */
   attention: boolean;
   /** Present if a body needs attention: the oldest such body. */
@@ -719,11 +708,22 @@ export type Job = {
     park_reason: string | null;
     error: Error;
   };
+  /** The tags fixed at acceptance: the job's own, `workflow`, `queue` and `schedule`. */
+  tags?: Record<string, string>;
+  imported_at?: MaybeTime;
   created_at: Time;
   settled_at: MaybeTime;
   deadline: MaybeTime;
-  /** The tags fixed at acceptance: the job's own, `workflow`, `queue` and `schedule`. */
-  tags?: Record<string, string>;
+  /** The pivot has succeeded, so the job can no longer roll back. */
+  past_pivot: boolean;
+  priority: PriorityNumber;
+  /** Which build of a plugin its steps run on when plugins are replaced. */
+  pin: "compatible" | "exact" | "latest";
+  /** The workflow version that the job is a copy of. */
+  workflow?: {
+    name: string;
+    version: number;
+  } | null;
   /** Only for a job in a queue. */
   queue?: string;
   /** Only for a job with `run_at` or `delay`: its earliest start. */
@@ -733,26 +733,18 @@ export type Job = {
     name: string;
     scheduled_at: Time;
   };
-  imported_at?: MaybeTime;
-  /** Only of a quarantined job: the assertion that failed. */
-  quarantine?: string;
-  /** The pivot has succeeded, so the job can no longer roll back. */
-  past_pivot: boolean;
-  priority: PriorityNumber;
-  /** Which build of a plugin its steps run on when plugins are replaced. */
-  pin: "compatible" | "exact" | "latest";
   /** After a resume or a rerun from a step, and in some undos: the first job of that series. */
   first_id?: JobId;
   /** The job it was made from. */
   origin: {
     kind: "rerun" | "undo";
     job: JobId;
-    /** Only if true: the rerun continues where that job failed. */
-    resumed?: boolean;
     /**
      * The step or operation that a rerun begins at; null: all of it runs, unless it is `resumed`.
      */
     from: string | null;
+    /** Only if true: the rerun continues where that job failed. */
+    resumed?: boolean;
   } | null;
   /** The jobs made from it, the first 100. */
   derived: Array<{
@@ -801,6 +793,17 @@ export type Job = {
     /** Of those settled; an undo is successful when it ends `compensated`. */
     unsuccessful: number;
   } | null;
+  /**
+   * Only if its workflow functions have submitted jobs: the newest 100. The tag
+   * `submitted_by=job:ID` finds all.
+   */
+  submitted?: Array<{
+    id: JobId;
+    name: string;
+    state: JobWord;
+  }>;
+  /** Only if its workflow functions have set any: the latest value of each name. */
+  values?: Record<string, unknown>;
   args: Record<string, unknown> | null;
   output: unknown;
   /**
@@ -906,10 +909,6 @@ export type JobLine = {
    */
   error: {
     code: string | null;
-    /**
-     * Only with `with_summary`: the step's name for people. It is empty if the job's name says it.
-     */
-    place?: string;
     /** Only for the code `exception`: the class with which the message begins. */
     class?: string;
     /** Cut after 500 bytes. */
@@ -918,10 +917,16 @@ export type JobLine = {
     /** The step's id; null if the job's deadline has passed. */
     step: string | null;
     step_type: string | null;
+    /**
+     * Only with `with_summary`: the step's name for people. It is empty if the job's name says it.
+     */
+    place?: string;
   } | null;
   settled_at: MaybeTime;
   /** Whether it runs or undoes a body of another job. */
   body: boolean;
+  /** Only with `with_tags`. */
+  tags?: Record<string, string>;
   /**
    * Only with `with_summary`, like the next two: up to three short top-level fields of the
    * arguments, for people. Which fields it has may change.
@@ -931,8 +936,6 @@ export type JobLine = {
   instance?: string | null;
   /** Whether the key has the mark of one that a client has generated. */
   generated_key?: boolean;
-  /** Only with `with_tags`. */
-  tags?: Record<string, string>;
   /**
    * The newest of its reruns, and of theirs, that has succeeded, is unsettled or has been removed.
    * A bulk rerun leaves out a job that has one.
@@ -970,13 +973,13 @@ export type JobTest = {
   played: number;
   /** Only with real: how often the steps' own code was called, or would be. */
   code_calls?: number;
+  /** Only if the test was cut short: why the last paths were not played. */
+  cut_short?: string;
   /**
    * Only with real, and only when a step does not succeed where nothing was to go wrong: how that
    * run ended. The other paths then say little.
    */
   plain_run?: string;
-  /** Only if the test was cut short: why the last paths were not played. */
-  cut_short?: string;
   /** How many paths got each. */
   verdicts: Record<string, number>;
   results: Array<PathResult>;
@@ -1134,6 +1137,24 @@ export type Longest = MaybeSpan;
 export type ManyAnswers = {
   verb: string;
   request_id: string;
+  /** False: the jobs were only counted. */
+  carried_out: boolean;
+  jobs: Array<{
+    id: JobId;
+    accepted: boolean;
+    /** As in the answer about one job. */
+    changed?: boolean;
+    /** The new one, of a rerun or an undo. */
+    job?: JobId;
+    /**
+     * Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that
+     * the earlier run had.
+     */
+    new_keys?: boolean;
+    /** Why it was refused; `detail` says it to people. */
+    code?: string;
+    detail?: string;
+  }>;
   matched: number;
   /** Jobs that meet the filter but are not part of `matched`. */
   left_out: {
@@ -1158,24 +1179,6 @@ export type ManyAnswers = {
     error: string | null;
     step_type: string | null;
     jobs: number;
-  }>;
-  /** False: the jobs were only counted. */
-  carried_out: boolean;
-  jobs: Array<{
-    id: JobId;
-    accepted: boolean;
-    /** As in the answer about one job. */
-    changed?: boolean;
-    /**
-     * Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that
-     * the earlier run had.
-     */
-    new_keys?: boolean;
-    /** The new one, of a rerun or an undo. */
-    job?: JobId;
-    /** Why it was refused; `detail` says it to people. */
-    code?: string;
-    detail?: string;
   }>;
   accepted: number;
   refused: number;
@@ -1452,10 +1455,8 @@ export type Removed = {
 
 export type RerunPlan = {
   id: JobId;
-  /**
-   * Why the rerun would be refused. The lists are then absent, as they are with `from` or `whole`.
-   */
-  refusal: string | null;
+  /** The refusal is due to an earlier rerun, so a bulk resume leaves the job out. */
+  already_rerun?: boolean;
   /**
    * Only with `with_repeats`: up to eight steps whose effects stand or may stand, and which run
    * again. They are named for people.
@@ -1463,8 +1464,6 @@ export type RerunPlan = {
   repeats?: Array<string>;
   /** There may be more such steps than `repeats` has. */
   repeats_more?: boolean;
-  /** The refusal is due to an earlier rerun, so a bulk resume leaves the job out. */
-  already_rerun?: boolean;
   /** Steps, iterations and operations that keep their results, named for people: `send[0..2]`. */
   kept?: Array<string>;
   /** Those that may have taken effect, and run with their old keys and arguments. */
@@ -1473,6 +1472,10 @@ export type RerunPlan = {
   new_key?: Array<string>;
   /** Cleanups that have run, and need `repeat_cleanups`. */
   cleanups?: Array<string>;
+  /**
+   * Why the rerun would be refused. The lists are then absent, as they are with `from` or `whole`.
+   */
+  refusal: string | null;
 };
 
 /** The defaults, unless a job overrides them. */
@@ -1832,18 +1835,47 @@ export type Step = {
   calls: number;
   args: unknown;
   output: unknown;
+  /** The job that this outcome comes from: a rerun kept it, or a resumed undo found it done. */
+  kept_from: string | null;
+  due: MaybeTime;
+  /** The key of the event, or the name of the sleep, that it is suspended for. */
+  waits_for: string | null;
+  /** The label that its worker needs, if any. */
+  runs_on?: string;
+  /**
+   * The worker that runs its call, or ran the last one. A call on another host shows after some
+   * seconds.
+   */
+  worker?: string;
+  /**
+   * Why the step is parked. `chain_limit`: it failed at the end of a chain of 1000 messages.
+   * `state_unreadable`: a saga cannot read its saved state.
+   */
+  park_reason:
+    "bad_answer" | "crashes" | "effect_in_doubt" | "past_pivot" | "compensation_ended" |
+    "not_stored" | "losses" | "time_out_failed" | "chain_limit" | "state_unreadable" |
+    "record_damaged" | "workflow_changed" | "bad_input" | null;
+  error: Error;
+  /**
+   * Only for a running call that has reported progress, and only in a job or tree that is read by
+   * its id.
+   */
+  progress?: {
+    permille: number;
+    note: string;
+  };
   condition?: StepCondition;
-  flow?: StepFlow;
-  /** Only for a step with `compensate`. */
-  compensate?: FlowCompensation;
   /** Only for the last step, which runs the job's `finally`. */
   finally?: boolean;
+  /** Only for a step with `compensate`. */
+  compensate?: FlowCompensation;
+  flow?: StepFlow;
+  /** Only for a workflow function, whose operations count as `iterations`. */
+  workflow_function?: boolean;
   /**
    * Only for a step whose compensation has begun although one of its requests was never answered.
    */
   compensated_in_doubt?: boolean;
-  /** Only for a workflow function, whose operations count as `iterations`. */
-  workflow_function?: boolean;
   /**
    * Only for a loop that has begun and runs steps. An iteration is finished when it has succeeded
    * or failed.
@@ -1854,35 +1886,6 @@ export type Step = {
     started: number;
     finished: number;
   };
-  /** The label that its worker needs, if any. */
-  runs_on?: string;
-  /**
-   * Only for a running call that has reported progress, and only in a job or tree that is read by
-   * its id.
-   */
-  progress?: {
-    permille: number;
-    note: string;
-  };
-  /**
-   * The worker that runs its call, or ran the last one. A call on another host shows after some
-   * seconds.
-   */
-  worker?: string;
-  /** The job that this outcome comes from: a rerun kept it, or a resumed undo found it done. */
-  kept_from: string | null;
-  due: MaybeTime;
-  /** The key of the event, or the name of the sleep, that it is suspended for. */
-  waits_for: string | null;
-  /**
-   * Why the step is parked. `chain_limit`: it failed at the end of a chain of 1000 messages.
-   * `state_unreadable`: a saga cannot read its saved state.
-   */
-  park_reason:
-    "bad_answer" | "crashes" | "effect_in_doubt" | "past_pivot" | "compensation_ended" |
-    "not_stored" | "losses" | "time_out_failed" | "chain_limit" | "state_unreadable" |
-    "record_damaged" | "workflow_changed" | "bad_input" | null;
-  error: Error;
 };
 
 /** Only for a step with `if`. The other fields appear once it has been evaluated. */
@@ -1925,17 +1928,17 @@ export type StepPlan = {
   step: string;
   after: Array<string>;
   pivot: boolean;
-  condition?: StepCondition;
-  flow?: StepFlow;
-  /** Only for a step with `compensate`. */
-  compensate?: FlowCompensation;
-  /** Only for the last step, which runs the job's `finally`. */
-  finally?: boolean;
   /**
    * Null for the built-in type `stepd.flow`. Otherwise null means that no loaded plugin offers the
    * step type, and what depends on it is null, too.
    */
   plugin: string | null;
+  condition?: StepCondition;
+  /** Only for the last step, which runs the job's `finally`. */
+  finally?: boolean;
+  /** Only for a step with `compensate`. */
+  compensate?: FlowCompensation;
+  flow?: StepFlow;
   kind: "plain" | "saga" | null;
   version: number | null;
   retry: null | RetryPolicy;
@@ -2071,11 +2074,6 @@ export type Submitted = {
   name?: string;
   key?: string | null;
   tenant?: string;
-  /** The workflow version that the job is a copy of. */
-  workflow?: {
-    name: string;
-    version: number;
-  } | null;
   /**
    * An actor as named in the audit log, or `job:ID` if a function of that job submitted it; null: a
    * step, a message or an operator action created the job.
@@ -2091,19 +2089,10 @@ export type Submitted = {
     /** The step that failed; null after a cancel or a deadline. */
     step: string | null;
   } | null;
-  /** Only if its workflow functions have set any: the latest value of each name. */
-  values?: Record<string, unknown>;
-  /**
-   * Only if its workflow functions have submitted jobs: the newest 100. The tag
-   * `submitted_by=job:ID` finds all.
-   */
-  submitted?: Array<{
-    id: JobId;
-    name: string;
-    state: JobWord;
-  }>;
   /** Only while the job runs its `finally`: the state in which it will settle. */
   settles_as?: string;
+  /** Only of a quarantined job: the assertion that failed. */
+  quarantine?: string;
   /** The job, or one of its bodies, needs an operator. */
   attention?: boolean;
   /** Present if a body needs attention: the oldest such body. */
@@ -2115,11 +2104,22 @@ export type Submitted = {
     park_reason: string | null;
     error: Error;
   };
+  /** The tags fixed at acceptance: the job's own, `workflow`, `queue` and `schedule`. */
+  tags?: Record<string, string>;
+  imported_at?: MaybeTime;
   created_at?: Time;
   settled_at?: MaybeTime;
   deadline?: MaybeTime;
-  /** The tags fixed at acceptance: the job's own, `workflow`, `queue` and `schedule`. */
-  tags?: Record<string, string>;
+  /** The pivot has succeeded, so the job can no longer roll back. */
+  past_pivot?: boolean;
+  priority?: PriorityNumber;
+  /** Which build of a plugin its steps run on when plugins are replaced. */
+  pin?: "compatible" | "exact" | "latest";
+  /** The workflow version that the job is a copy of. */
+  workflow?: {
+    name: string;
+    version: number;
+  } | null;
   /** Only for a job in a queue. */
   queue?: string;
   /** Only for a job with `run_at` or `delay`: its earliest start. */
@@ -2129,26 +2129,18 @@ export type Submitted = {
     name: string;
     scheduled_at: Time;
   };
-  imported_at?: MaybeTime;
-  /** Only of a quarantined job: the assertion that failed. */
-  quarantine?: string;
-  /** The pivot has succeeded, so the job can no longer roll back. */
-  past_pivot?: boolean;
-  priority?: PriorityNumber;
-  /** Which build of a plugin its steps run on when plugins are replaced. */
-  pin?: "compatible" | "exact" | "latest";
   /** After a resume or a rerun from a step, and in some undos: the first job of that series. */
   first_id?: JobId;
   /** The job it was made from. */
   origin?: {
     kind: "rerun" | "undo";
     job: JobId;
-    /** Only if true: the rerun continues where that job failed. */
-    resumed?: boolean;
     /**
      * The step or operation that a rerun begins at; null: all of it runs, unless it is `resumed`.
      */
     from: string | null;
+    /** Only if true: the rerun continues where that job failed. */
+    resumed?: boolean;
   } | null;
   /** The jobs made from it, the first 100. */
   derived?: Array<{
@@ -2197,6 +2189,17 @@ export type Submitted = {
     /** Of those settled; an undo is successful when it ends `compensated`. */
     unsuccessful: number;
   } | null;
+  /**
+   * Only if its workflow functions have submitted jobs: the newest 100. The tag
+   * `submitted_by=job:ID` finds all.
+   */
+  submitted?: Array<{
+    id: JobId;
+    name: string;
+    state: JobWord;
+  }>;
+  /** Only if its workflow functions have set any: the latest value of each name. */
+  values?: Record<string, unknown>;
   args?: Record<string, unknown> | null;
   output?: unknown;
   /**
@@ -2325,6 +2328,16 @@ export type TreeBody = {
   path: string;
   iteration: number | null;
   handler: boolean;
+  /** Only for the body that a `compensate` runs. */
+  compensation?: boolean;
+  /** Only in a race: its id. */
+  racer?: string;
+  /** Only for a body whose `timeout` has passed. */
+  timed_out?: boolean;
+  /** Only for an operation of a workflow function: its name, such as `shop.charge#1`. */
+  operation?: string;
+  /** Only for an operation or a racer: it is no longer needed, so it is cancelled or undone. */
+  discarded?: boolean;
   /** Only for an operation: its name for people, such as `event add` or `shop.charge`. */
   label?: string;
   /**
@@ -2336,16 +2349,6 @@ export type TreeBody = {
    * Only if true: the operation is a wait that its function has discarded, as the loser of a race.
    */
   lost?: boolean;
-  /** Only for an operation of a workflow function: its name, such as `shop.charge#1`. */
-  operation?: string;
-  /** Only in a race: its id. */
-  racer?: string;
-  /** Only for a body whose `timeout` has passed. */
-  timed_out?: boolean;
-  /** Only for an operation or a racer: it is no longer needed, so it is cancelled or undone. */
-  discarded?: boolean;
-  /** Only for the body that a `compensate` runs. */
-  compensation?: boolean;
   /** The path of each of its steps. */
   step_paths: Array<string>;
   run: TreeRun;
@@ -2366,6 +2369,13 @@ export type VerbAnswer = {
   accepted: true;
   /** False: the job was already in the requested state. */
   changed?: boolean;
+  /** The new one, of a rerun or an undo. */
+  job?: JobId;
+  /**
+   * Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that the
+   * earlier run had.
+   */
+  new_keys?: boolean;
   /**
    * Only with `new_keys`: up to eight steps whose effects stand or may stand, and which run again.
    * They are named for people.
@@ -2373,13 +2383,6 @@ export type VerbAnswer = {
   repeats?: Array<string>;
   /** There may be more such steps than `repeats` has. */
   repeats_more?: boolean;
-  /**
-   * Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that the
-   * earlier run had.
-   */
-  new_keys?: boolean;
-  /** The new one, of a rerun or an undo. */
-  job?: JobId;
 };
 
 export type Webhook = {
@@ -2438,6 +2441,13 @@ export type Why = {
   state: JobWord;
   /** Only for an operation or another body: its outermost job. */
   part_of?: JobId;
+  /** Only on a shared store: the host that holds the job. */
+  holder?: {
+    name: string;
+    epoch: number;
+    silent_for: MaybeSpan;
+  } | null;
+  reasons: Array<WhyReason>;
   /**
    * Only if true: a rerun with `failed` can continue the job. A loop of over 300 bodies is not
    * examined.
@@ -2448,13 +2458,6 @@ export type Why = {
    * continue the job.
    */
   resumable_with_latest?: boolean;
-  /** Only on a shared store: the host that holds the job. */
-  holder?: {
-    name: string;
-    epoch: number;
-    silent_for: MaybeSpan;
-  } | null;
-  reasons: Array<WhyReason>;
 };
 
 export type WhyReason = {

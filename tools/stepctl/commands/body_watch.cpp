@@ -16,8 +16,12 @@ constexpr std::size_t watched_loops_max = 20;
 constexpr std::size_t watched_bodies_max = 60;
 constexpr std::size_t nested_functions_max = 15;
 
-bool is_under_way(const json::object& run) {
-  return !run.empty() && member(object_at(run, "job"), "settled_at") == nullptr;
+bool is_under_way(const api::TreeBody& body) {
+  return !body.run.job.settled_at || (body.undo && !body.undo->job.settled_at);
+}
+
+api::Tree tree_in(const Answer& answer) {
+  return response_in<api::Tree>(answer).value_or(api::Tree{});
 }
 
 /// Asks again until the nested functions have a whole page too, in place of three operations.
@@ -25,8 +29,7 @@ Answer read_with_functions(const Client& client, std::string target) {
   for (std::size_t added = 0;;) {
     Answer answer = client.get(target);
     const std::size_t before = added;
-    for (const std::string& path :
-         cut_functions(parse_object(answer.body).value_or(json::object{}))) {
+    for (const std::string& path : cut_functions(tree_in(answer))) {
       const std::string page = "from=" + encoded(path + "[0]");
       const bool is_nested = path.find(']') != std::string::npos;
       if (!is_nested || added == nested_functions_max || target.find(page) != std::string::npos)
@@ -40,14 +43,12 @@ Answer read_with_functions(const Client& client, std::string target) {
 
 }  // namespace
 
-Answer read_tree(const Session& session, const json::object& job,
+Answer read_tree(const Session& session, const api::Job& job,
                  const std::vector<std::string>& from) {
-  std::string target = "/v1/jobs/" + encoded(text_at(job, "id")) + "/tree";
+  std::string target = "/v1/jobs/" + encoded(job.id) + "/tree";
   constexpr std::size_t operations_shown = 100;
   char separator = '?';
-  if (std::ranges::any_of(list_at(job, "steps"), [](const json::value& step) {
-        return step.is_object() && is_function(step.get_object());
-      })) {
+  if (std::ranges::any_of(job.steps, [](const api::Step& step) { return is_function(step); })) {
     target.append(1, std::exchange(separator, '&'))
         .append("limit=")
         .append(std::to_string(operations_shown));
@@ -58,7 +59,7 @@ Answer read_tree(const Session& session, const json::object& job,
   return read_with_functions(session.client, std::move(target));
 }
 
-json::object BodyWatch::read() {
+api::Tree BodyWatch::read() {
   using Clock = std::chrono::steady_clock;
   constexpr Clock::duration shortest = std::chrono::milliseconds(250);
   constexpr Clock::duration longest = std::chrono::seconds(4);
@@ -76,7 +77,7 @@ json::object BodyWatch::read() {
   interval_ = has_news ? shortest : std::clamp(interval_ * 3 / 2, shortest, longest);
   due_ = Clock::now() + std::max(interval_, 4 * (Clock::now() - began));
   if (!answer.is_good()) return {};
-  json::object tree = parse_object(answer.body).value_or(json::object{});
+  api::Tree tree = tree_in(answer);
   move_on(tree);
   return tree;
 }
@@ -92,24 +93,19 @@ std::string BodyWatch::target() const {
 }
 
 /// A page stays at the last iterations, because a rollback undoes those first.
-void BodyWatch::move_on(const json::object& tree) {
+void BodyWatch::move_on(const api::Tree& tree) {
   unsettled_.clear();
-  for (const json::value& entry : list_at(tree, "steps")) {
-    if (!entry.is_object()) continue;
-    const json::object& step = entry.get_object();
-    const std::string path = text_at(step, "path");
-    const std::int64_t started = number_at(object_at(step, "iterations"), "started");
+  for (const api::TreeStep& step : tree.steps) {
+    const std::string& path = step.path;
+    const std::int64_t started = or_empty(iterations_of(step)).started;
     const std::int64_t unpaged = is_function(step) ? watched_iterations : watched_iterations / 2;
     const bool is_paged = started > unpaged && path.find(']') == std::string::npos;
     if (is_paged && (pages_.size() < watched_loops_max || pages_.contains(path))) {
       pages_[path] = started - watched_iterations / 2;
     }
-    for (const json::value& each : list_at(step, "bodies")) {
-      if (!each.is_object() || unsettled_.size() == watched_bodies_max) continue;
-      const json::object& body = each.get_object();
-      if (is_under_way(object_at(body, "run")) || is_under_way(object_at(body, "undo"))) {
-        unsettled_.insert(text_at(body, "path"));
-      }
+    for (const api::TreeBody& body : step.bodies) {
+      if (is_under_way(body) && unsettled_.size() < watched_bodies_max)
+        unsettled_.insert(body.path);
     }
   }
 }

@@ -9,14 +9,14 @@
 #include <vector>
 
 #include "tools/stepctl/client/client.hpp"
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/job_fields.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 
 namespace stepd::stepctl {
 
 /// Reads the job's tree once, with pages that begin at `from`. Functions get longer pages than
 /// loops, above all for a person, who does not see the waits that have lost a race.
-[[nodiscard]] Answer read_tree(const Session& session, const json::object& job,
+[[nodiscard]] Answer read_tree(const Session& session, const api::Job& job,
                                const std::vector<std::string>& from);
 
 /// Polls the bodies of a job, which its event stream does not cover. The page of each outermost
@@ -27,11 +27,11 @@ class BodyWatch final {
 
   [[nodiscard]] bool is_due() const { return std::chrono::steady_clock::now() >= due_; }
   /// The job's tree; empty if the daemon is away or refuses, which the event stream reports.
-  [[nodiscard]] json::object read();
+  [[nodiscard]] api::Tree read();
 
  private:
   [[nodiscard]] std::string target() const;
-  void move_on(const json::object& tree);
+  void move_on(const api::Tree& tree);
 
   const Client& client_;
   const std::string job_;

@@ -14,6 +14,7 @@
 
 #include "tools/stepctl/terminal/problem.hpp"
 #include "tools/stepctl/views/steps_board.hpp"
+#include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -58,18 +59,17 @@ class Interruption final {
 /// Draws nothing where there is no terminal.
 class BoardFollower final : public Follower {
  public:
-  BoardFollower(Output& output, const json::object& job, std::optional<Instant> now,
+  BoardFollower(Output& output, const api::Job& job, std::optional<Instant> now,
                 std::optional<Span> at_most)
-      : output_(output), board_(job), id_(text_at(job, "id")), limit_(at_most) {
-    const std::optional<Instant> created = parse_instant(text_at(job, "created_at"));
+      : output_(output), board_(job), id_(job.id), limit_(at_most) {
+    const std::optional<Instant> created = parse_instant(job.created_at);
     if (created && now) elapsed_before_ = std::max(Span{0}, *now - *created);
   }
 
   void add_row(const Told& row) override {
-    board_.add_row(row.document);
-    for (const json::value& entry : list_at(row.document, "entries")) {
-      if (entry.is_object()) keep_trouble(entry.get_object());
-    }
+    const auto read = api::from_json<api::Row>(row.text);
+    board_.add_row(read);
+    for (const api::Entry& entry : entries_of(read)) keep_trouble(entry);
   }
   void add_progress(const Told& progress) override { board_.add_progress(progress.document); }
   void draw(bool lost) override {
@@ -101,18 +101,18 @@ class BoardFollower final : public Follower {
   }
 
  private:
-  void keep_trouble(const json::object& entry) {
-    const std::string type = text_at(entry, "type");
-    const std::string step = text_at(entry, "step");
-    const std::string state = text_at(entry, "state");
+  void keep_trouble(const api::Entry& entry) {
+    const std::string& type = entry.type;
+    const std::string step = or_empty(entry.step);
+    const std::string state = or_empty(entry.state);
     if (type == "call_ended") {
       // A call that timed out has an outcome, but no error.
-      const std::string error = error_text(entry);
-      last_error_[step] = error.empty() ? text_at(entry, "outcome") : error;
+      const std::string error = error_text(or_empty(entry.error));
+      last_error_[step] = error.empty() ? or_empty(entry.outcome) : error;
     }
     if (type != "step_moved") return;
     parked_.erase(step);
-    if (state == "parked") parked_[step] = error_text(entry);
+    if (state == "parked") parked_[step] = error_text(or_empty(entry.error));
     if (state == "retrying") failing_[step] = last_error_[step];
     if (state == "succeeded") failing_.erase(step);
   }
@@ -211,28 +211,28 @@ Answer follow(const Session& session, const std::string& id, Follower& follower)
 }
 
 ExitCode report_end(const Session& session, const Answer& job) {
-  const std::optional<json::object> document = parse_object(job.body);
+  const auto document = response_in<api::Job>(job);
   if (!document) return refuse(session, job);
-  const std::string state = text_at(*document, "state");
+  const std::string& state = document->state;
   const Screen& screen = session.output.err();
   std::string text = paint(printable(state), tone_of_state(state), screen);
-  const auto created = parse_instant(text_at(*document, "created_at"));
-  const auto settled = parse_instant(text_at(*document, "settled_at"));
+  const auto created = parse_instant(document->created_at);
+  const auto settled = parse_instant(or_empty(document->settled_at));
   if (created && settled) text += " after " + span_text(*settled - *created);
-  if (const std::string reason = text_at(*document, "reason"); !reason.empty()) {
+  if (const std::string reason = or_empty(document->reason); !reason.empty()) {
     text += ": " + printable(reason);
   }
   text += "\n";
-  if (const json::value* output = member(*document, "output")) {
-    text += "output: " + printable(one_line(*output)) + "\n";
+  if (const std::string output = json_line(document->output); !output.empty()) {
+    text += "output: " + printable(output) + "\n";
   }
-  for (const json::value& left : list_at(*document, "left")) {
-    text += "not compensated: " + printable(one_line(left)) + "\n";
+  for (const std::string& left : document->left) {
+    text += "not compensated: " + printable(text::in_quotes(left)) + "\n";
   }
-  const json::object& origin = object_at(*document, "origin");
-  const bool good = state == (text_at(origin, "kind") == "undo" ? "compensated" : "succeeded");
+  const bool good =
+      state == (or_empty(document->origin).kind == "undo" ? "compensated" : "succeeded");
   if (!good) {
-    text += "see: " + session.command("job show " + text_at(*document, "id")) + " --journal\n";
+    text += "see: " + session.command("job show " + document->id) + " --journal\n";
   }
   session.output.note(text);
   return good ? ExitCode::done : ExitCode::refused;
@@ -258,13 +258,13 @@ ExitCode wait_for(const Session& session, const std::string& id, std::optional<S
       if (!patience.wait_again()) throw;
     }
   }
-  const std::optional<json::object> job = parse_object(first.body);
+  const auto job = response_in<api::Job>(first);
   if (first.status == no_such_job) {
     session.output.say(error_line("job " + id + " has been removed: its result is no longer known",
                                   session.output.err()));
     return ExitCode::refused;
   }
-  if (!first.is_good() || !job) return refuse(session, first);
+  if (!job) return refuse(session, first);
   BoardFollower follower(session.output, *job, first.at, at_most);
   const Answer last = [&] {
     const Interruption interruption(

@@ -1,7 +1,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/job_fields.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
 #include "tools/stepctl/terminal/table.hpp"
@@ -11,41 +11,29 @@ namespace {
 
 constexpr std::size_t result_shown_max = 70;
 
-std::string result_of(const json::object& child) {
-  if (const json::value* error = member(child, "error"); error != nullptr && error->is_object()) {
-    return text_at(error->get_object(), "code") + ": " + text_at(error->get_object(), "message");
-  }
-  const json::value* output = member(child, "output");
-  return output == nullptr ? "" : cut(one_line(*output), result_shown_max, true);
+using Child = api::ChildrenChildren;
+
+std::string result_of(const Child& child) {
+  if (child.error) return child.error->code + ": " + child.error->message;
+  return cut(json_line(child.output), result_shown_max, true);
 }
 
-void add_row(Table& table, const json::object& child) {
-  const std::string state = text_at(child, "word");
-  const std::string operation = text_at(child, "operation");
-  const std::string key = text_at(child, "key");
-  table.add({{text_at(child, "step")},
-             {operation.empty() ? key : key + " " + operation},
-             {text_at(child, "id")},
-             {state, tone_of_state(state)},
+void add_row(Table& table, const Child& child) {
+  table.add({{child.step},
+             {child.operation ? child.key + " " + *child.operation : child.key},
+             {child.id},
+             {or_empty(child.word), tone_of_state(or_empty(child.word))},
              {result_of(child)}});
 }
 
 /// Within each step, shorter keys come first, so that 2 comes before 10.
-std::vector<const json::object*> in_numeric_order(const json::array& children) {
-  std::vector<const json::object*> sorted;
-  for (const json::value& child : children) {
-    if (child.is_object()) sorted.push_back(&child.get_object());
-  }
-  for (auto first = sorted.begin(); first != sorted.end();) {
-    const auto last = std::find_if(first, sorted.end(), [first](const json::object* child) {
-      return text_at(*child, "step") != text_at(**first, "step");
-    });
-    std::stable_sort(first, last, [](const json::object* one, const json::object* other) {
-      return text_at(*one, "key").size() < text_at(*other, "key").size();
-    });
+void sort_by_number(std::vector<Child>& children) {
+  for (auto first = children.begin(); first != children.end();) {
+    const auto last = std::find_if(
+        first, children.end(), [first](const Child& child) { return child.step != first->step; });
+    std::ranges::stable_sort(first, last, {}, [](const Child& child) { return child.key.size(); });
     first = last;
   }
-  return sorted;
 }
 
 }  // namespace
@@ -53,18 +41,17 @@ std::vector<const json::object*> in_numeric_order(const json::array& children) {
 ExitCode run(const Session& session, const ListChildren& command) {
   Asked asked = command.asked;
   asked.set("limit", "1000");
-  json::array children;
+  std::vector<Child> children;
   std::string text;  // of them, as they came
   for (bool more = true; more;) {
     const Answer answer = send(session.client, asked);
-    std::optional<json::object> page = parse_object(answer.body);
-    if (!answer.is_good() || !page) return refuse(session, answer);
-    const json::array& found = list_at(*page, "children");
-    more = true_at(*page, "more") && !found.empty() && found.back().is_object();
+    const auto page = response_in<api::Children>(answer);
+    if (!page) return refuse(session, answer);
+    const std::vector<Child>& found = page->children;
+    more = page->more && !found.empty();
     if (more) {
-      const json::object& last = found.back().get_object();
-      asked.set("after_step", text_at(last, "step"));
-      asked.set("after_key", text_at(last, "key"));
+      asked.set("after_step", found.back().step);
+      asked.set("after_key", found.back().key);
     }
     if (!children.empty() && !found.empty()) text += ",";
     text += elements_text(answer.body, "children");
@@ -76,9 +63,10 @@ ExitCode run(const Session& session, const ListChildren& command) {
   }
   Table table({"STEP", "KEY", "ID", "STATE", "RESULT"});
   std::string ids;
-  for (const json::object* child : in_numeric_order(children)) {
-    ids += text_at(*child, "id") + "\n";
-    add_row(table, *child);
+  sort_by_number(children);
+  for (const Child& child : children) {
+    ids += child.id + "\n";
+    add_row(table, child);
   }
   if (session.output.quiet()) {
     session.output.print(ids);

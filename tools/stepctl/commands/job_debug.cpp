@@ -2,7 +2,7 @@
 
 #include <fstream>
 
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/job_fields.hpp"
 #include "tools/stepctl/commands/workshop.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
 
@@ -10,13 +10,13 @@ namespace stepd::stepctl {
 namespace {
 
 /// Returns why the daemon's own plugin file cannot be used, or an empty text.
-std::string why_plugin_is_needed(const Session& session, const json::object& call) {
-  if (member(call, "plugin") == nullptr) {
-    return "no loaded plugin offers " + text_at(call, "type") +
+std::string why_plugin_is_needed(const Session& session, const api::FailedCall& call) {
+  if (!call.plugin) {
+    return "no loaded plugin offers " + call.type +
            ", and a call of a worker or step server cannot be repeated here";
   }
   // A server on another machine must not choose the code that runs on this one.
-  const std::string file = text_at(object_at(call, "plugin"), "file");
+  const std::string file = or_empty(call.plugin->file);
   if (session.client.address().kind != Address::Kind::unix_socket || file.empty()) {
     return "the daemon's plugin file is used only over its Unix socket";
   }
@@ -35,8 +35,8 @@ std::string inherited_file(std::string_view text) {
 
 ExitCode run(const Session& session, const DebugJob& command) {
   const Answer answer = send(session.client, command.asked);
-  const std::optional<json::object> call = parse_object(answer.body);
-  if (!answer.is_good() || !call) return refuse(session, answer);
+  const auto call = response_in<api::FailedCall>(answer);
+  if (!call) return refuse(session, answer);
   Output& output = session.output;
   RunStep step = command.step;
   if (step.file.empty()) {
@@ -44,24 +44,24 @@ ExitCode run(const Session& session, const DebugJob& command) {
       output.say(error_line(why + "; name a plugin's file with --plugin FILE", output.err()));
       return ExitCode::usage;
     }
-    step.file = text_at(object_at(*call, "plugin"), "file");
-    if (!true_at(object_at(*call, "plugin"), "same_build")) {
+    const api::FailedCallPlugin plugin = or_empty(call->plugin);
+    step.file = or_empty(plugin.file);
+    if (!plugin.same_build) {
       output.note("warning: the plugin has been replaced since that call; this is the new build\n");
     }
   }
-  if (true_at(*call, "succeeded_since")) {
-    output.note(printable("warning: " + text_at(*call, "phase") + " of step " +
-                          text_at(*call, "step") + " has since succeeded") +
-                "; this repeats an earlier, failed call\n");
+  if (or_empty(call->succeeded_since)) {
+    output.note(
+        printable("warning: " + call->phase + " of step " + call->step + " has since succeeded") +
+        "; this repeats an earlier, failed call\n");
   }
-  step.type = text_at(*call, "type");
-  step.phases = {text_at(*call, "phase")};
+  step.type = call->type;
+  step.phases = {call->phase};
   step.debug = !command.without_debugger;
-  step.recorded = "@" + inherited_file(text::child(answer.body, "input"));
-  output.note(printable("repeating " + step.phases.front() + " of step " + text_at(*call, "step") +
-                        " in job " + text_at(*call, "job") + " (attempt " +
-                        text_at(*call, "attempt") + ", " + text_at(*call, "outcome") + ") with " +
-                        step.file) +
+  step.recorded = "@" + inherited_file(call->input.view());
+  output.note(printable("repeating " + step.phases.front() + " of step " + call->step + " in job " +
+                        call->job + " (attempt " + std::to_string(call->attempt) + ", " +
+                        call->outcome + ") with " + step.file) +
               "\nits side effects are real, and the job does not record them" +
               (step.debug ? "; `kill` in gdb prevents the call, `quit` does not\n" : "\n"));
   return do_here(step, session.json, output);

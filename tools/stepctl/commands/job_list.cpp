@@ -1,9 +1,9 @@
 #include <algorithm>
 
-#include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/terminal/table.hpp"
 #include "tools/stepctl/views/submitted_jobs.hpp"
+#include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -12,69 +12,66 @@ constexpr std::uint64_t page_jobs_max = 500;
 constexpr std::uint64_t usual_jobs = 50;
 constexpr std::size_t reason_shown_max = 70;
 
-std::string age_of(const json::object& job, std::optional<Instant> now) {
-  const std::optional<Instant> created = parse_instant(text_at(job, "created_at"));
+std::string age_of(const api::JobLine& job, std::optional<Instant> now) {
+  const std::optional<Instant> created = parse_instant(job.created_at);
   return created ? relative_text(*created, now) : "";
 }
 
-std::string took_of(const json::object& job) {
-  const std::optional<Instant> created = parse_instant(text_at(job, "created_at"));
-  const std::optional<Instant> settled = parse_instant(text_at(job, "settled_at"));
+std::string took_of(const api::JobLine& job) {
+  const std::optional<Instant> created = parse_instant(job.created_at);
+  const std::optional<Instant> settled = parse_instant(or_empty(job.settled_at));
   return created && settled ? span_text(*settled - *created) : "";
 }
 
 /// Empty for a job that nothing keeps from going on.
-std::string next_of(const json::object& job, std::optional<Instant> now) {
-  if (member(job, "settled_at") != nullptr) return {};
-  const std::optional<Instant> due = parse_instant(text_at(job, "due"));
+std::string next_of(const api::JobLine& job, std::optional<Instant> now) {
+  if (job.settled_at) return {};
+  const std::optional<Instant> due = parse_instant(or_empty(job.due));
   return due && (!now || *due > *now) ? relative_text(*due, now) : "";
 }
 
 /// The state of the rerun that replaces the job; empty if there is none.
-std::string rerun_of(const json::object& job) {
-  const json::object& rerun = object_at(job, "rerun");
-  const std::string state = text_at(rerun, "state");
-  return state.empty() && !rerun.empty() ? "removed" : state;
+std::string rerun_of(const api::JobLine& job) {
+  return job.rerun ? job.rerun->state.value_or("removed") : "";
 }
 
-Cell state_cell(const json::object& job) {
-  const std::string state = text_at(job, "state");
-  return true_at(job, "attention") ? Cell{state + " !", Tone::bad}
-                                   : Cell{state, tone_of_state(state)};
+Cell state_cell(const api::JobLine& job) {
+  const std::string& state = job.state;
+  return job.attention ? Cell{state + " !", Tone::bad} : Cell{state, tone_of_state(state)};
 }
 
-std::string name_with_instance(const json::object& job) {
-  const std::string instance = text_at(job, "instance");
-  return text_at(job, "name") + (instance.empty() ? "" : " " + instance) +
-         (true_at(job, "body") ? " (body)" : "");
+std::string name_with_instance(const api::JobLine& job) {
+  const std::string instance = or_empty(job.instance);
+  return job.name + (instance.empty() ? "" : " " + instance) + (job.body ? " (body)" : "");
 }
 
-std::string error_or_wait(const json::object& job, std::optional<Instant> now) {
-  const std::string step = text_at(object_at(job, "error"), "place");
-  const std::string error = without_exception_code(error_text(job));
+std::string error_or_wait(const api::JobLine& job, std::optional<Instant> now) {
+  const api::JobLineError listed = or_empty(job.error);
+  const std::string step = or_empty(listed.place);
+  const std::string error =
+      without_exception_code(error_text(api::Error{or_empty(listed.code), listed.message}));
   const std::string next = next_of(job, now);
-  return (error.empty() ? text_at(job, "waits_for") : (step.empty() ? "" : step + ": ") + error) +
+  return (error.empty() ? or_empty(job.waits_for) : (step.empty() ? "" : step + ": ") + error) +
          (next.empty() ? "" : " (due " + next + ")");
 }
 
 /// The table has only the columns that some job fills.
-void print_table(const Session& session, const json::array& jobs, std::optional<Instant> now,
-                 bool with_tenants) {
+void print_table(const Session& session, const std::vector<api::JobLine>& jobs,
+                 std::optional<Instant> now, bool with_tenants) {
   constexpr std::size_t summary_shown_max = 48;
   std::vector<std::string> headings{"ID",        "TENANT",    "STATE",        "PRIORITY",
                                     "NAME",      "ARGUMENTS", "KEY",          "RERUN",
                                     "SUBMITTED", "TOOK",      "ERROR OR WAIT"};
   std::vector<std::vector<Cell>> rows;
-  for (const json::value& entry : jobs) {
-    if (!entry.is_object()) continue;
-    const json::object& job = entry.get_object();
-    rows.push_back({{text_at(job, "id")},
-                    {with_tenants ? text_at(job, "tenant") : ""},
+  rows.reserve(jobs.size());
+  for (const api::JobLine& job : jobs) {
+    rows.push_back({{job.id},
+                    {with_tenants ? job.tenant : ""},
                     state_cell(job),
-                    {number_at(job, "priority") == 0 ? "" : text_at(job, "priority")},
+                    {job.priority == 0 ? "" : std::to_string(job.priority)},
                     {name_with_instance(job)},
-                    {cut(summary_text(job), summary_shown_max, true)},
-                    {true_at(job, "generated_key") ? "" : text_at(job, "key")},
+                    {cut(summary_text(job.summary), summary_shown_max, true)},
+                    {or_empty(job.generated_key) ? "" : or_empty(job.key)},
                     {rerun_of(job)},
                     {age_of(job, now), Tone::dim},
                     {took_of(job)},
@@ -94,23 +91,22 @@ void print_table(const Session& session, const json::array& jobs, std::optional<
 }
 
 struct Pages {
-  json::array jobs;
+  std::vector<api::JobLine> jobs;
+  std::string text;  // These are the same jobs as they came, for --output json.
   std::string next;  // empty: no more
   std::optional<Instant> at;
 };
 
-void print_ids(const Session& session, const json::array& jobs) {
+void print_ids(const Session& session, const std::vector<api::JobLine>& jobs) {
   std::string text;
-  for (const json::value& job : jobs) {
-    if (job.is_object()) text += text_at(job.get_object(), "id") + "\n";
-  }
+  for (const api::JobLine& job : jobs) text += job.id + "\n";
   session.output.print(text);
 }
 
 void print(const Session& session, const ListJobs& command, const Pages& pages) {
   if (session.json) {
     json::object document;
-    document["jobs"] = pages.jobs;
+    document["jobs"] = parse_json("[" + pages.text + "]").value_or(nullptr);
     document["next"] = pages.next.empty() ? json::value() : json::value(pages.next);
     session.output.print(indented(one_line(document)));
     return;
@@ -146,13 +142,15 @@ ExitCode run(const Session& session, const ListJobs& command) {
     asked.set("limit", std::to_string(limit));
     if (!pages.next.empty()) asked.set("before", pages.next);
     const Answer answer = send(session.client, asked);
-    std::optional<json::object> page = parse_object(answer.body);
-    if (!answer.is_good() || !page) return refuse(session, answer);
-    const json::array& jobs = list_at(*page, "jobs");
-    left -= std::min<std::uint64_t>(left, jobs.size());
-    const std::string next = text_at(*page, "next");
+    auto page = response_in<api::JobPage>(answer);
+    if (!page) return refuse(session, answer);
+    left -= std::min<std::uint64_t>(left, page->jobs.size());
+    const std::string next = or_empty(page->next);
     const bool stuck = next == pages.next;
-    pages.jobs.insert(pages.jobs.end(), jobs.begin(), jobs.end());
+    if (session.json && !page->jobs.empty()) {
+      pages.text.append(pages.text.empty() ? "" : ",").append(elements_text(answer.body, "jobs"));
+    }
+    std::ranges::move(page->jobs, std::back_inserter(pages.jobs));
     pages.next = stuck ? "" : next;
     pages.at = answer.at;
   } while (!pages.next.empty() && (command.all || left > 0));

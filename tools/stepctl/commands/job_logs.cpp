@@ -2,16 +2,17 @@
 #include <chrono>
 #include <thread>
 
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/job_fields.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/commands/follow.hpp"
+#include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
 namespace {
 
 /// Local time with milliseconds and without the zone: "2026-03-01 13:00:00.250".
-std::string log_time(const json::object& line) {
-  const auto at = parse_instant(text_at(line, "at"));
+std::string log_time(const api::LogPageLine& line) {
+  const auto at = parse_instant(line.at);
   if (!at) return {};
   const auto fraction = std::chrono::floor<std::chrono::milliseconds>(
       *at - std::chrono::floor<std::chrono::seconds>(*at));
@@ -20,16 +21,16 @@ std::string log_time(const json::object& line) {
          std::to_string(1000 + fraction.count()).substr(1);
 }
 
-std::string log_step(const json::object& line) {
-  const std::string phase = text_at(line, "phase");
-  return printable(text_at(line, "path") + (phase == "execute" ? "" : " (" + phase + ")"));
+std::string log_step(const api::LogPageLine& line) {
+  const std::string& phase = line.phase;
+  return printable(line.path + (phase == "execute" ? "" : " (" + phase + ")"));
 }
 
 /// The text with its fields. Further lines are indented, so that none can pass for a log line.
-std::string log_words(const json::object& line) {
-  std::string words = text_at(line, "text");
+std::string log_words(const api::LogPageLine& line) {
+  std::string words = line.text;
   std::string blocks;
-  for (const auto& field : object_at(line, "fields")) {
+  for (const auto& field : object_of(line.fields)) {
     const json::string* text = field.value().if_string();
     if (text != nullptr && text->find('\n') != json::string::npos) {
       blocks.append("\n").append(field.key()).append(": ").append(*text);
@@ -59,14 +60,17 @@ class LogPrinter {
  public:
   LogPrinter(Output& output, bool as_json) : output_(output), as_json_(as_json) {}
 
-  void print(const json::array& lines) {
-    for (const json::value& line : lines) {
-      if (!line.is_object()) continue;
-      step_width_ = std::max(step_width_, width_of(log_step(line.get_object())));
+  void print(const std::vector<api::LogPageLine>& lines, const Answer& answer) {
+    for (const api::LogPageLine& line : lines) {
+      step_width_ = std::max(step_width_, width_of(log_step(line)));
     }
     std::string text;
-    for (const json::value& line : lines) {
-      if (line.is_object()) text += (as_json_ ? one_line(line) : row(line.get_object())) + "\n";
+    if (as_json_) {
+      // They are printed as they came, with the fields of a newer daemon.
+      const json::object page = or_empty(parse_object(answer.body));
+      for (const json::value& line : list_at(page, "lines")) text += one_line(line) + "\n";
+    } else {
+      for (const api::LogPageLine& line : lines) text += row(line) + "\n";
     }
     has_printed_ = has_printed_ || !text.empty();
     output_.print(text);
@@ -74,15 +78,15 @@ class LogPrinter {
   [[nodiscard]] bool has_printed() const { return has_printed_; }
 
  private:
-  [[nodiscard]] std::string row(const json::object& line) const {
+  [[nodiscard]] std::string row(const api::LogPageLine& line) const {
     constexpr std::size_t level_width = 7;
     const auto gap = [](std::string_view text, std::size_t width) {
       return std::string(width - std::min(width, width_of(text)) + 2, ' ');
     };
     const std::string step = log_step(line);
-    const std::string level = printable(text_at(line, "level"));
+    const std::string level = printable(line.level);
     return paint(log_time(line), Tone::dim, output_.out()) + "  " + step + gap(step, step_width_) +
-           "#" + std::to_string(number_at(line, "attempt")) + "  " +
+           "#" + std::to_string(line.attempt) + "  " +
            paint(level, tone_of_level(level), output_.out()) + gap(level, level_width) +
            log_words(line);
   }
@@ -120,12 +124,12 @@ ExitCode run(const Session& session, const ShowLogs& command) {
   LogPrinter printer(session.output, session.json || command.json);
   // The first request fails at once, so that a wrong address is reported without a wait.
   for (Answer answer = send(session.client, asked);;) {
-    const std::optional<json::object> page = parse_object(answer.body);
-    if (!answer.is_good() || !page) return refuse(session, answer);
-    printer.print(list_at(*page, "lines"));
-    asked.set("after", text_at(*page, "after"));
-    if (!true_at(*page, "more")) {
-      if (!command.follow || true_at(*page, "settled")) break;
+    const auto page = response_in<api::LogPage>(answer);
+    if (!page) return refuse(session, answer);
+    printer.print(page->lines, answer);
+    asked.set("after", std::to_string(page->after));
+    if (!page->more) {
+      if (!command.follow || page->settled) break;
       std::this_thread::sleep_for(between_looks);
     }
     answer = next_page_patiently(session.client, asked);

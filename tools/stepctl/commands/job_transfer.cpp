@@ -1,7 +1,7 @@
 #include <array>
 #include <stdexcept>
 
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/response.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/commands/job_input.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
@@ -49,21 +49,18 @@ class ImportRequests {
 
   [[nodiscard]] bool send_lines() {
     const Answer answer = post();
-    const std::optional<json::object> told = parse_object(answer.body);
-    if (!answer.is_good() || !told) {
+    const auto told = response_in<api::Imported>(answer);
+    if (!told) {
       refuse(session_, answer, place_of(1));
       return false;
     }
-    for (const json::value& entry : list_at(*told, "problems")) {
-      if (!entry.is_object()) continue;
-      const json::object& problem = entry.get_object();
+    for (const api::ImportedProblem& problem : told->problems) {
       session_.output.say(
-          error_line(place_of(number_at(problem, "line")) + ": " + text_at(problem, "detail"),
-                     session_.output.err()));
+          error_line(place_of(problem.line) + ": " + problem.detail, session_.output.err()));
     }
-    imported_ += number_at(*told, "imported");
-    repeated_ += number_at(*told, "repeated");
-    skipped_ += number_at(*told, "skipped");
+    imported_ += told->imported;
+    repeated_ += told->repeated;
+    skipped_ += told->skipped;
     lines_before_ += std::exchange(lines_, 0);
     body_.clear();
     return true;

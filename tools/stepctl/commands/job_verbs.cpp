@@ -1,7 +1,7 @@
 #include <algorithm>
 #include <array>
 
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/job_fields.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/commands/follow.hpp"
 #include "tools/stepctl/commands/resume_preview.hpp"
@@ -12,9 +12,10 @@
 namespace stepd::stepctl {
 namespace {
 
-void note_repeats(const Session& session, const json::object& told) {
-  const std::string effects = repeated_effects(told);
-  if (effects.empty() && told.contains("repeats")) {
+void note_repeats(const Session& session, const api::VerbAnswer& told) {
+  std::string effects = printable(comma_list(items_of(told.repeats)));
+  if (or_empty(told.repeats_more)) effects = effects.empty() ? "its steps" : effects + " and more";
+  if (effects.empty() && told.repeats) {
     return session.output.note(
         "the rerun has new idempotency keys; it redoes no standing effect\n");
   }
@@ -24,20 +25,18 @@ void note_repeats(const Session& session, const json::object& told) {
 }
 
 /// Shows on stderr which jobs a bulk verb is about to reach (R15).
-void note_causes(const Session& session, const json::object& count) {
+void note_causes(const Session& session, const api::ManyAnswers& count) {
   Table table({"JOBS", "STATE", "STEP TYPE", "ERROR"});
   std::int64_t examined = 0;
-  for (const json::value& entry : list_at(count, "causes")) {
-    if (!entry.is_object()) continue;
-    const json::object& cause = entry.get_object();
-    examined += number_at(cause, "jobs");
-    table.add({{text_at(cause, "jobs")},
-               {text_at(cause, "state")},
-               {text_at(cause, "step_type")},
-               {text_at(cause, "error")}});
+  for (const api::ManyAnswersCause& cause : items_of(count.causes)) {
+    examined += cause.jobs;
+    table.add({{std::to_string(cause.jobs)},
+               {cause.state},
+               {or_empty(cause.step_type)},
+               {or_empty(cause.error)}});
   }
   if (examined == 0) return;
-  const bool is_part = examined < number_at(count, "matched");
+  const bool is_part = examined < count.matched;
   session.output.note((is_part ? "the newest " + counted(examined, "job") + ":\n" : "") +
                       table.text(session.output.err()));
 }
@@ -79,17 +78,16 @@ ExitCode act_on_one(const Session& session, const ActOnJob& command) {
     answer = send(session.client, confirmed, command.asked);
   }
   if (!answer.is_good()) return refuse(session, answer);
-  const std::optional<json::object> told = parse_object(answer.body);
-  const std::string made = told ? text_at(*told, "job") : "";
-  if (told && true_at(*told, "new_keys")) note_repeats(session, *told);
-  if (!made.empty()) return tell_new_job(session, command, answer, made);
-  const std::string state = told ? text_at(*told, "state") : "";
+  const api::VerbAnswer told = or_empty(response_in<api::VerbAnswer>(answer));
+  if (or_empty(told.new_keys)) note_repeats(session, told);
+  if (told.job) return tell_new_job(session, command, answer, *told.job);
+  const std::string state = or_empty(response_in<api::JobChecked>(answer)).state;
   if (session.json) {
     session.output.print(answer.body.empty() ? "{}\n" : indented(answer.body));
   } else if (!state.empty()) {
     session.output.print("job " + command.asked.text("id") + ": " + state + "\n");
   } else if (!session.output.quiet()) {
-    const bool changed = !told || !told->contains("changed") || true_at(*told, "changed");
+    const bool changed = told.changed.value_or(true);
     const std::string step = command.asked.text("step");
     session.output.print(command.verb() + " accepted: job " + command.asked.text("id") +
                          (step.empty() ? "" : ", step " + step) +
@@ -107,13 +105,13 @@ bool is_confirmed(const Session& session, const ActOnJob& command, std::int64_t 
        .yes = command.yes});
 }
 
-void tell_left_out(const Session& session, const json::object& left_out, bool resumes) {
-  if (const std::int64_t bodies = number_at(left_out, "bodies"); bodies > 0) {
+void tell_left_out(const Session& session, const api::ManyAnswersLeftOut& left_out, bool resumes) {
+  if (const std::int64_t bodies = left_out.bodies; bodies > 0) {
     session.output.note("left out: " + std::to_string(bodies) +
                         (bodies == 1 ? " body" : " bodies") +
                         "; an action on a job includes its bodies\n");
   }
-  if (const std::int64_t jobs = number_at(left_out, "already_rerun"); jobs > 0) {
+  if (const std::int64_t jobs = left_out.already_rerun; jobs > 0) {
     session.output.note("left out: " + counted(jobs, "job") + " already rerun" +
                         (resumes ? "\n" : " (to include such jobs, add --even-if-rerun)\n"));
   }
@@ -121,28 +119,26 @@ void tell_left_out(const Session& session, const json::object& left_out, bool re
 
 ExitCode tell_many(const Session& session, const ActOnJob& command, const Answer& answer) {
   const std::string verb = command.verb();
-  const std::optional<json::object> told = parse_object(answer.body);
+  const auto told = response_in<api::ManyAnswers>(answer);
   if (!told) return refuse(session, answer);
-  const std::int64_t refused = number_at(*told, "refused");
-  const std::int64_t left = number_at(*told, "left");
+  const std::int64_t refused = told->refused;
+  const std::int64_t left = told->left;
   const ExitCode code = refused + left == 0 ? ExitCode::done : ExitCode::refused;
   if (session.json) {
     session.output.print(indented(answer.body));
     return code;
   }
-  for (const json::value& entry : list_at(*told, "jobs")) {
-    if (!entry.is_object()) continue;
-    const json::object& job = entry.get_object();
-    const std::string made = text_at(job, "job");
-    if (!true_at(job, "accepted")) {
-      session.output.say(error_line(with_commands(text_at(job, "detail")), session.output.err()));
+  for (const api::ManyAnswersJob& job : told->jobs) {
+    const std::string made = or_empty(job.job);
+    if (!job.accepted) {
+      session.output.say(error_line(with_commands(or_empty(job.detail)), session.output.err()));
     } else if (!made.empty()) {
       session.output.print(made + "\n");
     } else if (session.output.quiet()) {
-      session.output.print(text_at(job, "id") + "\n");
+      session.output.print(job.id + "\n");
     }
   }
-  std::string sum = verb + " accepted: " + counted(number_at(*told, "accepted"), "job");
+  std::string sum = verb + " accepted: " + counted(told->accepted, "job");
   if (refused > 0) sum += ", " + counted(refused, "job") + " refused";
   if (left > 0) sum += ", " + counted(left, "job") + " not processed; repeat the command";
   session.output.note(sum + "\n");
@@ -177,11 +173,10 @@ ExitCode act_on_many(const Session& session, const ActOnJob& command) {
   if (command.even_if_rerun) many.set("even_if_rerun", "true");
   sign(many);
   const Answer count = send(session.client, many, command.asked);
-  const std::optional<json::object> counted_jobs = parse_object(count.body);
-  if (!count.is_good() || !counted_jobs) return refuse(session, count);
-  const std::int64_t matched = number_at(*counted_jobs, "matched");
-  if (!session.json)
-    tell_left_out(session, object_at(*counted_jobs, "left_out"), command.resumes());
+  const auto counted_jobs = response_in<api::ManyAnswers>(count);
+  if (!counted_jobs) return refuse(session, count);
+  const std::int64_t matched = counted_jobs->matched;
+  if (!session.json) tell_left_out(session, counted_jobs->left_out, command.resumes());
   if (matched == 0 && !session.json) {
     session.output.note("no such jobs\n");
     return ExitCode::done;

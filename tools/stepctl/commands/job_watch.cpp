@@ -19,28 +19,27 @@ namespace {
 /// The lines of a job with bodies wait for the next look at those, to be merged with theirs.
 class TimelineFollower final : public Follower {
  public:
-  TimelineFollower(const Session& session, const Answer& answer, const json::object& job,
+  TimelineFollower(const Session& session, const Answer& answer, const api::Job& job,
                    bool wants_chunks)
       : session_(session),
         wants_chunks_(wants_chunks),
-        id_(text_at(job, "id")),
+        id_(job.id),
         board_(job),
         timeline_(job, Timeline::Detail::course) {
     if (has_bodies(job) && !session.json) bodies_.emplace(session.client, id_);
-    for (const json::value& entry : list_at(job, "steps")) {
-      if (!entry.is_object()) continue;
-      const std::string id = printable(text_at(entry.get_object(), "id"));
-      step_width_ = std::max(step_width_, width_of(id));
+    for (const api::Step& step : job.steps) {
+      step_width_ = std::max(step_width_, width_of(printable(step.id)));
     }
-    const std::optional<Instant> created = parse_instant(text_at(job, "created_at"));
+    const std::optional<Instant> created = parse_instant(job.created_at);
     if (created && answer.at) elapsed_before_ = std::max(Span{0}, *answer.at - *created);
   }
 
   void add_row(const Told& row) override {
     if (session_.json) return session_.output.print(compact(row.text) + "\n");
     if (row.text.find("\"snapshot_completed\"") != std::string::npos) look_for_functions();
-    board_.add_row(row.document);
-    timeline_.add_own_row(row.document);
+    const auto read = api::from_json<api::Row>(row.text);
+    board_.add_row(read);
+    timeline_.add_own_row(read);
     if (!bodies_) return print(timeline_.take());
     if (!bodies_->is_due()) return;
     read_bodies(*bodies_);
@@ -97,9 +96,9 @@ class TimelineFollower final : public Follower {
  private:
   /// A step whose type was unknown at first may turn out to be a workflow function.
   void look_for_functions() {
-    json::object job;
+    api::Job job;
     try {
-      job = parse_object(session_.client.get("/v1/jobs/" + encoded(id_)).body).value_or(job);
+      job = or_empty(response_in<api::Job>(session_.client.get("/v1/jobs/" + encoded(id_))));
     } catch (const Unreachable&) {
       return;
     } catch (const ConnectionLost&) {
@@ -110,20 +109,18 @@ class TimelineFollower final : public Follower {
   }
 
   void read_bodies(BodyWatch& bodies) {
-    const json::object tree = bodies.read();
+    const api::Tree tree = bodies.read();
     timeline_.add_tree(tree);
-    for (const json::value& entry : list_at(tree, "steps")) {
-      if (!entry.is_object()) continue;
-      const json::object& step = entry.get_object();
-      if (list_at(step, "bodies").empty() || member(step, "iterations") == nullptr) continue;
-      board_.add_progress({{"step", text_at(step, "path")}, {"note", iterations_text(step)}});
-      const bool is_partial = number_at(step, "from") != 0 || member(step, "next") != nullptr;
+    for (const api::TreeStep& step : tree.steps) {
+      if (step.bodies.empty() || step.iterations.empty()) continue;
+      board_.add_progress({{"step", step.path}, {"note", iterations_text(step)}});
+      const bool is_partial = or_empty(step.from) != 0 || step.next.value_or(std::nullopt);
       if (!is_partial || std::exchange(has_noted_pages_, true)) continue;
       const std::string part = is_function(step) ? "of a long function, only some operations"
                                                  : "of a long loop, only some iterations";
       session_.output.note(part + " are printed; for others see: " +
                            session_.command("job show " + id_ + " --journal --from " +
-                                            in_shell_quotes(text_at(step, "path") + "[0]")) +
+                                            in_shell_quotes(step.path + "[0]")) +
                            "\n");
     }
   }
@@ -153,8 +150,8 @@ class TimelineFollower final : public Follower {
 
 ExitCode run(const Session& session, const WatchJob& command) {
   const Answer first = session.client.get("/v1/jobs/" + encoded(command.id()));
-  const std::optional<json::object> job = parse_object(first.body);
-  if (!first.is_good() || !job) return refuse(session, first);
+  const auto job = response_in<api::Job>(first);
+  if (!job) return refuse(session, first);
   TimelineFollower follower(session, first, *job, command.asked.text("chunks") == "true");
   const Answer last = follow(session, command.id(), follower);
   follower.finish_chunks();

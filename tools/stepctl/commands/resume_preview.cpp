@@ -2,29 +2,24 @@
 
 #include <string>
 
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/job_fields.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
-#include "tools/stepctl/terminal/table.hpp"
-#include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
 namespace {
 
-std::string joined_paths(const json::array& paths) {
-  std::string text;
-  for (const json::value& path : paths) {
-    if (path.is_string()) text.append(text.empty() ? "" : ", ") += path.get_string();
-  }
+std::string joined_paths(const std::optional<std::vector<std::string>>& paths) {
+  const std::string text = comma_list(items_of(paths));
   return (text.empty() ? "nothing" : printable(text)) + "\n";
 }
 
-std::string resume_plan_text(const json::object& plan) {
-  std::string text = "job " + text_at(plan, "id") + "\n";
-  text += "  keeps               " + joined_paths(list_at(plan, "kept"));
-  text += "  runs with old keys  " + joined_paths(list_at(plan, "same_key"));
-  text += "  runs with new keys  " + joined_paths(list_at(plan, "new_key"));
-  const json::array& cleanups = list_at(plan, "cleanups");
-  if (!cleanups.empty()) text += "  asks first about    " + joined_paths(cleanups);
+std::string resume_plan_text(const api::RerunPlan& plan) {
+  std::string text = "job " + plan.id + "\n";
+  text += "  keeps               " + joined_paths(plan.kept);
+  text += "  runs with old keys  " + joined_paths(plan.same_key);
+  text += "  runs with new keys  " + joined_paths(plan.new_key);
+  if (!items_of(plan.cleanups).empty())
+    text += "  asks first about    " + joined_paths(plan.cleanups);
   return text;
 }
 
@@ -36,9 +31,9 @@ Answer fetch_resume_plan(const Session& session, const ActOnJob& command, const 
 }
 
 ExitCode print_resume_plan(const Session& session, const Answer& answer) {
-  const std::optional<json::object> plan = parse_object(answer.body);
-  if (!answer.is_good() || !plan) return refuse(session, answer);
-  const std::string refusal = text_at(*plan, "refusal");
+  const auto plan = response_in<api::RerunPlan>(answer);
+  if (!plan) return refuse(session, answer);
+  const std::string refusal = or_empty(plan->refusal);
   if (session.json) {
     session.output.print(indented(answer.body));
   } else if (refusal.empty()) {
@@ -51,12 +46,6 @@ ExitCode print_resume_plan(const Session& session, const Answer& answer) {
 
 }  // namespace
 
-std::string repeated_effects(const json::object& answer) {
-  std::string named = printable(comma_list(list_at(answer, "repeats")));
-  if (!true_at(answer, "repeats_more")) return named;
-  return named.empty() ? "its steps" : named + " and more";
-}
-
 ExitCode preview_resume(const Session& session, const ActOnJob& command) {
   if (!command.is_on_many())
     return print_resume_plan(session,
@@ -67,19 +56,19 @@ ExitCode preview_resume(const Session& session, const ActOnJob& command) {
   ExitCode code = ExitCode::done;
   for (bool has_more = true; has_more;) {
     const Answer answer = send(session.client, list);
-    const std::optional<json::object> page = parse_object(answer.body);
-    if (!answer.is_good() || !page) return refuse(session, answer);
-    for (const json::value& job : list_at(*page, "jobs")) {
-      if (!job.is_object() || !object_at(job.get_object(), "rerun").empty()) continue;
-      const Answer plan = fetch_resume_plan(session, command, text_at(job.get_object(), "id"));
-      if (true_at(parse_object(plan.body).value_or(json::object()), "already_rerun")) continue;
+    const auto page = response_in<api::JobPage>(answer);
+    if (!page) return refuse(session, answer);
+    for (const api::JobLine& job : page->jobs) {
+      if (job.rerun) continue;
+      const Answer plan = fetch_resume_plan(session, command, job.id);
+      if (or_empty(response_in<api::RerunPlan>(plan)).already_rerun == true) continue;
       if (print_resume_plan(session, plan) == ExitCode::done) {
         ++resumable;
       } else {
         code = ExitCode::refused;
       }
     }
-    list.set("before", text_at(*page, "next"));
+    list.set("before", or_empty(page->next));
     has_more = !list.text("before").empty();
   }
   session.output.note(counted(resumable, "job") + " can be resumed; nothing was done\n");

@@ -3,6 +3,7 @@
 #include <set>
 
 #include "tools/stepctl/views/job_tree.hpp"
+#include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -19,9 +20,9 @@ class CrashPrinter final {
  public:
   explicit CrashPrinter(Output& output) : output_(output) {}
 
-  /// `holder` is a step or a journal entry. It returns whether that has a stack trace.
-  bool print(const std::string& path, const json::object& holder) {
-    const json::object& details = object_at(object_at(holder, "error"), "details");
+  /// Returns whether the error has a stack trace.
+  bool print(const std::string& path, const api::Error& error) {
+    const json::object details = object_of(error.details);
     const std::string trace = crash_lines(list_at(details, "backtrace"));
     if (trace.empty()) return false;
     if (!shown_.insert(trace).second) return true;
@@ -33,23 +34,11 @@ class CrashPrinter final {
   }
 
   /// Prints the last crash in a journal. `path` is that of a body, or empty for the job itself.
-  void print_last(const std::string& path, const json::array& rows) {
+  void print_last(const std::string& path, const std::vector<api::Row>& rows) {
     for (auto row = rows.rbegin(); row != rows.rend(); ++row) {
-      if (!row->is_object()) continue;
-      for (const json::value& value : list_at(row->get_object(), "entries")) {
-        const json::object* entry = value.if_object();
-        if (entry != nullptr && print(path.empty() ? text_at(*entry, "step") : path, *entry))
-          return;
+      for (const api::Entry& entry : entries_of(*row)) {
+        if (print(path.empty() ? or_empty(entry.step) : path, or_empty(entry.error))) return;
       }
-    }
-  }
-
-  void print_bodies(const json::object& step) {
-    for (const json::value& value : list_at(step, "bodies")) {
-      if (!value.is_object()) continue;
-      const json::object& run = object_at(value.get_object(), "run");
-      if (!was_ended_by_crash(object_at(run, "job"))) continue;
-      print_last(text_at(value.get_object(), "path"), list_at(run, "rows"));
     }
   }
 
@@ -66,26 +55,28 @@ class CrashPrinter final {
 
 }  // namespace
 
-bool was_ended_by_crash(const json::object& job) {
-  const std::string reason = text_at(job, "reason");
+bool was_ended_by_crash(const api::Job& job) {
+  const std::string reason = or_empty(job.reason);
   return reason.find(": crashed: ") != reason.npos || reason.find(": killed: ") != reason.npos;
 }
 
-void print_crashes(const Session& session, const json::object& job, const json::object& tree,
-                   const json::array& rows) {
+void print_crashes(const Session& session, const api::Job& job, const api::Tree& tree,
+                   const std::vector<api::Row>& rows) {
   CrashPrinter printer(session.output);
   // A step repeats the error of its body, so bodies come first: they have the more exact path.
-  for (const json::value& step : list_at(tree, "steps")) {
-    if (step.is_object()) printer.print_bodies(step.get_object());
+  for (const api::TreeStep& step : tree.steps) {
+    for (const api::TreeBody& body : step.bodies) {
+      if (was_ended_by_crash(body.run.job)) printer.print_last(body.path, body.run.rows);
+    }
   }
   const std::vector<TreeLine> lines = tree_lines(job, tree);
   for (auto line = lines.rbegin(); line != lines.rend(); ++line) {
-    if (line->step != nullptr) printer.print(line->path, *line->step);
+    if (line->step != nullptr) printer.print(line->path, or_empty(line->step->error));
   }
   printer.print_last("", rows);
   if (!printer.has_printed()) return;
-  session.output.note(
-      "\nrepeat the call under gdb: " + session.command("job debug " + text_at(job, "id")) + "\n");
+  session.output.note("\nrepeat the call under gdb: " + session.command("job debug " + job.id) +
+                      "\n");
 }
 
 }  // namespace stepd::stepctl

@@ -1,20 +1,22 @@
+#include "tools/stepctl/client/job_fields.hpp"
 #include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
 namespace {
 
-Cell latency_cell(const json::object& bucket, std::string_view name) {
-  const json::object& latency = object_at(bucket, "latency_ms");
-  if (latency.empty()) return {};
-  return {span_text(std::chrono::milliseconds(number_at(latency, name)))};
+Cell latency_cell(const api::JobHistoryBucket& bucket,
+                  api::Integer api::JobHistoryBucketLatencyMs::*percentile) {
+  if (!bucket.latency_ms) return {};
+  return {span_text(std::chrono::milliseconds(((*bucket.latency_ms).*percentile).value))};
 }
 
 /// Returns, for example, " at crm (3), pay (1)".
-std::string shares_text(std::string_view preposition, const json::object& jobs_by_name) {
+std::string shares_text(std::string_view preposition,
+                        const std::optional<api::Map<api::Integer>>& jobs_by_name) {
   std::string text;
-  for (const auto& each : jobs_by_name) {
-    text.append(text.empty() ? preposition : ", ").append(each.key());
-    text.append(" (").append(text_at(jobs_by_name, each.key())).append(")");
+  for (const auto& [name, jobs] : items_of(jobs_by_name)) {
+    text.append(text.empty() ? preposition : ", ").append(name);
+    text.append(" (").append(std::to_string(jobs)).append(")");
   }
   return text;
 }
@@ -32,20 +34,21 @@ std::string group_command(const Asked& asked) {
 
 /// With --quiet the total.
 ExitCode view_job_counts(const Session& session, const Answered& answered) {
-  const json::object& counts = answered.document;
+  const auto counts = answered.as<api::JobCounts>();
   if (session.output.quiet()) {
-    session.output.print(text_at(counts, "total") + "\n");
+    session.output.print(std::to_string(counts.total) + "\n");
     return ExitCode::done;
   }
   Table table({});
-  add_line(table, "total", text_at(counts, "total"), Tone::strong);
-  const json::object& states = object_at(counts, "states");
+  add_line(table, "total", std::to_string(counts.total), Tone::strong);
+  // The states are read by their names, so that those of a newer daemon are shown too.
+  const json::object& states = object_at(answered.document, "states");
   for (const auto& state : states) {
     const std::string name(state.key());
     if (number_at(states, name) != 0) add_line(table, name, text_at(states, name));
   }
-  if (number_at(counts, "attention") != 0) {
-    add_line(table, "attention", text_at(counts, "attention"), Tone::bad);
+  if (counts.attention != 0) {
+    add_line(table, "attention", std::to_string(counts.attention), Tone::bad);
   }
   session.output.print(table.text(session.output.out()));
   return ExitCode::done;
@@ -56,22 +59,19 @@ ExitCode view_job_history(const Session& session, const Answered& answered) {
   Table table({"FROM", "SUBMITTED", "SUCCEEDED", "FAILED", "CANCELLED", "UNSETTLED", "BACKLOG",
                "P50", "P95"});
   bool has_rows = false;
-  for (const json::value& entry : list_at(answered.document, "buckets")) {
-    if (!entry.is_object()) continue;
-    const json::object& bucket = entry.get_object();
-    if (number_at(bucket, "submitted") == 0 && number_at(bucket, "backlog") == 0) continue;
+  for (const api::JobHistoryBucket& bucket : answered.as<api::JobHistory>().buckets) {
+    if (bucket.submitted == 0 && bucket.backlog == 0) continue;
     has_rows = true;
-    const std::optional<Instant> since = parse_instant(text_at(bucket, "since"));
-    table.add(
-        {{since ? local_text(*since) : "", Tone::dim},
-         {text_at(bucket, "submitted")},
-         {text_at(bucket, "succeeded")},
-         {text_at(bucket, "failed"), number_at(bucket, "failed") == 0 ? Tone::plain : Tone::bad},
-         {text_at(bucket, "cancelled")},
-         {text_at(bucket, "unsettled")},
-         {text_at(bucket, "backlog")},
-         latency_cell(bucket, "p50"),
-         latency_cell(bucket, "p95")});
+    const std::optional<Instant> since = parse_instant(bucket.since);
+    table.add({{since ? local_text(*since) : "", Tone::dim},
+               {std::to_string(bucket.submitted)},
+               {std::to_string(bucket.succeeded)},
+               {std::to_string(bucket.failed), bucket.failed == 0 ? Tone::plain : Tone::bad},
+               {std::to_string(bucket.cancelled)},
+               {std::to_string(bucket.unsettled)},
+               {std::to_string(bucket.backlog)},
+               latency_cell(bucket, &api::JobHistoryBucketLatencyMs::p50),
+               latency_cell(bucket, &api::JobHistoryBucketLatencyMs::p95)});
   }
   if (has_rows) {
     session.output.print(table.text(session.output.out()));
@@ -82,28 +82,25 @@ ExitCode view_job_history(const Session& session, const Answered& answered) {
 }
 
 ExitCode view_failures(const Session& session, const Answered& answered) {
-  const json::array& failures = list_at(answered.document, "failures");
+  const auto page = answered.as<api::Failures>();
   const bool is_of_retries = !answered.asked.text("retrying").empty();
   const std::string hint =
       is_of_retries ? "" : "for steps that are still being retried, add --retrying\n";
-  if (failures.empty()) {
+  if (page.failures.empty()) {
     session.output.note("no such failures\n" + hint);
     return ExitCode::done;
   }
   Table table({"JOBS", "STEP TYPE", "ERROR"});
-  for (const json::value& entry : failures) {
-    if (!entry.is_object()) continue;
-    const json::object& group = entry.get_object();
-    const std::string code = text_at(group, "error");
-    const std::string cause = (code.empty() ? "(any)" : code) +
-                              shares_text(" at ", object_at(group, "connections")) +
-                              shares_text(" in ", object_at(group, "workflows"));
-    table.add({{text_at(group, "jobs") + (true_at(group, "at_least") ? "+" : "")},
-               {text_at(group, "step_type")},
+  for (const api::FailuresFailure& group : page.failures) {
+    const std::string cause = group.error.value_or("(any)") +
+                              shares_text(" at ", group.connections) +
+                              shares_text(" in ", group.workflows);
+    table.add({{std::to_string(group.jobs) + (or_empty(group.at_least) ? "+" : "")},
+               {group.step_type},
                {cause}});
   }
   session.output.print(table.text(session.output.out()));
-  if (true_at(answered.document, "more")) session.output.note("there are more: --limit N\n");
+  if (page.more) session.output.note("there are more: --limit N\n");
   session.output.note("list a group: " + session.command(group_command(answered.asked)) + "\n" +
                       hint);
   return ExitCode::done;

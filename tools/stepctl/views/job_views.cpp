@@ -16,20 +16,10 @@ namespace {
 
 std::string path_of(const std::string& id) { return "/v1/jobs/" + encoded(id); }
 
-std::string json_of(const json::object& object, std::string_view name) {
-  const json::value* value = member(object, name);
-  return value == nullptr ? "" : one_line(*value);
-}
-
 /// Which job it was made from, and how.
-std::string origin_text(const json::object& job) {
-  const json::object& origin = object_at(job, "origin");
-  if (origin.empty()) return {};
-  if (true_at(origin, "resumed"))
-    return "rerun of " + text_at(origin, "job") + " from where it failed";
-  const std::string from = text_at(origin, "from");
-  return text_at(origin, "kind") + " of " + text_at(origin, "job") +
-         (from.empty() ? "" : " from step " + from);
+std::string origin_text(const api::JobOrigin& origin) {
+  if (or_empty(origin.resumed)) return "rerun of " + origin.job + " from where it failed";
+  return origin.kind + " of " + origin.job + (origin.from ? " from step " + *origin.from : "");
 }
 
 /// How the last of its undos stands. One that has left something is gone on with by a rerun of it.
@@ -40,13 +30,12 @@ std::string undo_text(const std::string& by, const std::string& state) {
   return by + " failed and left effects: to undo them, rerun it (stepctl job rerun " + by + ")";
 }
 
-void add_undo(Table& table, const json::object& job) {
-  const json::object& undo = object_at(job, "undo");
-  if (undo.empty()) return;
-  const std::string by = text_at(undo, "job");
-  const std::string state = text_at(undo, "state");
+void add_undo(Table& table, const api::Job& job) {
+  if (!job.undo) return;
+  const std::string& by = job.undo->job;
+  const std::string state = or_empty(job.undo->state);
   // An undo that another one goes on with is not undone itself.
-  if (text_at(object_at(job, "origin"), "kind") == "undo") {
+  if (or_empty(job.origin).kind == "undo") {
     return add_line(table, "resumed by", by + " (" + (state.empty() ? "removed" : state) + ")",
                     tone_of_state(state));
   }
@@ -54,169 +43,148 @@ void add_undo(Table& table, const json::object& job) {
 }
 
 /// Only the parent of a body knows whether its step is a workflow function.
-bool is_operation(const Session& session, const json::object& job) {
-  const json::object& place = object_at(job, "body_of");
-  if (member(place, "iteration") == nullptr) return false;
-  const json::object parent = parse_object(session.client.get(path_of(text_at(place, "job"))).body)
-                                  .value_or(json::object{});
-  return std::ranges::any_of(list_at(parent, "steps"), [&place](const json::value& step) {
-    return step.is_object() && is_function(step.get_object()) &&
-           text_at(step.get_object(), "id") == text_at(place, "step");
+bool is_operation(const Session& session, const api::JobBodyOf& place) {
+  if (!place.iteration) return false;
+  const api::Job parent = or_empty(response_in<api::Job>(session.client.get(path_of(place.job))));
+  return std::ranges::any_of(parent.steps, [&place](const api::Step& step) {
+    return is_function(step) && step.id == place.step;
   });
 }
 
-void add_kin(const Session& session, Table& table, const json::object& job) {
-  for (const json::value& entry : list_at(job, "derived")) {
-    if (!entry.is_object() || text_at(entry.get_object(), "kind") == "undo") continue;
-    add_line(table, "rerun as", text_at(entry.get_object(), "job"));
+void add_kin(const Session& session, Table& table, const api::Job& job) {
+  for (const api::JobDerived& derived : job.derived) {
+    if (derived.kind != "undo") add_line(table, "rerun as", derived.job);
   }
   add_undo(table, job);
   add_submitted_jobs(table, job);
-  const json::object& parent = object_at(job, "parent");
-  const std::string body_of = body_of_text(job, is_operation(session, job));
-  add_line(table, "runs", body_of);
-  if (!parent.empty() && body_of.empty()) {
-    add_line(table, "parent", text_at(parent, "id") + ", with the key " + text_at(parent, "key"));
+  if (job.body_of) {
+    add_line(table, "runs", body_of_text(*job.body_of, is_operation(session, *job.body_of)));
+  } else if (job.parent) {
+    add_line(table, "parent", job.parent->id + ", with the key " + job.parent->key);
   }
-  const json::object& message = object_at(job, "message");
-  const std::string message_id = text_at(message, "id");
-  if (!message_id.empty()) {
-    add_line(
-        table, "message",
-        text_at(message, "type") + " " + message_id + ", for " + text_at(message, "subscriber"));
-  } else if (!message.empty()) {
-    add_line(table, "saga", text_at(message, "subscriber") + " " + text_at(message, "correlation"));
+  if (const auto& message = job.message; message && message->id) {
+    add_line(table, "message",
+             or_empty(message->type) + " " + *message->id + ", for " + message->subscriber);
+  } else if (message) {
+    add_line(table, "saga", message->subscriber + " " + message->correlation);
   }
-  const json::object& children = object_at(job, "children");
   // The children of a function are its operations, which are listed as its steps.
-  const json::array& steps = list_at(job, "steps");
-  const bool are_operations =
-      steps.size() == 1 && steps[0].is_object() && is_function(steps[0].get_object());
-  if (children.empty() || are_operations) return;
-  const std::int64_t unsuccessful = number_at(children, "unsuccessful");
+  if (!job.children || (job.steps.size() == 1 && is_function(job.steps[0]))) return;
+  const auto& [started, settled, unsuccessful] = *job.children;
   add_line(table, "children",
-           text_at(children, "started") + ", " + text_at(children, "settled") + " settled" +
+           std::to_string(started) + ", " + std::to_string(settled) + " settled" +
                (unsuccessful == 0 ? "" : ", " + std::to_string(unsuccessful) + " unsuccessful") +
-               " (see: stepctl job children " + text_at(job, "id") + ")");
+               " (see: stepctl job children " + job.id + ")");
 }
 
 /// The queue and the schedule have lines of their own, so their tags are left out.
-void add_tags(Table& table, const json::object& job) {
-  const json::object& tags = object_at(job, "tags");
-  for (const auto& tag : tags) {
-    const std::string name(tag.key());
-    if ((name == "queue" || name == "schedule") && member(job, name) != nullptr) continue;
-    add_line(table, "tag", std::string(name).append("=").append(text_at(tags, name)));
+void add_tags(Table& table, const api::Job& job) {
+  for (const auto& [name, value] : items_of(job.tags)) {
+    if ((name == "queue" && job.queue) || (name == "schedule" && job.schedule)) continue;
+    add_line(table, "tag", std::string(name).append("=").append(value));
   }
 }
 
-void add_admission(Table& table, const json::object& job, std::optional<Instant> now) {
-  add_line(table, "queue", text_at(job, "queue"));
-  if (const json::object& schedule = object_at(job, "schedule"); !schedule.empty()) {
+void add_admission(Table& table, const api::Job& job, std::optional<Instant> now) {
+  add_line(table, "queue", or_empty(job.queue));
+  if (const auto& schedule = job.schedule) {
     add_line(table, "schedule",
-             text_at(schedule, "name") + ", for " + moment(schedule, "scheduled_at", std::nullopt));
+             schedule->name + ", for " + moment(schedule->scheduled_at, std::nullopt));
   }
-  add_line(table, "run at", moment(job, "run_at", now));
+  add_line(table, "run at", moment(job.run_at, now));
 }
 
-std::string attention_text(const json::object& job) {
-  const json::object& trouble = object_at(job, "trouble");
-  if (trouble.empty()) return "needed";
-  const std::string path = text_at(trouble, "path");
-  const std::string code = text_at(object_at(trouble, "error"), "code");
-  return "needed at " + (path.empty() ? text_at(trouble, "job") : path) +
+std::string attention_text(const api::Job& job) {
+  if (!job.trouble) return "needed";
+  const std::string code = or_empty(job.trouble->error).code;
+  return "needed at " + job.trouble->path.value_or(job.trouble->job) +
          (code.empty() ? "" : " (" + code + ")");
 }
 
-void print_head(const Session& session, const json::object& job, std::optional<Instant> now) {
-  const std::string state = text_at(job, "state");
-  const std::string tenant = text_at(job, "tenant");
+void print_head(const Session& session, const api::Job& job, std::optional<Instant> now) {
   Table table({});
-  add_line(table, "job", text_at(job, "id"), Tone::strong);
-  add_line(table, "name", text_at(job, "name"));
-  if (const json::object& workflow = object_at(job, "workflow"); !workflow.empty()) {
-    add_line(table, "workflow", text_at(workflow, "name") + "@" + text_at(workflow, "version"));
+  add_line(table, "job", job.id, Tone::strong);
+  add_line(table, "name", job.name);
+  if (const auto workflow = job.workflow.value_or(std::nullopt)) {
+    add_line(table, "workflow", workflow->name + "@" + std::to_string(workflow->version));
   }
-  add_line(table, "key", text_at(job, "key"));
-  if (tenant != "default") add_line(table, "tenant", tenant);
+  add_line(table, "key", or_empty(job.key));
+  if (job.tenant != "default") add_line(table, "tenant", job.tenant);
   add_tags(table, job);
-  add_line(table, "imported", moment(job, "imported_at", now));
-  add_line(table, "by", text_at(job, "submitted_by"));
-  add_line(table, "state", state, tone_of_state(state));
-  if (const std::string end = text_at(job, "settles_as"); !end.empty()) {
+  add_line(table, "imported", moment(or_empty(job.imported_at), now));
+  add_line(table, "by", or_empty(job.submitted_by));
+  add_line(table, "state", job.state, tone_of_state(job.state));
+  if (const std::string end = or_empty(job.settles_as); !end.empty()) {
     add_line(table, "finally", "under way; the job then settles as " + end, tone_of_state(end));
   }
-  add_line(table, "reason", text_at(job, "reason"));
-  if (true_at(job, "attention")) add_line(table, "attention", attention_text(job), Tone::bad);
-  add_line(table, "origin", origin_text(job));
+  add_line(table, "reason", or_empty(job.reason));
+  if (job.attention) add_line(table, "attention", attention_text(job), Tone::bad);
+  if (job.origin) add_line(table, "origin", origin_text(*job.origin));
   add_kin(session, table, job);
-  if (text_at(job, "pin") != "compatible") add_line(table, "pin", text_at(job, "pin"));
-  if (number_at(job, "priority") != 0) add_line(table, "priority", text_at(job, "priority"));
-  add_line(table, "submitted", moment(job, "created_at", now));
+  if (job.pin != "compatible") add_line(table, "pin", job.pin);
+  if (job.priority != 0) add_line(table, "priority", std::to_string(job.priority));
+  add_line(table, "submitted", moment(job.created_at, now));
   add_admission(table, job, now);
-  const auto created = parse_instant(text_at(job, "created_at"));
-  const auto settled = parse_instant(text_at(job, "settled_at"));
+  const auto created = parse_instant(job.created_at);
+  const auto settled = parse_instant(or_empty(job.settled_at));
   if (created && settled) {
     add_line(table, "settled", local_text(*settled) + ", after " + span_text(*settled - *created));
   }
-  add_line(table, "deadline", moment(job, "deadline", now));
-  if (!object_at(job, "args").empty()) add_line(table, "args", json_of(job, "args"));
+  add_line(table, "deadline", moment(job.deadline, now));
+  if (!object_of(job.args).empty()) add_line(table, "args", json_line(job.args));
   add_values(table, job);
-  add_line(table, "output", json_of(job, "output"));
-  add_line(table, "no output", error_text(job, "output_error"), Tone::bad);
-  if (!list_at(job, "left").empty()) add_line(table, "left", json_of(job, "left"), Tone::warn);
+  add_line(table, "output", json_line(job.output));
+  add_line(table, "no output", error_text(job.output_error), Tone::bad);
+  if (!job.left.empty()) add_line(table, "left", one_line(json::value_from(job.left)), Tone::warn);
   session.output.print(table.text(session.output.out()));
 }
 
-std::string attempts_of(const json::object& step) {
-  const std::int64_t attempts = number_at(step, "attempts");
-  const std::int64_t calls = number_at(step, "calls");
-  if (calls == attempts) return std::to_string(attempts);
-  return std::to_string(attempts) + " (" + std::to_string(calls) + " calls)";
+std::string attempts_of(const api::Step& step) {
+  if (step.calls == step.attempts) return std::to_string(step.attempts);
+  return std::to_string(step.attempts) + " (" + std::to_string(step.calls) + " calls)";
 }
 
-std::string remark_of(const json::object& step, std::optional<Instant> now) {
-  std::string text = error_text(step);
-  if (const json::object& progress = object_at(step, "progress"); !progress.empty()) {
-    const std::int64_t permille = number_at(progress, "permille");
-    std::string report = text_at(progress, "note");
+std::string remark_of(const api::Step& step, std::optional<Instant> now) {
+  std::string text = error_text(step.error);
+  if (step.progress) {
+    const std::int64_t permille = step.progress->permille;
+    std::string report = step.progress->note;
     if (permille > 0 || report.empty()) {
       report = std::to_string(permille / 10) + " %" + (report.empty() ? "" : " ") + report;
     }
     text = report + (text.empty() ? "" : "; ") + text;
   }
-  const std::optional<Instant> due = parse_instant(text_at(step, "due"));
+  const std::optional<Instant> due = parse_instant(or_empty(step.due));
   if (due) text = "due " + relative_text(*due, now) + (text.empty() ? "" : "; ") + text;
-  if (text.empty()) text = json_of(step, "output");
+  if (text.empty()) text = json_line(step.output);
   return text;
 }
 
-std::vector<Cell> step_cells(const TreeLine& line, const json::object& step,
+std::vector<Cell> step_cells(const TreeLine& line, const api::Step& step,
                              std::optional<Instant> now) {
-  const bool runs_bodies =
-      member(step, "flow") != nullptr || is_function(step) || line.loop != nullptr;
-  std::string state = is_discarded(step) ? "cancelled" : text_at(step, "state");
+  const bool runs_bodies = step.flow || is_function(step) || line.loop != nullptr;
+  std::string state = is_discarded(step.state, step.error) ? "cancelled" : step.state;
   const bool has_bug = is_function(step) && state == "retrying";
-  std::string attempts = has_bug ? text_at(step, "attempts") : "";
+  std::string attempts = has_bug ? std::to_string(step.attempts) : "";
   if (!runs_bodies) attempts = attempts_of(step);
-  if (const std::string worker = text_at(step, "worker"); !worker.empty() && !runs_bodies)
+  if (const std::string worker = or_empty(step.worker); !worker.empty() && !runs_bodies)
     attempts += " on " + worker;
   if (runs_bodies && state == "suspended") state = "waiting";
-  const std::string phase = text_at(step, "phase");
+  const std::string& phase = step.phase;
   const bool told =
       phase == "execute" || phase.empty() || state == "compensated" || state == "left";
-  const char* doubt = true_at(step, "compensated_in_doubt") ? " (in doubt)" : "";
+  const char* doubt = or_empty(step.compensated_in_doubt) ? " (in doubt)" : "";
   std::string remark = remark_of(step, now);
   if (remark.empty() && line.loop != nullptr) remark = iterations_text(*line.loop);
   return {{std::string(2 * line.depth, ' ') + line.path},
-          {line.role + type_text(step, "type"), Tone::dim},
+          {line.role + type_text(step.flow, step.type), Tone::dim},
           {(told ? state : phase + ": " + state) + doubt, tone_of_state(state)},
-          {text_at(step, "effect")},
+          {step.effect},
           {std::move(attempts)},
           {std::move(remark)}};
 }
 
-void print_steps(const Session& session, const json::object& job, const json::object& tree,
+void print_steps(const Session& session, const api::Job& job, const api::Tree& tree,
                  std::optional<Instant> now) {
   Table table({"STEP", "TYPE", "STATE", "EFFECT", "ATTEMPTS", "ERROR OR OUTPUT"});
   for (const TreeLine& line : tree_lines(job, tree)) {
@@ -235,45 +203,40 @@ void print_steps(const Session& session, const json::object& job, const json::ob
   session.output.print("\n" + table.text(session.output.out()));
   if (const std::int64_t lost = count_lost_waits(tree); lost > 0) {
     session.output.note("not shown: " + counted(lost, "wait") + " that lost a race (see: " +
-                        session.command("job children " + text_at(job, "id")) + ")\n");
+                        session.command("job children " + job.id) + ")\n");
   }
-  if (true_at(tree, "truncated")) {
+  if (tree.truncated) {
     session.output.note("not all bodies are shown; name one with --from, or see: " +
-                        session.command("job children " + text_at(job, "id")) + "\n");
+                        session.command("job children " + job.id) + "\n");
   }
 }
 
-void print_control_flow(const Session& session, const json::object& job) {
+void print_control_flow(const Session& session, const api::Job& job) {
   Table table({"STEP", "CONTROL FLOW"});
   bool has_lines = false;
-  for (const json::value& entry : list_at(job, "steps")) {
-    if (!entry.is_object()) continue;
-    const json::object& step = entry.get_object();
-    const json::object& condition = object_at(step, "condition");
-    std::string id = text_at(step, "id");
+  for (const api::Step& step : job.steps) {
+    std::string id = step.id;
     const auto add = [&](std::string line) {
       if (line.empty()) return;
       table.add({{std::exchange(id, " ")}, {std::move(line)}});
       has_lines = true;
     };
     std::vector<FlowPart> parts = flow_parts(step);
-    if (!step.contains("flow") && !condition.empty()) add("if " + text_at(condition, "if"));
-    if (true_at(step, "finally")) continue;
+    if (!step.flow && step.condition) add("if " + step.condition->if_);
+    if (or_empty(step.finally)) continue;
     for (FlowPart& part : parts) add(std::move(part.label));
-    add(choice_text(condition));
+    add(choice_text(or_empty(step.condition)));
     if (!is_function(step)) add(iterations_text(step));
   }
   if (has_lines) session.output.print("\n" + table.text(session.output.out()));
 }
 
 /// A line for each reason: the step, or "-" for the job as a whole, and the code.
-std::string codes_of(const json::object& answer) {
+std::string codes_of(const api::Why& why) {
   std::string lines;
-  for (const json::value& entry : list_at(answer, "reasons")) {
-    if (!entry.is_object()) continue;
-    const std::string step = text_at(entry.get_object(), "step");
-    lines +=
-        (step.empty() ? "-" : escaped(step)) + " " + text_at(entry.get_object(), "code") + "\n";
+  for (const api::WhyReason& reason : why.reasons) {
+    const std::string step = or_empty(reason.step);
+    lines += (step.empty() ? "-" : escaped(step)) + " " + reason.code + "\n";
   }
   return lines;
 }
@@ -285,13 +248,12 @@ struct Explanation {
 
 /// The daemon appends a reason's only `next` request to its message, in parentheses. The rest may
 /// quote a step's error and stays as it is.
-Explanation explanation_of(const json::object& reason) {
-  const std::string message = text_at(reason, "message");
-  if (message.empty()) return {spoken(text_at(reason, "code")), {}};
-  const json::array& next = list_at(reason, "next");
-  if (next.size() != 1 || !next.front().is_string() || !message.ends_with(')'))
-    return {message, {}};
-  const std::string request(next.front().get_string());
+Explanation explanation_of(const api::WhyReason& reason) {
+  const std::string& message = reason.message;
+  if (message.empty()) return {spoken(reason.code), {}};
+  const auto next = items_of(reason.next);
+  if (next.size() != 1 || !message.ends_with(')')) return {message, {}};
+  const std::string& request = next.front();
   const std::string opening = request.starts_with("GET ") ? " (see: " : " (";
   const auto at = message.rfind(opening + request);
   if (at == std::string::npos) return {message, {}};
@@ -303,34 +265,31 @@ Explanation explanation_of(const json::object& reason) {
 }
 
 /// The commands that decide about a step in a body, by its path from the job `id`.
-std::vector<std::string> commands_by_path(const std::string& id, const json::object& reason) {
-  const std::string code = text_at(reason, "code");
-  if (member(reason, "path") == nullptr || (code != "parked" && code != "retrying")) return {};
-  const std::string place = id + " " + in_shell_quotes(text_at(reason, "path"));
+std::vector<std::string> commands_by_path(const std::string& id, const api::WhyReason& reason) {
+  const std::string& code = reason.code;
+  if (!reason.path || (code != "parked" && code != "retrying")) return {};
+  const std::string place = id + " " + in_shell_quotes(or_empty(reason.path));
   std::vector<std::string> commands{"job retry " + place};
   if (code != "parked") return commands;
-  const bool undoes = text_at(reason, "phase") == "compensate";
+  const bool undoes = or_empty(reason.phase) == "compensate";
   commands.push_back("job resolve " + place + " --reason TEXT " +
                      (undoes ? "--undone" : "[--output JSON | --none]"));
   commands.push_back("job skip " + place + " --reason TEXT");
-  const auto abandons = [](const json::value& request) {
-    return request.is_string() && request.get_string().ends_with(":abandon");
-  };
-  if (std::ranges::any_of(list_at(reason, "next"), abandons)) {
+  const auto abandons = [](const std::string& request) { return request.ends_with(":abandon"); };
+  if (std::ranges::any_of(items_of(reason.next), abandons)) {
     commands.push_back("job abandon " + place + " --reason TEXT");
   }
   return commands;
 }
 
 /// What an operator can do about parked steps.
-std::string parked_hint(const Session& session, const json::object& job) {
+std::string parked_hint(const Session& session, const api::Job& job) {
   // The steps of a message saga's instance cannot be skipped or resolved.
-  const json::object& message = object_at(job, "message");
-  const bool is_instance = !message.empty() && text_at(message, "id").empty();
-  for (const json::value& entry : list_at(job, "steps")) {
-    if (!entry.is_object() || text_at(entry.get_object(), "state") != "parked") continue;
-    const std::string place = text_at(job, "id") + " " + text_at(entry.get_object(), "id");
-    const bool undoes = text_at(entry.get_object(), "phase") == "compensate";
+  const bool is_instance = job.message && !job.message->id;
+  for (const api::Step& step : job.steps) {
+    if (step.state != "parked") continue;
+    const std::string place = job.id + " " + step.id;
+    const bool undoes = step.phase == "compensate";
     std::string text = "decide with one of\n";
     const auto offer = [&](const std::string& verb, const std::string& flags) {
       // NOLINTNEXTLINE(performance-inefficient-string-concatenation): a few short lines
@@ -338,13 +297,11 @@ std::string parked_hint(const Session& session, const json::object& job) {
     };
     offer("retry", "");
     if (!is_instance) {
-      const std::string truth =
-          is_function(entry.get_object()) ? "[--output JSON]" : "[--output JSON | --none]";
+      const std::string truth = is_function(step) ? "[--output JSON]" : "[--output JSON | --none]";
       offer("resolve", " --reason TEXT " + (undoes ? "--undone" : truth));
       offer("skip", " --reason TEXT");
     }
-    const bool may_turn_back =
-        !undoes && !true_at(job, "past_pivot") && !job.contains("settles_as");
+    const bool may_turn_back = !undoes && !job.past_pivot && !job.settles_as;
     if (may_turn_back) offer("abandon", " --reason TEXT");
     return text;
   }
@@ -353,39 +310,36 @@ std::string parked_hint(const Session& session, const json::object& job) {
 
 /// All rows, as they came, in one JSON array; absent after a refusal, which has been said.
 struct Journal {
-  json::array rows;
+  std::vector<api::Row> rows;
   std::string text = "[";
 };
 
 std::optional<Journal> read_journal(const Session& session, const std::string& id) {
   Journal journal;
-  std::string after = "0";
+  std::int64_t after = 0;
   while (true) {
     const Answer answer =
-        session.client.get(path_of(id) + "/journal?limit=500&after=" + encoded(after));
-    const std::optional<json::object> page = parse_object(answer.body);
-    if (!answer.is_good() || !page) {
+        session.client.get(path_of(id) + "/journal?limit=500&after=" + std::to_string(after));
+    const auto page = response_in<api::JournalPage>(answer);
+    if (!page) {
       refuse(session, answer);
       return std::nullopt;
     }
-    const json::array& rows = list_at(*page, "rows");
+    const std::vector<api::Row>& rows = page->rows;
     if (!journal.rows.empty() && !rows.empty()) journal.text += ",";
     journal.text += elements_text(answer.body, "rows");
     journal.rows.insert(journal.rows.end(), rows.begin(), rows.end());
-    const std::string next = text_at(*page, "next");
-    if (next.empty() || next == after) break;
-    after = next;
+    if (!page->next || *page->next == after) break;
+    after = *page->next;
   }
   journal.text += "]";
   return journal;
 }
 
-void print_timeline(const Session& session, const json::object& job, const json::object& tree,
-                    const json::array& rows) {
+void print_timeline(const Session& session, const api::Job& job, const api::Tree& tree,
+                    const std::vector<api::Row>& rows) {
   TreeTimeline timeline(job, Timeline::Detail::usage);
-  for (const json::value& row : rows) {
-    if (row.is_object()) timeline.add_own_row(row.get_object());
-  }
+  for (const api::Row& row : rows) timeline.add_own_row(row);
   timeline.add_tree(tree);
   const std::vector<TimelineLine> lines = timeline.take();
   session.output.print("\n" +
@@ -393,7 +347,7 @@ void print_timeline(const Session& session, const json::object& job, const json:
                        "\n" + timeline_text(lines, 0, session.output.out()));
 }
 
-ExitCode show_json(const Session& session, const ShowJob& command, const json::object& job,
+ExitCode show_json(const Session& session, const ShowJob& command, const api::Job& job,
                    const std::string& body) {
   std::string text = body;
   if (!command.from.empty()) {
@@ -430,26 +384,23 @@ std::string moment(const std::optional<std::string>& time, std::optional<Instant
   return text;
 }
 
-std::string reasons_text(const Session& session, const json::object& answer,
-                         std::optional<Instant> now) {
+std::string reasons_text(const Session& session, const api::Why& why, std::optional<Instant> now) {
   Table table({});
-  for (const json::value& entry : list_at(answer, "reasons")) {
-    if (!entry.is_object()) continue;
-    const json::object& reason = entry.get_object();
-    const std::string step = text_at(reason, member(reason, "path") != nullptr ? "path" : "step");
+  for (const api::WhyReason& reason : why.reasons) {
+    const std::string step = reason.path.value_or(or_empty(reason.step));
     auto [message, command] = explanation_of(reason);
-    const std::optional<Instant> until = parse_instant(text_at(reason, "until"));
+    const std::optional<Instant> until = parse_instant(or_empty(reason.until));
     if (until) message += " (" + relative_text(*until, now) + ")";
-    const std::optional<Instant> end = parse_instant(text_at(reason, "gives_up_at"));
+    const std::optional<Instant> end = parse_instant(or_empty(reason.gives_up_at));
     table.add({{"  " + (step.empty() ? "job" : step), Tone::strong}, {std::move(message)}});
-    std::vector<std::string> commands = commands_by_path(text_at(answer, "id"), reason);
+    std::vector<std::string> commands = commands_by_path(why.id, reason);
     // The next reason says which body it is, so the list of child jobs would add nothing.
-    const std::string code = text_at(reason, "code");
+    const std::string& code = reason.code;
     if (!command.empty() && code != "waiting_for_body" && code != "waiting_for_undo" &&
         !(code == "retrying" && !commands.empty())) {
       commands.push_back(std::move(command));
     }
-    if (true_at(reason, "accept_arguments") && !commands.empty()) {
+    if (or_empty(reason.accept_arguments) && !commands.empty()) {
       commands = {commands.front() + " --accept-arguments"};
     }
     for (const std::string& each : commands) table.add({{" "}, {"-> " + session.command(each)}});
@@ -459,18 +410,18 @@ std::string reasons_text(const Session& session, const json::object& answer,
                 "; once the cause is fixed, end the wait of all retrying jobs"}});
     table.add({{" "}, {"-> " + session.command("job retry --retrying")}});
   }
-  if (true_at(answer, "resumable")) {
-    const bool latest = true_at(answer, "resumable_with_latest");
+  if (or_empty(why.resumable)) {
+    const bool latest = or_empty(why.resumable_with_latest);
     std::string advice = "once the cause is fixed, resume it where it failed";
     if (latest) advice = "its workflow has changed since; resume it with the new version";
-    if (text_at(answer, "state") == "cancelled") {
+    if (why.state == "cancelled") {
       advice = "the next send starts the instance without its state; to keep that, resume the job";
     }
     table.add({{"  job", Tone::strong}, {std::move(advice)}});
-    const std::string resume = "job rerun " + text_at(answer, "id") + " --failed";
+    const std::string resume = "job rerun " + why.id + " --failed";
     table.add({{" "}, {"-> " + session.command(latest ? resume + " --latest" : resume)}});
   }
-  if (const std::string whole = text_at(answer, "part_of"); !whole.empty()) {
+  if (const std::string whole = or_empty(why.part_of); !whole.empty()) {
     table.add({{"  job", Tone::strong}, {"it is only a part of job " + whole}});
     table.add({{" "}, {"-> " + session.command("job why " + whole)}});
   }
@@ -481,18 +432,18 @@ std::string reasons_text(const Session& session, const json::object& answer,
 
 ExitCode run(const Session& session, const ShowJob& command) {
   const Answer answer = session.client.get(path_of(command.id()));
-  const std::optional<json::object> job = parse_object(answer.body);
-  if (!answer.is_good() || !job) return refuse(session, answer);
+  const auto job = response_in<api::Job>(answer);
+  if (!job) return refuse(session, answer);
   if (session.json) return show_json(session, command, *job, answer.body);
   if (session.output.quiet()) {
-    session.output.print(text_at(*job, "state") + "\n");
+    session.output.print(job->state + "\n");
     return ExitCode::done;
   }
-  json::object tree;
+  api::Tree tree;
   if (has_bodies(*job) || !command.from.empty()) {
     const Answer bodies = read_tree(session, *job, command.from);
     if (!bodies.is_good() && !command.from.empty()) return refuse(session, bodies);
-    if (bodies.is_good()) tree = parse_object(bodies.body).value_or(json::object{});
+    tree = response_in<api::Tree>(bodies).value_or(api::Tree{});
   }
   print_head(session, *job, answer.at);
   print_steps(session, *job, tree, answer.at);
@@ -501,10 +452,9 @@ ExitCode run(const Session& session, const ShowJob& command) {
   if (command.journal || was_ended_by_crash(*job)) journal = read_journal(session, command.id());
   if (!journal) return ExitCode::refused;
   print_crashes(session, *job, tree, journal->rows);
-  if (member(*job, "settled_at") == nullptr || true_at(*job, "attention")) {
+  if (!job->settled_at || job->attention) {
     const Answer why = session.client.get(path_of(command.id()) + "/why");
-    const std::optional<json::object> reasons = parse_object(why.body);
-    if (why.is_good() && reasons) {
+    if (const auto reasons = response_in<api::Why>(why)) {
       session.output.print("\n" + paint("NEXT", Tone::dim, session.output.out()) + "\n" +
                            reasons_text(session, *reasons, why.at));
     }
@@ -516,18 +466,17 @@ ExitCode run(const Session& session, const ShowJob& command) {
 }
 
 ExitCode view_why(const Session& session, const Answered& answered) {
-  const json::object& reasons = answered.document;
+  const auto why = answered.as<api::Why>();
   if (session.output.quiet()) {
-    session.output.print(codes_of(reasons));
+    session.output.print(codes_of(why));
     return ExitCode::done;
   }
-  const std::string state = text_at(reasons, "state");
   const Screen& screen = session.output.out();
-  const json::object& holder = object_at(reasons, "holder");
-  session.output.print("job " + printable(text_at(reasons, "id")) + ": " +
-                       paint(printable(state), tone_of_state(state), screen) +
+  const json::object& holder = object_at(answered.document, "holder");
+  session.output.print("job " + printable(why.id) + ": " +
+                       paint(printable(why.state), tone_of_state(why.state), screen) +
                        (holder.empty() ? "" : ", held by host " + host_text(holder)) + "\n" +
-                       reasons_text(session, reasons, answered.answer.at));
+                       reasons_text(session, why, answered.answer.at));
   return ExitCode::done;
 }
 

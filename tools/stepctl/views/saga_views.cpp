@@ -69,7 +69,7 @@ ExitCode view_saga(const Session& session, const Answered& answered) {
   session.output.print(table.text(screen));
   if (!saga.reasons.empty()) {
     session.output.print("\n" + paint("NEXT", Tone::dim, screen) + "\n" +
-                         reasons_text(session, answered.document, answered.answer.at));
+                         reasons_text(session, answered.as<api::Why>(), answered.answer.at));
   }
   if (!saga.letters.empty()) print_saga_letters(session, saga.letters);
   return ExitCode::done;

@@ -5,6 +5,7 @@
 #include "tools/stepctl/terminal/table.hpp"
 #include "tools/stepctl/views/flow_text.hpp"
 #include "tools/stepctl/views/timeline.hpp"
+#include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -39,20 +40,14 @@ std::string bar(std::int64_t permille, bool unicode) {
 
 }  // namespace
 
-StepsBoard::StepsBoard(const json::object& job)
-    : id_(text_at(job, "id")),
-      name_(text_at(job, "name")),
-      start_(parse_instant(text_at(job, "created_at"))) {
-  for (const json::value& entry : list_at(job, "steps")) {
-    if (!entry.is_object()) continue;
-    Line line;
-    line.id = text_at(entry.get_object(), "id");
-    line.type = type_text(entry.get_object(), "type");
-    line.has_bodies =
-        member(entry.get_object(), "flow") != nullptr || is_function(entry.get_object());
-    line.has_compensate = entry.get_object().contains("compensate");
-    line.is_finally = true_at(entry.get_object(), "finally");
-    lines_.push_back(std::move(line));
+StepsBoard::StepsBoard(const api::Job& job)
+    : id_(job.id), name_(job.name), start_(parse_instant(job.created_at)) {
+  for (const api::Step& step : job.steps) {
+    lines_.push_back({.id = step.id,
+                      .type = type_text(step.flow, step.type),
+                      .has_bodies = step.flow || is_function(step),
+                      .has_compensate = step.compensate.has_value(),
+                      .is_finally = or_empty(step.finally)});
   }
 }
 
@@ -62,45 +57,44 @@ StepsBoard::Line* StepsBoard::find(const std::string& step) {
   return found == lines_.end() ? nullptr : &*found;
 }
 
-void StepsBoard::add_row(const json::object& row) {
-  const std::optional<Instant> at = parse_instant(text_at(row, "at"));
+void StepsBoard::add_row(const api::Row& row) {
+  const std::optional<Instant> at = parse_instant(row.at);
   if (!start_) start_ = at;
-  for (const json::value& entry : list_at(row, "entries")) {
-    if (entry.is_object()) add_entry(entry.get_object(), at);
-  }
+  for (const api::Entry& entry : entries_of(row)) add_entry(entry, at);
 }
 
-void StepsBoard::add_entry(const json::object& entry, std::optional<Instant> at) {
-  const std::string type = text_at(entry, "type");
+void StepsBoard::add_entry(const api::Entry& entry, std::optional<Instant> at) {
+  const std::string& type = entry.type;
   if (type == "turned_back") backward_ = true;
-  Line* line = find(text_at(entry, "step"));
+  Line* line = find(or_empty(entry.step));
   if (line == nullptr) return;
   // A step with bodies is called and suspended again whenever one of them settles.
-  const std::string state = text_at(entry, "state");
+  const std::string state = or_empty(entry.state);
   if (line->has_compensate && line->phase == "compensate") line->has_bodies = true;
-  if (line->has_bodies && line->state == "running" && line->phase == text_at(entry, "phase") &&
+  if (line->has_bodies && line->state == "running" && line->phase == or_empty(entry.phase) &&
       (type == "call_started" || state == "suspended" || state == "ready")) {
     line->attempts = 0;  // A function's bug is over once a turn has suspended.
     return;
   }
   if (type == "call_started") {
     line->state = "running";
-    line->phase = text_at(entry, "phase");
-    line->attempts = number_at(entry, "attempt");
+    line->phase = or_empty(entry.phase);
+    line->attempts = or_empty(entry.attempt);
     line->note.clear();
     line->iterations.clear();
     line->permille = 0;
     line->due.reset();
   } else if (type == "call_ended") {
-    line->error = error_text(entry);
+    line->error = error_text(or_empty(entry.error));
   } else if (type == "step_moved") {
     line->state = state;
-    line->phase = text_at(entry, "phase");
-    line->attempts = std::max(line->attempts, number_at(entry, "attempts"));
-    const std::optional<Instant> due = parse_instant(text_at(entry, "due"));
+    line->phase = or_empty(entry.phase);
+    line->attempts = std::max(line->attempts, or_empty(entry.attempts).value);
+    const std::optional<Instant> due = parse_instant(or_empty(entry.due));
     line->due.reset();
     if (due && start_ && at) line->due = *due - *start_;
-    if (const std::string error = error_text(entry); !error.empty()) line->error = error;
+    if (const std::string error = error_text(or_empty(entry.error)); !error.empty())
+      line->error = error;
   }
 }
 

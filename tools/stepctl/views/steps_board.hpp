@@ -4,8 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "tools/stepctl/client/json_text.hpp"
-#include "tools/stepctl/client/span_text.hpp"
+#include "tools/stepctl/client/job_fields.hpp"
 #include "tools/stepctl/terminal/screen.hpp"
 
 namespace stepd::stepctl {
@@ -15,9 +14,9 @@ namespace stepd::stepctl {
 class StepsBoard final {
  public:
   /// `job`: the job's document, for its name and the order and types of its steps.
-  explicit StepsBoard(const json::object& job);
+  explicit StepsBoard(const api::Job& job);
 
-  void add_row(const json::object& row);
+  void add_row(const api::Row& row);
   void add_progress(const json::object& progress);
   /// The connection is gone, or back.
   void set_lost(bool lost) { lost_ = lost; }
@@ -42,7 +41,7 @@ class StepsBoard final {
     bool is_finally = false;
   };
   [[nodiscard]] Line* find(const std::string& step);
-  void add_entry(const json::object& entry, std::optional<Instant> at);
+  void add_entry(const api::Entry& entry, std::optional<Instant> at);
   [[nodiscard]] std::string remark(const Line& line, Span elapsed) const;
   [[nodiscard]] std::vector<const Line*> chosen(std::size_t steps_max) const;
 

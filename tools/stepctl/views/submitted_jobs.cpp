@@ -1,5 +1,7 @@
 #include "tools/stepctl/views/submitted_jobs.hpp"
 
+#include "tools/stepctl/views/views.hpp"
+
 namespace stepd::stepctl {
 
 bool leave_out_bodies(Asked& asked) {
@@ -16,18 +18,18 @@ void note_hidden_bodies(const Session& session, const Asked& asked) {
   bodies.set("limit", "1");
   // A filter by time bounds the number of jobs that the daemon examines (R2).
   if (bodies.text("since").empty()) bodies.set("since", "1971-01-01");
-  const auto page = parse_object(send(session.client, bodies).body);
-  if (!page || list_at(*page, "jobs").empty()) return;
+  const auto page = response_in<api::JobPage>(send(session.client, bodies));
+  if (!page || page->jobs.empty()) return;
   session.output.note(
       "operations and other bodies of jobs are left out; to see them, add --with-bodies\n");
 }
 
-std::string summary_text(const json::object& holder) {
-  const json::object& summary = object_at(holder, "summary");
+std::string summary_text(const api::Json& field) {
+  const json::object summary = object_of(field);
   std::string text;
-  for (const auto& field : summary) {
-    text.append(text.empty() ? "" : " ").append(field.key()).append("=");
-    text += text_at(summary, field.key());
+  for (const auto& each : summary) {
+    text.append(text.empty() ? "" : " ").append(each.key()).append("=");
+    text += text_at(summary, each.key());
   }
   return text;
 }

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/job_fields.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 
 /// A job is what was submitted, and it is described in the user's terms (B3).
@@ -16,7 +16,7 @@ bool leave_out_bodies(Asked& asked);
 void note_hidden_bodies(const Session& session, const Asked& asked);
 
 /// Returns the `summary` of a job or an operation, as in "order=A-17 cents=4900".
-[[nodiscard]] std::string summary_text(const json::object& holder);
+[[nodiscard]] std::string summary_text(const api::Json& field);
 
 /// Drops the code `exception` in front of a class, from a code or from an error's text.
 [[nodiscard]] std::string without_exception_code(const std::string& error);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "tools/stepctl/views/flow_text.hpp"
+#include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -14,8 +15,8 @@ std::string joined(std::string first, std::string_view separator, const std::str
   return first.append(separator).append(second);
 }
 
-std::string due_text(const json::object& entry, std::optional<Instant> at) {
-  const std::optional<Instant> due = parse_instant(text_at(entry, "due"));
+std::string due_text(const std::string& time, std::optional<Instant> at) {
+  const std::optional<Instant> due = parse_instant(time);
   if (!due || !at) return {};
   return *due > *at ? "in " + span_text(*due - *at) : "at once";
 }
@@ -54,18 +55,18 @@ std::string reason_text(const std::string& reason) {
 }
 
 /// What a recorded state means; empty where the call's own line has said it all.
-std::string state_text(const json::object& entry, std::optional<Instant> at) {
-  const std::string state = text_at(entry, "state");
-  const std::string reason = reason_text(text_at(entry, "reason"));
-  const std::string due = due_text(entry, at);
+std::string state_text(const api::Entry& entry, std::optional<Instant> at) {
+  const std::string state = or_empty(entry.state);
+  const std::string reason = reason_text(or_empty(entry.reason));
+  const std::string due = due_text(or_empty(entry.due), at);
   if (state == "pending" || state == "ready" || state == "running") return {};
   if (state == "retrying") return due.empty() ? "tries again later" : "tries again " + due;
   if (state == "suspended") {
-    const std::string key = text_at(entry, "waits_for");
+    const std::string key = or_empty(entry.waits_for);
     if (key.empty()) return due.empty() ? "waits" : "continues " + due;
     return joined("waits for " + key, ", called again without it ", due);
   }
-  if (is_discarded(entry)) return "cancelled";
+  if (is_discarded(state, or_empty(entry.error))) return "cancelled";
   if (state == "never") return "will not start: the job rolled back";
   if (state == "left") return "left: its effect remains";
   if (state == "stopping") return joined("asked to stop", ": ", reason);
@@ -94,31 +95,29 @@ std::string outcome_text(const std::string& outcome) {
 }
 
 /// " (ran 1.2ms, waited 30ms, cpu 1.1ms, memory 12.4 MiB)"; of what is known.
-std::string usage_text(const json::object& entry) {
-  const json::value* used = member(entry, "used");
-  if (used == nullptr || !used->is_object()) return {};
-  const json::object& known = used->get_object();
+std::string usage_text(const api::Entry& entry) {
+  const api::EntryUsed used = or_empty(entry.used);
   std::string text;
   const auto tell = [&text](std::string_view name, const std::string& value) {
     text += (text.empty() ? " (" : ", ") + std::string(name) + " " + value;
   };
-  for (const char* name : {"ran", "waited", "cpu"}) {
-    if (const auto span = parse_span(text_at(known, name))) tell(name, span_text(*span));
-  }
-  const std::int64_t bytes = number_at(known, "memory_bytes");
+  if (const auto span = parse_span(or_empty(used.ran))) tell("ran", span_text(*span));
+  if (const auto span = parse_span(or_empty(used.waited))) tell("waited", span_text(*span));
+  if (const auto span = parse_span(or_empty(used.cpu))) tell("cpu", span_text(*span));
+  const std::int64_t bytes = or_empty(used.memory_bytes);
   if (bytes > 0) tell("memory", bytes_text(bytes));
   return text.empty() ? text : text + ")";
 }
 
-std::string admission_text(const json::object& entry) {
-  const std::string gate = text_at(entry, "gate");
+std::string admission_text(const api::Entry& entry) {
+  const std::string gate = or_empty(entry.gate);
   if (gate == "start_time") return "its delay has ended";
-  return joined("admitted by its " + spoken(gate), ", with the key ", text_at(entry, "key"));
+  return joined("admitted by its " + spoken(gate), ", with the key ", or_empty(entry.key));
 }
 
-std::string new_start_text(const json::object& entry) {
-  const std::string delay = text_at(entry, "delay");
-  return delay.empty() ? "starts at " + text_at(entry, "run_at") : "starts in " + delay;
+std::string new_start_text(const api::Entry& entry) {
+  const std::string delay = or_empty(entry.delay);
+  return delay.empty() ? "starts at " + or_empty(entry.run_at) : "starts in " + delay;
 }
 
 struct Told {
@@ -127,28 +126,27 @@ struct Told {
 };
 
 /// "time-out unverified in 24h, late at once"
-std::string timeouts_text(const json::object& entry, std::optional<Instant> at) {
+std::string timeouts_text(const api::Entry& entry, std::optional<Instant> at) {
   std::string text;
-  for (const json::value& each : list_at(entry, "timeouts")) {
-    if (!each.is_object()) continue;
-    text += (text.empty() ? "time-out " : ", ") + text_at(each.get_object(), "name") + " " +
-            due_text(each.get_object(), at);
+  for (const api::EntryTimeout& each : items_of(entry.timeouts)) {
+    text += (text.empty() ? "time-out " : ", ") + each.name + " " + due_text(each.due, at);
   }
   return text.empty() ? "no time-outs left" : text;
 }
 
 /// What befell an instance of a message saga; nothing for entries of other jobs.
-std::optional<Told> saga_text(const json::object& entry, std::optional<Instant> at) {
-  const std::string type = text_at(entry, "type");
-  const std::string number = text_at(entry, "letter");
-  const std::string letter = number.empty() ? "the time-out" : "delivery " + number;
+std::optional<Told> saga_text(const api::Entry& entry, std::optional<Instant> at) {
+  const std::string& type = entry.type;
+  const std::int64_t number = or_empty(entry.letter);
+  const std::string letter = number == 0 ? "the time-out" : "delivery " + std::to_string(number);
   if (type == "timeouts_set") return Told{timeouts_text(entry, at)};
   if (type == "letter_dropped") {
-    return Told{joined(letter + " failed permanently", ": ", error_text(entry)), Tone::bad};
+    return Told{joined(letter + " failed permanently", ": ", error_text(or_empty(entry.error))),
+                Tone::bad};
   }
   if (type != "letter_taken") return std::nullopt;
-  const std::string message = text_at(object_at(entry, "message"), "type");
-  if (!number.empty()) return Told{"handles " + letter + ": " + message, Tone::good};
+  const std::string message = or_empty(entry.message).type;
+  if (number != 0) return Told{"handles " + letter + ": " + message, Tone::good};
   return Told{"its time-out " + message.substr(message.find(':') + 1) + " is due"};
 }
 
@@ -172,29 +170,30 @@ struct Timeline::Row {
   }
 };
 
-std::vector<TimelineLine> Timeline::add(const json::object& json_row) {
+std::vector<TimelineLine> Timeline::add(const std::string& at,
+                                        const std::vector<api::Entry>& entries) {
   Row row;
-  row.at = parse_instant(text_at(json_row, "at"));
+  row.at = parse_instant(at);
   if (!start_) start_ = row.at;
   if (row.at && start_) row.since_start = *row.at - *start_;
-  for (const json::value& entry : list_at(json_row, "entries")) {
-    if (entry.is_object()) add_entry(row, entry.get_object());
-  }
+  for (const api::Entry& entry : entries) add_entry(row, entry);
   return std::move(row.lines);
 }
 
-void Timeline::add_entry(Row& row, const json::object& entry) {
-  const std::string type = text_at(entry, "type");
-  const std::string step = text_at(entry, "step");
+void Timeline::add_entry(Row& row, const api::Entry& entry) {
+  const std::string& type = entry.type;
+  const std::string step = or_empty(entry.step);
   if (type == "call_started") return call_started(row, entry);
   if (type == "call_ended") return call_ended(row, entry);
   if (type == "step_moved") return step_moved(row, entry);
   if (type == "operator_acted") return operator_acted(row, entry);
-  if (type == "notice") return row.say(step, text_at(entry, "reason"), Tone::warn);
-  if (type == "condition_evaluated") return row.say(step, choice_text(entry), Tone::plain);
-  if (type == "step_deferred") return row.say(step, text_at(entry, "operation"), Tone::plain);
+  if (type == "notice") return row.say(step, or_empty(entry.reason), Tone::warn);
+  if (type == "condition_evaluated") {
+    return row.say(step, choice_text({"", entry.result, entry.branch, entry.values}), Tone::plain);
+  }
+  if (type == "step_deferred") return row.say(step, or_empty(entry.operation), Tone::plain);
   if (type == "snapshot_completed" && called_.contains(step)) return;
-  if (type == "label_resolved") return row.say(step, text_at(entry, "runs_on"), Tone::plain);
+  if (type == "label_resolved") return row.say(step, or_empty(entry.runs_on), Tone::plain);
   if (type == "avoidance_ended") return row.say(step, "no other worker is free", Tone::plain);
   if (type == "deferred_started" || type == "arguments_resolved") return;
   if (type == "submitted") return row.say("", "submitted", Tone::plain);
@@ -205,50 +204,46 @@ void Timeline::add_entry(Row& row, const json::object& entry) {
   if (type == "deadline_passed")
     return row.say("", "the deadline passed without a rollback", Tone::warn);
   if (type == "cancel_noted") {
-    const std::string cause = spoken(text_at(entry, "cause"));
+    const std::string cause = spoken(or_empty(entry.cause));
     return row.say("", "noted, to be decided with the point of no return: " + cause, Tone::warn);
   }
   if (type == "turned_back") {
-    cause_ = spoken(text_at(entry, "cause"));
+    cause_ = spoken(or_empty(entry.cause));
     if (cause_ == "step abandoned") cause_ = "step " + step + " was abandoned";
-    const std::string why = joined(cause_, ": ", error_text(entry));
+    const std::string why = joined(cause_, ": ", error_text(or_empty(entry.error)));
     return row.say("", "the job rolls back, because: " + why, Tone::warn);
   }
   if (type == "children_spawned") {
-    return row.say(step, "starts " + counted(number_at(entry, "count"), "job"), Tone::plain);
+    return row.say(step, "starts " + counted(or_empty(entry.count), "job"), Tone::plain);
   }
   if (type == "children_settled") {
-    const std::int64_t failed = number_at(entry, "unsuccessful");
+    const std::int64_t failed = or_empty(entry.unsuccessful);
     const std::string without = failed == 0 ? "" : ", " + std::to_string(failed) + " unsuccessful";
     return row.say(step,
-                   std::to_string(number_at(entry, "settled")) + " of its " +
-                       std::to_string(number_at(entry, "spawned")) + " jobs have settled" + without,
+                   std::to_string(or_empty(entry.settled)) + " of its " +
+                       std::to_string(or_empty(entry.spawned)) + " jobs have settled" + without,
                    failed == 0 ? Tone::plain : Tone::warn);
   }
   if (type == "wait_ended") {
-    const json::value* event = member(entry, "event");
-    if (event == nullptr || !event->is_object()) {
-      return row.say(step, "its wait timed out: " + text_at(entry, "key"), Tone::plain);
-    }
-    const json::value* data = member(event->get_object(), "data");
-    const std::string text = "event " + text_at(entry, "key") + " arrived";
-    return row.say(
-        step, data == nullptr ? text : text + ": " + cut(one_line(*data), output_shown_max, true),
-        Tone::good);
+    const auto event = entry.event.value_or(std::nullopt);
+    if (!event) return row.say(step, "its wait timed out: " + or_empty(entry.key), Tone::plain);
+    const std::string data = cut(json_line(event->data), output_shown_max, true);
+    return row.say(step, joined("event " + or_empty(entry.key) + " arrived", ": ", data),
+                   Tone::good);
   }
   if (type == "settled") {
-    const std::string state = text_at(entry, "state");
+    const std::string state = or_empty(entry.state);
     return row.say("", "settled: " + state, tone_of_state(state));
   }
   if (const auto told = saga_text(entry, row.at)) return row.say(step, told->text, told->tone);
   row.say(step, spoken(type), Tone::plain);  // paused, resumed, and what a newer daemon writes
 }
 
-void Timeline::call_started(Row& row, const json::object& entry) {
-  const std::string step = text_at(entry, "step");
-  const std::string phase = text_at(entry, "phase");
-  const std::int64_t call = number_at(entry, "call");
-  const std::int64_t attempt = number_at(entry, "attempt");
+void Timeline::call_started(Row& row, const api::Entry& entry) {
+  const std::string step = or_empty(entry.step);
+  const std::string phase = or_empty(entry.phase);
+  const std::int64_t call = or_empty(entry.call);
+  const std::int64_t attempt = or_empty(entry.attempt);
   called_.insert(step);
   calls_[call] = {row.since_start, phase};
   std::string text = "call " + std::to_string(call) + " started";
@@ -263,36 +258,35 @@ void Timeline::call_started(Row& row, const json::object& entry) {
   row.say(step, std::move(text), phase == "compensate" ? Tone::warn : Tone::plain);
 }
 
-void Timeline::call_ended(Row& row, const json::object& entry) {
-  const std::string step = text_at(entry, "step");
-  const std::string outcome = text_at(entry, "outcome");
-  const std::int64_t call = number_at(entry, "call");
+void Timeline::call_ended(Row& row, const api::Entry& entry) {
+  const std::string step = or_empty(entry.step);
+  const std::string outcome = or_empty(entry.outcome);
+  const std::int64_t call = or_empty(entry.call);
   std::string text = "call " + std::to_string(call) + " " + outcome_text(outcome);
   if (const auto found = calls_.find(call); found != calls_.end()) {
     if (outcome != "lost") text += " after " + span_text(row.since_start - found->second.started);
     calls_.erase(found);
   }
-  text = joined(std::move(text), " on ", text_at(entry, "worker"));
+  text = joined(std::move(text), " on ", or_empty(entry.worker));
   if (detail_ == Detail::usage) text += usage_text(entry);
-  text = joined(std::move(text), ": ", error_text(entry));
-  if (const json::value* output = member(entry, "output")) {
-    text += " → " + cut(one_line(*output), output_shown_max, true);
-  }
+  text = joined(std::move(text), ": ", error_text(or_empty(entry.error)));
+  text = joined(std::move(text), " → ", cut(json_line(entry.output), output_shown_max, true));
   row.ended[step] = row.lines.size();
   row.say(step, std::move(text), tone_of_outcome(outcome));
 }
 
-void Timeline::step_moved(Row& row, const json::object& entry) {
-  const std::string step = text_at(entry, "step");
-  const std::string state = text_at(entry, "state");
-  const std::string effect = text_at(entry, "effect");
+void Timeline::step_moved(Row& row, const api::Entry& entry) {
+  const std::string step = or_empty(entry.step);
+  const std::string state = or_empty(entry.state);
+  const std::string effect = or_empty(entry.effect);
   if (!effect.empty()) effect_[step] = effect;
   const std::string text = state_text(entry, row.at);
   if (text.empty()) return;
   const auto ended = row.ended.find(step);
   if (ended == row.ended.end()) {
-    const bool told = text_at(entry, "reason") == "operator_verb";  // in the operator's own words
-    row.say(step, told ? text : joined(text, ": ", error_text(entry)), tone_of_state(state));
+    const bool told = or_empty(entry.reason) == "operator_verb";  // in the operator's own words
+    row.say(step, told ? text : joined(text, ": ", error_text(or_empty(entry.error))),
+            tone_of_state(state));
     return;
   }
   TimelineLine& line = row.lines[ended->second];
@@ -301,29 +295,29 @@ void Timeline::step_moved(Row& row, const json::object& entry) {
   if (line.tone != Tone::bad) line.tone = tone_of_state(state);
 }
 
-void Timeline::operator_acted(Row& row, const json::object& entry) {
-  const std::string actor = text_at(entry, "actor");
-  if (text_at(entry, "verb") == "submit") {
+void Timeline::operator_acted(Row& row, const api::Entry& entry) {
+  const std::string actor = or_empty(entry.actor);
+  if (entry.verb == "submit") {
     return row.say("transaction", "reported as committed", Tone::strong);
   }
-  if (text_at(entry, "verb") == "hidden_effect") {
-    const std::string fact = text_at(entry, "reason");
-    return row.say(text_at(entry, "step"),
+  if (entry.verb == "hidden_effect") {
+    const std::string fact = or_empty(entry.reason);
+    return row.say(or_empty(entry.step),
                    fact.empty() ? "no longer flagged" : "flagged for attention: " + fact,
                    Tone::warn);
   }
-  if (text_at(entry, "verb") == "quarantine") {
-    return row.say("", "stepd quarantined the job: " + text_at(entry, "reason"), Tone::bad);
+  if (entry.verb == "quarantine") {
+    return row.say("", "stepd quarantined the job: " + or_empty(entry.reason), Tone::bad);
   }
   const std::string who = actor.empty() ? "an operator" : actor;
-  if (text_at(entry, "verb") == "accept") {
-    const std::string what = text_at(entry, "reason");
+  if (entry.verb == "accept") {
+    const std::string what = or_empty(entry.reason);
     const char* did = what.starts_with("event ") ? " asked to set aside the " : " accepted ";
-    return row.say(text_at(entry, "step"), who + did + what, Tone::strong);
+    return row.say(or_empty(entry.step), who + did + what, Tone::strong);
   }
   std::string text = who + " asked for ";
-  text = joined(text + text_at(entry, "verb"), ": ", text_at(entry, "reason"));
-  row.say(text_at(entry, "step"), std::move(text), Tone::strong);
+  text = joined(text + or_empty(entry.verb), ": ", or_empty(entry.reason));
+  row.say(or_empty(entry.step), std::move(text), Tone::strong);
 }
 
 std::string timeline_text(const std::vector<TimelineLine>& lines, std::size_t step_width,

@@ -8,8 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "tools/stepctl/client/json_text.hpp"
-#include "tools/stepctl/client/span_text.hpp"
+#include "tools/stepctl/client/job_fields.hpp"
 #include "tools/stepctl/terminal/screen.hpp"
 
 namespace stepd::stepctl {
@@ -31,15 +30,20 @@ class Timeline final {
   explicit Timeline(Detail detail = Detail::course, std::string cause = {})
       : detail_(detail), cause_(std::move(cause)) {}
 
-  [[nodiscard]] std::vector<TimelineLine> add(const json::object& row);
+  [[nodiscard]] std::vector<TimelineLine> add(const api::Row& row) {
+    return add(row.at, entries_of(row));
+  }
+  /// Takes only these entries of a row.
+  [[nodiscard]] std::vector<TimelineLine> add(const std::string& at,
+                                              const std::vector<api::Entry>& entries);
 
  private:
   struct Row;
-  void add_entry(Row& row, const json::object& entry);
-  void call_started(Row& row, const json::object& entry);
-  void call_ended(Row& row, const json::object& entry);
-  void step_moved(Row& row, const json::object& entry);
-  void operator_acted(Row& row, const json::object& entry);
+  void add_entry(Row& row, const api::Entry& entry);
+  void call_started(Row& row, const api::Entry& entry);
+  void call_ended(Row& row, const api::Entry& entry);
+  void step_moved(Row& row, const api::Entry& entry);
+  void operator_acted(Row& row, const api::Entry& entry);
 
   struct Call {
     Span started{};

@@ -38,7 +38,7 @@ struct Answered {
 }
 
 /// A line for each of the `reasons` why a job is where it is.
-[[nodiscard]] std::string reasons_text(const Session& session, const json::object& answer,
+[[nodiscard]] std::string reasons_text(const Session& session, const api::Why& why,
                                        std::optional<Instant> now);
 
 /// Joins the elements with commas.

@@ -108,15 +108,4 @@ StepInTree locate_step(storage::Reader& reader, engine::JobId outermost, const S
   return {.outer_step = places.back().step_id, .path = path_of_step(path_to(places), body, step)};
 }
 
-void write_trouble(JsonWriter& json, const BodyTrouble& trouble) {
-  json.key("trouble");
-  json.begin_object();
-  json.member("job", engine::to_text(trouble.job));
-  json.member_or_null("path", trouble.path);
-  json.member_or_null("step_type", trouble.step_type);
-  json.member_or_null("park_reason", trouble.park_reason);
-  write_error(json, "error", trouble.error);
-  json.end_object();
-}
-
 }  // namespace stepd::http

@@ -6,7 +6,6 @@
 #include <string_view>
 #include <vector>
 
-#include "base/http/problem.hpp"
 #include "host/core/rules/job_state.hpp"
 #include "storage/store.hpp"
 
@@ -47,8 +46,5 @@ struct StepInTree {
 [[nodiscard]] StepInTree locate_step(storage::Reader& reader, engine::JobId outermost,
                                      const StepIds& steps, const engine::JobState& body,
                                      engine::StepIndex step);
-
-/// Adds the member `trouble` to an open object.
-void write_trouble(JsonWriter& json, const BodyTrouble& trouble);
 
 }  // namespace stepd::http

@@ -8,7 +8,6 @@
 #include "host/core/rules/job_machine.hpp"
 #include "host/core/runtime/verbs/step_path.hpp"
 #include "host/features/jobs/explain/body_trouble.hpp"
-#include "host/features/jobs/render.hpp"
 #include "host/features/routes.hpp"
 #include "host/testing/job_simulator/recorded_call.hpp"
 #include "model/codec.hpp"
@@ -125,10 +124,10 @@ class CallToDebugSearch final {
   bool has_full_page_ = false;
 };
 
-CallToDebug failed_call_of(const Scope& scope, const Request& request) {
+CallToDebug failed_call_of(const Scope& scope, const api::ShowFailedCallRequest& request) {
   const engine::LoadedJob loaded = find_job(scope, request);
-  const auto phase = request.query.one("phase");
-  const auto path = request.query.one("step");
+  const auto& phase = request.phase;
+  const auto& path = request.step;
   CallToDebugSearch search(scope, phase);
   if (path) {
     const auto found =
@@ -150,42 +149,35 @@ CallToDebug failed_call_of(const Scope& scope, const Request& request) {
 }
 
 /// Like the list of plugins, the path is only for those who may see all tenants.
-void write_serving_plugin(JsonWriter& json, const Scope& scope, const engine::CallRequest& call) {
-  json.key("plugin");
+std::optional<api::FailedCallPlugin> serving_plugin(const Scope& scope,
+                                                    const engine::CallRequest& call) {
   for (const plugin::PluginLine& line : scope.host.plugins()) {
     if (line.standing != plugin::Standing::loaded) continue;
     if (std::ranges::find(line.step_types, call.type) == line.step_types.end()) continue;
-    json.begin_object();
-    json.member_or_null("file", scope.caller.tenants.empty() ? line.file : std::string());
-    json.member("same_build", line.module == call.module);
-    return json.end_object();
+    return {{.file = scope.caller.tenants.empty() ? unless_empty(line.file) : std::nullopt,
+             .same_build = line.module == call.module}};
   }
-  json.null();
+  return std::nullopt;
 }
 
 }  // namespace
 
-Answer show_failed_call(const Scope& scope, Request& request) {
+api::FailedCall show_failed_call(const Scope& scope, const api::ShowFailedCallRequest& request) {
   const CallToDebug failed = failed_call_of(scope, request);
   const engine::CallRequest& call = failed.request;
   auto records = scope.host.reader().blobs(call.id.job, call.step_index);
   if (std::ranges::any_of(records, &engine::StepBlob::damaged)) {
     throw engine::UnreadableRecord("a checkpoint or memo of step " + call.step + " is damaged");
   }
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("job", engine::to_text(call.id.job));
-  json.member("step", call.step);
-  json.member("type", call.type);
-  json.member("phase", engine::name_of(call.phase));
-  json.member("attempt", call.attempt);
-  json.member("outcome", engine::name_of(failed.outcome));
-  json.member("succeeded_since", !failed.is_unresolved);
-  write_serving_plugin(json, scope, call);
-  json.member("input", text::JsonText(rehearsal::write_recorded_call({call, std::move(records)})));
-  json.end_object();
-  return reply;
+  return {.job = engine::to_text(call.id.job),
+          .step = call.step,
+          .type = call.type,
+          .phase = std::string(engine::name_of(call.phase)),
+          .attempt = call.attempt,
+          .outcome = std::string(engine::name_of(failed.outcome)),
+          .succeeded_since = !failed.is_unresolved,
+          .plugin = serving_plugin(scope, call),
+          .input = api::Json(rehearsal::write_recorded_call({call, std::move(records)}))};
 }
 
 }  // namespace stepd::http

@@ -9,137 +9,58 @@
 #include "host/core/flow/functions/function_record.hpp"
 #include "host/core/flow/states.hpp"
 #include "host/core/rules/deferred_steps.hpp"
-#include "host/core/rules/request_rules.hpp"
 #include "host/core/rules/step_bodies.hpp"
-#include "host/features/jobs/render.hpp"
 #include "model/resumption.hpp"
 
 namespace stepd::http {
 namespace {
 
-void write_body(JsonWriter& json, const engine::Body& body, const BodyStepsWriter& write_steps) {
-  constexpr std::array<std::string_view, 5> forms{"step", "steps", "workflow", "fail", "output"};
-  json.begin_object();
-  json.member("form", forms[static_cast<std::size_t>(body.form)]);
-  if (!body.timeout.empty()) json.member("timeout", body.timeout);
-  if (!body.fail.empty()) json.member("fail", body.fail);
-  if (!body.output.empty()) json.member("output", body.output);
-  if (body.job && body.job->workflow) {
-    const engine::WorkflowLink& workflow = *body.job->workflow;
-    json.member("workflow", workflow.name + "@" + std::to_string(workflow.version));
+api::FlowBody shown_body(const engine::Body& body, const BodySteps& steps_of) {
+  constexpr std::array forms{"step", "steps", "workflow", "fail", "output"};
+  api::FlowBody shown{.form = forms[static_cast<std::size_t>(body.form)],
+                      .timeout = body.timeout,
+                      .fail = body.fail,
+                      .output = body.output};
+  if (!body.job) return shown;
+  if (const auto& workflow = body.job->workflow) {
+    shown.workflow = workflow->name + "@" + std::to_string(workflow->version);
   }
-  json.key("steps");
-  json.begin_array();
-  if (body.job) write_steps(*body.job);
-  json.end_array();
-  json.end_object();
+  shown.steps = steps_of(*body.job);
+  return shown;
 }
 
-void write_race(JsonWriter& json, const engine::Branch& branch,
-                const BodyStepsWriter& write_steps) {
-  json.begin_object();
-  json.member("form", std::string_view("race"));
-  json.key("steps");
-  json.begin_array();
-  json.end_array();
-  json.key("race");
-  json.begin_array();
+api::FlowBody body_or_race(const engine::Branch& branch, const BodySteps& steps_of) {
+  if (branch.racers.empty()) return shown_body(branch.body, steps_of);
+  std::vector<api::FlowBodyRace> race;
+  race.reserve(branch.racers.size());
   for (const engine::Body& racer : branch.racers) {
-    json.begin_object();
-    json.member("id", racer.job->name);
-    json.key("body");
-    write_body(json, racer, write_steps);
-    json.end_object();
+    race.push_back({racer.job->name, api::Json(api::to_json(shown_body(racer, steps_of)))});
   }
-  json.end_array();
-  json.end_object();
+  return {.form = "race", .race = std::move(race)};
 }
 
-void write_handler(JsonWriter& json, const engine::Handler& handler,
-                   const BodyStepsWriter& write_steps) {
-  json.begin_object();
-  json.key("codes");
-  json.begin_array();
-  for (const std::string& code : handler.filter.codes) json.text(code);
-  json.end_array();
-  json.member("in_doubt", handler.filter.in_doubt);
-  json.key("body");
-  write_body(json, handler.body, write_steps);
-  json.end_object();
-}
-
-void write_branch(JsonWriter& json, const engine::Branch& branch,
-                  const BodyStepsWriter& write_steps) {
-  json.begin_object();
-  if (!branch.condition.empty()) json.member("if", branch.condition);
-  if (branch.for_each) {
-    json.member("for_each", branch.for_each->items);
-    json.member("as", branch.for_each->variable);
-    json.member("parallel", branch.for_each->parallel);
+api::StepFlowItem shown_branch(const engine::Branch& branch, const BodySteps& steps_of) {
+  api::StepFlowItem shown{.if_ = unless_empty(branch.condition),
+                          .from_data = branch.numbers,
+                          .body = body_or_race(branch, steps_of)};
+  if (const auto& loop = branch.for_each) {
+    shown.for_each = loop->items;
+    shown.as = loop->variable;
+    shown.parallel = loop->parallel;
   }
-  if (branch.until) {
-    json.member("until", branch.until->condition);
-    write_span(json, "every", branch.until->every);
-    json.member("times_max", branch.until->times_max);
+  if (const auto& loop = branch.until) {
+    shown.until = loop->condition;
+    shown.every = unless_zero(loop->every);
+    shown.times_max = loop->times_max;
   }
-  if (!branch.numbers.empty()) json.member("from_data", branch.numbers);
-  if (branch.only_if_done) json.member("only_if_done", true);
-  json.key("body");
-  if (branch.racers.empty()) {
-    write_body(json, branch.body, write_steps);
-  } else {
-    write_race(json, branch, write_steps);
+  std::vector<api::FlowHandler> handlers;
+  handlers.reserve(branch.handlers.size());
+  for (const engine::Handler& each : branch.handlers) {
+    handlers.push_back({each.filter.codes, each.filter.in_doubt, shown_body(each.body, steps_of)});
   }
-  if (!branch.handlers.empty()) {
-    json.key("catch");
-    write_handler(json, branch.handlers.front(), write_steps);
-  }
-  if (branch.handlers.size() > 1) {
-    json.key("catches");
-    json.begin_array();
-    for (const engine::Handler& each : branch.handlers) write_handler(json, each, write_steps);
-    json.end_array();
-  }
-  json.end_object();
-}
-
-void write_condition(JsonWriter& json, const engine::StepDefinition& step,
-                     const std::optional<engine::Choice>& choice) {
-  if (step.condition.empty()) return;
-  json.key("condition");
-  json.begin_object();
-  json.member("if", step.condition);
-  if (choice) {
-    json.member("result", choice->branch == 0U);
-    json.key("branch");
-    choice->branch ? json.integer(*choice->branch) : json.null();
-    json.member("values", choice->values);
-  }
-  json.end_object();
-}
-
-void write_flow(JsonWriter& json, const engine::StepDefinition& step,
-                const BodyStepsWriter& write_steps) {
-  if (step.is_finally) json.member("finally", true);
-  if (step.compensation) {
-    json.key("compensate");
-    write_branch(json, step.compensation->branches.front(), write_steps);
-  }
-  if (!step.flow) return;
-  json.key("flow");
-  json.begin_array();
-  for (const engine::Branch& branch : step.flow->branches) write_branch(json, branch, write_steps);
-  json.end_array();
-}
-
-void write_outline(JsonWriter& json, const engine::JobDefinition& job) {
-  for (const engine::StepDefinition& step : job.steps) {
-    json.begin_object();
-    json.member("id", step.id);
-    json.member("step", step.type);
-    write_control_flow(json, step, [&json](const auto& body) { write_outline(json, body); });
-    json.end_object();
-  }
+  if (!handlers.empty()) shown.catch_ = handlers.front();
+  if (handlers.size() > 1) shown.catches = std::move(handlers);
+  return shown;
 }
 
 /// These operations have a number, but no child (H9).
@@ -171,10 +92,51 @@ std::optional<std::uint32_t> started_in_resumed_loop(storage::Reader& reader,
 
 }  // namespace
 
-void write_control_flow(JsonWriter& json, const engine::StepDefinition& step,
-                        const BodyStepsWriter& write_steps) {
-  write_condition(json, step, std::nullopt);
-  write_flow(json, step, write_steps);
+std::vector<api::Json> outline_of(const engine::JobDefinition& body) {
+  std::vector<api::Json> steps;
+  for (const engine::StepDefinition& step : body.steps) {
+    api::FlowBodyStep outline{.id = step.id,
+                              .step = step.type,
+                              .condition = condition_field(step),
+                              .finally = if_true(step.is_finally)};
+    if (const auto undo = compensate_field(step, outline_of)) {
+      outline.compensate = api::Json(api::to_json(*undo));
+    }
+    if (const auto flow = flow_field(step, outline_of)) {
+      auto& branches = outline.flow.emplace();
+      for (const api::StepFlowItem& branch : *flow) branches.emplace_back(api::to_json(branch));
+    }
+    steps.emplace_back(api::to_json(outline));
+  }
+  return steps;
+}
+
+std::optional<api::StepCondition> condition_field(const engine::StepDefinition& step,
+                                                  const std::optional<engine::Choice>& choice) {
+  if (step.condition.empty()) return std::nullopt;
+  if (!choice) return api::StepCondition{.if_ = step.condition};
+  return api::StepCondition{.if_ = step.condition,
+                            .result = choice->branch == 0U,
+                            .branch = std::optional<api::Integer>(choice->branch),
+                            .values = or_null(choice->values)};
+}
+
+std::optional<api::FlowCompensation> compensate_field(const engine::StepDefinition& step,
+                                                      const BodySteps& steps_of) {
+  if (!step.compensation) return std::nullopt;
+  const engine::Branch& branch = step.compensation->branches.front();
+  return api::FlowCompensation{if_true(branch.only_if_done), shown_body(branch.body, steps_of)};
+}
+
+std::optional<std::vector<api::StepFlowItem>> flow_field(const engine::StepDefinition& step,
+                                                         const BodySteps& steps_of) {
+  if (!step.flow) return std::nullopt;
+  std::vector<api::StepFlowItem> branches;
+  branches.reserve(step.flow->branches.size());
+  for (const engine::Branch& branch : step.flow->branches) {
+    branches.push_back(shown_branch(branch, steps_of));
+  }
+  return branches;
 }
 
 std::optional<LoopCount> loop_count(storage::Reader& reader, const engine::JobState& job,
@@ -240,50 +202,21 @@ std::optional<LoopCount> loop_count(storage::Reader& reader, const engine::JobSt
   return count;
 }
 
-void write_control_flow(JsonWriter& json, const engine::JobState& job, engine::StepIndex step,
-                        const LoopCount* loop) {
-  const engine::StepDefinition& definition = job.definition->steps[step];
-  write_condition(json, definition, job.steps[step].choice);
-  write_flow(json, definition, [&json](const auto& body) { write_outline(json, body); });
-  if (engine::is_function(job, step)) json.member("workflow_function", true);
-  if (engine::is_compensated_in_doubt(job.steps[step])) json.member("compensated_in_doubt", true);
-  if (loop && engine::branch_in(job, step).racers.empty()) write_iterations(json, *loop);
-}
-
-void write_iterations(JsonWriter& json, const LoopCount& loop) {
-  json.key("iterations");
-  json.begin_object();
-  json.key("total");
-  loop.total ? json.integer(*loop.total) : json.null();
-  json.member("started", loop.started);
-  json.member("finished", loop.finished);
-  json.end_object();
-}
-
-void write_operation(JsonWriter& json, const storage::ChildLine& child) {
-  if (child.operation.empty()) return;
-  json.member("operation", flow::operation_name(child.operation));
-  json.member("discarded", child.discarded);
-}
-
-void write_body_of(JsonWriter& json, const engine::JobDefinition& job, std::string_view step) {
-  if (!job.enclosure || !job.parent || engine::undone_job(job)) return;
+std::optional<api::JobBodyOf> body_of_field(const engine::JobDefinition& job,
+                                            std::string_view step) {
+  if (!job.enclosure || !job.parent || engine::undone_job(job)) return std::nullopt;
   const std::string& key = job.parent->key;
-  json.key("body_of");
-  json.begin_object();
-  json.member("job", engine::to_text(job.parent->job));
-  json.member_or_null("step", step);
+  api::JobBodyOf place{.job = engine::to_text(job.parent->job),
+                       .step = unless_empty(step),
+                       .handler = key.ends_with("catch"),
+                       .compensation = if_true(engine::is_name_of_undo(key)),
+                       .outermost = engine::to_text(job.enclosure->outermost)};
   std::uint32_t index = 0;
-  const bool in_loop =
-      std::from_chars(key.data(), key.data() + key.size(), index).ec == std::errc();
-  json.key("iteration");
-  in_loop ? json.integer(index) : json.null();
-  json.member("handler", key.ends_with("catch"));
+  if (std::from_chars(key.data(), key.data() + key.size(), index).ec != std::errc()) return place;
+  place.iteration = index;
   // Other inline bodies are named after their step.
-  if (in_loop && !job.workflow && !step.empty() && step != job.name) json.member("racer", job.name);
-  if (engine::is_name_of_undo(key)) json.member("compensation", true);
-  json.member("outermost", engine::to_text(job.enclosure->outermost));
-  json.end_object();
+  if (!job.workflow && !step.empty() && step != job.name) place.racer = job.name;
+  return place;
 }
 
 }  // namespace stepd::http

@@ -5,26 +5,34 @@
 #include <optional>
 #include <span>
 #include <string_view>
+#include <vector>
 
-#include "base/http/problem.hpp"
 #include "host/core/rules/job_state.hpp"
+#include "host/features/responses.hpp"
 #include "model/flow.hpp"
 #include "storage/store.hpp"
 
-/// Control flow as JSON. Each function adds members to an open object, and only those that apply.
+/// Control flow as the fields of a response. A field is absent where it does not apply.
 namespace stepd::http {
 
-/// Writes a body's steps as the elements of an open array.
-using BodyStepsWriter = std::function<void(const engine::JobDefinition&)>;
+/// Returns the steps of a body, each as JSON.
+using BodySteps = std::function<std::vector<api::Json>(const engine::JobDefinition&)>;
+/// It returns only the ids, types and control flow, as a job shows them.
+[[nodiscard]] std::vector<api::Json> outline_of(const engine::JobDefinition& body);
 
-/// `condition` and `flow` of a step that has not run.
-void write_control_flow(JsonWriter& json, const engine::StepDefinition& step,
-                        const BodyStepsWriter& write_steps);
+[[nodiscard]] std::optional<api::StepCondition> condition_field(
+    const engine::StepDefinition& step, const std::optional<engine::Choice>& choice = {});
+[[nodiscard]] std::optional<api::FlowCompensation> compensate_field(
+    const engine::StepDefinition& step, const BodySteps& steps_of);
+[[nodiscard]] std::optional<std::vector<api::StepFlowItem>> flow_field(
+    const engine::StepDefinition& step, const BodySteps& steps_of);
 
 struct LoopCount {
   std::optional<std::uint32_t> total{};  // of a `for_each`
   std::uint32_t started = 0;
   std::uint32_t finished = 0;
+
+  [[nodiscard]] api::StepIterations field() const { return {total, started, finished}; }
 };
 /// A function's operations count as iterations. Absent if the step is no loop, has not begun, or
 /// repeats a body that is no job.
@@ -33,16 +41,8 @@ struct LoopCount {
                                                   engine::StepIndex step,
                                                   std::span<const engine::ChildCounts> children);
 
-/// The same with the results of its conditions, and `iterations`.
-void write_control_flow(JsonWriter& json, const engine::JobState& job, engine::StepIndex step,
-                        const LoopCount* loop);
-
-void write_iterations(JsonWriter& json, const LoopCount& loop);
-
-/// `operation` and `discarded`, for a child that runs an operation of a workflow function.
-void write_operation(JsonWriter& json, const storage::ChildLine& child);
-
-/// `body_of`, for a job that runs a body or a handler of the parent's step `step`.
-void write_body_of(JsonWriter& json, const engine::JobDefinition& job, std::string_view step);
+/// `step` is the step of the parent whose body or handler the job runs.
+[[nodiscard]] std::optional<api::JobBodyOf> body_of_field(const engine::JobDefinition& job,
+                                                          std::string_view step);
 
 }  // namespace stepd::http

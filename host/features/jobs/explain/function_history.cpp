@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "base/json/json_cursor.hpp"
-#include "base/json/json_writer.hpp"
 #include "host/core/flow/functions/function_record.hpp"
 #include "host/core/flow/functions/recorded_arguments.hpp"
 #include "host/core/rules/function_rules.hpp"
@@ -41,11 +40,11 @@ text::JsonText exported_turn(storage::Reader& reader, const engine::JobDefinitio
       flow::recorded_arguments(reader, step, state, all, arguments_bytes_max).json);
 }
 
-Answer show_history(const Scope& scope, Request& request) {
+api::FunctionHistory show_history(const Scope& scope, const api::ShowHistoryRequest& request) {
   storage::Reader& reader = scope.host.reader();
   engine::LoadedJob loaded = find_job(scope, request);
   engine::JobState job = engine::fold(loaded);
-  const std::string path = request.query.one("step").value_or("");
+  const std::string path = request.step.value_or("");
   const auto found = runtime::find_step_by_path(
       reader, job,
       {.kind = engine::Verb::Kind::retry, .step = path.empty() ? only_function_of(job) : path});
@@ -74,24 +73,20 @@ Answer show_history(const Scope& scope, Request& request) {
   const auto definition = executed ? engine::fold(*executed).definition : job.definition;
   state->kept = flow::kept_operations(*definition, *step);
   state->accepted = engine::accepted_changes(job, *step);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("step_type", job.definition->steps[*step].type);
-  json.member("job", engine::to_text(ran.job));
-  if (const auto& enclosure = definition->enclosure) {
-    json.member("outermost_job", engine::to_text(enclosure->outermost));
+  api::FunctionHistory history{.step_type = job.definition->steps[*step].type,
+                               .job = engine::to_text(ran.job),
+                               .step = place.step,
+                               .tenant = loaded.tenant,
+                               .idempotency_key = state->key,
+                               .args = engine::args_of(job, *step),
+                               .workflow = exported_turn(reader, *definition, ran, *state)};
+  if (const auto& around = definition->enclosure) {
+    history.outermost_job = engine::to_text(around->outermost);
   }
   if (definition->first_id != engine::JobId{}) {
-    json.member("first_job", engine::to_text(definition->first_id));
+    history.first_job = engine::to_text(definition->first_id);
   }
-  json.member("step", place.step);
-  json.member("tenant", loaded.tenant);
-  json.member("idempotency_key", state->key);
-  json.member("args", engine::args_of(job, *step));
-  json.member("workflow", exported_turn(reader, *definition, ran, *state));
-  json.end_object();
-  return reply;
+  return history;
 }
 
 }  // namespace stepd::http

@@ -34,7 +34,7 @@ struct TreeJob {
   engine::LoadedJob loaded;
   engine::JobState state;
 };
-/// Owned by the steps of that job that are still to be written.
+/// Owned by the steps of that job that are still to be shown.
 using SharedTreeJob = std::shared_ptr<const TreeJob>;
 
 /// A step with bodies.
@@ -56,20 +56,19 @@ std::optional<std::uint32_t> number_behind(std::string_view text, std::string_vi
 
 /// Walks level by level, so that a wide loop does not use up the reads of the steps beside it.
 /// Steps on the way to a wanted path go first.
-class TreeWriter {
+class TreeWalk {
  public:
-  TreeWriter(const Scope& scope, const Query& query, JsonWriter& json)
+  TreeWalk(const Scope& scope, const api::ShowTreeRequest& request)
       : reader_(scope.host.reader()),
         catalogue_(scope.host.catalogue()),
         progress_(scope.settings.progress),
         output_bytes_max_(scope.settings.limits.output_bytes_max),
-        json_(json),
-        limit_(query.limit()),
-        pages_(query.all("from")),
+        limit_(request.limit),
+        pages_(request.from),
         unused_pages_(pages_.begin(), pages_.end()),
-        wanted_(query.all("include")) {}
+        wanted_(request.include) {}
 
-  void write(const SharedTreeJob& root, const std::vector<engine::Reason>& reasons) {
+  api::Tree walk(const SharedTreeJob& root, const std::vector<engine::Reason>& reasons) {
     tenant_ = root->loaded.tenant;
     for (const engine::Reason& reason : reasons) {
       if (!reason.path.empty()) wanted_.push_back(reason.path);
@@ -78,17 +77,14 @@ class TreeWriter {
     if (const SharedTreeJob executed = undone ? load(*undone) : root) {
       add_steps(executed, root, root->state.id, "");
     }
-    json_.key("steps");
-    json_.begin_array();
+    api::Tree tree;
     while (!open_.empty() && (!is_spent() || leads_on(open_.front().path))) {
       const TreeStep step = std::move(open_.front());
       open_.pop_front();
-      write_step(step);
+      tree.steps.push_back(visit_step(step));
     }
-    json_.end_array();
-    is_truncated_ = is_truncated_ || !open_.empty();
-    json_.member("truncated", is_truncated_);
-    if (is_truncated_ || unused_pages_.empty()) return;
+    tree.truncated = is_truncated_ || !open_.empty();
+    if (tree.truncated || unused_pages_.empty()) return tree;
     refuse(400, "bad_parameter",
            text::in_quotes(*unused_pages_.begin()) + " names no iteration of a loop that job " +
                engine::to_text(root->state.id) + " has begun; a path looks like reserve[20]");
@@ -128,20 +124,22 @@ class TreeWriter {
     return std::ranges::any_of(wanted_, is_below) || std::ranges::any_of(pages_, is_below);
   }
 
-  void write_step(const TreeStep& step) {
+  api::TreeStep visit_step(const TreeStep& step) {
     const engine::JobState& job = step.job->state;
     const engine::StepDefinition& definition = job.definition->steps[step.index];
     const engine::Branch& branch = engine::branch_in(job, step.index);
     ++jobs_read_;  // Counting a loop's iterations reads too, even if none of them is shown.
-    json_.begin_object();
-    json_.member("job", engine::to_text(step.owner));
-    json_.member("step", definition.id);
-    json_.member("path", step.path);
+    api::TreeStep shown{
+        .job = engine::to_text(step.owner), .step = definition.id, .path = step.path};
     std::set<std::uint32_t> iterations =
-        branch.is_loop() ? write_page(step) : std::set<std::uint32_t>{0};
-    if (!branch.racers.empty()) iterations.merge(write_winner(step, branch));
-    json_.key("bodies");
-    json_.begin_array();
+        branch.is_loop() ? add_page(shown, step) : std::set<std::uint32_t>{0};
+    if (!branch.racers.empty()) {
+      auto& winner = shown.winner.emplace();
+      if (const auto index = winner_of(step, branch)) {
+        winner = branch.racers[*index].job->name;
+        iterations.insert(*index);
+      }
+    }
     for (const std::uint32_t index : iterations) {
       const std::string path = path_of_iteration(step.path, branch, index);
       // A wanted iteration is read beyond the bound; the request limits how many there are.
@@ -151,16 +149,20 @@ class TreeWriter {
       }
       const auto iteration = branch.is_loop() ? std::optional(index) : std::nullopt;
       const std::string key = body_key(branch, index);
-      write_body(step, path, iteration, definition.compensation ? engine::name_of_undo(key) : key);
-      if (!branch.handlers.empty()) write_body(step, path, iteration, handler_key(branch, index));
+      const auto add = [&](const std::string& child) {
+        if (auto body = visit_body(step, path, iteration, child)) {
+          shown.bodies.push_back(*std::move(body));
+        }
+      };
+      add(definition.compensation ? engine::name_of_undo(key) : key);
+      if (!branch.handlers.empty()) add(handler_key(branch, index));
     }
-    json_.end_array();
-    json_.end_object();
+    return shown;
   }
 
   /// Returns the winner's number, if there is one. It is in the checkpoint until the losers have
   /// ended (G3).
-  std::set<std::uint32_t> write_winner(const TreeStep& step, const engine::Branch& race) {
+  std::optional<std::uint32_t> winner_of(const TreeStep& step, const engine::Branch& race) {
     const engine::JobState& job = step.job->state;
     text::JsonText output = job.steps[step.index].output;
     if (output.empty()) {
@@ -169,18 +171,14 @@ class TreeWriter {
                    .output;
     }
     const std::string_view id = output.empty() ? "" : text::child(output.view(), "winner");
-    json_.key("winner");
     for (std::uint32_t index = 0; index < race.racers.size() && id.starts_with('"'); ++index) {
-      if (!text::stands_for(id, race.racers[index].job->name)) continue;
-      json_.text(race.racers[index].job->name);
-      return {index};
+      if (text::stands_for(id, race.racers[index].job->name)) return index;
     }
-    json_.null();
-    return {};
+    return std::nullopt;
   }
 
   /// Returns the iterations of the page, the wanted ones and the one that failed.
-  std::set<std::uint32_t> write_page(const TreeStep& step) {
+  std::set<std::uint32_t> add_page(api::TreeStep& shown, const TreeStep& step) {
     const TreeJob& job = *step.job;
     const std::string prefix = step.path + "[";
     std::set<std::uint32_t> iterations;
@@ -215,70 +213,62 @@ class TreeWriter {
       iterations.insert(next);
       --limit;
     }
-    write_iterations(json_, *count);
-    json_.member("from", first);
+    shown.iterations = api::Json(api::to_json(count->field()));
+    shown.from = first;
     if (kept != nullptr || continued != nullptr) {
-      json_.member("kept_below", kept != nullptr ? kept->count : next);
+      shown.kept_below = kept != nullptr ? kept->count : next;
     }
-    json_.key("next");
-    next < count->started ? json_.integer(next) : json_.null();
+    shown.next = next < count->started ? std::optional<api::Integer>(next) : std::nullopt;
     return iterations;
   }
 
-  void write_body(const TreeStep& step, const std::string& path,
-                  std::optional<std::uint32_t> iteration, const std::string& key) {
+  std::optional<api::TreeBody> visit_body(const TreeStep& step, const std::string& path,
+                                          std::optional<std::uint32_t> iteration,
+                                          const std::string& key) {
     const auto child = reader_.child(step.job->state.id, {step.index, key});
     const SharedTreeJob body = child ? load(child->job) : nullptr;
-    if (!child || !body) return;
+    if (!child || !body) return std::nullopt;
     const auto undo_id =
         step.is_undone || child->discarded ? reader_.undo_of(body->state.id) : std::nullopt;
     const SharedTreeJob undo = undo_id ? load(*undo_id) : nullptr;
     const engine::JobDefinition& definition = *body->state.definition;
-    json_.begin_object();
-    json_.member("path", path);
-    json_.key("iteration");
-    iteration ? json_.integer(*iteration) : json_.null();
-    json_.member("handler", key.ends_with("catch"));
-    if (engine::is_name_of_undo(key)) json_.member("compensation", true);
-    if (!engine::branch_in(step.job->state, step.index).racers.empty()) {
-      json_.member("racer", definition.name);
-      json_.member("discarded", child->discarded);
-    }
     const std::optional<engine::Cause>& cause = body->state.cause;
-    if (cause && cause->kind == engine::Cause::Kind::deadline &&
-        cause->error.code == engine::timed_out_code && !engine::has_inherited_timeout(definition)) {
-      json_.member("timed_out", true);
+    api::TreeBody shown{
+        .path = path,
+        .iteration = iteration,
+        .handler = key.ends_with("catch"),
+        .compensation = if_true(engine::is_name_of_undo(key)),
+        .timed_out = if_true(cause && cause->kind == engine::Cause::Kind::deadline &&
+                             cause->error.code == engine::timed_out_code &&
+                             !engine::has_inherited_timeout(definition)),
+        .run = run_of(*body)};
+    if (!engine::branch_in(step.job->state, step.index).racers.empty()) {
+      shown.racer = definition.name;
+      shown.discarded = child->discarded;
     }
-    write_operation(json_, *child);
     if (!child->operation.empty()) {
-      write_operation_label(json_, flow::operation_name(child->operation), body->state,
-                            *catalogue_);
-      if (child->discarded && is_wait(definition)) json_.member("lost", true);
+      const std::string name(flow::operation_name(child->operation));
+      shown.operation = name;
+      shown.discarded = child->discarded;
+      shown.label = operation_label(name, definition);
+      shown.summary = or_null(operation_summary(body->state, *catalogue_));
+      shown.lost = if_true(child->discarded && is_wait(definition));
     }
-    json_.key("step_paths");
-    json_.begin_array();
     for (engine::StepIndex index = 0; index < definition.steps.size(); ++index) {
-      json_.text(path_of_step(path, body->state, index));
+      shown.step_paths.push_back(path_of_step(path, body->state, index));
     }
-    json_.end_array();
-    write_run("run", *body);
-    if (undo) write_run("undo", *undo);
-    json_.end_object();
+    if (undo) shown.undo = run_of(*undo);
     add_steps(body, undo ? undo : body, body->state.id, path);
+    return shown;
   }
 
-  void write_run(std::string_view name, const TreeJob& job) {
+  [[nodiscard]] api::TreeRun run_of(const TreeJob& job) const {
     const JobKin kin{.children = job.loaded.mail.children,
                      .imported_at = job.loaded.imported_at,
                      .progress = progress_};
-    json_.key(name);
-    json_.begin_object();
-    json_.member(
-        "job", text::JsonText(job_json(job.state, engine::word_of(job.state, job.loaded.head), kin,
-                                       output_bytes_max_)));
-    json_.key("rows");
-    write_journal_rows(json_, job.loaded.rows, step_ids(*job.state.definition));
-    json_.end_object();
+    return {
+        shown_job(job.state, engine::word_of(job.state, job.loaded.head), kin, output_bytes_max_),
+        shown_rows(job.loaded.rows, step_ids(*job.state.definition))};
   }
 
   /// Null if the job is gone. After an import, its id may belong to another tenant's job.
@@ -300,7 +290,6 @@ class TreeWriter {
   const std::shared_ptr<const engine::Catalogue> catalogue_;  // The host shares it.
   const runtime::ProgressBoard* progress_;
   const std::size_t output_bytes_max_;
-  JsonWriter& json_;
   const std::size_t limit_;
   const std::vector<std::string> pages_;
   std::set<std::string> unused_pages_;
@@ -314,17 +303,12 @@ class TreeWriter {
 
 }  // namespace
 
-Answer show_tree(const Scope& scope, Request& request) {
+api::Tree show_tree(const Scope& scope, const api::ShowTreeRequest& request) {
   engine::LoadedJob loaded = find_job(scope, request);
   engine::JobState state = engine::fold(loaded);
   const auto root = std::make_shared<const TreeJob>(TreeJob{std::move(loaded), std::move(state)});
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  TreeWriter(scope, request.query, json)
-      .write(root, why_with_bodies(scope, root->state, root->loaded.mail));
-  json.end_object();
-  return reply;
+  return TreeWalk(scope, request)
+      .walk(root, why_with_bodies(scope, root->state, root->loaded.mail));
 }
 
 }  // namespace stepd::http

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/json/json_cursor.hpp"
-#include "base/json/json_writer.hpp"
 #include "host/core/flow/functions/function_values.hpp"
 #include "host/core/rules/step_bodies.hpp"
 #include "host/features/job_wait.hpp"
@@ -151,13 +150,7 @@ Answer show_value(const Scope& scope, Request& request) {
     require_access(kept);
     std::string value = value_named(kept.host.reader(), *job, name);
     if (value.empty()) refuse_missing_value(kept.host.reader(), *job, name);
-    Reply reply;
-    JsonWriter json(reply.body);
-    json.begin_object();
-    json.member("name", name);
-    json.member("value", text::JsonText(std::move(value)));
-    json.end_object();
-    return reply;
+    return reply_of(api::JobValue{.name = name, .value = api::Json(std::move(value))});
   };
   return after_job(
       scope,

@@ -10,9 +10,7 @@
 
 #include "host/features/jobs/job_page.hpp"
 #include "host/features/jobs/labels/error_class.hpp"
-#include "host/features/jobs/render.hpp"
 #include "host/features/jobs/search/retrying_steps.hpp"
-#include "host/features/jobs/search/tenants.hpp"
 #include "host/features/routes.hpp"
 #include "model/codec.hpp"
 #include "model/http_connection.hpp"
@@ -23,8 +21,6 @@ namespace stepd::http {
 namespace {
 
 using engine::JobWord;
-
-bool is_quick(const Request& request) { return request.query.truth("quick").value_or(false); }
 
 /// In minutes since 1970; 0 if there is no such filter.
 std::int64_t unsettled_minute(const JobQuery& query) {
@@ -63,13 +59,15 @@ class StateCounts {
     if (attention) attention_ += jobs;
   }
 
-  void write(JsonWriter& json) const {
-    json.member("total", std::accumulate(jobs_.begin(), jobs_.end(), std::uint64_t{0}));
-    json.member("attention", attention_);
-    json.key("states");
-    json.begin_object();
-    for (const auto& [state, jobs] : by_state()) json.member(state, jobs);
-    json.end_object();
+  [[nodiscard]] api::JobCounts response(const Coverage& coverage) const {
+    const auto in = [this](JobWord word) { return jobs_.at(static_cast<std::size_t>(word)); };
+    using enum JobWord;
+    return {.total = std::accumulate(jobs_.begin(), jobs_.end(), std::uint64_t{0}),
+            .attention = attention_,
+            .states = {in(prepared), in(queued), in(paused), in(parked), in(compensating),
+                       in(succeeded), in(compensated), in(failed), in(cancelled), in(discarded)},
+            .complete = coverage.complete,
+            .counted_at = maybe_text(coverage.counted_at)};
   }
 
   [[nodiscard]] std::vector<StateCount> by_state() const {
@@ -90,17 +88,16 @@ class StateCounts {
 };
 
 /// Visits the jobs page by page, as a list would find them. A quick visit stops after one page.
-Coverage visit_listed(const Scope& scope, const Request& request, JobQuery query,
+Coverage visit_listed(const Scope& scope, JobQuery query, bool is_quick,
                       const std::function<void(const storage::JobLine&)>& visit) {
   query.from = std::max(query.from, engine::JobId{1});  // makes it a search, which is bounded
   PageAsked asked{.limit = 1000};
   while (true) {
-    const JobPage page = asks_for_all_tenants(request) ? page_of_all_tenants(scope, query, asked)
-                                                       : page_of(scope.host, query, asked);
+    const JobPage page = page_for(scope, query, asked);
     scope.host.reader().read_each(page.jobs.size(),
                                   [&](std::size_t at) { visit(page.jobs[at].line); });
     asked.before = page.jobs.size() == asked.limit ? page.jobs.back().line.id : page.looked_to;
-    if (!asked.before || is_quick(request)) return {.complete = !asked.before};
+    if (!asked.before || is_quick) return {.complete = !asked.before};
   }
 }
 
@@ -186,13 +183,12 @@ auto retry_causes(storage::Reader& reader, engine::JobId id, bool by_class) {
 
 /// Splits a group of exceptions by the classes of its newest jobs, since no tag has the class. The
 /// whole group stays unless the parts have all of its jobs (R14).
-std::vector<FailureGroup> class_groups(const Scope& scope, const Request& request, JobQuery query,
+std::vector<FailureGroup> class_groups(const Scope& scope, JobQuery query,
                                        const FailureGroup& whole, std::size_t read_max) {
   query.tags.push_back(engine::tag_text(engine::error_tag, whole.error));
   query.tags.push_back(engine::tag_text(engine::failed_step_tag, whole.step_type));
   const PageAsked asked{.limit = read_max, .explained = true};
-  const JobPage page = asks_for_all_tenants(request) ? page_of_all_tenants(scope, query, asked)
-                                                     : page_of(scope.host, query, asked);
+  const JobPage page = page_for(scope, query, asked);
   std::map<std::string, FailureGroup> by_code;
   std::uint64_t classified = 0;
   for (const ListedJob& job : page.jobs) {
@@ -214,8 +210,8 @@ std::vector<FailureGroup> class_groups(const Scope& scope, const Request& reques
   return groups;
 }
 
-std::vector<FailureGroup> split_by_class(const Scope& scope, const Request& request,
-                                         const JobQuery& query, std::vector<FailureGroup> groups) {
+std::vector<FailureGroup> split_by_class(const Scope& scope, const JobQuery& query,
+                                         std::vector<FailureGroup> groups) {
   constexpr std::size_t read_per_group_max = 50;
   constexpr std::size_t groups_split_max = 5;
   std::vector<FailureGroup> split;
@@ -226,39 +222,33 @@ std::vector<FailureGroup> split_by_class(const Scope& scope, const Request& requ
       continue;
     }
     const std::size_t read_max = std::min<std::uint64_t>(group.jobs, read_per_group_max);
-    std::ranges::move(class_groups(scope, request, query, group, read_max),
-                      std::back_inserter(split));
+    std::ranges::move(class_groups(scope, query, group, read_max), std::back_inserter(split));
   }
   std::ranges::stable_sort(split, std::ranges::greater{}, &FailureGroup::jobs);
   return split;
 }
 
-void write_shares(JsonWriter& json, std::string_view field,
-                  const std::map<std::string, std::uint64_t>& jobs_by_name) {
-  if (jobs_by_name.empty()) return;
-  json.key(field);
-  json.begin_object();
-  for (const auto& [name, jobs] : jobs_by_name) json.member(name, jobs);
-  json.end_object();
+std::optional<api::Map<api::Integer>> shares_field(
+    const std::map<std::string, std::uint64_t>& jobs_by_name) {
+  if (jobs_by_name.empty()) return std::nullopt;
+  return api::Map<api::Integer>(jobs_by_name.begin(), jobs_by_name.end());
 }
 
 }  // namespace
 
-Coverage visit_selected(const Scope& scope, const Request& request, const JobQuery& query,
-                        bool with_failure_tags,
-                        std::function<void(const JobKind&, const JobGroup&)> visit) {
-  const bool of_all = asks_for_all_tenants(request);
+Coverage visit_selected(const Scope& scope, const JobQuery& query, FigureVisit visit) {
+  const bool of_all = query.all_tenants;
   const auto selects = [&](const JobKind& kind) {
-    return (of_all ? scope.caller.has_tenant(kind.tenant) : kind.tenant == request.tenant) &&
+    return (of_all ? scope.caller.has_tenant(kind.tenant) : kind.tenant == query.filter.tenant) &&
            kind_matches(kind, query);
   };
-  const GroupVisitor visitor{selects, std::move(visit)};
+  const GroupVisitor visitor{selects, std::move(visit.add)};
   const storage::JobRange range{
-      .tenant = of_all ? "" : request.tenant,
+      .tenant = of_all ? "" : query.filter.tenant,
       .from = query.from,
       .before = query.before.value_or(engine::JobId{std::numeric_limits<std::int64_t>::max()}),
-      .with_failure_tags = with_failure_tags || !query.tags.empty()};
-  if (is_quick(request)) return scope.settings.figures->visit_quickly(range, visitor);
+      .with_failure_tags = visit.with_failure_tags || !query.tags.empty()};
+  if (visit.is_quick) return scope.settings.figures->visit_quickly(range, visitor);
   scope.settings.figures->visit_all(range, visitor);
   return {};
 }
@@ -276,12 +266,8 @@ std::vector<StateCount> count_without_bodies(JobFigures& figures) {
   return counts.by_state();
 }
 
-void write_coverage(JsonWriter& json, const Coverage& coverage) {
-  json.member("complete", coverage.complete);
-  write_time(json, "counted_at", coverage.counted_at);
-}
-
-Answer count_jobs(const Scope& scope, Request& request) {
+api::JobCounts count_jobs(const Scope& scope, const api::CountJobsRequest& request) {
+  const bool is_quick = request.quick.value_or(false);
   const JobQuery query = job_query_in(request, scope.host.now().wall);
   StateCounts counts;
   const std::int64_t minute = unsettled_minute(query);
@@ -291,23 +277,19 @@ Answer count_jobs(const Scope& scope, Request& request) {
   const auto add_one = [&counts](const storage::JobLine& job) {
     counts.add(job.head.word, job.head.attention, 1);
   };
-  const Coverage coverage = is_summarized(query) ? visit_selected(scope, request, query, false, add)
-                                                 : visit_listed(scope, request, query, add_one);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  counts.write(json);
-  write_coverage(json, coverage);
-  json.end_object();
-  return reply;
+  const Coverage coverage = is_summarized(query)
+                                ? visit_selected(scope, query, {.is_quick = is_quick, .add = add})
+                                : visit_listed(scope, query, is_quick, add_one);
+  return counts.response(coverage);
 }
 
-Answer list_failures(const Scope& scope, Request& request) {
+api::Failures list_failures(const Scope& scope, const api::ListFailuresRequest& request) {
+  const bool is_quick = request.quick.value_or(false);
   std::map<std::vector<std::string>, std::uint64_t> jobs_by_tags;
   const auto add = [&jobs_by_tags](const JobKind& kind, const JobGroup& group) {
     if (!kind.failure_tags.empty()) jobs_by_tags[kind.failure_tags] += group.jobs;
   };
-  const bool by_class = request.query.truth("by_class").value_or(false);
+  const bool by_class = request.by_class.value_or(false);
   const auto add_retrying = [&](const storage::JobLine& job) {
     for (const auto& [pair, further] : retry_causes(scope.host.reader(), job.id, by_class)) {
       std::vector<std::string> tags = pair;
@@ -319,31 +301,24 @@ Answer list_failures(const Scope& scope, Request& request) {
   // `add_retrying` reads each tree, so the list only has to yield the unsettled candidates.
   const bool is_of_retries = std::exchange(query.retrying, false);
   if (is_of_retries) query.unsettled_at = engine::TimePoint::max();
-  const Coverage coverage = is_of_retries ? visit_listed(scope, request, query, add_retrying)
-                                          : visit_selected(scope, request, query, true, add);
+  const Coverage coverage =
+      is_of_retries ? visit_listed(scope, query, is_quick, add_retrying)
+                    : visit_selected(scope, query,
+                                     {.is_quick = is_quick, .with_failure_tags = true, .add = add});
   std::vector<FailureGroup> groups = failure_groups(jobs_by_tags);
-  if (by_class && !is_of_retries) groups = split_by_class(scope, request, query, std::move(groups));
-  const bool more = cut_to(request.query.limit(), groups);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("failures");
-  json.begin_array();
+  if (by_class && !is_of_retries) groups = split_by_class(scope, query, std::move(groups));
+  api::Failures page{.more = cut_to(request.limit, groups),
+                     .complete = coverage.complete,
+                     .counted_at = maybe_text(coverage.counted_at)};
   for (const FailureGroup& group : groups) {
-    json.begin_object();
-    json.member_or_null("error", group.error);
-    json.member("step_type", group.step_type);
-    json.member("jobs", group.jobs);
-    if (group.is_lower_bound) json.member("at_least", true);
-    write_shares(json, "connections", group.jobs_by_connection);
-    write_shares(json, "workflows", group.jobs_by_workflow);
-    json.end_object();
+    page.failures.push_back({.error = unless_empty(group.error),
+                             .step_type = group.step_type,
+                             .jobs = group.jobs,
+                             .at_least = if_true(group.is_lower_bound),
+                             .connections = shares_field(group.jobs_by_connection),
+                             .workflows = shares_field(group.jobs_by_workflow)});
   }
-  json.end_array();
-  json.member("more", more);
-  write_coverage(json, coverage);
-  json.end_object();
-  return reply;
+  return page;
 }
 
 }  // namespace stepd::http

@@ -28,8 +28,8 @@ struct Period {
 
 engine::TimePoint time_of_minute(std::int64_t minute) { return engine::TimePoint(minutes(minute)); }
 
-std::int64_t interval_in(const Query& query, std::int64_t length) {
-  if (const auto given = query.one("interval")) {
+std::int64_t interval_in(const std::optional<std::string>& given, std::int64_t length) {
+  if (given) {
     const engine::Duration span = text::parse_span(*given).value_or(engine::Duration::zero());
     if (span >= minutes(1) && span % minutes(1) == engine::Duration::zero()) {
       return span / minutes(1);
@@ -46,15 +46,16 @@ std::int64_t interval_in(const Query& query, std::int64_t length) {
   return 365 * day;
 }
 
-Period period_in(const Query& given, const JobQuery& query, engine::TimePoint now) {
+Period period_in(const api::ShowJobHistoryRequest& given, const JobQuery& query,
+                 engine::TimePoint now) {
   const engine::TimePoint end = query.before ? engine::created_at(*query.before) : now;
-  const engine::TimePoint start = given.one("since")
+  const engine::TimePoint start = given.since
                                       ? engine::created_at(query.from)
                                       : std::max(end - std::chrono::days(1), engine::TimePoint{});
   const std::int64_t first = std::chrono::floor<minutes>(start.time_since_epoch()).count();
   const std::int64_t last =
       std::max<std::int64_t>(std::chrono::ceil<minutes>(end.time_since_epoch()).count(), first + 1);
-  const std::int64_t interval = interval_in(given, last - first);
+  const std::int64_t interval = interval_in(given.interval, last - first);
   const Period period{.since = first / interval * interval,
                       .until = (last + interval - 1) / interval * interval,
                       .interval = interval};
@@ -78,12 +79,8 @@ struct StateFigures {
     if (word == JobWord::failed || word == JobWord::compensated) failed += jobs;
     if (word == JobWord::cancelled || word == JobWord::discarded) cancelled += jobs;
   }
-  void write(JsonWriter& json) const {
-    json.member("submitted", succeeded + failed + cancelled + unsettled);
-    json.member("succeeded", succeeded);
-    json.member("failed", failed);
-    json.member("cancelled", cancelled);
-    json.member("unsettled", unsettled);
+  [[nodiscard]] std::uint64_t submitted() const {
+    return succeeded + failed + cancelled + unsettled;
   }
 };
 
@@ -100,14 +97,9 @@ struct HistoryBucket {
     }
     return 0;
   }
-  void write_latency(JsonWriter& json) const {
-    json.key("latency_ms");
-    if (jobs.succeeded == 0) return json.null();
-    json.begin_object();
-    json.member("p50", percentile_ms(50));
-    json.member("p95", percentile_ms(95));
-    json.member("max", percentile_ms(100));
-    json.end_object();
+  [[nodiscard]] std::optional<api::JobHistoryBucketLatencyMs> latency_field() const {
+    if (jobs.succeeded == 0) return std::nullopt;
+    return {{.p50 = percentile_ms(50), .p95 = percentile_ms(95), .max = percentile_ms(100)}};
   }
 };
 
@@ -131,35 +123,32 @@ class JobHistory {
     bucket.latencies[latency] += group.jobs;
   }
 
-  void write(JsonWriter& json) const {
-    write_times(json, period_.since, period_.until - period_.since);
-    json.member("interval", to_text(engine::Duration(minutes(period_.interval))));
-    json.key("totals");
-    json.begin_object();
-    totals_.write(json);
-    json.end_object();
-    json.key("buckets");
-    json.begin_array();
+  [[nodiscard]] api::JobHistory response(const Coverage& coverage) const {
+    api::JobHistory history{.since = to_text(time_of_minute(period_.since)),
+                            .until = to_text(time_of_minute(period_.until)),
+                            .interval = to_text(engine::Duration(minutes(period_.interval))),
+                            .totals = {totals_.submitted(), totals_.succeeded, totals_.failed,
+                                       totals_.cancelled, totals_.unsettled},
+                            .complete = coverage.complete,
+                            .counted_at = maybe_text(coverage.counted_at)};
     std::int64_t backlog = 0;
     for (std::int64_t since = period_.since; since < period_.until; since += period_.interval) {
       const HistoryBucket& bucket = buckets_[period_.bucket_of(since)];
       backlog += bucket.backlog_change;
-      json.begin_object();
-      write_times(json, since, period_.interval);
-      bucket.jobs.write(json);
-      json.member("backlog", backlog);
-      bucket.write_latency(json);
-      json.end_object();
+      history.buckets.push_back({.since = to_text(time_of_minute(since)),
+                                 .until = to_text(time_of_minute(since + period_.interval)),
+                                 .submitted = bucket.jobs.submitted(),
+                                 .succeeded = bucket.jobs.succeeded,
+                                 .failed = bucket.jobs.failed,
+                                 .cancelled = bucket.jobs.cancelled,
+                                 .unsettled = bucket.jobs.unsettled,
+                                 .backlog = backlog,
+                                 .latency_ms = bucket.latency_field()});
     }
-    json.end_array();
+    return history;
   }
 
  private:
-  static void write_times(JsonWriter& json, std::int64_t since, std::int64_t length) {
-    json.member("since", to_text(time_of_minute(since)));
-    json.member("until", to_text(time_of_minute(since + length)));
-  }
-
   Period period_;
   StateFigures totals_;
   std::vector<HistoryBucket> buckets_;  // and one more, for what happens after the period
@@ -167,23 +156,18 @@ class JobHistory {
 
 }  // namespace
 
-Answer show_job_history(const Scope& scope, Request& request) {
+api::JobHistory show_job_history(const Scope& scope, const api::ShowJobHistoryRequest& request) {
   const engine::TimePoint now = scope.host.now().wall;
   JobQuery query = job_query_in(request, now);
-  const Period period = period_in(request.query, query, now);
+  const Period period = period_in(request, query, now);
   query.from = {};  // older jobs may be part of the backlog
   query.before = engine::first_id_from(time_of_minute(period.until));
   JobHistory history(period);
-  const Coverage coverage = visit_selected(
-      scope, request, query, false,
-      [&history](const JobKind& kind, const JobGroup& group) { history.add(kind.word, group); });
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  history.write(json);
-  write_coverage(json, coverage);
-  json.end_object();
-  return reply;
+  const auto add = [&history](const JobKind& kind, const JobGroup& group) {
+    history.add(kind.word, group);
+  };
+  return history.response(
+      visit_selected(scope, query, {.is_quick = request.quick.value_or(false), .add = add}));
 }
 
 }  // namespace stepd::http

@@ -58,14 +58,11 @@ bool is_wait(const engine::JobDefinition& body) {
          (!body.workflow && body.steps.front().type.starts_with("wait."));
 }
 
-void write_operation_label(JsonWriter& json, std::string_view name, const engine::JobState& body,
-                           const engine::Catalogue& catalogue) {
-  json.member("label", operation_label(name, *body.definition));
+text::JsonText operation_summary(const engine::JobState& body, const engine::Catalogue& catalogue) {
+  if (!is_wait(*body.definition)) return argument_summary(*body.definition, catalogue);
   const std::string_view output = body.steps.front().output.view();
   const std::string_view field = engine::is_multi_wait(*body.definition) ? "events" : "data";
-  json.member("summary", is_wait(*body.definition)
-                             ? summary_of(output.empty() ? "" : text::child(output, field))
-                             : argument_summary(*body.definition, catalogue));
+  return summary_of(output.empty() ? "" : text::child(output, field));
 }
 
 }  // namespace stepd::http

@@ -3,7 +3,6 @@
 #include <string>
 #include <string_view>
 
-#include "base/http/problem.hpp"
 #include "host/core/rules/job_state.hpp"
 
 /// Describes an operation as its function's code has it (R16).
@@ -16,8 +15,8 @@ namespace stepd::http {
 /// The operation only waits for an event or a time.
 [[nodiscard]] bool is_wait(const engine::JobDefinition& body);
 
-/// Writes `label` and `summary`. The summary of a wait is that of the event that it has got.
-void write_operation_label(JsonWriter& json, std::string_view name, const engine::JobState& body,
-                           const engine::Catalogue& catalogue);
+/// The summary of a wait is that of the event that it has got.
+[[nodiscard]] text::JsonText operation_summary(const engine::JobState& body,
+                                               const engine::Catalogue& catalogue);
 
 }  // namespace stepd::http

@@ -3,7 +3,6 @@
 #include <limits>
 #include <map>
 
-#include "base/json/json_writer.hpp"
 #include "base/time/instant.hpp"
 #include "host/core/runtime/logs/job_logs.hpp"
 #include "host/features/jobs/render.hpp"
@@ -111,54 +110,52 @@ bool is_of_step(const ShownChunk& chunk, const std::string& filter) {
   return chunk.path.starts_with(filter + ".") || chunk.path.starts_with(filter + "[");
 }
 
-void write_log_line(JsonWriter& json, const ShownChunk& chunk, const engine::LoggedLine& line) {
+api::LogPageLine shown_log_line(const ShownChunk& chunk, const engine::LoggedLine& line) {
   constexpr std::array levels{"debug", "info", "warning", "error"};
-  json.begin_object();
-  json.member("at", text::to_text(line.at));
-  json.member("job", engine::to_text(chunk.id.job));
-  json.member("step", chunk.call.step);
-  json.member("path", chunk.path);
-  json.member("phase", engine::name_of(chunk.call.phase));
-  json.member("attempt", chunk.call.attempt);
-  json.member("call", chunk.id.number);
-  json.member("level", levels.at(static_cast<std::size_t>(std::clamp(line.level, 0, error_level))));
-  json.member("text", line.text);
-  json.member("fields", text::JsonText(line.fields.empty() ? "{}" : line.fields));
-  if (chunk.dropped != 0 && &line == chunk.call.lines.data()) json.member("dropped", chunk.dropped);
-  json.end_object();
+  api::LogPageLine shown{
+      .at = text::to_text(line.at),
+      .job = engine::to_text(chunk.id.job),
+      .step = chunk.call.step,
+      .path = chunk.path,
+      .phase = std::string(engine::name_of(chunk.call.phase)),
+      .attempt = chunk.call.attempt,
+      .call = chunk.id.number,
+      .level = levels.at(static_cast<std::size_t>(std::clamp(line.level, 0, error_level))),
+      .text = line.text,
+      .fields = api::Json(line.fields.empty() ? "{}" : line.fields)};
+  if (chunk.dropped != 0 && &line == chunk.call.lines.data()) shown.dropped = chunk.dropped;
+  return shown;
 }
 
 /// The lines of calls that ran at the same time are interleaved by their times.
-void write_log_lines(JsonWriter& json, const std::vector<ShownChunk>& chunks) {
+std::vector<api::LogPageLine> shown_log_lines(const std::vector<ShownChunk>& chunks) {
   std::vector<std::pair<const ShownChunk*, const engine::LoggedLine*>> lines;
   for (const ShownChunk& chunk : chunks) {
     for (const engine::LoggedLine& line : chunk.call.lines) lines.emplace_back(&chunk, &line);
   }
   std::ranges::stable_sort(lines, {}, [](const auto& each) { return each.second->at; });
-  json.begin_array();
-  for (const auto& [chunk, line] : lines) write_log_line(json, *chunk, *line);
-  json.end_array();
+  std::vector<api::LogPageLine> shown;
+  shown.reserve(lines.size());
+  for (const auto& [chunk, line] : lines) shown.push_back(shown_log_line(*chunk, *line));
+  return shown;
 }
 
-storage::LogRange log_range_in(const Query& query, engine::JobId job) {
-  static constexpr std::uint64_t highest = std::numeric_limits<std::int64_t>::max();
-  const auto number = [&query](std::string_view name, std::uint64_t otherwise) {
-    return static_cast<std::int64_t>(std::min(query.number(name).value_or(otherwise), highest));
-  };
+storage::LogRange log_range_in(const api::ShowLogsRequest& request, engine::JobId job) {
+  constexpr std::uint64_t highest = std::numeric_limits<std::int64_t>::max();
   return {.job = job,
-          .after = number("after", 0),
-          .before = number("before", highest),
-          .newest_first = query.truth("last").value_or(false),
-          .with_descendants = query.truth("children").value_or(true)};
+          .after = static_cast<std::int64_t>(std::min(request.after.value_or(0), highest)),
+          .before = static_cast<std::int64_t>(std::min(request.before.value_or(highest), highest)),
+          .newest_first = request.last.value_or(false),
+          .with_descendants = request.children.value_or(true)};
 }
 
 }  // namespace
 
 /// The job is read before its lines, so a page that says `settled` misses none of them.
-Answer show_logs(const Scope& scope, Request& request) {
+api::LogPage show_logs(const Scope& scope, const api::ShowLogsRequest& request) {
   const engine::LoadedJob job = find_job(scope, request);
-  const storage::LogRange range = log_range_in(request.query, job.id);
-  const std::string step = request.query.one("step").value_or("");
+  const storage::LogRange range = log_range_in(request, job.id);
+  const std::string step = request.step.value_or("");
   std::vector<storage::ListedChunk> listed;
   // An imported job has no log, but its id may be that of another tenant's removed parent.
   if (scope.settings.job_logs != nullptr && !job.imported_at) {
@@ -166,7 +163,7 @@ Answer show_logs(const Scope& scope, Request& request) {
   }
   LogPaths paths(scope.host.reader(), job);
   std::vector<ShownChunk> chunks;
-  const std::size_t limit = request.query.limit();
+  const std::size_t limit = request.limit;
   std::size_t read = 0;
   for (std::size_t lines = 0; read < std::min(listed.size(), log_chunks_max) && lines < limit;) {
     ShownChunk chunk = shown_chunk(listed[read++], paths);
@@ -177,18 +174,11 @@ Answer show_logs(const Scope& scope, Request& request) {
   if (range.newest_first) std::ranges::reverse(chunks);
   const std::int64_t first = read == 0 ? range.after : listed.front().number;
   const std::int64_t last = read == 0 ? range.after : listed[read - 1].number;
-
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("lines");
-  write_log_lines(json, chunks);
-  json.member("before", std::min(first, last));
-  json.member("after", std::max(first, last));
-  json.member("more", read < listed.size());
-  json.member("settled", engine::is_settled(job.head.word));
-  json.end_object();
-  return reply;
+  return {.lines = shown_log_lines(chunks),
+          .before = std::min(first, last),
+          .after = std::max(first, last),
+          .more = read < listed.size(),
+          .settled = engine::is_settled(job.head.word)};
 }
 
 }  // namespace stepd::http

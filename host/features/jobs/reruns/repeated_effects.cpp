@@ -81,10 +81,10 @@ struct EffectSearch {
 
 }  // namespace
 
-void write_repeated_effects(JsonWriter& json, storage::Reader& reader, const engine::LoadedJob& job,
-                            const std::string& from) try {
+RepeatedEffects repeated_effects(storage::Reader& reader, const engine::LoadedJob& job,
+                                 const std::string& from) try {
   flow::SettledWork work{.job = engine::fold(job)};
-  if (!work.job.settled || engine::undone_job(*work.job.definition)) return;
+  if (!work.job.settled || engine::undone_job(*work.job.definition)) return {};
   work.is_undone = !work.job.backward && reader.undo_of(job.id).has_value();
   const std::size_t bracket = from.find('[');
   const std::string first_step = from.substr(0, bracket);
@@ -104,15 +104,11 @@ void write_repeated_effects(JsonWriter& json, storage::Reader& reader, const eng
       std::from_chars(from.data() + bracket + 1, from.data() + from.size(), first_operation);
     effects.search(work, step, first_operation);
   }
-  json.key("repeats");
-  json.begin_array();
-  for (const std::string& effect : effects.found) json.text(effect);
-  json.end_array();
-  json.member("repeats_more", effects.is_cut);
+  return {std::move(effects.found), effects.is_cut};
 } catch (const engine::UnreadableRecord&) {
-  return;
+  return {};
 } catch (const storage::StoreError&) {
-  return;  // The rerun may have been accepted already, so its answer must not fail.
+  return {};  // The rerun may have been accepted already, so its answer must not fail.
 }
 
 }  // namespace stepd::http

@@ -4,7 +4,6 @@
 #include <string>
 #include <utility>
 
-#include "base/json/json_writer.hpp"
 #include "host/core/flow/functions/rerun_plan.hpp"
 #include "host/core/rules/derived_job.hpp"
 #include "host/features/definitions/named_jobs.hpp"
@@ -79,13 +78,6 @@ bool has_many_bodies(const JobState& job) {
   });
 }
 
-void write_paths(JsonWriter& json, std::string_view name, const flow::PathList& list) {
-  json.key(name);
-  json.begin_array();
-  for (const std::string& path : list.paths()) json.text(path);
-  json.end_array();
-}
-
 }  // namespace
 
 bool is_resumable(const Scope& scope, const engine::LoadedJob& loaded, const JobState& job) try {
@@ -114,37 +106,35 @@ bool is_resumable_with_latest(const Scope& scope, const engine::LoadedJob& loade
   return false;
 }
 
-Answer show_rerun_plan(const Scope& scope, Request& request) {
+api::RerunPlan show_rerun_plan(const Scope& scope, const api::ShowRerunPlanRequest& request) {
   const engine::LoadedJob loaded = find_job(scope, request);
-  std::optional<std::string> from = request.query.one("from");
-  if (!from && request.query.truth("whole").value_or(false)) from.emplace();
+  std::optional<std::string> from = request.from;
+  if (!from && request.whole.value_or(false)) from.emplace();
   std::optional<std::string> refusal = objection_of_store(scope.host.reader(), loaded, !from);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("id", engine::to_text(loaded.id));
-  if (refusal && !loaded.imported_at) json.member("already_rerun", true);
+  api::RerunPlan shown{.id = engine::to_text(loaded.id),
+                       .already_rerun = if_true(refusal && !loaded.imported_at)};
   if (!refusal && from)
     refusal = objection_to_start(scope.host.reader(), engine::fold(loaded), *from);
-  if (from && request.query.truth("with_repeats").value_or(false))
-    write_repeated_effects(json, scope.host.reader(), loaded, *from);
+  if (from && request.with_repeats.value_or(false)) {
+    std::tie(shown.repeats, shown.repeats_more) =
+        repeated_effects(scope.host.reader(), loaded, *from);
+  }
   if (!refusal && !from) {
     const JobState job = engine::fold(loaded);
-    const bool uses_latest = request.query.truth("latest").value_or(false);
+    const bool uses_latest = request.latest.value_or(false);
     const auto latest = uses_latest ? latest_version_of(scope, loaded) : nullptr;
     const auto planned = resume_plan_of(scope, loaded, job, latest.get());
     if (const auto* plan = std::get_if<flow::ResumePlan>(&planned)) {
-      write_paths(json, "kept", plan->report.kept);
-      write_paths(json, "same_key", plan->report.same_key);
-      write_paths(json, "new_key", plan->report.new_key);
-      write_paths(json, "cleanups", plan->report.cleanups);
+      shown.kept = plan->report.kept.paths();
+      shown.same_key = plan->report.same_key.paths();
+      shown.new_key = plan->report.new_key.paths();
+      shown.cleanups = plan->report.cleanups.paths();
     } else {
       refusal = std::get<Refused>(planned).message;
     }
   }
-  json.member_or_null("refusal", refusal.value_or(""));
-  json.end_object();
-  return reply;
+  shown.refusal = std::move(refusal);
+  return shown;
 }
 
 }  // namespace stepd::http

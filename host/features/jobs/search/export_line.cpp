@@ -85,10 +85,14 @@ ExportRecord record_in(std::string base64) {
 void write_job_and_journal(JsonWriter& json, const engine::LoadedJob& job,
                            const engine::JobState& state, const JobKin& kin,
                            const engine::Limits& limits) {
-  json.member(
-      "job", text::JsonText(job_json(state, engine::word_of(state), kin, limits.output_bytes_max)));
+  json.key("job");
+  api::write(json, shown_job(state, engine::word_of(state), kin, limits.output_bytes_max));
   json.key("journal");
-  write_journal_rows(json, job.rows, step_ids(*state.definition));
+  json.begin_array();
+  for (const api::Row& row : shown_rows(job.rows, step_ids(*state.definition))) {
+    api::write(json, row);
+  }
+  json.end_array();
 }
 
 void require_sound(bool holds, const char* otherwise) {

@@ -185,7 +185,21 @@ class JobExport final : public Source {
 }  // namespace
 
 Answer export_jobs(const Scope& scope, Request& request) {
-  JobQuery query = job_query_in(request, scope.host.now().wall);
+  const Query& given = request.query;
+  const JobFilters filters{.state = given.all("state"),
+                           .tag = given.all("tag"),
+                           .name = given.one("name"),
+                           .key = given.one("key"),
+                           .error = given.one("error"),
+                           .notice = given.one("notice"),
+                           .workflow = given.one("workflow"),
+                           .step = given.one("step"),
+                           .prefix = given.one("prefix"),
+                           .since = given.one("since"),
+                           .until = given.one("until"),
+                           .unsettled_at = given.one("unsettled_at"),
+                           .body = given.truth("body")};
+  JobQuery query = job_query_of(request.tenant, filters, scope.host.now().wall);
   if (!std::ranges::all_of(query.filter.words, engine::is_settled)) {
     refuse(400, "bad_parameter",
            "only settled jobs are exported: name the state succeeded, compensated, failed, "

@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "base/http/text.hpp"
-#include "base/json/json_writer.hpp"
 #include "host/features/jobs/search/export_line.hpp"
 #include "host/features/posting.hpp"
 #include "host/features/routes.hpp"
@@ -50,25 +49,8 @@ class JobImporter final : public Pending {
 
   [[nodiscard]] Reply finish() {
     store();
-    std::ranges::sort(problems_, {}, &decltype(problems_)::value_type::first);
-    Reply reply;
-    JsonWriter json(reply.body);
-    json.begin_object();
-    json.member("imported", imported_);
-    json.member("repeated", repeated_);
-    json.member("skipped", skipped_);
-    json.key("problems");
-    json.begin_array();
-    for (const auto& [line, problem] : problems_) {
-      json.begin_object();
-      json.member("line", line);
-      json.member("code", problem.code);
-      json.member("detail", problem.detail);
-      json.end_object();
-    }
-    json.end_array();
-    json.end_object();
-    return reply;
+    std::ranges::sort(result_.problems, {}, [](const auto& problem) { return problem.line.value; });
+    return reply_of(result_);
   }
 
   void store() {
@@ -87,10 +69,10 @@ class JobImporter final : public Pending {
     const std::string job = "job " + engine::to_text(id);
     switch (fate) {
       case storage::Imported::stored:
-        ++imported_;
+        ++result_.imported.value;
         break;
       case storage::Imported::repeated:
-        ++repeated_;
+        ++result_.repeated.value;
         break;
       case storage::Imported::id_taken:
         return skip(line, {"id_taken", "the id of " + job +
@@ -108,8 +90,9 @@ class JobImporter final : public Pending {
 
   void skip(std::uint64_t line, SkippedLine problem) {
     constexpr std::size_t problems_max = 1000;
-    ++skipped_;
-    if (problems_.size() < problems_max) problems_.emplace_back(line, std::move(problem));
+    ++result_.skipped.value;
+    if (result_.problems.size() == problems_max) return;
+    result_.problems.push_back({line, std::string(problem.code), std::move(problem.detail)});
   }
 
   const KeptScope scope_;
@@ -118,11 +101,8 @@ class JobImporter final : public Pending {
   std::vector<engine::ImportedJob> jobs_;                        // not stored yet
   std::vector<std::pair<std::uint64_t, engine::JobId>> places_;  // their lines and ids
   std::size_t bytes_ = 0;                                        // of those lines
-  std::vector<std::pair<std::uint64_t, SkippedLine>> problems_;
+  api::Imported result_;
   std::uint64_t lines_ = 0;
-  std::uint64_t imported_ = 0;
-  std::uint64_t repeated_ = 0;
-  std::uint64_t skipped_ = 0;
 };
 
 }  // namespace

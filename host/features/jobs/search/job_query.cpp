@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <charconv>
-#include <functional>
 #include <iterator>
 
 #include "base/http/text.hpp"
@@ -29,24 +28,22 @@ bool has_step_type(const engine::JobDefinition& job, std::string_view type) {
   });
 }
 
-/// The filters of a search, wherever the request has them.
+/// Checks the filters of a search, wherever the request has them.
 struct SearchTerms {
-  std::function<std::vector<std::string>(std::string_view name)> values;
   /// Throws. The sentence continues after the filter's name.
-  std::function<void(std::string_view name, const std::string& sentence)> reject;
-  std::optional<bool> retrying;
+  void (*reject)(std::string_view name, const std::string& sentence);
 
   /// An empty value, as an unset shell variable leaves it, must not select all jobs.
-  [[nodiscard]] std::optional<std::string> one(std::string_view name) const {
-    std::vector<std::string> given = values(name);
-    if (given.empty()) return std::nullopt;
-    if (given.front().empty()) reject(name, "is empty: give a value, or omit it");
-    return std::move(given.front());
+  [[nodiscard]] std::optional<std::string> one(std::string_view name,
+                                               const std::optional<std::string>& given) const {
+    if (given && given->empty()) reject(name, "is empty: give a value, or omit it");
+    return given;
   }
 
   [[nodiscard]] std::optional<engine::JobId> first_id(std::string_view name,
+                                                      const std::optional<std::string>& value,
                                                       engine::TimePoint now) const {
-    const auto given = one(name);
+    const auto given = one(name, value);
     if (!given) return std::nullopt;
     if (const auto span = text::parse_span(*given)) return engine::first_id_from(now - *span);
     if (const auto time = instant_or_date(*given)) return engine::first_id_from(*time);
@@ -84,16 +81,16 @@ void add_error_code(JobQuery& query, const SearchTerms& terms, const std::string
   if (query.error_class.empty()) terms.reject("error", "lacks a class, as in exception:KeyError");
 }
 
-void add_retrying(JobQuery& query, const SearchTerms& terms) {
-  if (terms.retrying == false) terms.reject("retrying", "can only be true: omit it for all jobs");
+void add_retrying(JobQuery& query) {
   query.retrying = true;
   std::ranges::copy_if(query.tags, std::back_inserter(query.retry_tags), storage::is_failure_tag);
   std::erase_if(query.tags, storage::is_failure_tag);
   query.tags.emplace_back(engine::retried_tag_text);
 }
 
-void add_terms(JobQuery& query, const SearchTerms& terms, engine::TimePoint now) {
-  query.tags = terms.values("tag");
+void add_terms(JobQuery& query, const JobFilters& given, const SearchTerms& terms,
+               engine::TimePoint now) {
+  query.tags = given.tag;
   if (query.tags.size() > filter_tags_max) {
     terms.reject("tag", "is given more than " + std::to_string(filter_tags_max) + " times");
   }
@@ -103,26 +100,27 @@ void add_terms(JobQuery& query, const SearchTerms& terms, engine::TimePoint now)
   if (bad != query.tags.end()) {
     terms.reject("tag", "is " + text::in_quotes(*bad) + ", not NAME=VALUE such as account=A-1");
   }
-  if (const auto code = terms.one("error")) add_error_code(query, terms, *code);
-  if (terms.retrying.has_value()) add_retrying(query, terms);
-  if (const auto code = terms.one("notice")) add_notice(query, terms, *code);
-  if (const auto workflow = terms.one("workflow")) add_workflow(query, terms, *workflow);
-  query.step_type = terms.one("step").value_or("");
-  query.prefix = terms.one("prefix").value_or("");
-  query.from = terms.first_id("since", now).value_or(engine::JobId{});
-  query.before = terms.first_id("until", now);
+  if (const auto code = terms.one("error", given.error)) add_error_code(query, terms, *code);
+  if (given.retrying == false) terms.reject("retrying", "can only be true: omit it for all jobs");
+  if (given.retrying.has_value()) add_retrying(query);
+  if (const auto code = terms.one("notice", given.notice)) add_notice(query, terms, *code);
+  if (const auto workflow = terms.one("workflow", given.workflow))
+    add_workflow(query, terms, *workflow);
+  query.step_type = terms.one("step", given.step).value_or("");
+  query.prefix = terms.one("prefix", given.prefix).value_or("");
+  query.from = terms.first_id("since", given.since, now).value_or(engine::JobId{});
+  query.before = terms.first_id("until", given.until, now);
   if (query.before && *query.before < query.from) {
     terms.reject("until", "lies before since; a duration counts back from now");
   }
-  if (const auto end = terms.first_id("unsettled_at", now)) {
+  if (const auto end = terms.first_id("unsettled_at", given.unsettled_at, now)) {
     query.unsettled_at = engine::created_at(*end);
     query.before = std::min(*end, query.before.value_or(*end));
   }
 }
 
 /// A text, or each of a list.
-std::vector<std::string> texts_in(const JsonBody& members, std::string_view name) {
-  const std::string_view value = members.member(name);
+std::vector<std::string> texts_in(std::string_view value) {
   if (value.starts_with('"')) return {text::unquoted(value)};
   std::vector<std::string> texts;
   if (!value.starts_with('[')) return texts;
@@ -132,11 +130,6 @@ std::vector<std::string> texts_in(const JsonBody& members, std::string_view name
   return texts;
 }
 
-std::optional<bool> truth_in(const JsonBody& members, std::string_view name) {
-  const std::string_view text = members.member(name);
-  return text.empty() || text == "null" ? std::nullopt : std::optional(text == "true");
-}
-
 /// The schema of the request has allowed no others.
 std::vector<engine::JobWord> job_words(const std::vector<std::string>& names) {
   std::vector<engine::JobWord> words;
@@ -144,6 +137,21 @@ std::vector<engine::JobWord> job_words(const std::vector<std::string>& names) {
     if (const auto word = engine::parse_job_word(name)) words.push_back(*word);
   }
   return words;
+}
+
+JobQuery checked_query(const std::string& tenant, const JobFilters& given, const SearchTerms& terms,
+                       engine::TimePoint now) {
+  JobQuery query{.filter = {.tenant = tenant,
+                            .words = job_words(given.state),
+                            .name = given.name.value_or(""),
+                            .key = given.key.value_or(""),
+                            .attention = given.attention,
+                            .child = given.child,
+                            .body = given.body,
+                            .successful_undo = given.successful_undo},
+                 .has_rerun = given.has_rerun};
+  add_terms(query, given, terms, now);
+  return query;
 }
 
 }  // namespace
@@ -167,47 +175,24 @@ void JobQuery::narrow_to(engine::JobId id) {
   if (!before || id < *before) before = engine::JobId{id.value + 1};
 }
 
-JobQuery job_query_in(const Request& request, engine::TimePoint now) {
-  const Query& given = request.query;
-  JobQuery query{.filter = {.tenant = request.tenant,
-                            .words = job_words(given.all("state")),
-                            .name = given.one("name").value_or(""),
-                            .key = given.one("key").value_or(""),
-                            .attention = given.truth("attention"),
-                            .child = given.truth("child"),
-                            .body = given.truth("body"),
-                            .successful_undo = given.truth("successful_undo")},
-                 .has_rerun = given.truth("has_rerun")};
+JobQuery job_query_of(const std::string& tenant, const JobFilters& given, engine::TimePoint now) {
   const auto reject = [](std::string_view name, const std::string& sentence) {
     refuse(400, "bad_parameter", "the parameter " + std::string(name) + " " + sentence);
   };
-  add_terms(query,
-            {.values = [&given](std::string_view name) { return given.all(name); },
-             .reject = reject,
-             .retrying = given.truth("retrying")},
-            now);
-  return query;
+  return checked_query(tenant, given, {reject}, now);
 }
 
-JobQuery job_query_in(const JsonBody& filter, const std::string& tenant, engine::TimePoint now) {
-  JobQuery query{.filter = {.tenant = tenant,
-                            .words = job_words(texts_in(filter, "state")),
-                            .name = filter.name("name"),
-                            .key = filter.name("key"),
-                            .attention = truth_in(filter, "attention"),
-                            .child = truth_in(filter, "child"),
-                            .body = truth_in(filter, "body"),
-                            .successful_undo = truth_in(filter, "successful_undo")},
-                 .has_rerun = truth_in(filter, "has_rerun")};
+JobQuery job_query_of(const Scope& scope, const std::string& tenant,
+                      const api::ActOnJobsFilter& filter) {
+  JobFilters given = filters_in(filter);
+  given.state = texts_in(filter.state.view());
+  given.tag = texts_in(filter.tag.view());
+  given.name = checked_name(scope, "name", filter.name);
+  given.key = checked_name(scope, "key", filter.key);
   const auto reject = [](std::string_view name, const std::string& sentence) {
     invalid("wrong_value", "/filter/" + std::string(name), sentence);
   };
-  add_terms(query,
-            {.values = [&filter](std::string_view name) { return texts_in(filter, name); },
-             .reject = reject,
-             .retrying = truth_in(filter, "retrying")},
-            now);
-  return query;
+  return checked_query(tenant, given, {reject}, scope.host.now().wall);
 }
 
 }  // namespace stepd::http

@@ -45,21 +45,16 @@ class VerbAnswer(TypedDict):
     accepted: Literal[True]
     # False: the job was already in the requested state.
     changed: NotRequired[bool]
+    # The new one, of a rerun or an undo.
+    job: NotRequired[JobId]
+    # Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that the
+    # earlier run had.
+    new_keys: NotRequired[bool]
     # Only with `new_keys`: up to eight steps whose effects stand or may stand, and which run again.
     # They are named for people.
     repeats: NotRequired[list[str]]
     # There may be more such steps than `repeats` has.
     repeats_more: NotRequired[bool]
-    # Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that the
-    # earlier run had.
-    new_keys: NotRequired[bool]
-    # The new one, of a rerun or an undo.
-    job: NotRequired[JobId]
-
-
-JobWord: TypeAlias = (
-    Literal["prepared", "queued", "running", "waiting", "paused", "parked", "compensating",
-    "succeeded", "compensated", "failed", "cancelled", "discarded"])
 
 
 class Error(TypedDict):
@@ -68,13 +63,18 @@ class Error(TypedDict):
     details: Any
 
 
-Time: TypeAlias = str
-
-
 MaybeTime: TypeAlias = str | None
 
 
+Time: TypeAlias = str
+
+
 PriorityNumber: TypeAlias = int
+
+
+JobWord: TypeAlias = (
+    Literal["prepared", "queued", "running", "waiting", "paused", "parked", "compensating",
+    "succeeded", "compensated", "failed", "cancelled", "discarded"])
 
 
 StepWord: TypeAlias = (
@@ -96,7 +96,14 @@ StepCondition = TypedDict("StepCondition", {
 })
 
 
-MaybeSpan: TypeAlias = str | None
+FlowBody_steps = TypedDict("FlowBody_steps", {
+    "id": str,
+    "step": str,
+    "condition": NotRequired[StepCondition],
+    "finally": NotRequired[bool],
+    "compensate": NotRequired[dict[str, Any]],
+    "flow": NotRequired[list[Any]],
+})
 
 
 class FlowBody_race(TypedDict):
@@ -105,25 +112,26 @@ class FlowBody_race(TypedDict):
     body: dict[str, Any]
 
 
-class FlowBody_steps(TypedDict):
-    id: str
-    step: str
-    condition: NotRequired[StepCondition]
-    # A StepFlow.
-    flow: NotRequired[list[Any]]
-
-
 class FlowBody(TypedDict):
     form: Literal["step", "steps", "workflow", "fail", "output", "race"]
     # A duration, or the reference or expression that yields it.
     timeout: NotRequired[str | dict[str, Any]]
-    race: NotRequired[list[FlowBody_race]]
-    # NAME@VERSION
-    workflow: NotRequired[str]
     fail: NotRequired[dict[str, Any]]
     output: NotRequired[Any]
+    # NAME@VERSION
+    workflow: NotRequired[str]
     # In a plan, each is a StepPlan.
     steps: list[FlowBody_steps]
+    race: NotRequired[list[FlowBody_race]]
+
+
+class FlowCompensation(TypedDict):
+    # Only if it is set.
+    only_if_done: NotRequired[bool]
+    body: FlowBody
+
+
+MaybeSpan: TypeAlias = str | None
 
 
 class FlowHandler(TypedDict):
@@ -158,10 +166,9 @@ StepFlow_item = TypedDict("StepFlow_item", {
 StepFlow: TypeAlias = list[StepFlow_item]
 
 
-class FlowCompensation(TypedDict):
-    # Only if it is set.
-    only_if_done: NotRequired[bool]
-    body: FlowBody
+class Step_progress(TypedDict):
+    permille: int
+    note: str
 
 
 class Step_iterations(TypedDict):
@@ -169,11 +176,6 @@ class Step_iterations(TypedDict):
     total: int | None
     started: int
     finished: int
-
-
-class Step_progress(TypedDict):
-    permille: int
-    note: str
 
 
 Step = TypedDict("Step", {
@@ -189,29 +191,24 @@ Step = TypedDict("Step", {
     "calls": int,
     "args": Any,
     "output": Any,
-    "condition": NotRequired[StepCondition],
-    "flow": NotRequired[StepFlow],
-    "compensate": NotRequired[FlowCompensation],
-    "finally": NotRequired[bool],
-    "compensated_in_doubt": NotRequired[bool],
-    "workflow_function": NotRequired[bool],
-    "iterations": NotRequired[Step_iterations],
-    "runs_on": NotRequired[str],
-    "progress": NotRequired[Step_progress],
-    "worker": NotRequired[str],
     "kept_from": str | None,
     "due": MaybeTime,
     "waits_for": str | None,
+    "runs_on": NotRequired[str],
+    "worker": NotRequired[str],
     "park_reason": Literal["bad_answer", "crashes", "effect_in_doubt", "past_pivot",
         "compensation_ended", "not_stored", "losses", "time_out_failed", "chain_limit",
         "state_unreadable", "record_damaged", "workflow_changed", "bad_input", None],
     "error": Error | None,
+    "progress": NotRequired[Step_progress],
+    "condition": NotRequired[StepCondition],
+    "finally": NotRequired[bool],
+    "compensate": NotRequired[FlowCompensation],
+    "flow": NotRequired[StepFlow],
+    "workflow_function": NotRequired[bool],
+    "compensated_in_doubt": NotRequired[bool],
+    "iterations": NotRequired[Step_iterations],
 })
-
-
-class Submitted_workflow(TypedDict):
-    name: str
-    version: int
 
 
 class Submitted_error(TypedDict):
@@ -220,12 +217,6 @@ class Submitted_error(TypedDict):
     details: Any
     # The step that failed; null after a cancel or a deadline.
     step: str | None
-
-
-class Submitted_submitted(TypedDict):
-    id: JobId
-    name: str
-    state: JobWord
 
 
 class Submitted_trouble(TypedDict):
@@ -237,6 +228,11 @@ class Submitted_trouble(TypedDict):
     error: Error | None
 
 
+class Submitted_workflow(TypedDict):
+    name: str
+    version: int
+
+
 class Submitted_schedule(TypedDict):
     name: str
     scheduled_at: Time
@@ -245,8 +241,8 @@ class Submitted_schedule(TypedDict):
 Submitted_origin = TypedDict("Submitted_origin", {
     "kind": Literal["rerun", "undo"],
     "job": JobId,
-    "resumed": NotRequired[bool],
     "from": str | None,
+    "resumed": NotRequired[bool],
 })
 
 
@@ -294,6 +290,12 @@ class Submitted_children(TypedDict):
     unsuccessful: int
 
 
+class Submitted_submitted(TypedDict):
+    id: JobId
+    name: str
+    state: JobWord
+
+
 class Submitted(TypedDict):
     id: JobId
     existing: bool
@@ -312,8 +314,6 @@ class Submitted(TypedDict):
     name: NotRequired[str]
     key: NotRequired[str | None]
     tenant: NotRequired[str]
-    # The workflow version that the job is a copy of.
-    workflow: NotRequired[Submitted_workflow | None]
     # An actor as named in the audit log, or `job:ID` if a function of that job submitted it; null:
     # a step, a message or an operator action created the job.
     submitted_by: NotRequired[str | None]
@@ -321,36 +321,33 @@ class Submitted(TypedDict):
     reason: NotRequired[str | None]
     # The error for which the job rolls back or has ended without success. Null for an undo.
     error: NotRequired[Submitted_error | None]
-    # Only if its workflow functions have set any: the latest value of each name.
-    values: NotRequired[dict[str, Any]]
-    # Only if its workflow functions have submitted jobs: the newest 100. The tag
-    # `submitted_by=job:ID` finds all.
-    submitted: NotRequired[list[Submitted_submitted]]
     # Only while the job runs its `finally`: the state in which it will settle.
     settles_as: NotRequired[str]
+    # Only of a quarantined job: the assertion that failed.
+    quarantine: NotRequired[str]
     # The job, or one of its bodies, needs an operator.
     attention: NotRequired[bool]
     # Present if a body needs attention: the oldest such body.
     trouble: NotRequired[Submitted_trouble]
+    # The tags fixed at acceptance: the job's own, `workflow`, `queue` and `schedule`.
+    tags: NotRequired[dict[str, str]]
+    imported_at: NotRequired[MaybeTime]
     created_at: NotRequired[Time]
     settled_at: NotRequired[MaybeTime]
     deadline: NotRequired[MaybeTime]
-    # The tags fixed at acceptance: the job's own, `workflow`, `queue` and `schedule`.
-    tags: NotRequired[dict[str, str]]
+    # The pivot has succeeded, so the job can no longer roll back.
+    past_pivot: NotRequired[bool]
+    priority: NotRequired[PriorityNumber]
+    # Which build of a plugin its steps run on when plugins are replaced.
+    pin: NotRequired[Literal["compatible", "exact", "latest"]]
+    # The workflow version that the job is a copy of.
+    workflow: NotRequired[Submitted_workflow | None]
     # Only for a job in a queue.
     queue: NotRequired[str]
     # Only for a job with `run_at` or `delay`: its earliest start.
     run_at: NotRequired[Time]
     # Only for a job that a schedule has submitted.
     schedule: NotRequired[Submitted_schedule]
-    imported_at: NotRequired[MaybeTime]
-    # Only of a quarantined job: the assertion that failed.
-    quarantine: NotRequired[str]
-    # The pivot has succeeded, so the job can no longer roll back.
-    past_pivot: NotRequired[bool]
-    priority: NotRequired[PriorityNumber]
-    # Which build of a plugin its steps run on when plugins are replaced.
-    pin: NotRequired[Literal["compatible", "exact", "latest"]]
     # After a resume or a rerun from a step, and in some undos: the first job of that series.
     first_id: NotRequired[JobId]
     # The job it was made from.
@@ -368,6 +365,11 @@ class Submitted(TypedDict):
     message: NotRequired[Submitted_message | None]
     # How many jobs its steps have started, undos of those included; null: none.
     children: NotRequired[Submitted_children | None]
+    # Only if its workflow functions have submitted jobs: the newest 100. The tag
+    # `submitted_by=job:ID` finds all.
+    submitted: NotRequired[list[Submitted_submitted]]
+    # Only if its workflow functions have set any: the latest value of each name.
+    values: NotRequired[dict[str, Any]]
     args: NotRequired[dict[str, Any] | None]
     output: NotRequired[Any]
     # Why a successful job has no output: its expression refers to a missing value, or the result
@@ -401,11 +403,11 @@ StepPlan = TypedDict("StepPlan", {
     "step": str,
     "after": list[str],
     "pivot": bool,
-    "condition": NotRequired[StepCondition],
-    "flow": NotRequired[StepFlow],
-    "compensate": NotRequired[FlowCompensation],
-    "finally": NotRequired[bool],
     "plugin": str | None,
+    "condition": NotRequired[StepCondition],
+    "finally": NotRequired[bool],
+    "compensate": NotRequired[FlowCompensation],
+    "flow": NotRequired[StepFlow],
     "kind": Literal["plain", "saga", None],
     "version": int | None,
     "retry": None | RetryPolicy,
@@ -434,12 +436,6 @@ class Plan(TypedDict):
     warnings: list[Remark]
 
 
-class Entry_event(TypedDict):
-    id: str
-    data: Any
-    at: Time
-
-
 class Entry_message(TypedDict):
     id: str | None
     type: str
@@ -448,11 +444,6 @@ class Entry_message(TypedDict):
     # Absent if the message has none.
     headers: NotRequired[dict[str, Any]]
     at: Time
-
-
-class Entry_timeouts(TypedDict):
-    name: str
-    due: Time
 
 
 class Entry_used(TypedDict):
@@ -467,6 +458,17 @@ class Entry_used(TypedDict):
     memory_bytes: int | None
 
 
+class Entry_event(TypedDict):
+    id: str
+    data: Any
+    at: Time
+
+
+class Entry_timeouts(TypedDict):
+    name: str
+    due: Time
+
+
 class Entry(TypedDict):
     type: (
         Literal["submitted", "snapshot_completed", "arguments_resolved", "label_resolved",
@@ -475,28 +477,7 @@ class Entry(TypedDict):
         "settled", "wait_ended", "children_spawned", "children_settled", "priority_changed",
         "build_bound", "letter_taken", "letter_dropped", "timeouts_set", "condition_evaluated",
         "admitted", "rescheduled", "step_deferred", "deferred_started", "notice"])
-    # The code of a notice, whose message is in `reason`.
-    code: NotRequired[str]
-    # The name of a step that a workflow function has deferred.
-    operation: NotRequired[str]
-    # The label that was computed for the step.
-    runs_on: NotRequired[str | None]
-    # The worker that had the call.
-    worker: NotRequired[str]
-    # The number of a deferred step in paths such as `order[9]`.
-    iteration: NotRequired[int]
-    # The new start time.
-    run_at: NotRequired[Time]
-    # Instead of `run_at`: the job starts this long after the entry.
-    delay: NotRequired[str]
-    # What the job no longer waits for.
-    gate: NotRequired[Literal["start_time", "schedule", "queue"]]
-    # Whether the step's `if` is true.
-    result: NotRequired[bool]
-    # The branch that runs: 0 is the step's own, 1 its `else`, and so on. Null: the step is skipped.
-    branch: NotRequired[int | None]
-    # The values that the conditions read, up to 1 KiB.
-    values: NotRequired[dict[str, Any] | None]
+    cause: NotRequired[Literal["step_abandoned", "cancel", "deadline", "undo", "transaction"]]
     step: NotRequired[str | None]
     phase: NotRequired[Phase]
     call: NotRequired[int]
@@ -506,41 +487,62 @@ class Entry(TypedDict):
     # job's pin names.
     module: NotRequired[str | None]
     args: NotRequired[Any]
+    # The label that was computed for the step.
+    runs_on: NotRequired[str | None]
     outcome: (
         NotRequired[Literal["succeeded", "retry", "refused", "failed", "suspended",
         "effect_unknown", "timed_out", "crashed", "lost", "cancelled", "no_effect", "bad_answer",
         "not_started", "interrupted"]])
     output: NotRequired[Any]
-    error: NotRequired[Error | None]
     state: NotRequired[str]
     effect: NotRequired[Effect]
     attempts: NotRequired[int]
     due: NotRequired[MaybeTime]
     waits_for: NotRequired[str | None]
+    # The code of a notice, whose message is in `reason`.
+    code: NotRequired[str]
+    reason: NotRequired[str | None]
+    # Its number; null: it is a time-out.
+    letter: NotRequired[int | None]
+    # The type of the delivered message. A timeout has the type `timeout:NAME`.
+    message: NotRequired[Entry_message]
+    error: NotRequired[Error | None]
+    # By the call that ended; null where nothing is known.
+    used: NotRequired[Entry_used | None]
+    # The worker that had the call.
+    worker: NotRequired[str]
     # Jobs that the call started.
     count: NotRequired[int]
     # Jobs that the step has started.
     spawned: NotRequired[int]
     settled: NotRequired[int]
     unsuccessful: NotRequired[int]
+    # What the job no longer waits for.
+    gate: NotRequired[Literal["start_time", "schedule", "queue"]]
     # Of the wait that ended, or the job's key in its queue.
     key: NotRequired[str]
     # That ended it; null: its time was up.
     event: NotRequired[Entry_event | None]
-    reason: NotRequired[str | None]
-    cause: NotRequired[Literal["step_abandoned", "cancel", "deadline", "undo", "transaction"]]
+    priority: NotRequired[int]
+    # The instance's complete new state.
+    timeouts: NotRequired[list[Entry_timeouts]]
+    # The new start time.
+    run_at: NotRequired[Time]
+    # Instead of `run_at`: the job starts this long after the entry.
+    delay: NotRequired[str]
+    # The name of a step that a workflow function has deferred.
+    operation: NotRequired[str]
+    # The number of a deferred step in paths such as `order[9]`.
+    iteration: NotRequired[int]
+    # Whether the step's `if` is true.
+    result: NotRequired[bool]
+    # The branch that runs: 0 is the step's own, 1 its `else`, and so on. Null: the step is skipped.
+    branch: NotRequired[int | None]
+    # The values that the conditions read, up to 1 KiB.
+    values: NotRequired[dict[str, Any] | None]
     verb: NotRequired[str]
     request_id: NotRequired[str]
     actor: NotRequired[str | None]
-    priority: NotRequired[int]
-    # Its number; null: it is a time-out.
-    letter: NotRequired[int | None]
-    # The type of the delivered message. A timeout has the type `timeout:NAME`.
-    message: NotRequired[Entry_message]
-    # The instance's complete new state.
-    timeouts: NotRequired[list[Entry_timeouts]]
-    # By the call that ended; null where nothing is known.
-    used: NotRequired[Entry_used | None]
 
 
 class Row(TypedDict):
@@ -579,11 +581,11 @@ class JobTest(TypedDict):
     played: int
     # Only with real: how often the steps' own code was called, or would be.
     code_calls: NotRequired[int]
+    # Only if the test was cut short: why the last paths were not played.
+    cut_short: NotRequired[str]
     # Only with real, and only when a step does not succeed where nothing was to go wrong: how that
     # run ended. The other paths then say little.
     plain_run: NotRequired[str]
-    # Only if the test was cut short: why the last paths were not played.
-    cut_short: NotRequired[str]
     # How many paths got each.
     verdicts: dict[str, int]
     results: list[PathResult]
@@ -596,12 +598,12 @@ class JobTest(TypedDict):
 
 JobLine_error = TypedDict("JobLine_error", {
     "code": str | None,
-    "place": NotRequired[str],
     "class": NotRequired[str],
     "message": str,
     "truncated": bool,
     "step": str | None,
     "step_type": str | None,
+    "place": NotRequired[str],
 })
 
 
@@ -636,6 +638,8 @@ class JobLine(TypedDict):
     settled_at: MaybeTime
     # Whether it runs or undoes a body of another job.
     body: bool
+    # Only with `with_tags`.
+    tags: NotRequired[dict[str, str]]
     # Only with `with_summary`, like the next two: up to three short top-level fields of the
     # arguments, for people. Which fields it has may change.
     summary: NotRequired[dict[str, Any]]
@@ -643,8 +647,6 @@ class JobLine(TypedDict):
     instance: NotRequired[str | None]
     # Whether the key has the mark of one that a client has generated.
     generated_key: NotRequired[bool]
-    # Only with `with_tags`.
-    tags: NotRequired[dict[str, str]]
     # The newest of its reruns, and of theirs, that has succeeded, is unsettled or has been removed.
     # A bulk rerun leaves out a job that has one.
     rerun: JobLine_rerun | None
@@ -656,23 +658,12 @@ class JobPage(TypedDict):
     next: str | None
 
 
-class Job_workflow(TypedDict):
-    name: str
-    version: int
-
-
 class Job_error(TypedDict):
     code: str
     message: str
     details: Any
     # The step that failed; null after a cancel or a deadline.
     step: str | None
-
-
-class Job_submitted(TypedDict):
-    id: JobId
-    name: str
-    state: JobWord
 
 
 class Job_trouble(TypedDict):
@@ -684,6 +675,11 @@ class Job_trouble(TypedDict):
     error: Error | None
 
 
+class Job_workflow(TypedDict):
+    name: str
+    version: int
+
+
 class Job_schedule(TypedDict):
     name: str
     scheduled_at: Time
@@ -692,8 +688,8 @@ class Job_schedule(TypedDict):
 Job_origin = TypedDict("Job_origin", {
     "kind": Literal["rerun", "undo"],
     "job": JobId,
-    "resumed": NotRequired[bool],
     "from": str | None,
+    "resumed": NotRequired[bool],
 })
 
 
@@ -741,13 +737,17 @@ class Job_children(TypedDict):
     unsuccessful: int
 
 
+class Job_submitted(TypedDict):
+    id: JobId
+    name: str
+    state: JobWord
+
+
 class Job(TypedDict):
     id: JobId
     name: str
     key: str | None
     tenant: str
-    # The workflow version that the job is a copy of.
-    workflow: NotRequired[Job_workflow | None]
     # An actor as named in the audit log, or `job:ID` if a function of that job submitted it; null:
     # a step, a message or an operator action created the job.
     submitted_by: NotRequired[str | None]
@@ -756,36 +756,33 @@ class Job(TypedDict):
     reason: str | None
     # The error for which the job rolls back or has ended without success. Null for an undo.
     error: NotRequired[Job_error | None]
-    # Only if its workflow functions have set any: the latest value of each name.
-    values: NotRequired[dict[str, Any]]
-    # Only if its workflow functions have submitted jobs: the newest 100. The tag
-    # `submitted_by=job:ID` finds all.
-    submitted: NotRequired[list[Job_submitted]]
     # Only while the job runs its `finally`: the state in which it will settle.
     settles_as: NotRequired[str]
+    # Only of a quarantined job: the assertion that failed.
+    quarantine: NotRequired[str]
     # The job, or one of its bodies, needs an operator.
     attention: bool
     # Present if a body needs attention: the oldest such body.
     trouble: NotRequired[Job_trouble]
+    # The tags fixed at acceptance: the job's own, `workflow`, `queue` and `schedule`.
+    tags: NotRequired[dict[str, str]]
+    imported_at: NotRequired[MaybeTime]
     created_at: Time
     settled_at: MaybeTime
     deadline: MaybeTime
-    # The tags fixed at acceptance: the job's own, `workflow`, `queue` and `schedule`.
-    tags: NotRequired[dict[str, str]]
+    # The pivot has succeeded, so the job can no longer roll back.
+    past_pivot: bool
+    priority: PriorityNumber
+    # Which build of a plugin its steps run on when plugins are replaced.
+    pin: Literal["compatible", "exact", "latest"]
+    # The workflow version that the job is a copy of.
+    workflow: NotRequired[Job_workflow | None]
     # Only for a job in a queue.
     queue: NotRequired[str]
     # Only for a job with `run_at` or `delay`: its earliest start.
     run_at: NotRequired[Time]
     # Only for a job that a schedule has submitted.
     schedule: NotRequired[Job_schedule]
-    imported_at: NotRequired[MaybeTime]
-    # Only of a quarantined job: the assertion that failed.
-    quarantine: NotRequired[str]
-    # The pivot has succeeded, so the job can no longer roll back.
-    past_pivot: bool
-    priority: PriorityNumber
-    # Which build of a plugin its steps run on when plugins are replaced.
-    pin: Literal["compatible", "exact", "latest"]
     # After a resume or a rerun from a step, and in some undos: the first job of that series.
     first_id: NotRequired[JobId]
     # The job it was made from.
@@ -803,6 +800,11 @@ class Job(TypedDict):
     message: Job_message | None
     # How many jobs its steps have started, undos of those included; null: none.
     children: Job_children | None
+    # Only if its workflow functions have submitted jobs: the newest 100. The tag
+    # `submitted_by=job:ID` finds all.
+    submitted: NotRequired[list[Job_submitted]]
+    # Only if its workflow functions have set any: the latest value of each name.
+    values: NotRequired[dict[str, Any]]
     args: dict[str, Any] | None
     output: Any
     # Why a successful job has no output: its expression refers to a missing value, or the result
@@ -891,11 +893,11 @@ class Children_children(TypedDict):
     # How it stands now: the state that the list of jobs tells.
     word: str | None
     output: Any
-    # Also null if a version before 1.0 has recorded its end.
-    settled_at: NotRequired[MaybeTime]
     # For a child that settled unsuccessfully. Code `not_made`: the undo was never created, because
     # another job undid the original first or a rerun keeps its effects; `id` then refers to no job.
     error: Error | None
+    # Also null if a version before 1.0 has recorded its end.
+    settled_at: NotRequired[MaybeTime]
 
 
 class Children_steps(TypedDict):
@@ -907,9 +909,9 @@ class Children_steps(TypedDict):
 
 class Children(TypedDict):
     children: list[Children_children]
+    more: bool
     # The number of children of each step that has some, whatever the filter.
     steps: list[Children_steps]
-    more: bool
 
 
 class TreeRun(TypedDict):
@@ -922,6 +924,16 @@ class TreeBody(TypedDict):
     path: str
     iteration: int | None
     handler: bool
+    # Only for the body that a `compensate` runs.
+    compensation: NotRequired[bool]
+    # Only in a race: its id.
+    racer: NotRequired[str]
+    # Only for a body whose `timeout` has passed.
+    timed_out: NotRequired[bool]
+    # Only for an operation of a workflow function: its name, such as `shop.charge#1`.
+    operation: NotRequired[str]
+    # Only for an operation or a racer: it is no longer needed, so it is cancelled or undone.
+    discarded: NotRequired[bool]
     # Only for an operation: its name for people, such as `event add` or `shop.charge`.
     label: NotRequired[str]
     # Only for an operation: up to three short fields of its arguments, or of the event that it has
@@ -929,16 +941,6 @@ class TreeBody(TypedDict):
     summary: NotRequired[dict[str, Any]]
     # Only if true: the operation is a wait that its function has discarded, as the loser of a race.
     lost: NotRequired[bool]
-    # Only for an operation of a workflow function: its name, such as `shop.charge#1`.
-    operation: NotRequired[str]
-    # Only in a race: its id.
-    racer: NotRequired[str]
-    # Only for a body whose `timeout` has passed.
-    timed_out: NotRequired[bool]
-    # Only for an operation or a racer: it is no longer needed, so it is cancelled or undone.
-    discarded: NotRequired[bool]
-    # Only for the body that a `compensate` runs.
-    compensation: NotRequired[bool]
     # The path of each of its steps.
     step_paths: list[str]
     run: TreeRun
@@ -969,12 +971,12 @@ class Tree(TypedDict):
 class FunctionHistory(TypedDict):
     step_type: str
     job: JobId
+    outermost_job: NotRequired[JobId]
+    first_job: NotRequired[JobId]
     step: str
     tenant: str
     idempotency_key: str
     args: dict[str, Any]
-    outermost_job: NotRequired[JobId]
-    first_job: NotRequired[JobId]
     # A turn of the workflow function protocol, with its `history`.
     workflow: dict[str, Any]
 
@@ -1020,28 +1022,26 @@ class Why(TypedDict):
     state: JobWord
     # Only for an operation or another body: its outermost job.
     part_of: NotRequired[JobId]
+    # Only on a shared store: the host that holds the job.
+    holder: NotRequired[Why_holder | None]
+    reasons: list[WhyReason]
     # Only if true: a rerun with `failed` can continue the job. A loop of over 300 bodies is not
     # examined.
     resumable: NotRequired[bool]
     # Only if true: the job's workflow has changed, and a rerun with `failed` and `latest` can
     # continue the job.
     resumable_with_latest: NotRequired[bool]
-    # Only on a shared store: the host that holds the job.
-    holder: NotRequired[Why_holder | None]
-    reasons: list[WhyReason]
 
 
 class RerunPlan(TypedDict):
     id: JobId
-    # Why the rerun would be refused. The lists are then absent, as they are with `from` or `whole`.
-    refusal: str | None
+    # The refusal is due to an earlier rerun, so a bulk resume leaves the job out.
+    already_rerun: NotRequired[bool]
     # Only with `with_repeats`: up to eight steps whose effects stand or may stand, and which run
     # again. They are named for people.
     repeats: NotRequired[list[str]]
     # There may be more such steps than `repeats` has.
     repeats_more: NotRequired[bool]
-    # The refusal is due to an earlier rerun, so a bulk resume leaves the job out.
-    already_rerun: NotRequired[bool]
     # Steps, iterations and operations that keep their results, named for people: `send[0..2]`.
     kept: NotRequired[list[str]]
     # Those that may have taken effect, and run with their old keys and arguments.
@@ -1050,6 +1050,8 @@ class RerunPlan(TypedDict):
     new_key: NotRequired[list[str]]
     # Cleanups that have run, and need `repeat_cleanups`.
     cleanups: NotRequired[list[str]]
+    # Why the rerun would be refused. The lists are then absent, as they are with `from` or `whole`.
+    refusal: str | None
 
 
 class JobTold(TypedDict):
@@ -1065,6 +1067,21 @@ class Removed(TypedDict):
     id: JobId
     verb: Literal["delete"]
     accepted: Literal[True]
+
+
+class ManyAnswers_jobs(TypedDict):
+    id: JobId
+    accepted: bool
+    # As in the answer about one job.
+    changed: NotRequired[bool]
+    # The new one, of a rerun or an undo.
+    job: NotRequired[JobId]
+    # Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that the
+    # earlier run had.
+    new_keys: NotRequired[bool]
+    # Why it was refused; `detail` says it to people.
+    code: NotRequired[str]
+    detail: NotRequired[str]
 
 
 class ManyAnswers_left_out(TypedDict):
@@ -1084,33 +1101,18 @@ class ManyAnswers_causes(TypedDict):
     jobs: int
 
 
-class ManyAnswers_jobs(TypedDict):
-    id: JobId
-    accepted: bool
-    # As in the answer about one job.
-    changed: NotRequired[bool]
-    # Only of a rerun. True: the calls get new idempotency keys, so partners repeat effects that the
-    # earlier run had.
-    new_keys: NotRequired[bool]
-    # The new one, of a rerun or an undo.
-    job: NotRequired[JobId]
-    # Why it was refused; `detail` says it to people.
-    code: NotRequired[str]
-    detail: NotRequired[str]
-
-
 class ManyAnswers(TypedDict):
     verb: str
     request_id: str
+    # False: the jobs were only counted.
+    carried_out: bool
+    jobs: list[ManyAnswers_jobs]
     matched: int
     # Jobs that meet the filter but are not part of `matched`.
     left_out: ManyAnswers_left_out
     # Only without `expect`: the newest 200 matches by their state and error, the largest group
     # first.
     causes: NotRequired[list[ManyAnswers_causes]]
-    # False: the jobs were only counted.
-    carried_out: bool
-    jobs: list[ManyAnswers_jobs]
     accepted: int
     refused: int
     # Jobs skipped because the daemon is not accepting requests now; retry.
@@ -1209,13 +1211,13 @@ class Failures_failures(TypedDict):
     # The code. Null: any error; a step type has this group if it has failed without a code.
     error: str | None
     step_type: str
+    jobs: int
     # Only if true: `jobs` is a lower bound, because only the newest jobs were read for their class.
     at_least: NotRequired[bool]
     # The group's jobs by their tag `failed_connection`. Absent if none has it.
     connections: NotRequired[dict[str, int]]
     # The group's jobs by their workflow. Absent if none has one.
     workflows: NotRequired[dict[str, int]]
-    jobs: int
 
 
 class Failures(TypedDict):
