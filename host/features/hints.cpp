@@ -69,12 +69,4 @@ std::vector<std::string> requests_of(const engine::Hints& hints) {
   return requests;
 }
 
-void write_next(JsonWriter& json, const engine::Hints& hints) {
-  if (hints.empty()) return;
-  json.key("next");
-  json.begin_array();
-  for (const engine::Hint& hint : hints) json.text(request_of(hint));
-  json.end_array();
-}
-
 }  // namespace stepd::http

@@ -3,7 +3,6 @@
 #include <string>
 #include <vector>
 
-#include "base/http/problem.hpp"
 #include "model/hint.hpp"
 
 namespace stepd::http {
@@ -15,8 +14,5 @@ namespace stepd::http {
 
 /// The request that each hint stands for: "GET /v1/jobs/…".
 [[nodiscard]] std::vector<std::string> requests_of(const engine::Hints& hints);
-
-/// The requests alone, for programs: `"next":["GET /v1/jobs/…"]`; nothing without hints.
-void write_next(JsonWriter& json, const engine::Hints& hints);
 
 }  // namespace stepd::http

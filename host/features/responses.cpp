@@ -1,5 +1,7 @@
 #include "host/features/responses.hpp"
 
+#include <format>
+
 #include "host/features/hints.hpp"
 #include "model/names.hpp"
 
@@ -40,6 +42,8 @@ api::RetryPolicy policy_field(const engine::RetryPolicy& retry) {
           .multiplier = retry.multiplier,
           .jitter = retry.jitter};
 }
+
+std::string to_text(engine::ModuleHash hash) { return std::format("{:016x}", hash.value); }
 
 std::vector<api::Remark> remarks_of(const std::vector<text::Problem>& problems) {
   std::vector<api::Remark> remarks;

@@ -37,6 +37,9 @@ template <class Body>
 [[nodiscard]] std::optional<bool> if_true(bool value);
 
 [[nodiscard]] api::RetryPolicy policy_field(const engine::RetryPolicy& retry);
+/// Returns 16 hexadecimal digits.
+[[nodiscard]] std::string to_text(engine::ModuleHash hash);
+
 [[nodiscard]] std::vector<api::Remark> remarks_of(const std::vector<text::Problem>& problems);
 [[nodiscard]] std::vector<api::WhyReason> reason_fields(const std::vector<engine::Reason>& reasons);
 

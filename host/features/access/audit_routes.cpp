@@ -1,6 +1,6 @@
 #include "base/http/text.hpp"
-#include "host/features/access/render_access.hpp"
 #include "host/features/access/secret_text.hpp"
+#include "host/features/instant_or_date.hpp"
 #include "host/features/routes.hpp"
 
 namespace stepd::http {

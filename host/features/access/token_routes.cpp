@@ -1,6 +1,6 @@
 #include "base/http/text.hpp"
-#include "host/features/access/render_access.hpp"
 #include "host/features/audited.hpp"
+#include "host/features/instant_or_date.hpp"
 #include "host/features/json_body.hpp"
 #include "host/features/posting.hpp"
 #include "host/features/routes.hpp"

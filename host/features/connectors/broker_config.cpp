@@ -7,8 +7,8 @@
 
 #include "base/cel/expression.hpp"
 #include "host/core/definition/message_check.hpp"
-#include "host/features/access/render_access.hpp"
 #include "host/features/config_keys.hpp"
+#include "host/features/instant_or_date.hpp"
 #include "model/database.hpp"
 
 namespace stepd::daemon {

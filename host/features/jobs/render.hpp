@@ -47,29 +47,4 @@ struct StepIds {
 [[nodiscard]] std::vector<api::Row> shown_rows(const std::vector<engine::StoredRow>& rows,
                                                const StepIds& steps);
 
-enum class Detail { line, whole };
-/// The retry policies are those in force where a job gives none of its own.
-void write_step_type(JsonWriter& json, const engine::StepType& type, Detail detail,
-                     const engine::PolicyDefaults& defaults);
-
-/// Zero: null.
-void write_span(JsonWriter& json, std::string_view name, engine::Duration span);
-
-void write_policy(JsonWriter& json, std::string_view name, const engine::RetryPolicy& retry);
-
-void write_time(JsonWriter& json, std::string_view name,
-                const std::optional<engine::TimePoint>& time);
-
-void write_job_id(JsonWriter& json, std::string_view name, const std::optional<engine::JobId>& job);
-
-/// What a job waits for, as a list.
-void write_reasons(JsonWriter& json, std::string_view name,
-                   const std::vector<engine::Reason>& reasons);
-
-/// `{"code","message","details"}`, or null when there is none.
-void write_error(JsonWriter& json, std::string_view name, const engine::Error& error);
-
-/// 16 hexadecimal digits.
-[[nodiscard]] std::string to_text(engine::ModuleHash hash);
-
 }  // namespace stepd::http

@@ -8,7 +8,7 @@
 #include "base/time/span.hpp"
 #include "host/core/runtime/postings/letter_replay.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
-#include "host/features/access/render_access.hpp"
+#include "host/features/instant_or_date.hpp"
 #include "host/features/jobs/reruns/prepared_reruns.hpp"
 #include "host/features/jobs/search/tenants.hpp"
 #include "host/features/jobs/verb_body.hpp"

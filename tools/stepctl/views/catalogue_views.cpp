@@ -52,15 +52,6 @@ std::string plugin_of_type(const auto& type) {
 
 }  // namespace
 
-std::string comma_list(const json::array& words) {
-  std::string text;
-  for (const json::value& word : words) {
-    if (!text.empty()) text += ", ";
-    text += word.is_string() ? std::string(word.get_string()) : one_line(word);
-  }
-  return text;
-}
-
 ExitCode view_step_types(const Session& session, const Answered& answered) {
   Table table({"TYPE", "VERSION", "KIND", "PLUGIN", "TITLE"});
   std::string names;

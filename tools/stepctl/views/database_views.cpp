@@ -23,14 +23,6 @@ Cell driver_cell(const auto& connector) {
 
 }  // namespace
 
-std::string tenants_text(const json::object& holder, const std::string& of_none) {
-  std::string text;
-  for (const json::value& tenant : list_at(holder, "tenants")) {
-    if (tenant.is_string()) text += (text.empty() ? "" : ", ") + std::string(tenant.get_string());
-  }
-  return text.empty() ? of_none : text;
-}
-
 ExitCode view_databases(const Session& session, const Answered& answered) {
   Table table({"DATABASE", "DRIVER", "TENANTS"});
   std::string names;

@@ -42,10 +42,6 @@ std::string host_text(const std::string& name, std::int64_t epoch,
   return printable(text);
 }
 
-std::string host_text(const json::object& host) {
-  return host_text(text_at(host, "name"), number_at(host, "epoch"), text_at(host, "silent_for"));
-}
-
 ExitCode view_hosts(const Session& session, const Answered& answered) {
   const auto list = answered.as<api::Hosts>();
   if (!list.shared) {

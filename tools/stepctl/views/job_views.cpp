@@ -366,10 +366,6 @@ ExitCode show_json(const Session& session, const ShowJob& command, const api::Jo
 
 }  // namespace
 
-std::string moment(const json::object& object, std::string_view name, std::optional<Instant> now) {
-  return moment(text_at(object, name), now);
-}
-
 std::string error_text(const std::optional<api::Error>& error) {
   if (!error) return {};
   if (error->code.empty() || error->message.empty()) return error->code + error->message;
@@ -472,10 +468,11 @@ ExitCode view_why(const Session& session, const Answered& answered) {
     return ExitCode::done;
   }
   const Screen& screen = session.output.out();
-  const json::object& holder = object_at(answered.document, "holder");
+  const std::optional<api::WhyHolder> holder = why.holder.value_or(std::nullopt);
+  const std::string held =
+      holder ? ", held by host " + host_text(holder->name, holder->epoch, holder->silent_for) : "";
   session.output.print("job " + printable(why.id) + ": " +
-                       paint(printable(why.state), tone_of_state(why.state), screen) +
-                       (holder.empty() ? "" : ", held by host " + host_text(holder)) + "\n" +
+                       paint(printable(why.state), tone_of_state(why.state), screen) + held + "\n" +
                        reasons_text(session, why, answered.answer.at));
   return ExitCode::done;
 }

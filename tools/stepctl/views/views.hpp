@@ -23,9 +23,6 @@ struct Answered {
 };
 
 /// When something was or will be, by the clock and from here; as it came where it is no time.
-[[nodiscard]] std::string moment(const json::object& object, std::string_view name,
-                                 std::optional<Instant> now);
-
 [[nodiscard]] std::string moment(const std::optional<std::string>& time,
                                  std::optional<Instant> now);
 
@@ -40,12 +37,6 @@ struct Answered {
 /// A line for each of the `reasons` why a job is where it is.
 [[nodiscard]] std::string reasons_text(const Session& session, const api::Why& why,
                                        std::optional<Instant> now);
-
-/// Joins the elements with commas.
-[[nodiscard]] std::string comma_list(const json::array& words);
-
-/// Those of a database or a token, one after the other.
-[[nodiscard]] std::string tenants_text(const json::object& holder, const std::string& of_none);
 
 /// A table whose first column is the tenant if the command had --all-tenants.
 class TenantTable {
@@ -86,7 +77,6 @@ void note_more_before(const Session& session, std::optional<std::int64_t> next);
 /// "worker-2 (epoch 17)", and for how long it has been silent, if it is.
 [[nodiscard]] std::string host_text(const std::string& name, std::int64_t epoch,
                                     const std::optional<std::string>& silent_for = {});
-[[nodiscard]] std::string host_text(const json::object& host);
 
 [[nodiscard]] ExitCode view_why(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_job_counts(const Session& session, const Answered& answered);

@@ -7,7 +7,7 @@
 #include "base/http/text.hpp"
 #include "base/json/json_cursor.hpp"
 #include "base/time/span.hpp"
-#include "host/features/access/render_access.hpp"
+#include "host/features/instant_or_date.hpp"
 #include "host/features/jobs/labels/error_class.hpp"
 #include "model/flow.hpp"
 #include "model/name_check.hpp"
