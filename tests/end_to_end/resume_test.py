@@ -223,12 +223,13 @@ def _(daemon):
 def _(daemon):
     with started(daemon, pay=REFUSES) as service, functions(daemon):
         for depth in (1, 2):
-            for is_saga, state in ((False, "failed"), (True, "compensated")):
-                args = {"url": service.url, "is_saga": is_saga, "depth": depth}
+            for work, state in (("plain", "failed"), ("saga", "compensated"),
+                                ("caught", "compensated")):
+                args = {"url": service.url, "work": work, "depth": depth}
                 job = shown(daemon, failed(daemon, step("f", "test.pay_later", args)))
                 require(job["state"] == state, f"{args} ends {job['state']}")
 
-        service.require_effects("note hold free " * 2)
+        service.require_effects("note hold free " * 4)
 
 
 @case("A11 C10: SQL without undo stands and a replay keeps all keys but those of finally",

@@ -44,10 +44,13 @@ async def saga(flow: Flow, url: str, reports: bool) -> None:
 
 
 @worker.workflow("test.nested")
-async def nested(flow: Flow, url: str, is_saga: bool, depth: int) -> None:
+async def nested(flow: Flow, url: str, work: str, depth: int) -> None:
     if depth > 1:
-        await flow.workflow(nested, url=url, is_saga=is_saga, depth=depth - 1)
-    elif is_saga:
+        await flow.workflow(nested, url=url, work=work, depth=depth - 1)
+    elif work == "caught":
+        with contextlib.suppress(StepFailed):
+            await flow.workflow(saga, url=url, reports=False)
+    elif work == "saga":
         await post(flow, url, "hold",
                    compensate=flow.compensation("http.request", method="POST", url=f"{url}/free"))
     else:
@@ -55,8 +58,8 @@ async def nested(flow: Flow, url: str, is_saga: bool, depth: int) -> None:
 
 
 @worker.workflow("test.pay_later")
-async def pay_later(flow: Flow, url: str, is_saga: bool, depth: int) -> None:
-    await flow.workflow(nested, url=url, is_saga=is_saga, depth=depth)
+async def pay_later(flow: Flow, url: str, work: str, depth: int) -> None:
+    await flow.workflow(nested, url=url, work=work, depth=depth)
     await post(flow, url, "pay")
 
 

@@ -35,11 +35,13 @@ bool was_compensated(storage::Reader& reader, const storage::ChildLine& child) t
   const auto loaded = reader.find(child.job);
   if (!loaded) return is_compensated;
   const engine::JobState job = engine::fold(*loaded);
+  const auto undone = engine::undone_job(*job.definition);
   for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
     if (!std::holds_alternative<engine::Compensated>(job.steps[step].condition)) continue;
-    if (is_undo ? !engine::is_function(job, step) ||
-                      has_compensated_child(reader, {.job = job.id, .step = step})
-                : job.steps[step].effect != engine::Effect::none) {
+    if (!is_undo) {
+      if (job.steps[step].effect != engine::Effect::none) return true;
+    } else if (!engine::is_function(job, step) || has_compensated_child(reader, {job.id, step}) ||
+               (undone && has_compensated_child(reader, {*undone, step}))) {
       return true;
     }
   }
