@@ -29,7 +29,7 @@ SHARED = ("CMakeLists.txt", "CMakePresets.json", "plugins/CMakeLists.txt", "sdk/
           "tools/cmake/rooms.cmake", "tools/cmake/source_groups.py",
           "tools/cmake/*libraries.cmake", "tools/cmake/toolchain.cmake")
 DECLARATION = re.compile(r'^STEPD_(?:PLUGIN|NOTE)\(\s*"([^"]+)",\s*"(\d+(?:\.\d+)*)"', re.MULTILINE)
-INCLUDED_FOLDER = re.compile(r'^#include "(plugins/[^/"]+|base/encoding|base/network)/',
+INCLUDED_FOLDER = re.compile(r'^#include "(plugins/[^/"]+|base/[^/"]+)/',
                              re.MULTILINE)
 
 

@@ -196,7 +196,8 @@ def check_text(path, text):
 
 # Folders that are rooms, besides every folder just below one of PARENTS.
 ROOMS = ("sdk", "base", "model", "host", "storage", "plugins", "tests", "tools", "tools/stepctl",
-         "tools/bench")
+         "tools/bench", "base/cel", "base/endpoint", "base/http", "base/linkage", "base/network",
+         "base/schema", "base/system", "base/version")
 PARENTS = ("host", "host/core", "host/executors", "host/testing", "host/features", "storage",
            "plugins")
 

@@ -7,7 +7,8 @@ _LATER = "TO" + "DO"
 # Every room below has its README, but for the two whose lack is planted.
 _READMES = tuple(
     (f"{room}/README.md", _PROSE, None)
-    for room in ("base", "model", "host", "host/core", "host/core/engine", "host/core/runtime",
+    for room in ("base", "base/http", "model", "host", "host/core", "host/core/engine",
+                 "host/core/runtime",
                  "storage", "storage/sqlite", "plugins", "tests", "tools", "sdk")
 )
 

@@ -22,7 +22,10 @@ Question question_of(const Manner& manner, std::string trans_type) {
 
 std::string bytes_of(const std::string& payload, std::optional<bool> base64) {
   if (!base64.value_or(false)) return payload;
-  auto bytes = stepd::text::from_base64_lines(payload, stepd::text::Base64Padding::ignored);
+  std::string digits = payload;
+  std::erase_if(digits, [](char each) { return each == ' ' || each == '\t'; });
+  auto bytes =
+      stepd::text::from_base64_lines(std::move(digits), stepd::text::Base64Padding::ignored);
   if (!bytes) throw std::invalid_argument{"the payload is not base64"};
   return *std::move(bytes);
 }

@@ -3,6 +3,7 @@
 #include <sstream>
 
 #include "host/core/rules/why.hpp"
+#include "model/notice.hpp"
 #include "tests/support/course.hpp"
 
 using namespace stepd::testing;

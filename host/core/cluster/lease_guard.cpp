@@ -178,7 +178,8 @@ void LeaseGuard::ended(std::vector<engine::CallReported> reports) {
       const auto call = running_.extract(report.call);
       if (!call) continue;
       if (!call.mapped().on_worker) --running_here_;
-      if (call.mapped().stopped != Stopped::by_lease || is_conclusive(report.outcome)) continue;
+      if (call.mapped().stopped != Stopped::by_lease) continue;
+      if (report.detachment || is_conclusive(report.outcome)) continue;
       report.outcome = lost_with_lease(report.outcome.used);
     }
     // Within the lease the timer is left to `enforce`, which saves two system calls for each call.

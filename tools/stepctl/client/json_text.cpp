@@ -130,15 +130,4 @@ std::string_view elements_text(std::string_view object, std::string_view name) {
   return list.starts_with('[') && list.size() > 2 ? list.substr(1, list.size() - 2) : "";
 }
 
-std::string error_text(const json::object& holder, std::string_view name) {
-  const json::value* value = member(holder, name);
-  if (value == nullptr) return {};
-  if (!value->is_object()) return text_at(holder, name);
-  const json::object& error = value->get_object();
-  const std::string code = text_at(error, "code");
-  const std::string message = text_at(error, "message");
-  if (code.empty() || message.empty()) return code + message;
-  return code == message ? code : code + ": " + message;
-}
-
 }  // namespace stepd::stepctl

@@ -38,7 +38,4 @@ inline constexpr auto& compact = text::without_blanks;
 /// What stands between the brackets of a member that is a list, numbers and strings as they came.
 [[nodiscard]] std::string_view elements_text(std::string_view object, std::string_view name);
 
-/// "code: message" of an error of a step; empty where there is none.
-[[nodiscard]] std::string error_text(const json::object& holder, std::string_view name = "error");
-
 }  // namespace stepd::stepctl
