@@ -23,10 +23,6 @@ class Query {
   /// The table's default where it is absent.
   [[nodiscard]] std::optional<std::uint64_t> number(std::string_view name) const;
   [[nodiscard]] std::optional<bool> truth(std::string_view name) const;
-  /// Of an operation that answers with pages.
-  [[nodiscard]] std::size_t limit() const {
-    return static_cast<std::size_t>(number("limit").value());
-  }
 
   /// These fill the fields of a typed request.
   void read(std::string_view name, std::optional<std::string>& field) const { field = one(name); }

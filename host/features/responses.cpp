@@ -63,14 +63,13 @@ std::vector<api::WhyReason> reason_fields(const std::vector<engine::Reason>& rea
         .code = std::string(reason.code),
         .message = with_commands(reason.message, reason.hints),
         .until = maybe_text(reason.until),
-        .gives_up_at = maybe_text(reason.gives_up_at),
         .child = maybe_text(reason.child),
         .path = unless_empty(reason.path),
         .phase = unless_empty(reason.path.empty() ? "" : engine::name_of(reason.phase)),
         .next = reason.hints.empty() ? std::nullopt : std::optional(requests_of(reason.hints)),
         .accept_arguments = if_true(reason.accepts_arguments),
     });
-    if (!reason.gives_up_at) fields.back().gives_up_at.reset();  // It is absent, not null.
+    if (reason.gives_up_at) fields.back().gives_up_at = to_text(*reason.gives_up_at);
   }
   return fields;
 }

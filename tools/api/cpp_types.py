@@ -182,6 +182,8 @@ def requests(routes: list[Route]) -> str:
     first_names = {"": "Target"}
     definitions: dict[str, str] = {}
     for route in routes:
+        if route.is_raw:
+            continue
         fields = route.request_fields()
         first = first_names.setdefault(fields, route.request)
         definitions.setdefault(

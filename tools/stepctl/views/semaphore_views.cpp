@@ -175,8 +175,8 @@ void print_keys(const Session& session, const Answered& answered, const api::Sem
 /// Prints the jobs behind an open breaker, and the commands that lead on.
 void print_affected_jobs(const Session& session, const Answered& answered,
                          const api::Semaphore& limit) {
-  const auto failed_calls = limit.failed_calls.value_or(std::vector<api::SemaphoreFailedCall>{});
-  const auto blocked_jobs = limit.blocked.value_or(std::vector<api::SemaphoreHolder>{});
+  const auto failed_calls = items_of(limit.failed_calls);
+  const auto blocked_jobs = items_of(limit.blocked);
   Table failed({"FAILED CALL OF JOB", "TENANT", "STEP", "WHEN", "ERROR"});
   for (const auto& call : failed_calls) {
     const std::optional<Instant> at = parse_instant(call.at);
