@@ -139,7 +139,7 @@ def _(daemon: Daemon) -> None:
     with running(daemon):
         with refusing(daemon, "c"):
             first = start(daemon, "agent")
-            made = ends(daemon, first, "compensated", "think a b notice")[1:3]
+            made = ends(daemon, first, "failed", "think a b notice")[1:3]
         (daemon.place / "deployed").touch()
         with refusing(daemon, "d"):
             second = made_by(daemon, "rerun", first, "--from", "it[5]")
