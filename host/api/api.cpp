@@ -144,7 +144,8 @@ class AdmittedSource final : public Source {
 
 Answer answer_by(const Scope& scope, const Route& route, const Head& head, Body& body) {
   Query query(head.query, route.operation);
-  std::string subject = percent_decoded(*operations::subject_in(head.path, route.operation));
+  std::string subject =
+      percent_decoded(operations::subject_in(head.path, route.operation).value_or(""));
   Request request{{route.operation, {}, std::move(subject)}, head, body, std::move(query)};
   request.tenant = tenant_of(scope, head, request.query);
   // Who finds a token lying about revokes it whole, and the audit is not to have it.

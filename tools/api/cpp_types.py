@@ -82,8 +82,8 @@ class Structs:
         if kind != "object":
             return SIMPLE_TYPES[kind]
         if "properties" not in schema:
-            inner = schema.get("additionalProperties")
-            return f"Map<{self.type_of(inner, name)}>" if isinstance(inner, dict) else "Json"
+            values = schema.get("additionalProperties")
+            return f"Map<{self.type_of(values, name)}>" if isinstance(values, dict) else "Json"
         if name not in self.definitions:
             self._define(schema, name)
         return self._names[name]

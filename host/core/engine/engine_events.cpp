@@ -69,7 +69,7 @@ void Engine::State::on(Submission& event) {
   }
   Acceptance accepted{.submission = std::move(event)};
   const JobDefinition& definition = *accepted.submission.definition;
-  if (const auto step = transaction_of(definition)) {
+  if (const auto step = transaction_of(definition); step && definition.transaction) {
     const Duration span = checks.first_wait(definition.transaction->check_after, host.now.steady);
     accepted.first_check = Due{host.now.wall + span, span};
     const Wait until_checked{.due = accepted.first_check};

@@ -18,12 +18,17 @@ namespace {
 /// The job's check-back comes to its turn later.
 void postpone_check(ActiveJob& active, Duration wait, TimePoint now) {
   const JobState& job = active.state();
-  const StepIndex step = *transaction_of(*job.definition);
+  const std::optional<StepIndex> found = transaction_of(*job.definition);
+  const auto& transaction = job.definition->transaction;
+  if (!found || !transaction) {
+    return fail_assertion(job.id, "only a transaction is checked", std::source_location::current());
+  }
+  const StepIndex step = *found;
   const auto* asked = std::get_if<Retrying>(&job.steps[step].condition);
   if (wait == Duration::zero()) {
     constexpr Duration least = std::chrono::seconds(5);
     constexpr Duration most = std::chrono::minutes(5);
-    const Duration before = asked ? asked->due.span : job.definition->transaction->check_after;
+    const Duration before = asked ? asked->due.span : transaction->check_after;
     wait = std::clamp(before * 2, least, most);
   }
   const Due due{now + wait, wait};
@@ -49,8 +54,9 @@ void Engine::State::fire_timers(bool clock_leapt) {
     const TimePassed passed = active->over(host.now);
     const bool is_to_check = is_prepared(active->state()) && !passed.steps.empty();
     const auto& transaction = active->state().definition->transaction;
-    const auto wait =
-        is_to_check ? checks.wait_of(id, transaction->database, host.now.steady) : std::nullopt;
+    const auto wait = is_to_check && transaction
+                          ? checks.wait_of(id, transaction->database, host.now.steady)
+                          : std::nullopt;
     if (wait) {
       postpone_check(*active, *wait, host.now.wall);
     } else if (!passed.start || !admissions.withdraw_firing(*active)) {

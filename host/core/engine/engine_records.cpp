@@ -161,11 +161,16 @@ void Engine::State::record(ActiveJob& active) {
 }
 
 void Engine::State::record_new(ActiveJob& active, JobHead head, bool claimed) {
+  if (!active.acceptance) {
+    return fail_assertion(active.state().id, "a new job has been accepted",
+                          std::source_location::current());
+  }
+  Acceptance& acceptance = *active.acceptance;
   active.head_on_record = head;
   Draft draft = active.take_draft();
   const std::size_t item = output.submits.size();
-  output.effects.push_back({CommitEffect::On::submit, item, answer_to(*active.acceptance, item)});
-  NewJob job = new_job(active.state().id, std::move(*active.acceptance), encode(draft.entries),
+  output.effects.push_back({CommitEffect::On::submit, item, answer_to(acceptance, item)});
+  NewJob job = new_job(active.state().id, std::move(acceptance), encode(draft.entries),
                        std::move(head), host.now.wall);
   job.claimed = claimed;
   active.size.add_rows(active.state(), job.first_row.size());

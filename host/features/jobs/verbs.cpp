@@ -209,7 +209,8 @@ std::string actor_of(const Scope& scope, const std::optional<std::string>& param
 Answer act_on_job(const Scope& scope, Request& request) {
   const std::string_view path = request.operation.path;
   const auto kind = engine::parse_verb(path.substr(path.rfind(':') + 1));
-  const Verb verb = verb_in(scope, json_body_of(scope, request), kind.value());
+  if (!kind) throw std::logic_error("the path of " + request.operation.id + " ends with no verb");
+  const Verb verb = verb_in(scope, json_body_of(scope, request), *kind);
   return reply_of(act_on_job(scope, request, verb));
 }
 
