@@ -67,6 +67,7 @@ NOT_RUN = {
     ("start.md", "cmake"): "run by tests/install/getting_started_test.py",
     ("start.md", "stepctl plugin deploy"): "run by tests/install/getting_started_test.py",
     ("architecture.md", "HTTP threads"): "a diagram",
+    ("architecture.md", "host/daemon/"): "a diagram",
     ("guides/cleanup.md", "yaml"): "run by tests/end_to_end/cleanup_test.py",
     ("guides/cluster-demo.md", "tools/"): "builds; tests/end_to_end/cluster_work_test.py runs it",
     ("guides/control-flow.md", "yaml"): "run by tests/end_to_end/control_flow_test.py",
