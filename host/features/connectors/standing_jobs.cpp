@@ -163,9 +163,9 @@ bool enforce_pause(const storage::JobLine& paused, const StandingJob& standing,
     if (other->head.word == engine::JobWord::paused) continue;
     host.tell(may_overlap ? other->id : paused.id,
               {.kind = engine::Verb::Kind::cancel,
-               .actor = "stepd",
                .reason = may_overlap ? "job " + engine::to_text(paused.id) + " is paused"
-                                     : "job " + engine::to_text(other->id) + " has replaced it"},
+                                     : "job " + engine::to_text(other->id) + " has replaced it",
+               .actor = "stepd"},
               standing.tenant);
     return may_overlap;
   }
