@@ -20,10 +20,10 @@ template <class T>
   return field ? or_empty(*field) : T{};
 }
 
-/// Returns the value on one line, or an empty text if it is absent or null.
-[[nodiscard]] inline std::string json_line(const api::Json& field) {
+/// Returns the value on one line, or `of_none` if it is absent or null.
+[[nodiscard]] inline std::string json_line(const api::Json& field, const char* of_none = "") {
   const auto value = field.empty() ? std::nullopt : parse_json(field.view());
-  return value && !value->is_null() ? one_line(*value) : "";
+  return value && !value->is_null() ? one_line(*value) : of_none;
 }
 
 template <class Item>

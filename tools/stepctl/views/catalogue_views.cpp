@@ -87,7 +87,7 @@ ExitCode view_step_type(const Session& session, const Answered& answered) {
   add_line(table, "heartbeat", type.heartbeat.value_or(""));
   add_line(table, "outage", type.outage.value_or(""));
   add_line(table, "undo time-out", type.compensate_timeout.value_or(""));
-  add_line(table, "request time-out", type.request_timeout.value_or("").value_or(""));
+  add_line(table, "request time-out", or_empty(type.request_timeout));
   add_line(table, "retry", retry_policy_text(type.retry));
   add_line(table, "undo retry", retry_policy_text(type.compensate_retry));
   if (type.probe) add_line(table, "probe", "yes: it can tell if it took effect");

@@ -14,7 +14,7 @@ void print_events(const Session& session, const api::EventPage& page, std::optio
                {event.key},
                {event.id},
                {event.given_to.value_or("")},
-               {cut(line_unless_null(event.data).value_or(""), data_shown_max, true)}});
+               {cut(json_line(event.data), data_shown_max, true)}});
   }
   session.output.print(table.text(session.output.out()));
 }

@@ -77,11 +77,6 @@ std::string distance_text(const std::optional<std::string>& time, std::optional<
   return instant ? relative_text(*instant, now) : "";
 }
 
-std::optional<std::string> line_unless_null(const api::Json& field) {
-  const std::optional<json::value> value = parse_json(field.view());
-  return value && !value->is_null() ? std::optional(one_line(*value)) : std::nullopt;
-}
-
 void note_more_before(const Session& session, std::optional<std::int64_t> next) {
   if (!next) return;
   session.output.note("there are more: --limit N, or --before " + std::to_string(*next) + "\n");
@@ -137,11 +132,9 @@ ExitCode view_message(const Session& session, const Answered& answered) {
   add_line(table, "correlation", message.correlation);
   add_line(table, "published", moment(message.at, answered.answer.at));
   add_line(table, "by job", message.by.value_or(""));
-  const std::string headers = line_unless_null(message.headers).value_or("{}");
+  const std::string headers = json_line(message.headers, "{}");
   if (headers != "{}") add_line(table, "headers", headers);
-  add_line(
-      table, "body",
-      line_unless_null(message.body).value_or("erased, or removed after its retention period"));
+  add_line(table, "body", json_line(message.body, "erased, or removed after its retention period"));
   if (letters.empty()) {
     add_line(table, "deliveries", "none: there was no subscriber, or no saga instance matched",
              Tone::warn);

@@ -61,7 +61,7 @@ ExitCode view_saga(const Session& session, const Answered& answered) {
   add_line(table, "state", state.text, state.tone);
   add_line(table, "job", saga.job);
   add_line(table, "ended", moment(saga.ended_at, answered.answer.at));
-  add_line(table, "saved", line_unless_null(saga.saved).value_or(""));
+  add_line(table, "saved", json_line(saga.saved));
   for (const auto& timeout : saga.timeouts) {
     add_line(table, "time-out", timeout.name + ", " + moment(timeout.due, answered.answer.at));
   }

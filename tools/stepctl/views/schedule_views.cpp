@@ -105,8 +105,8 @@ Table facts_of(const Session& session, const api::Schedule& schedule, std::optio
   add_line(table, "applied", moment(schedule.applied_at, now));
   add_line(table, "last firing", moment(schedule.last_at, now));
   const std::string last = schedule.last_job.value_or("");
-  const std::string failed = schedule.last_failed_job.value_or("").value_or("");
-  add_job(table, session, "blocked by", schedule.blocked_by.value_or("").value_or(""));
+  const std::string failed = or_empty(schedule.last_failed_job);
+  add_job(table, session, "blocked by", or_empty(schedule.blocked_by));
   add_job(table, session, "last job", last);
   if (failed != last) add_job(table, session, "failed job", failed);
   if (const std::int64_t missed = schedule.missed; missed > 0) {

@@ -60,7 +60,7 @@ std::string job_lines(const Session& session, const api::Status& status) {
 /// Returns a text such as ", the oldest from 3d ago", or nothing without a time.
 std::string age_of_oldest(const std::optional<std::optional<std::string>>& time,
                           std::optional<Instant> now) {
-  const std::optional<Instant> oldest = parse_instant(time.value_or("").value_or(""));
+  const std::optional<Instant> oldest = parse_instant(or_empty(time));
   return oldest ? ", the oldest from " + relative_text(*oldest, now) : "";
 }
 
@@ -136,7 +136,7 @@ std::string host_lines(const api::Status& status, const Screen& screen) {
   text += line("hosts",
                is_well ? counts : paint(counts + " (see: stepctl host list)", Tone::bad, screen),
                screen);
-  const std::string clock = printable(status.clock_trouble.value_or("").value_or(""));
+  const std::string clock = printable(or_empty(status.clock_trouble));
   return clock.empty() ? text : text + line("clock", paint(clock, Tone::warn, screen), screen);
 }
 

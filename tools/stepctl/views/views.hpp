@@ -3,6 +3,7 @@
 #include <functional>
 
 #include "host/operations/types.hpp"
+#include "tools/stepctl/client/job_fields.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/client/response.hpp"
 #include "tools/stepctl/commands/commands.hpp"
@@ -57,9 +58,6 @@ class TenantTable {
 /// Returns "3m ago" or "in 2h", or nothing if there is no time.
 [[nodiscard]] std::string distance_text(const std::optional<std::string>& time,
                                         std::optional<Instant> now);
-
-/// Returns a field without a schema on one line, or nothing if it is absent or null.
-[[nodiscard]] std::optional<std::string> line_unless_null(const api::Json& field);
 
 /// Prints what `line_of` makes of each item on a line of its own, for --quiet.
 [[nodiscard]] ExitCode print_lines(const Session& session, const auto& items, const auto& line_of) {

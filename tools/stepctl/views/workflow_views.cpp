@@ -12,7 +12,7 @@ std::string difference_line(const api::DefinitionChangesChangeDifference& differ
                             const Screen& screen) {
   const auto shown = [&screen](const api::Json& value) {
     constexpr std::size_t columns = 100;
-    return cut(line_unless_null(value).value_or("null"), columns, screen.unicode);
+    return cut(json_line(value, "null"), columns, screen.unicode);
   };
   const auto& [pointer, before, after] = difference;
   std::string line = before.empty() ? "+ " : after.empty() ? "- " : "~ ";
