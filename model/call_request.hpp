@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/json/json_text.hpp"
+#include "base/schema/step_schema.hpp"
 #include "model/catalogue.hpp"
 #include "model/id.hpp"
 #include "model/message.hpp"
@@ -100,6 +101,9 @@ struct CallRequest {
   // Only `stepd worker` sets this JSON list of its labels. Such a call has no store (U14).
   text::JsonText worker_labels{};
   Rare<BarredWorkers> barred{};
+  // The job's state owns this too. It is null outside the daemon.
+  std::shared_ptr<const JobDefinition> definition{};
+  text::StepSchema unchecked_schema{};  // The parts of `args` have yet to fit this (Z5).
 };
 
 /// `<root>/<step>/<phase>`, one word without blanks: the same for every call of one phase of one

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -193,12 +194,23 @@ struct JobDefinition {
 
 /// What one submit may hold at most. All in bytes or pieces.
 struct Limits {
-  std::size_t args_bytes_max = 1U << 20U;  // of the job or of one step
-  std::size_t output_bytes_max = 1U << 20U;
+  std::size_t args_bytes_max = 64U << 20U;  // of the job or of one step
+  std::size_t output_bytes_max = 64U << 20U;
   std::size_t steps_max = 10'000;
   std::size_t json_depth_max = 100;
   std::size_t name_bytes_max = 200;  // of a job's name or key, a step's id or type, a tenant
   std::size_t expanded_bytes_max = 16U << 20U;  // of a job with all its sub-workflows
+  // These bound what is never stored in parts, such as events. A configuration that states one of
+  // the first two limits sets its counterpart here too (Z7).
+  std::size_t inline_args_bytes_max = 1U << 20U;
+  std::size_t inline_output_bytes_max = 1U << 20U;
+
+  [[nodiscard]] std::size_t inline_args_max() const {
+    return std::min(args_bytes_max, inline_args_bytes_max);
+  }
+  [[nodiscard]] std::size_t inline_output_max() const {
+    return std::min(output_bytes_max, inline_output_bytes_max);
+  }
 };
 
 /// What the host adds where neither job nor step type says anything (A4).

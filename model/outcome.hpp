@@ -17,6 +17,7 @@
 
 namespace stepd::engine {
 
+class OutcomeCutter;
 struct DerivedJob;
 struct JobDefinition;
 enum class NoticeCode : std::uint8_t;
@@ -116,6 +117,10 @@ struct Outcome {
   Rare<FlowOutcome> flow{};
   text::JsonText turn{};  // A workflow function asks for this, which the host turns into spawns.
   std::string worker{};   // A worker of this name has run the call.
+  /// Only an outcome with large values has this, and only on its way to the engine. Copies share
+  /// it.
+  std::shared_ptr<OutcomeCutter> cutter{};
+  std::shared_ptr<void> memory{};  // This lease of a ByteBudget ends when those values are stored.
   friend bool operator==(const Outcome&, const Outcome&) = default;
 };
 

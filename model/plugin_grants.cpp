@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "base/json/json_cursor.hpp"
+#include "base/json/stand_in.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -28,7 +29,13 @@ Grants::const_iterator grant_named(const Grants& grants, const GrantedName& name
 std::optional<text::Problem> grant_refusal(const Grants& grants, std::string_view tenant,
                                            std::string_view step_type, std::string_view args) {
   for (const GrantedName& named : granted_names) {
-    const auto grant = named.type == step_type ? grant_named(grants, named, args) : grants.end();
+    if (named.type != step_type) continue;
+    if (text::is_stand_in(args) || text::is_stand_in(text::child(args, named.within))) {
+      return text::Problem{std::string(not_granted_code), "",
+                           "the arguments have too many fields to check what they name; remove "
+                           "those that the step type does not take"};
+    }
+    const auto grant = grant_named(grants, named, args);
     if (grant == grants.end()) continue;
     if (grant->second.is_for_tenant(tenant) || grant->second.is_for_tenant("*")) continue;
     return text::Problem{

@@ -40,6 +40,13 @@ class GuardedReader final : public Reader {
     return read().page(filter, before, limit);
   }
   FoundJobs search(const JobSearch& search) override { return read().search(search); }
+  std::optional<std::string> pieces(const std::string& tenant, engine::PieceOwner owner,
+                                    std::string_view digests) override {
+    return read().pieces(tenant, owner, digests);
+  }
+  std::vector<bool> has_pieces(engine::PieceOwner owner, std::string_view digests) override {
+    return read().has_pieces(owner, digests);
+  }
   std::optional<LoadedJob> find(JobId id) override { return read().find(id); }
   std::vector<engine::StoredRow> journal(JobId id, std::uint64_t after,
                                          std::size_t limit) override {

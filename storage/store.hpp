@@ -13,6 +13,7 @@
 #include "model/claim_jobs.hpp"
 #include "model/record.hpp"
 #include "storage/job_search.hpp"
+#include "storage/pieces.hpp"
 #include "storage/semaphore.hpp"
 
 /// The port to what is kept. A store keeps and finds; it decides nothing.
@@ -294,6 +295,11 @@ class Store {
     return commit(epoch, submits, changes, {});
   }
 
+  /// Stores the pieces that their owners lack, all or none. They are on disk no later than the next
+  /// commit. An owner stays while a job exists that a piece or a committed record has tied to it.
+  /// `expire` removes the others (Z3).
+  virtual void keep_pieces(Epoch epoch, std::span<const Piece> pieces, TimePoint now) = 0;
+
   /// Makes the letters and jobs of the oldest bundle (`bundle.hpp`); until then they are on disk,
   /// but neither listed nor claimed. False: none is left of the messages up to this one.
   virtual bool open_bundle(Epoch epoch, engine::EventNumber up_to) = 0;
@@ -512,6 +518,15 @@ class Reader : public PermitReader {
   [[nodiscard]] virtual std::optional<Duplicate> job_of_key(const std::string& tenant,
                                                             const engine::SubmitKey& key,
                                                             TimePoint now) = 0;
+
+  /// `digests` are `engine::digest_bytes` each, and may repeat. Returns the pieces joined in that
+  /// order, or nothing if one is missing, fails its checksum or is another tenant's.
+  [[nodiscard]] virtual std::optional<std::string> pieces(const std::string& tenant,
+                                                          engine::PieceOwner owner,
+                                                          std::string_view digests) = 0;
+  /// Says for each of the digests whether the owner has such a piece.
+  [[nodiscard]] virtual std::vector<bool> has_pieces(engine::PieceOwner owner,
+                                                     std::string_view digests) = 0;
 
   /// The jobs made from this one, oldest first. Of those made before it was removed nothing is
   /// known.

@@ -30,7 +30,8 @@ ENGINE = ("host/core/engine", *RULES)
 CALL = ("host/core/call", "base/system", *ENGINE)
 LOADER = ("host/executors/plugin_loader", "base/linkage", *CALL)
 PROCESS = ("host/executors/plugin_process", *LOADER)
-RUNTIME = ("host/core/runtime", "host/core/flow", "host/core/schedule", "storage", *CALL)
+RUNTIME = ("host/core/runtime", "host/core/flow", "host/core/values", "host/core/schedule",
+           "storage", *CALL)
 WORKERS = ("host/executors/workers", "host/core/cluster", *PROCESS, *RUNTIME)
 BUNDLED = ("sdk", "base/encoding")
 MAY_INCLUDE = {
@@ -61,7 +62,8 @@ MAY_INCLUDE = {
     "host/core/engine": RULES,
     "host/core/schedule": ENGINE,
     "host/core/call": ("sdk", *CALL),
-    "host/core/flow": ("host/core/call", "storage", *ENGINE),
+    "host/core/values": ("base/system", "storage", *RULES),
+    "host/core/flow": ("host/core/call", "host/core/values", "storage", *ENGINE),
     "host/core/runtime": RUNTIME,
     "host/core/cluster": ("host/operations", *RUNTIME),
     "host/executors/plugin_loader": ("sdk", "host/core/runtime", *LOADER),

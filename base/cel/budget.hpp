@@ -12,6 +12,9 @@ inline constexpr std::size_t operation_cost = 16;
 /// Ends an evaluation. Unlike other errors it is not a value, so && and || cannot discard it.
 struct CostExceeded : std::exception {};
 
+/// Ends an evaluation likewise, which needs the content of a stand-in.
+struct StandInRead : std::exception {};
+
 /// What is left of `cost_max`.
 class Budget {
  public:

@@ -5,6 +5,7 @@
 
 #include "base/cel/evaluation.hpp"
 #include "base/cel/lexer.hpp"
+#include "base/json/stand_in.hpp"
 
 namespace stepd::expression {
 namespace {
@@ -46,6 +47,7 @@ std::size_t Collection::known() const {
 bool Collection::index_next() {
   if (is_indexed_) return false;
   Document& document = *origin_.document;
+  if (text::is_stand_in(document.from(origin_.offset))) throw StandInRead{};
   const std::size_t begin = cursor_.place();
   if (!entries_.empty()) cursor_.take();
   is_indexed_ = !cursor_.more();

@@ -5,6 +5,7 @@
 #include "base/cel/evaluation.hpp"
 #include "base/cel/numbers.hpp"
 #include "base/json/json_cursor.hpp"
+#include "base/json/stand_in.hpp"
 
 namespace stepd::expression {
 
@@ -39,6 +40,7 @@ Value Document::value_at(const JsonOrigin& origin) {
   using Kind = text::JsonCursor::Kind;
   const Kind kind = text::JsonCursor(from(origin.offset)).kind();
   if (kind == Kind::array) return evaluation_.collection(Type::list, origin);
+  if (text::is_stand_in(from(origin.offset))) evaluation_.note_stand_in();
   if (kind == Kind::object) return evaluation_.collection(Type::map, origin);
   const std::string_view json = text_at(origin.offset);
   if (kind == Kind::string) return string_of(json);

@@ -9,6 +9,7 @@
 #include "base/encoding/base64.hpp"
 #include "base/encoding/hexadecimal.hpp"
 #include "base/json/json_check.hpp"
+#include "base/json/stand_in.hpp"
 
 // These are the functions of CEL's extension for encoders, and ours for JSON and digests.
 namespace stepd::expression {
@@ -55,6 +56,7 @@ Value call_parse_json(const Call& call) {
 Value call_to_json(const Call& call) {
   auto json = json_of(call.evaluation, call.first);
   if (auto* written = std::get_if<std::string>(&json)) {
+    if (text::has_stand_in(*written)) throw StandInRead{};
     return call.evaluation.keep(std::move(*written));
   }
   const Failure& failure = *std::get<const Failure*>(json);

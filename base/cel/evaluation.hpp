@@ -35,6 +35,10 @@ class Evaluation {
   [[nodiscard]] std::size_t scan_bytes_max() const { return cost_max + free_scan_bytes_; }
   [[nodiscard]] std::size_t spent() const { return budget_.spent(); }
 
+  /// A stand-in counts as a map, so that it can be passed on. A failure may stem from that.
+  void note_stand_in() { has_met_stand_in_ = true; }
+  [[nodiscard]] bool has_met_stand_in() const { return has_met_stand_in_; }
+
   /// The value of a variable. Only a scalar is read at once.
   [[nodiscard]] Value variable(std::string_view name, std::string_view json);
   /// Keeps a string that the caller has been charged for.
@@ -54,6 +58,7 @@ class Evaluation {
  private:
   Budget budget_;
   std::size_t free_scan_bytes_ = 0;
+  bool has_met_stand_in_ = false;
   std::forward_list<Document> documents_;
   std::forward_list<std::string> strings_;
   std::forward_list<Collection> collections_;

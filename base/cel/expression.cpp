@@ -60,6 +60,8 @@ std::variant<Expression, SyntaxError> Expression::parse_secret_text(std::string_
 
 const std::vector<Read>& Expression::reads() const { return parsed_->reads; }
 
+bool Expression::is_path() const { return is_constant_path(parsed_->tree.root); }
+
 std::vector<std::string> Expression::secrets() const {
   std::vector<std::string> names;
   for (const Node& part : parsed_->tree.root.operands) {
@@ -90,8 +92,12 @@ Metered Expression::evaluate_metered(const Variables& variables, Present now,
     if (auto* written = std::get_if<std::string>(&json)) {
       return {text::JsonText(std::move(*written)), evaluation.spent()};
     }
+    if (evaluation.has_met_stand_in()) throw StandInRead{};
     return {EvaluationError{message_of(*std::get<const Failure*>(json), parsed_->tree.source)},
             evaluation.spent()};
+  } catch (const StandInRead&) {
+    return {.result = EvaluationError{excerpt(parsed_->tree.source) + ": " +
+                                      std::string(large_value_refusal)}};
   } catch (const CostExceeded&) {
     return {EvaluationError{excerpt(parsed_->tree.source) + ": the cost is over the limit of " +
                             std::to_string(cost_max >> 20U) +

@@ -21,6 +21,11 @@ inline constexpr std::size_t source_bytes_max = std::size_t{4} << 10U;
 /// Bytes read or built, plus 16 for each operation and macro iteration.
 inline constexpr std::size_t cost_max = std::size_t{4} << 20U;
 
+/// An expression or a reference that needs the content of a stand-in fails with this.
+inline constexpr std::string_view large_value_refusal =
+    "it looks into a value of more than 1 MiB, which can only be passed on whole; have a step "
+    "return what is needed in a small field";
+
 /// The source is not CEL, or is outside the subset.
 struct SyntaxError {
   std::size_t offset = 0;  // in bytes, from the start of the source
@@ -69,6 +74,8 @@ class Expression {
 
   /// In source order, without repeats.
   [[nodiscard]] const std::vector<Read>& reads() const;
+  /// Says whether it only yields the value of its one read.
+  [[nodiscard]] bool is_path() const;
   /// The names of the secrets, which are not among the reads.
   [[nodiscard]] std::vector<std::string> secrets() const;
 

@@ -46,6 +46,8 @@ std::vector<Read> reads_of(const Node& root) {
   return reads;
 }
 
+bool is_constant_path(const Node& node) { return !path_of(node, 0).empty(); }
+
 void mark_secrets(Node& text) {
   for (Node& part : text.operands) {
     std::vector<std::string> path = path_of(part, 0);

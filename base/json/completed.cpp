@@ -2,6 +2,7 @@
 
 #include "base/json/json_cursor.hpp"
 #include "base/json/json_value.hpp"
+#include "base/json/stand_in.hpp"
 
 namespace stepd::text {
 namespace {
@@ -11,7 +12,9 @@ namespace json = boost::json;
 void append(std::string& to, JsonCursor& cursor, const json::value& value) {
   const json::object* object = value.if_object();
   const json::array* array = value.if_array();
-  if ((object == nullptr && array == nullptr) || cursor.kind() == JsonCursor::Kind::string) {
+  if ((object == nullptr && array == nullptr) || cursor.kind() == JsonCursor::Kind::string ||
+      (object != nullptr && object->contains(stand_in_field) &&
+       is_stand_in(JsonCursor(cursor).take()))) {
     to.append(cursor.take());
     return;
   }

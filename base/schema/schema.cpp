@@ -17,6 +17,7 @@
 #include "base/json/json_place.hpp"
 #include "base/json/json_value.hpp"
 #include "base/json/secret_name.hpp"
+#include "base/json/stand_in.hpp"
 #include "base/schema/patterns.hpp"
 #include "base/schema/schema_keywords.hpp"
 #include "base/schema/text_format.hpp"
@@ -72,7 +73,8 @@ class Check {
       : root_(root),
         patterns_(patterns),
         references_fit_(how.references_fit),
-        secrets_fit_(how.secrets_fit) {}
+        secrets_fit_(how.secrets_fit),
+        stand_ins_fit_(how.stand_ins_fit) {}
 
   void value(json::value& value, const json::value& schema, const Place& place);
 
@@ -116,6 +118,7 @@ class Check {
   const Patterns& patterns_;
   bool references_fit_;
   bool secrets_fit_;
+  const bool stand_ins_fit_;
   std::size_t nesting_ = 0;
   std::optional<Problem> loop_;  // ends the check: a schema may refer to itself in several ways
   SchemaVerdict verdict_;
@@ -128,6 +131,7 @@ void Check::value(json::value& value, const json::value& schema, const Place& pl
   const json::object* keywords = schema.if_object();
   if (keywords == nullptr || loop_) return;
   if (secrets_fit_ && value.is_object() && named_secret(value.get_object())) return;
+  if (stand_ins_fit_ && value.is_object() && value.get_object().contains(stand_in_field)) return;
   if (json::object* object = references_fit_ ? value.if_object() : nullptr) {
     if (object->contains("$ref")) return;
     if (json::value* literal = object->if_contains("$literal")) {

@@ -18,7 +18,8 @@ namespace stepd::text {
 struct SchemaCheck {
   std::string pointer{};
   bool references_fit = false;
-  bool secrets_fit = false;  // likewise a `{"$secret": NAME}`
+  bool secrets_fit = false;    // likewise a `{"$secret": NAME}`
+  bool stand_ins_fit = false;  // likewise a stand-in for a large value
 };
 struct SchemaVerdict {
   std::vector<Problem> problems{};

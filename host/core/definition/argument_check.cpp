@@ -5,6 +5,7 @@
 
 #include "base/json/json_cursor.hpp"
 #include "base/json/json_value.hpp"
+#include "base/json/stand_in.hpp"
 #include "base/schema/schema.hpp"
 
 namespace stepd::engine {
@@ -31,9 +32,12 @@ std::optional<text::Problem> first_misfit(const JobDefinition& job, const StepDe
   const bool is_template = &args == &step.args && step.args_have_references;
   boost::json::value value = text::value_of(args.empty() ? "{}" : args.view());
   if (job.expressions && is_template) mask_expressions(value);
-  text::SchemaVerdict verdict = text::check_and_complete(
-      value, schema,
-      {.pointer = "/args", .references_fit = is_template, .secrets_fit = !job.secrets.empty()});
+  text::SchemaVerdict verdict =
+      text::check_and_complete(value, schema,
+                               {.pointer = "/args",
+                                .references_fit = is_template,
+                                .secrets_fit = !job.secrets.empty(),
+                                .stand_ins_fit = text::has_stand_in(args.view())});
   if (verdict.problems.empty()) return std::nullopt;
   return std::move(verdict.problems.front());
 }

@@ -70,7 +70,9 @@ Problems bind_arguments(JobDefinition& job, text::JsonText args) {
   job.args = std::move(args);
   if (job.workflow) {
     if (job.args.empty()) job.args = text::JsonText("{}");
-    if (text::JsonCursor(job.args.view()).kind() != text::JsonCursor::Kind::object) {
+    const auto large = parse_stand_in(job.args.view());
+    if (text::JsonCursor(job.args.view()).kind() != text::JsonCursor::Kind::object ||
+        (large && large->kind != StandIn::Kind::object)) {
       return {{"wrong_type", "/args", "must be an object"}};
     }
   }

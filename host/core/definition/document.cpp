@@ -1,11 +1,13 @@
 #include "host/core/definition/document.hpp"
 
 #include <algorithm>
+#include <map>
 #include <ranges>
 #include <utility>
 
 #include "base/cel/expression.hpp"
 #include "base/json/json_cursor.hpp"
+#include "host/core/definition/value_reads.hpp"
 #include "model/job_files.hpp"
 
 namespace stepd::engine {
@@ -51,9 +53,13 @@ class Bindings {
       : document_(document), expression_(expression) {}
 
   std::string_view operator()(std::string_view name) {
-    if (name != "steps") return document_.variable(name, name == "job" ? job_ : tenant_);
-    if (steps_.empty()) steps_ = steps_object(document_, expression_.reads());
-    return steps_;
+    if (name == "steps" && steps_.empty()) steps_ = steps_object(document_, expression_.reads());
+    const std::string_view value =
+        name == "steps" ? steps_ : document_.variable(name, name == "job" ? job_ : tenant_);
+    if (document_.parts == nullptr || !text::has_stand_in(value)) return value;
+    const auto [known, is_new] = opened_.try_emplace(std::string(name));
+    if (is_new) known->second = opened(value, reads_of_variable(name), *document_.parts);
+    return known->second;
   }
 
   /// The same, and `now` as JSON.
@@ -64,8 +70,16 @@ class Bindings {
   }
 
  private:
+  [[nodiscard]] ValueReads reads_of_variable(std::string_view name) const {
+    ValueReads reads;
+    const std::span<const std::string> path = expression_.reads().front().path;
+    expression_.is_path() ? void(reads.add(path.first(path.size() - 1))) : reads.add(expression_);
+    return std::move(reads.members[std::string(name)]);
+  }
+
   const Document& document_;
   const Expression& expression_;
+  std::map<std::string, std::string> opened_;
   std::string steps_;
   std::string now_;
   std::string job_;
@@ -110,8 +124,8 @@ void record_value(std::string& values, const Read& read, Bindings& bindings) {
   if (read.is_test) {
     name = "has(" + name + ")";
     shown = value.empty() ? "false" : "true";
-  } else if (value.size() > value_bytes_max) {
-    shown = text::in_quotes("(" + std::to_string(value.size()) + " bytes)");
+  } else if (value.size() > value_bytes_max || text::has_stand_in(value)) {
+    shown = text::in_quotes("(" + std::to_string(whole_size(value)) + " bytes)");
   } else {
     shown = text::without_blanks(value);
   }
@@ -131,7 +145,7 @@ void append_members(std::string& out, std::span<const ValuePath> paths, std::siz
 void append_projection(std::string& out, std::string_view value, std::span<const ValuePath> paths,
                        std::size_t depth) {
   const bool is_object = text::JsonCursor(value).kind() == text::JsonCursor::Kind::object;
-  if (paths.front().size() == depth || !is_object) {
+  if (paths.front().size() == depth || !is_object || text::is_stand_in(value)) {
     out += text::without_blanks(value);
     return;
   }

@@ -13,6 +13,7 @@
 #include "host/core/definition/argument_syntax.hpp"
 #include "model/definition.hpp"
 #include "model/flow.hpp"
+#include "model/large_value.hpp"
 #include "model/outcome.hpp"
 #include "model/step_state.hpp"
 
@@ -37,6 +38,7 @@ struct Document {
   std::optional<TimePoint> now{};     // the variable `now`, unless another one hides it (G5)
   bool names_secrets = false;         // a `$text` may hold `${secret.NAME}` (G6)
   std::vector<SyntaxSite> sites{};    // These lie in the template that is resolved (F10).
+  PartSource* parts = nullptr;        // Without it, nothing can look into a stand-in (Z4).
 
   /// Any variable but `steps`, as JSON; empty if there is none. `buffer` may hold the result, and
   /// is empty or was last used for the same name.

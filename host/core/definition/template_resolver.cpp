@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <forward_list>
 #include <map>
 #include <optional>
 #include <span>
@@ -42,6 +43,7 @@ class Resolver {
   Resolution resolved(std::string_view json) && {
     text::JsonCursor cursor(json);
     if (!copy(cursor)) return std::move(error_).value_or(Error{});
+    if (whole_size(text_) > bytes_max_) return too_large();
     return text::JsonText(std::move(text_));
   }
 
@@ -62,6 +64,12 @@ class Resolver {
                                     const std::vector<std::string>& tokens);
   [[nodiscard]] Target part_of(std::string_view target, std::string_view value,
                                std::span<const std::string> tokens, const std::string& of);
+  [[nodiscard]] Error too_large() const {
+    return {.code = "too_large",
+            .message = "with its references resolved it has more than " +
+                       std::to_string(bytes_max_) + " bytes, the limit"};
+  }
+
   bool fail(Error error) {
     error_ = std::move(error);
     return false;
@@ -70,6 +78,7 @@ class Resolver {
   const Document& document_;
   std::size_t bytes_max_;
   std::map<const char*, const SyntaxSite*> sites_;
+  std::forward_list<std::string> opened_;  // `children_` points into these parts.
   text::JsonChildren children_;
   std::string job_;  // buffers of the document's variables
   std::string tenant_;
@@ -146,7 +155,8 @@ bool Resolver::put_reference(std::string_view key, text::JsonCursor& cursor) {
   }
   Target target = find(text::unquoted(reference));
   if (const auto* value = std::get_if<std::string>(&target)) return put(*value);
-  if (fallback.empty()) return fail(std::get<Error>(std::move(target)));
+  auto& error = std::get<Error>(target);
+  if (fallback.empty() || error.code == "too_large") return fail(std::move(error));
   text::JsonCursor inner(fallback);
   return copy(inner);
 }
@@ -162,11 +172,7 @@ bool Resolver::copy_array(text::JsonCursor& cursor) {
 }
 
 bool Resolver::put(std::string_view text) {
-  if (text_.size() + text.size() > bytes_max_) {
-    return fail({.code = "too_large",
-                 .message = "with its references resolved it has more than " +
-                            std::to_string(bytes_max_) + " bytes, the limit"});
-  }
+  if (text_.size() + text.size() > bytes_max_) return fail(too_large());
   text_ += text;
   return true;
 }
@@ -207,12 +213,21 @@ Target Resolver::find_in_step(std::string_view target, const std::vector<std::st
 Target Resolver::part_of(std::string_view target, std::string_view value,
                          std::span<const std::string> tokens, const std::string& of) {
   std::string_view part = value;
-  const auto missing = std::ranges::find_if(tokens, [&](const std::string& token) {
+  for (const std::string& token : tokens) {
+    const auto large = parse_stand_in(part);
+    if (large && large->kind != StandIn::Kind::string) {
+      if (document_.parts == nullptr) {
+        const Error error = unresolved(target, std::string(expression::large_value_refusal));
+        return Error{.code = "too_large", .message = error.message};
+      }
+      part = opened_.emplace_front(document_.parts->text_of(*large));
+    }
     part = children_.child(part, token);
-    return part.empty();
-  });
-  if (missing == tokens.end()) return text::without_blanks(part);
-  return unresolved(target, "there is no " + text::in_quotes(*missing) + " in " + of);
+    if (part.empty()) {
+      return unresolved(target, "there is no " + text::in_quotes(token) + " in " + of);
+    }
+  }
+  return text::without_blanks(part);
 }
 
 }  // namespace

@@ -13,6 +13,8 @@
 #include "host/core/rules/pool_rules.hpp"
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/sick_workers.hpp"
+#include "host/core/rules/step_bodies.hpp"
+#include "model/large_value.hpp"
 #include "model/shared_catalogue.hpp"
 
 /// Waiting steps get the free slots of this host and of its workers, and their calls start.
@@ -70,6 +72,17 @@ void complete_for_worker(CallRequest& call, const JobState& job, const EngineSet
                          !is_retried_past_limit(job, call.step_index);
 }
 
+/// Arguments that were complete when the job was accepted have been checked whole. A function's
+/// own code checks them, once and not in each turn (Z5).
+text::StepSchema unchecked_schema(const JobState& job, const CallRequest& request,
+                                  const Catalogue& catalogue) {
+  const StepDefinition& step = job.definition->steps[request.step_index];
+  const StepType* type = catalogue.find(request.type);
+  const bool is_checked = request.flow_job || (step.snapshot && !step.args_have_references);
+  if (is_checked || type == nullptr || type->module != request.module) return {};
+  return type->version == request.version ? type->args_schema : text::StepSchema();
+}
+
 /// Fills in the fields that depend on the clock, the catalogue or the job in memory.
 void complete_request(ActiveJob& active, CallRequest& request, bool expects_pools,
                       const HostContext& host) {
@@ -79,6 +92,9 @@ void complete_request(ActiveJob& active, CallRequest& request, bool expects_pool
   request.depth = static_cast<std::uint32_t>(active.ancestors.size());
   if (request.is_function) complete_turn(request, job, *host.catalogue, expects_pools);
   name_call(request, *job.definition, host.settings);
+  if (text::has_stand_in(request.args.view())) {
+    request.unchecked_schema = unchecked_schema(job, request, *host.catalogue);
+  }
   request.checkpoint = std::exchange(active.state_on_record, {});
   if (const auto trace = trace_of(job, host)) request.trace = trace->call(request.id.number);
   // The wall clock may have been set back since.
@@ -91,13 +107,25 @@ CallLanes::Plugin* take_lane_slot(ActiveJob& active, CallRequest& request, CallL
                                   const HostContext& host) {
   const JobState& job = active.state();
   request.lease_extension = job.steps[request.step_index].worker.lease;
-  // Quick calls are sent ahead as they are, before anybody could put a secret in.
+  // Quick calls are sent ahead as they are, before anybody could put a secret or a part in.
   request.quick = request.secrets.empty() && !active.size.is_large() && !is_source(job) &&
-                  lanes.is_quick(request.type);
+                  lanes.is_quick(request.type) && !text::has_stand_in(request.args.view()) &&
+                  !text::has_stand_in(request.own_output.view());
   CallLanes::Plugin* plugin =
       request.quick || is_source(job) ? nullptr : lane_plugin(request.type, lanes, host);
   lanes.take(active.tenant->lane_share(job.definition->is_own), request.quick, plugin);
   return plugin;
+}
+
+/// Returns what the call that these entries start takes from LargeCalls.
+std::size_t large_bytes_of(const JobState& job, StepIndex step, const Entries& entries) {
+  const auto* resolved = std::get_if<ArgumentsResolved>(&entries.front());
+  const std::size_t bytes = whole_size((resolved ? resolved->args : args_of(job, step)).view()) +
+                            whole_size(job.steps[step].output.view());
+  const bool counts = bytes > readable_bytes_max &&
+                      std::holds_alternative<CallStarted>(entries.back()) &&
+                      !is_run_by_host(job, step);
+  return counts ? bytes : 0;
 }
 
 bool has_running_call(std::span<const CallTable::Call> calls, StepIndex step) {
@@ -118,6 +146,13 @@ void Engine::State::start_calls() {
 }
 
 void Engine::State::start_plugin_calls() {
+  for (const ReadyStep& waiter : large_calls.take_fitting()) {
+    ActiveJob* active = jobs.find(waiter.job);
+    if (!active || !active->is_queued(waiter.step)) continue;
+    active->unqueue(waiter.step);
+    jobs.touch(*active);
+    follow_up(*active);
+  }
   while (const auto next = lanes.next()) {
     ActiveJob* active = jobs.find(next->job);
     if (!active || !active->is_queued(next->step)) continue;
@@ -208,9 +243,12 @@ bool Engine::State::call_source(ActiveJob& active) {
 void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType* pool,
                                const WorkerSlots::Slot& slot, const Rare<BarredWorkers>& barred) {
   const JobState& job = active.state();
-  auto records = active.tallies ? tallied_records(active, step) : nullptr;
   const ModuleHash last_build = job.steps[step].module;
   Entries entries = start(job, step, host.rulebook(), pool);
+  const std::size_t large_bytes = pool == nullptr ? large_bytes_of(job, step, entries) : 0;
+  if (large_bytes != 0 && !large_calls.admit({job.id, step}, large_bytes))
+    return active.queue(step);
+  auto records = active.tallies ? tallied_records(active, step) : nullptr;
   if (auto* call = std::get_if<CallStarted>(&entries.back())) {
     call->worker = pool != nullptr
                        ? worker_call(job, *call, *pool, workers.offered(slot.pool), host.settings)
@@ -260,7 +298,8 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
                           .adds_slot = adds_slot,
                           .lease = job.steps[step].worker.lease,
                           .plugin = plugin,
-                          .start = is_early ? CallStart::early : CallStart::after_commit});
+                          .start = is_early ? CallStart::early : CallStart::after_commit,
+                          .large_bytes = large_bytes});
   if (is_early) return output.effects.push_back({.action = StartCall{std::move(request)}});
   active.draft().effects.push_back(StartCall{std::move(request)});
 }
@@ -270,6 +309,7 @@ void Engine::State::free_slot(const CallTrack& track, bool has_answered) {
   if (!track.is_on_worker())
     lanes.give_back(track.tenant->lane_share(track.is_own), track.quick, track.plugin);
   if (track.adds_slot) lanes.remove_slot();
+  large_calls.give_back(track.large_bytes);
   if (!track.detached() && tenants.quotas()) quotas.update(*track.tenant);
   if (!track.asks.empty()) checks.over(track.asks, has_answered);
 }

@@ -22,6 +22,7 @@
 #include "host/core/engine/job_loads.hpp"
 #include "host/core/engine/job_table.hpp"
 #include "host/core/engine/job_window.hpp"
+#include "host/core/engine/large_calls.hpp"
 #include "host/core/engine/message_router.hpp"
 #include "host/core/engine/quarantine.hpp"
 #include "host/core/engine/tenant_table.hpp"
@@ -183,6 +184,7 @@ struct Engine::State {
   JobIdSource ids{host.settings.highest_id, host.settings.host_number};
   TenantTable tenants;
   CallTable calls;
+  LargeCalls large_calls;
   CallLanes lanes{{host.settings.calls_max, host.settings.quick_calls_max,
                    host.settings.quick_below, host.settings.spare_slots}};
   StalledPlugins stalled{lanes, host.settings.worker_lease / 4};

@@ -8,6 +8,7 @@
 #include "host/core/flow/flow_iteration.hpp"
 #include "host/core/flow/flow_residue.hpp"
 #include "host/core/flow/flow_step.hpp"
+#include "host/core/flow/item_list.hpp"
 #include "host/core/flow/spawn_size.hpp"
 #include "host/core/flow/states.hpp"
 #include "model/left_out.hpp"
@@ -151,19 +152,19 @@ class ItemLoop {
         parallel_(parallel),
         state_(load_state<ItemLoopState>(call).value_or(ItemLoopState{})),
         iterations_(call, state_.context),
-        items_(engine::items_in(call.request.args.view())) {}
+        items_(call) {}
 
   Outcome outcome() && { return iterations_.completed(decide()); }
 
  private:
   Outcome decide() {
     if (auto failed = take_settled()) return *std::move(failed);
-    while (state_.open.size() < parallel_ && has_item_at(state_.next_offset)) {
+    while (state_.open.size() < parallel_ && items_.has_item_at(state_.next_offset)) {
       if (call_.stop.stop_requested()) return stopped();
       if (started_bytes_ > started_bytes_max) {
         return iterations_.suspend(state_, {.due = engine::Due{call_.now}}, std::move(spawns_));
       }
-      const Iteration next{state_.started++, item_at(state_.next_offset), true};
+      const Iteration next{state_.started++, items_.item_at(state_.next_offset), true};
       state_.open[next.index] = state_.next_offset;
       state_.next_offset += next.value.size() + 1;
       if (auto failed = advance(next)) return *std::move(failed);
@@ -185,7 +186,7 @@ class ItemLoop {
       iterations_.note_hidden_effect(child);
       const auto open = state_.open.find(static_cast<std::uint32_t>(std::stoul(child.key)));
       if (open == state_.open.end()) continue;
-      if (auto failed = advance({open->first, item_at(open->second)})) return failed;
+      if (auto failed = advance({open->first, items_.item_at(open->second)})) return failed;
     }
     return std::nullopt;
   }
@@ -209,20 +210,22 @@ class ItemLoop {
   /// The outputs are read from the children again, so that no checkpoint grows with the list.
   Outcome collect() {
     std::string outputs = "[";
+    std::size_t whole_bytes = outputs.size();
     std::uint32_t index = 0;
     call_.assert_that(spawns_.empty(), "a loop that ends starts no body");
     iterations_.children().expect_all();
-    for (std::uint64_t offset = 1; has_item_at(offset); ++index) {
+    for (std::uint64_t offset = ItemList::first_offset; items_.has_item_at(offset); ++index) {
       if (call_.stop.stop_requested()) return stopped();
-      const Iteration iteration{index, item_at(offset)};
+      const Iteration iteration{index, items_.item_at(offset)};
       offset += iteration.value.size() + 1;
       const Iteration::State state = iterations_.state_of(iteration);
       const auto* done = std::get_if<Iteration::Done>(&state);
       if (!done) return unusable("child_missing", "a child job of this step has been removed");
       if (done->is_left_out) return without_output();
-      outputs.append(index == 0 ? "" : ",")
-          .append(done->output.empty() ? "null" : done->output.view());
-      if (outputs.size() < call_.limits.output_bytes_max) continue;
+      const std::string_view output = done->output.empty() ? "null" : done->output.view();
+      outputs.append(index == 0 ? "" : ",") += output;
+      whole_bytes += (index == 0 ? 0 : 1) + engine::whole_size(output);
+      if (whole_bytes < call_.limits.output_bytes_max) continue;
       if (!call_.step().output_is_used) return without_output();
       return unusable("too_large", "the outputs of its iterations have more than " +
                                        std::to_string(call_.limits.output_bytes_max) +
@@ -235,16 +238,11 @@ class ItemLoop {
   static Outcome unusable(std::string code, std::string message) {
     return {.kind = OutcomeKind::bad_answer, .error = {std::move(code), std::move(message)}};
   }
-  [[nodiscard]] bool has_item_at(std::uint64_t offset) const { return offset + 1 < items_.size(); }
-  [[nodiscard]] std::string_view item_at(std::uint64_t offset) const {
-    return text::JsonCursor(items_.substr(offset)).take();
-  }
-
   const FlowCall& call_;
   const std::uint32_t parallel_;
   ItemLoopState state_;
   Iterations iterations_;
-  std::string_view items_;  // the list, without blanks
+  ItemList items_;
   std::vector<engine::Spawn> spawns_;
   std::size_t started_bytes_ = 0;
 };

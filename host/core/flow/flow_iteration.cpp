@@ -129,7 +129,15 @@ Document Iterations::document() const {
           .id = request.id.job,
           .output_of = output_of,
           .variables = std::move(variables),
-          .now = settled_at_.value_or(first_call.value_or(call_.now))};
+          .now = settled_at_.value_or(first_call.value_or(call_.now)),
+          .parts = &parts_};
+}
+
+Resolution Iterations::resolve_whole(const text::JsonText& json, const Document& document,
+                                     std::size_t bytes_max) {
+  Resolution resolved = resolve_template(json.view(), document, bytes_max);
+  if (auto* value = std::get_if<text::JsonText>(&resolved)) *value = parts_.filled(*value);
+  return resolved;
 }
 
 Document Iterations::document_of(const Iteration& iteration) {
@@ -201,7 +209,8 @@ Iterations::Run Iterations::run(const Body& body, const std::string& key, bool i
                                 Document& document) {
   const std::size_t bytes_max = call_.limits.output_bytes_max;
   if (body.form == Body::Form::fail) {
-    return {Iteration::Failed{stated_error(resolve_template(body.fail.view(), document)), true}};
+    Resolution stated = resolve_whole(body.fail, document, call_.limits.inline_args_max());
+    return {Iteration::Failed{stated_error(std::move(stated)), true}};
   }
   text::JsonText output;
   if (body.job) {
@@ -268,7 +277,11 @@ Iterations::Run Iterations::start(const Body& body, const std::string& key,
     child->runs_on = std::get<text::JsonText>(std::move(label));
   }
   if (body.form == Body::Form::workflow) {
-    Resolution args = resolve_template(body.args.view(), present, call_.limits.args_bytes_max);
+    const bool reads_args = (child->workflow && !child->workflow->args_schema.empty()) ||
+                            !child->tags.empty() || !child->runs_on.empty();
+    const std::size_t bytes_max = call_.limits.args_bytes_max;
+    Resolution args = reads_args ? resolve_whole(body.args, present, bytes_max)
+                                 : resolve_template(body.args.view(), present, bytes_max);
     if (auto error = bind(*child, std::move(args)))
       return {Iteration::Failed{*std::move(error), true}};
   } else {

@@ -12,6 +12,7 @@
 #include "host/core/flow/flow_step.hpp"
 #include "host/core/flow/states.hpp"
 #include "host/core/flow/unseen_events.hpp"
+#include "host/core/values/parts.hpp"
 #include "model/resumption.hpp"
 
 namespace stepd::flow {
@@ -87,6 +88,10 @@ class Iterations {
   };
 
   void note_first_call();
+  /// Resolves a template for a use that needs its whole value.
+  [[nodiscard]] engine::Resolution resolve_whole(const text::JsonText& json,
+                                                 const engine::Document& document,
+                                                 std::size_t bytes_max);
   [[nodiscard]] engine::Document document_of(const Iteration& iteration);
   [[nodiscard]] Run run(const engine::Body& body, const std::string& key, bool is_new,
                         engine::Document& document);
@@ -104,6 +109,8 @@ class Iterations {
   const engine::Branch& branch_;
   IterationContext& context_;
   StepChildren children_;
+  mutable values::PartReader parts_{call_.reader,
+                                    call_.request.tenant};  // Reading changes no result.
   UnseenEvents unseen_events_{call_.reader};
   text::JsonText new_shared_values_;
   std::string hidden_effect_;

@@ -551,6 +551,7 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
     request.is_typed = own->turn && own->turn->is_typed;
   }
   request.first_job = definition.first_id;
+  request.definition = job.definition;
   request.key_root = key_root_of_step(definition, step);
   request.is_function = is_turn_next(state, type);
   if (request.is_function) {

@@ -31,8 +31,10 @@ Resolution items_of(const ForEach& loop, const Document& document, std::size_t b
   if (std::holds_alternative<Error>(items)) return items;
   const std::string_view list = std::get<text::JsonText>(items).view();
   const std::string about = "the for_each expression " + text::in_quotes(loop.items);
-  if (!list.starts_with('[')) return Error{"bad_arguments", about + " must yield a list"};
-  if (list.size() > bytes_max) {
+  const auto large = parse_stand_in(list);
+  const bool is_list = large ? large->kind == StandIn::Kind::list : list.starts_with('[');
+  if (!is_list) return Error{"bad_arguments", about + " must yield a list"};
+  if (whole_size(list) > bytes_max) {
     return Error{"too_large", about + " yields more than " + std::to_string(bytes_max) +
                                   " bytes, the limit; loop over ids or pages instead"};
   }
@@ -123,12 +125,14 @@ Error bad_arguments(const std::vector<text::Problem>& problems) {
           .details = text::JsonText(text::text_of(details))};
 }
 
-/// Checked against the schema, and completed from it. A text with a secret fits as a secret does.
-Resolution fitted(text::JsonText args, const text::StepSchema& schema, const JobDefinition& job,
-                  StepIndex step) {
+}  // namespace
+
+/// A text with a secret fits as a secret does.
+Resolution fitted_args(text::JsonText args, const text::StepSchema& schema,
+                       const JobDefinition& job, StepIndex step) {
   json::monotonic_resource memory;
   json::value value = text::value_of(args.view(), &memory);
-  text::SchemaCheck how;
+  text::SchemaCheck how{.stand_ins_fit = text::has_stand_in(args.view())};
   for (const SecretUse& use : job.secrets) {
     if (use.step != step) continue;
     how.secrets_fit = true;
@@ -138,11 +142,11 @@ Resolution fitted(text::JsonText args, const text::StepSchema& schema, const Job
     }
   }
   const text::SchemaVerdict verdict = text::check_and_complete(value, schema, how);
+  // A stand-in may be what does not fit, so the check of the whole arguments decides (Z5).
+  if (!verdict.problems.empty() && how.stand_ins_fit) return args;
   if (!verdict.problems.empty()) return bad_arguments(verdict.problems);
   return verdict.completed ? text::JsonText(text::completed(args.view(), value)) : std::move(args);
 }
-
-}  // namespace
 
 Document document_of(const JobState& job, TimePoint now) {
   return {.job = *job.definition,
@@ -163,7 +167,7 @@ Resolution resolve_args(const JobState& job, StepIndex step, const text::StepSch
           ? resolve_template(definition.args.view(), document, bytes_max)
           : Resolution(definition.args.empty() ? text::JsonText("{}") : definition.args);
   if (args_schema.empty() || std::holds_alternative<Error>(args)) return args;
-  return fitted(std::get<text::JsonText>(std::move(args)), args_schema, *job.definition, step);
+  return fitted_args(std::get<text::JsonText>(std::move(args)), args_schema, *job.definition, step);
 }
 
 bool has_effective_finally(const JobState& job) {

@@ -25,6 +25,10 @@ struct JobState;
                                       std::size_t bytes_max = Limits{}.args_bytes_max,
                                       TimePoint now = {});
 
+/// Checks a step's resolved arguments against the schema, and completes them from it.
+[[nodiscard]] Resolution fitted_args(text::JsonText args, const text::StepSchema& schema,
+                                     const JobDefinition& job, StepIndex step);
+
 /// Returns whether the job has a `finally` that does something after the outcome as it stands. An
 /// `if` that reads `now` counts as true, because its result may still change (C8).
 [[nodiscard]] bool has_effective_finally(const JobState& job);

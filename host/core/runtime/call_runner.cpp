@@ -16,7 +16,8 @@ CallRunner::CallRunner(Surroundings surroundings, const RunnerSettings& settings
              .budgets = settings.budgets,
              .log = std::move(surroundings.log),
              .connection_counters = surroundings.connection_counters,
-             .stream = std::move(surroundings.stream)},
+             .stream = std::move(surroundings.stream),
+             .large_values = surroundings.large_values},
       slow_(floor_, settings.workers),
       quick_(floor_, settings.quick) {}
 

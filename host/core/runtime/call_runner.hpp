@@ -32,6 +32,7 @@ class CallRunner final : public AttemptRunner {
     std::function<void(const CallLogLine&)> log;
     StepCounters* connection_counters = nullptr;  // They count by named connection (X90).
     std::function<void(const CallChunk&)> stream{};
+    values::LargeValues* large_values = nullptr;
   };
   CallRunner(Surroundings surroundings, const RunnerSettings& settings);
   ~CallRunner() override;

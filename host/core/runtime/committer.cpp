@@ -444,6 +444,22 @@ std::optional<std::string> Committer::run_removal(std::function<void(engine::Epo
   return failure.get();
 }
 
+void Committer::keep_pieces(std::span<const storage::Piece> pieces) {
+  using storage::StoreError;
+  auto kind = StoreError::Kind::away;
+  const auto failure = run_removal([&](engine::Epoch epoch) {
+    if (blocked_) throw StoreError(StoreError::Kind::full, trouble());
+    try {
+      at_.store.keep_pieces(epoch, pieces, at_.clock.now().wall);
+    } catch (const StoreError& error) {
+      kind = error.kind;
+      if (kind == StoreError::Kind::full) say_full(error.what());
+      throw;
+    }
+  });
+  if (failure) throw StoreError(kind, *failure);
+}
+
 void Committer::serve_removals() {
   std::vector<Removal> removals;
   removals_.take_now(removals);

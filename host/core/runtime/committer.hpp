@@ -8,6 +8,7 @@
 #include <future>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <string>
 #include <thread>
 #include <vector>
@@ -113,6 +114,10 @@ class Committer {
   [[nodiscard]] std::vector<ReplyDesk::Delivery> remove_ahead(engine::Turn turn);
   /// Any thread. Runs a write that only removes data in the same way. It returns why that failed.
   [[nodiscard]] std::optional<std::string> run_removal(std::function<void(engine::Epoch)> work);
+
+  /// Any thread. Stores pieces between two batches, and waits for that. Throws StoreError, also
+  /// while changes are held.
+  void keep_pieces(std::span<const storage::Piece> pieces);
 
   /// Records what has been posted and ends. Nobody posts any more; may be called twice. It gives up
   /// on a shared database that does not answer.

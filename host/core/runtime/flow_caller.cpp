@@ -10,6 +10,8 @@
 #include "host/core/flow/flow_step.hpp"
 #include "host/core/flow/functions/function_turn.hpp"
 #include "host/core/rules/step_bodies.hpp"
+#include "host/core/runtime/work_floor.hpp"
+#include "host/core/values/job_values.hpp"
 
 namespace stepd::runtime {
 
@@ -31,6 +33,27 @@ std::string fields_of(const engine::Error& error) {
 
 }  // namespace
 
+/// The engine has admitted the arguments, but only this thread knows the size of a turn (Z6).
+engine::Outcome FlowCaller::run_whole(const engine::CallRequest& request, plugin::CallPorts& ports,
+                                      const std::stop_token& stop) {
+  const auto call = [&](const engine::CallRequest& whole) {
+    return is_submit(whole) ? submits_.run(whole) : caller_.run(whole, ports, stop);
+  };
+  if (!values::needs_filling(request)) return call(request);
+  plugin::ByteBudget::Lease lease;
+  if (const std::size_t bytes = engine::whole_size(request.turn.view());
+      bytes > engine::readable_bytes_max) {
+    lease = large_values_.outgoing().lease(bytes, stop);
+    if (!lease) return stopped_before_it_began();
+  }
+  auto values = std::make_shared<values::CallValues>(large_values_, request);
+  engine::CallRequest whole = request;
+  if (auto refusal = values->fill(whole)) return *std::move(refusal);
+  engine::Outcome outcome = call(whole);
+  outcome.cutter = std::move(values);
+  return outcome;
+}
+
 engine::Outcome FlowCaller::run_function(const engine::CallRequest& request,
                                          plugin::CallPorts& ports, const std::stop_token& stop) {
   flow::FunctionTurn turn(
@@ -40,12 +63,15 @@ engine::Outcome FlowCaller::run_function(const engine::CallRequest& request,
   engine::CallRequest whole = request;
   whole.turn = turn.json();
   whole.has_blobs = false;
-  engine::Outcome answer = caller_.run(whole, ports, stop);
+  engine::Outcome answer = run_whole(whole, ports, stop);
   while (auto again = turn.json_after(answer)) {
     whole.turn = *std::move(again);
-    answer = caller_.run(whole, ports, stop);
+    answer = {};  // It may hold a lease that the next answer needs.
+    answer = run_whole(whole, ports, stop);
   }
   engine::Outcome outcome = turn.end(answer);
+  outcome.cutter = std::move(answer.cutter);
+  outcome.memory = std::move(answer.memory);
   // Unlike an old worker, a replaced build takes turns without anyone having kept it running (H3).
   if (engine::is_workflow_changed(outcome.kind, outcome.error)) {
     ports.log(STEPD_LOG_WARNING,
@@ -68,8 +94,7 @@ StepCaller::Share FlowCaller::send_ahead(std::span<const engine::CallRequest* co
 /// A flow's call writes nothing, so it is repeated while the database is away.
 engine::Outcome FlowCaller::run(const engine::CallRequest& request, plugin::CallPorts& ports,
                                 std::stop_token stop) {
-  if (is_submit(request)) return submits_.run(request);
-  if (!request.flow_job) return caller_.run(request, ports, std::move(stop));
+  if (is_submit(request) || !request.flow_job) return run_whole(request, ports, stop);
   if (request.is_function) return run_function(request, ports, stop);
   // The host lends the job's permit to an undo that a compensation asks about.
   const auto awaits_undo = [&ports](const std::string& key) {

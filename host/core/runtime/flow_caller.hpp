@@ -6,20 +6,22 @@
 #include "host/core/runtime/host.hpp"
 #include "host/core/runtime/postings/function_submits.hpp"
 #include "host/core/runtime/step_caller.hpp"
+#include "host/core/values/large_values.hpp"
 #include "model/flow.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::runtime {
 
 /// Runs the calls of stepd.flow, stepd.submit and stepd.send itself, and has another caller run all
-/// others. It gives a plugin's workflow function its turn.
+/// others. It gives a plugin's workflow function its turn, and each call its large values.
 class FlowCaller final : public StepCaller {
  public:
   /// The first three are borrowed and outlive it.
-  FlowCaller(StepCaller& caller, storage::Reader& reader, const Clock& clock,
+  FlowCaller(StepCaller& caller, values::LargeValues& large_values, const Clock& clock,
              const engine::Limits& limits, FunctionSubmits submits)
       : caller_(caller),
-        reader_(reader),
+        large_values_(large_values),
+        reader_(large_values.reader()),
         clock_(clock),
         limits_(limits),
         submits_(std::move(submits)) {}
@@ -40,10 +42,14 @@ class FlowCaller final : public StepCaller {
     return request.module == engine::ModuleHash{} &&
            (request.type == engine::submit_step_type || request.type == engine::send_step_type);
   }
+  /// Runs a call that is no flow's, with its parts filled in (Z5).
+  [[nodiscard]] engine::Outcome run_whole(const engine::CallRequest& request,
+                                          plugin::CallPorts& ports, const std::stop_token& stop);
   [[nodiscard]] engine::Outcome run_function(const engine::CallRequest& request,
                                              plugin::CallPorts& ports, const std::stop_token& stop);
 
   StepCaller& caller_;
+  values::LargeValues& large_values_;
   storage::Reader& reader_;
   const Clock& clock_;
   const engine::Limits limits_;

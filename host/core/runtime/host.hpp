@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <variant>
@@ -15,6 +16,10 @@
 #include "model/entry.hpp"
 #include "storage/hosts.hpp"
 #include "storage/store.hpp"
+
+namespace stepd::values {
+class LargeValues;
+}
 
 namespace stepd::runtime {
 
@@ -194,6 +199,10 @@ class Host {
   [[nodiscard]] virtual std::shared_ptr<const engine::Catalogue> catalogue() const = 0;
   [[nodiscard]] virtual std::vector<plugin::PluginLine> plugins() const = 0;
   [[nodiscard]] virtual storage::Reader& reader() = 0;
+  [[nodiscard]] virtual values::LargeValues& large_values() = 0;
+  /// Stores what a `values::JobCutter` has collected, for a verb or an import. A submit does that
+  /// by itself. Throws StoreError.
+  virtual void store_pieces(std::span<const engine::NewPieces> pieces) = 0;
   /// The hosts that share the store; null if it is this host's alone.
   [[nodiscard]] virtual storage::Hosts* hosts() { return nullptr; }
   /// This host's, among `hosts`; zero until it has joined.

@@ -163,6 +163,7 @@ bool LiveHost::stop(engine::Duration grace) {
   const bool lost = refusing_.load();
   close_doors("stepd is ending; nothing was recorded; submit again once it is back");
   all_over_ = !lost && engine_->wind_down(at_.clock.steady() + grace);
+  value_writer_.stop();
   engine_->stop();
   if (all_over_) committer_->leave_at_end();
   committer_->stop();
@@ -226,11 +227,12 @@ std::optional<std::string> LiveHost::write_obstacle() const {
   return no_room_;
 }
 
-std::optional<std::string> LiveHost::submit_obstacle(std::span<const JobOffer> offers) {
+std::optional<std::string> LiveHost::prepare_submits(std::span<JobOffer> offers) {
   if (const auto obstacle = write_obstacle()) return "not recorded: " + *obstacle;
   try {
     if (log_ && std::ranges::any_of(offers, names_a_queue)) learn_queues();
-  } catch (const storage::StoreError& error) {
+    cut_large_values(offers);
+  } catch (const std::runtime_error& error) {
     return std::string("not recorded: ") + error.what();
   }
   return std::nullopt;
@@ -257,7 +259,7 @@ bool LiveHost::enqueue(std::span<JobOffer> offers, engine::ReplyToken first) {
 
 void LiveHost::submit_then(JobOffer offer, const std::function<void(SubmitAnswer)>& then) {
   const std::span<JobOffer> offers(&offer, 1);
-  if (auto obstacle = submit_obstacle(offers)) return then(NotStored{*std::move(obstacle)});
+  if (auto obstacle = prepare_submits(offers)) return then(NotStored{*std::move(obstacle)});
   const engine::ReplyToken token = desk_.open_submit(then);
   if (enqueue(offers, token)) return;
   std::vector<ReplyDesk::Delivery> refused;
@@ -266,7 +268,7 @@ void LiveHost::submit_then(JobOffer offer, const std::function<void(SubmitAnswer
 }
 
 std::vector<SubmitAnswer> LiveHost::submit(std::vector<JobOffer> offers) {
-  if (const auto obstacle = submit_obstacle(offers))
+  if (const auto obstacle = prepare_submits(offers))
     return all_not_stored(offers.size(), *obstacle);
   const auto ticket = desk_.open(Question::submit, offers.size());
   if (!enqueue(offers, ticket.first)) {
@@ -444,13 +446,6 @@ std::unique_ptr<Host::Subscription> LiveHost::subscribe(
   auto subscription = feed_.subscribe(std::move(on_news));
   if (!waiting_.load() && log_) log_->wait_for_skipped_rows();
   return subscription;
-}
-
-void LiveHost::ended(std::vector<engine::CallReported> reports) {
-  if (at_.progress != nullptr) at_.progress->remove_own(reports);
-  inbox_.put([&](EngineMail& mail) {
-    std::move(reports.begin(), reports.end(), std::back_inserter(mail.events));
-  });
 }
 
 void LiveHost::overran(engine::CallOverran overran) {

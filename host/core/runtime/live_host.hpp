@@ -19,7 +19,9 @@
 #include "host/core/runtime/news_feed.hpp"
 #include "host/core/runtime/progress_board.hpp"
 #include "host/core/runtime/reply_desk.hpp"
+#include "host/core/runtime/value_writer.hpp"
 #include "host/core/runtime/verbs/tree_verbs.hpp"
+#include "host/core/values/large_values.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::runtime {
@@ -209,6 +211,8 @@ class LiveHost final : public Host, public AttemptSink {
   [[nodiscard]] std::shared_ptr<const engine::Catalogue> catalogue() const override;
   [[nodiscard]] std::vector<plugin::PluginLine> plugins() const override;
   [[nodiscard]] storage::Reader& reader() override { return at_.reader; }
+  [[nodiscard]] values::LargeValues& large_values() override { return large_values_; }
+  void store_pieces(std::span<const engine::NewPieces> pieces) override;
   [[nodiscard]] storage::Hosts* hosts() override;
   [[nodiscard]] engine::Epoch epoch() const override;
   [[nodiscard]] HostHealth health() const override;
@@ -234,8 +238,10 @@ class LiveHost final : public Host, public AttemptSink {
   void tell_followers(CallProgress progress);
 
  private:
-  /// Why these jobs cannot be recorded now.
-  [[nodiscard]] std::optional<std::string> submit_obstacle(std::span<const JobOffer> offers);
+  /// Stores the large values of these jobs. Returns why they cannot be recorded now, if so.
+  [[nodiscard]] std::optional<std::string> prepare_submits(std::span<JobOffer> offers);
+  void cut_large_values(std::span<JobOffer> offers);
+  [[nodiscard]] ValueWriter::Surroundings surroundings_of_value_writer();
   /// Hands the jobs to the engine. False: the host takes no more.
   [[nodiscard]] bool enqueue(std::span<JobOffer> offers, engine::ReplyToken first);
 
@@ -306,6 +312,8 @@ class LiveHost final : public Host, public AttemptSink {
   std::unique_ptr<Committer> committer_;
   std::unique_ptr<EngineThread> engine_;
   std::atomic<bool> has_engine_{false};  // The committer starts first, and must wait for this.
+  values::LargeValues large_values_{at_.reader};
+  ValueWriter value_writer_{surroundings_of_value_writer()};
 };
 
 }  // namespace stepd::runtime

@@ -8,6 +8,7 @@
 
 #include "base/system/cpu_meter.hpp"
 #include "base/system/thread_clock.hpp"
+#include "host/core/values/job_values.hpp"
 #include "model/call_silence.hpp"
 #include "model/damage.hpp"
 #include "model/http_connection.hpp"
@@ -212,6 +213,8 @@ engine::CallReported WorkPlace::run(const engine::CallRequest& request, plugin::
   ports.correct(*outcome);
   if (!outcome->messages.empty()) floor_.sink.add_outbox_jobs(request, *outcome);
   complete(*outcome, request, took);
+  if (floor_.large_values != nullptr)
+    values::attach_cutter(*floor_.large_values, request, *outcome);
   return {.call = request.id, .outcome = *std::move(outcome), .took = in_its_code};
 }
 

@@ -18,6 +18,7 @@
 #include "host/core/runtime/clock.hpp"
 #include "host/core/runtime/step_caller.hpp"
 #include "host/core/runtime/step_counters.hpp"
+#include "host/core/values/large_values.hpp"
 
 namespace stepd::runtime {
 
@@ -48,6 +49,7 @@ struct WorkFloor {
   std::function<void(const CallLogLine&)> log;  // any thread; empty: nobody listens
   StepCounters* connection_counters = nullptr;
   std::function<void(const CallChunk&)> stream{};  // It is optional, like `log`.
+  values::LargeValues* large_values = nullptr;     // Without it, all values stay in their records.
 };
 
 /// Says whether the engine records this outcome as `timed_out` if the call has overrun.

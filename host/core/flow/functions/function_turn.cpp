@@ -84,7 +84,7 @@ std::optional<Outcome> FunctionTurn::begin() {
       return;
     }
     if (state_.results_bytes > results_bytes_max) {
-      refuse_as_too_long("the results of the function's operations have more than 16 MiB");
+      refuse_as_too_long("the results of the function's operations have more than 256 MiB");
     }
     const storage::StepOfJob step{.job = call_.parent(), .step = call_.request.step_index};
     json_ = turn_json(*call_.request.flow_job, recorded_, results,

@@ -94,7 +94,9 @@ class FunctionTurn {
   void discard(std::uint32_t operation);
   [[nodiscard]] engine::Outcome suspend();
 
-  static constexpr std::uint64_t results_bytes_max = std::uint64_t{16} << 20U;
+  static constexpr std::uint64_t results_bytes_max = std::uint64_t{256} << 20U;
+  /// A turn takes no further result once it has so much, unless their order is in question.
+  static constexpr std::uint64_t turn_results_bytes_max = std::uint64_t{16} << 20U;
 
   FlowCall call_;
   const CheckJob check_;

@@ -73,12 +73,14 @@ RecordedArguments recorded_arguments(storage::Reader& reader, storage::StepOfJob
                                      std::size_t bytes_max) {
   RecordedArguments read;
   const KeptHistory kept = state.kept != nullptr ? KeptHistory::from(*state.kept) : KeptHistory{};
-  for (; read.count < operations.size() && read.json.size() < bytes_max; ++read.count) {
+  for (std::size_t bytes = 0; read.count < operations.size() && bytes < bytes_max; ++read.count) {
+    const std::size_t begin = read.json.size();
     const std::string key = std::to_string(operations[read.count]);
     read.json.append(read.count == 0 ? "" : ",").append(R"({"operation":)") += key;
     if (const auto body = recorded_body(reader, step, state, kept, operations[read.count]))
       append_arguments(read.json, *body);
     read.json += '}';
+    bytes += engine::whole_size(std::string_view(read.json).substr(begin));
   }
   return read;
 }

@@ -67,6 +67,11 @@ text::JsonText FunctionTurn::output_of(const engine::Outcome& answer) const {
     refuse_as_bug("continue_as_new cannot pass arguments through the stored workflow " +
                   text::in_quotes(job.name) + R"(; give its step the args {"$ref": "/args"})");
   }
+  if (answer.output.view().size() > call_.limits.inline_args_max()) {
+    refuse_as_bug("the arguments of continue_as_new have more than " +
+                  std::to_string(call_.limits.inline_args_max()) +
+                  " bytes, the limit; hand on less, or keep the rest in a file");
+  }
   check_arguments(check_, call_.step().type, answer.output.view(), "continue_as_new");
   return text::JsonText('{' + text::in_quotes(engine::continuation) + ':' + answer.output.text() +
                         '}');

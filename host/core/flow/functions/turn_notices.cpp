@@ -48,7 +48,7 @@ void FunctionTurn::note_near_limit() {
   if (is_near(state_.operations, operations_max)) {
     call_.notice(engine::NoticeCode::near_limit, std::to_string(operations_max) + " operations");
   } else if (is_near(state_.results_bytes, results_bytes_max)) {
-    call_.notice(engine::NoticeCode::near_limit, "16 MiB of results");
+    call_.notice(engine::NoticeCode::near_limit, "256 MiB of results");
   }
 }
 

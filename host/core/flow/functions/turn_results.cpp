@@ -71,11 +71,13 @@ std::string FunctionTurn::read_results() {
   constexpr std::size_t page = 32;  // Each child comes with its output.
   std::string results;
   const std::uint64_t bytes_before = state_.results_bytes;
-  for (std::size_t count = page; count == page && !state_.open.empty() &&
-                                 state_.results_bytes - bytes_before <= results_bytes_max;) {
+  for (std::size_t count = page; count == page && !state_.open.empty();) {
     const auto children = StepChildren(call_).settled(state_.seen, page);
     count = children.size();
-    for (const storage::ChildLine& child : children) take(child, results);
+    for (const storage::ChildLine& child : children) {
+      if (state_.results_bytes - bytes_before > turn_results_bytes_max) return results;
+      take(child, results);
+    }
   }
   return results;
 }
@@ -135,7 +137,7 @@ void FunctionTurn::take(const storage::ChildLine& child, std::string& results) {
   call_.assert_that(child.number > state_.seen, "a function gets each result once");
   state_.seen = child.number;
   if (state_.open.size() > 1) state_.keys.lose_order();
-  state_.results_bytes += result.json.size();
+  state_.results_bytes += engine::whole_size(result.json);
   results.append(results.empty() ? "" : ",") += result.json;
   const bool has_timed_out = child.outcome && child.outcome->error.code == engine::timed_out_code;
   if ((is_discarded || has_timed_out) && !engine::is_name_of_undo(child.key)) {

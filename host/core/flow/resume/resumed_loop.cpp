@@ -7,6 +7,7 @@
 #include "host/core/flow/flow_iteration.hpp"
 #include "host/core/flow/flow_residue.hpp"
 #include "host/core/flow/functions/rerun_plan.hpp"
+#include "host/core/flow/item_list.hpp"
 #include "host/core/flow/resume/resume_plan.hpp"
 #include "host/core/rules/body_paths.hpp"
 #include "host/core/rules/job_machine.hpp"
@@ -52,15 +53,16 @@ class LoopResume {
   using Child = std::optional<SettledWork>;
 
   void plan_items() {
-    const std::string_view items = engine::items_in(request_.args.view());
-    if (items.empty()) return;
+    if (engine::items_in(request_.args.view()).empty()) return;
     const auto state = load_state<ItemLoopState>(call_).value_or(ItemLoopState{});
     shared_ = state.context;
     iterations_.children().expect_all();
-    text::JsonCursor cursor(items);
-    cursor.open();
-    for (std::uint32_t index = 0; cursor.more(); ++index) {
-      decide({.index = index, .value = cursor.take(), .is_new = index >= state.started});
+    ItemList items(call_);
+    std::uint64_t offset = ItemList::first_offset;
+    for (std::uint32_t index = 0; items.has_item_at(offset); ++index) {
+      const std::string_view item = items.item_at(offset);
+      offset += item.size() + 1;
+      decide({.index = index, .value = item, .is_new = index >= state.started});
     }
   }
 
@@ -127,7 +129,7 @@ class LoopResume {
   /// The loop's output ends at its size limit, so it never reads the outputs beyond that (F4).
   void keep(engine::KeptIteration kept) {
     if (output_bytes_ >= context_.limits.output_bytes_max) kept.output = {};
-    output_bytes_ += kept.output.view().size();
+    output_bytes_ += engine::whole_size(kept.output.view());
     list(plan_.report.kept, kept.index);
     note_whole_body(kept.index);
     plan_.continued.iterations.push_back(std::move(kept));

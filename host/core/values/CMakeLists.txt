@@ -1,0 +1,1 @@
+stepd_add_room(stepd_values LIBRARIES stepd_rules stepd_system stepd_storage)
