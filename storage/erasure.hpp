@@ -101,7 +101,7 @@ class ErasureRows {
   using Numbers = std::vector<std::int64_t>;
   virtual ~ErasureRows() = default;
 
-  /// Removes up to `limit` rows that removed jobs have left behind, and returns how many.
+  /// Removes up to `limit` rows or pieces that removed jobs have left behind, and returns how many.
   virtual std::size_t sweep(std::size_t limit) = 0;
   /// Removes the dead letters, and then the body, headers, correlation id and letters of each
   /// message whose letters have ended. It returns the other messages.

@@ -53,6 +53,8 @@ bool Exchange::confirms(JobId job, const engine::Assumptions& assumed) {
 }
 
 void Exchange::apply(const Change& change) {
+  link_owners(owners_, change.job, change.entries);
+  for (const engine::StepBlob& blob : change.blobs) link_owners(owners_, change.job, blob.bytes);
   if (change.permits) permits_.apply(change.job, *change.permits);
   if (change.permits && change.head && !change.head->settled_at) {
     permits_.remind(change.job, *change.permits);
@@ -177,6 +179,15 @@ bool Exchange::make(const NewJob& job, engine::EventNumber message) {
   return is_made;
 }
 
+/// A delivery's job is never refused here, because its message may be stored already (M1).
+void Exchange::link_values(const NewJob& job, engine::EventNumber message) {
+  for (const std::string* record : {&job.definition, &job.first_row}) {
+    message == engine::EventNumber{} ? require_owners(owners_, job.id, job.tenant, *record)
+                                     : link_owners(owners_, job.id, *record);
+  }
+  if (job.derivation) require_owners(owners_, job.id, job.tenant, job.derivation->later_definition);
+}
+
 void Exchange::give(TakenEvent event, const EventWait& to, TimePoint now) {
   rows_.give(event.number, to);
   note_given(event.id, to.job);
@@ -273,6 +284,7 @@ void Exchange::hear(JobId child, const engine::ForParent& said, TimePoint now) {
 
 bool Exchange::settle(Brood& brood, const ParentLink& parent, const engine::ChildOutcome& outcome) {
   if (!rows_.settle(parent, brood.counts.settled + 1, outcome)) return false;
+  link_owners(owners_, parent.job, outcome.output.view());
   ++brood.counts.settled;
   if (!is_success(parent, outcome.word)) ++brood.counts.unsuccessful;
   return true;

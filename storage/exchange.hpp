@@ -9,6 +9,7 @@
 
 #include "storage/letter_rows.hpp"
 #include "storage/permits.hpp"
+#include "storage/piece_rules.hpp"
 #include "storage/store.hpp"
 
 /// How a job hears of anything (E1 to E11). Who gets what is decided here, once for all backends; a
@@ -45,6 +46,7 @@ class ExchangeRows {
   virtual ~ExchangeRows() = default;
 
   [[nodiscard]] virtual PermitRows& permits() = 0;
+  [[nodiscard]] virtual OwnerRows& owners() = 0;
 
   // Jobs
   [[nodiscard]] virtual bool is_held(JobId job) = 0;  // by this host
@@ -129,10 +131,11 @@ class ExchangeRows {
 class Exchange {
  public:
   Exchange(ExchangeRows& rows, LetterRows& letters)
-      : rows_(rows), letters_(letters), permits_(rows.permits()) {}
+      : rows_(rows), letters_(letters), owners_(rows.owners()), permits_(rows.permits()) {}
 
   /// Of a job that was just inserted.
   void accepted(const NewJob& job, engine::EventNumber message = {}) {
+    link_values(job, message);
     if (job.permits) permits_.apply(job.id, *job.permits, message);
     if (job.failure) record_of_call(*job.failure);
     if (job.derivation && !job.derivation->instance.empty())
@@ -154,6 +157,7 @@ class Exchange {
   [[nodiscard]] EventResult record(const engine::AdmissionsDue& due);
   /// False: the job is a duplicate, or must not come from its origin.
   [[nodiscard]] bool make(const NewJob& job, engine::EventNumber message = {});
+  void link_values(const NewJob& job, engine::EventNumber message);
   void count_skipped(const engine::SemaphoreOwner& schedule, std::uint64_t firings);
   void tell_of_permits(BatchResult& result);
   void listen_for_event(const Change& change, const engine::StepWait& said);
@@ -247,6 +251,7 @@ class Exchange {
 
   ExchangeRows& rows_;
   LetterRows& letters_;
+  OwnerRows& owners_;
   Permits permits_;
   std::vector<engine::GivenEvent> given_;  // of the change: those whose wait it says again
   std::vector<Mail> mail_;

@@ -45,6 +45,7 @@ EventResult Exchange::record(const engine::JobImport& asked) {
     if (!is_there || !job.parent || job.number == 0) continue;
     const engine::ParentLink& parent = *job.parent;
     if (!rows_.is_imported(parent.job) || rows_.tenant_of(parent.job) != job.tenant) continue;
+    link_owners(owners_, parent.job, job.outcome.output.view());
     rows_.add_settled(parent.job, {.step = parent.step,
                                    .key = parent.key,
                                    .job = job.id,
@@ -65,6 +66,10 @@ Imported Exchange::store(const engine::ImportedJob& job, TimePoint now) {
   };
   if (std::ranges::any_of(job.refers_to, is_foreign)) return Imported::foreign_link;
   rows_.insert(job, now);
+  require_owners(owners_, job.id, job.tenant, job.definition);
+  for (const engine::StoredRow& row : job.rows) {
+    require_owners(owners_, job.id, job.tenant, row.entries);
+  }
   for (const engine::ChildCounts& counts : job.children) rows_.write(job.id, {.counts = counts});
   return Imported::stored;
 }

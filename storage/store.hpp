@@ -250,6 +250,9 @@ struct Expiry {
   /// If this is given, `Store::expire` sets it. It is valid only if that call has removed
   /// something.
   UnusedRecords* unused = nullptr;
+  /// The pieces of an owner that no job was ever linked to go if the last was written before this,
+  /// by this host or by one that has ended (Z3).
+  TimePoint unlinked_before{};
 };
 
 /// How long there has been nothing to do: `moment` is too short for more than what must not pile
@@ -332,7 +335,7 @@ class Store {
   virtual std::size_t offer(Epoch epoch, const std::set<std::string>& types, TimePoint now,
                             std::size_t limit) = 0;
 
-  /// Removes up to `limit` expired jobs, events or keys, or rows that large jobs have left behind,
+  /// Removes up to `limit` expired jobs, events or keys, or rows and pieces that jobs have left,
   /// but no job that an unsettled one refers to (Referred); fewer when they are large, so that it
   /// takes no longer than an ordinary batch; the number removed. 0: nothing is left to remove.
   virtual std::size_t expire(Epoch epoch, const Expiry& expiry, std::size_t limit) = 0;
@@ -524,7 +527,7 @@ class Reader : public PermitReader {
   [[nodiscard]] virtual std::optional<std::string> pieces(const std::string& tenant,
                                                           engine::PieceOwner owner,
                                                           std::string_view digests) = 0;
-  /// Says for each of the digests whether the owner has such a piece.
+  /// Says for each of the digests whether the owner has such a piece, and is not being removed.
   [[nodiscard]] virtual std::vector<bool> has_pieces(engine::PieceOwner owner,
                                                      std::string_view digests) = 0;
 

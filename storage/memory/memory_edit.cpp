@@ -210,6 +210,7 @@ void MemoryEdit::remove(JobId id, TimePoint at) {
   std::erase_if(record_.children, is_of_job);
   std::erase_if(record_.logs,
                 [id](const auto& row) { return job_of_key(row.second.chunk.call.job) == id; });
+  for (auto& [name, owner] : record_.owners) owner.jobs.erase(id);
   claimed_.erase(id);
 }
 
@@ -264,6 +265,7 @@ std::size_t MemoryEdit::expire(const Expiry& expiry, std::size_t limit) {
   JobRetention retention(*this, *this);
   std::size_t count = retention.expire(expiry, all, limit);
   count += retention.remove_bodies(limit - count);
+  count += expire_owners(expiry.unlinked_before, limit - count);
   for (auto event = record_.events.begin(); event != record_.events.end() && count < limit;) {
     const MemoryRecord::EventRow& row = event->second;
     const bool outlived = row.line.at < expiry.events_before &&

@@ -24,7 +24,7 @@ class MemoryEdit;
 
 /// A batch at work on copies of the record and of what is claimed: all of it is taken over at the
 /// end, or nothing.
-class MemoryEdit final : public DerivationRows, public RemovalRows {
+class MemoryEdit final : public DerivationRows, public RemovalRows, public OwnerRows {
  public:
   MemoryEdit(MemoryRecord record, std::set<JobId> claimed)
       : record_(std::move(record)), claimed_(std::move(claimed)) {}
@@ -57,6 +57,12 @@ class MemoryEdit final : public DerivationRows, public RemovalRows {
   std::vector<JobId> orphans(std::size_t limit) override;
   void make_ordinary(JobId id) override { edit(id).outermost.reset(); }
   [[nodiscard]] bool has_room() const override { return true; }
+
+  bool has_owner(std::string_view tenant, engine::PieceOwner owner) override;
+  void link(JobId job, engine::PieceOwner owner) override;
+  void touch(std::string_view tenant, engine::PieceOwner owner, TimePoint now) override;
+  void insert(const Piece& piece) override;
+  std::size_t expire_owners(TimePoint unlinked_before, std::size_t limit);
 
   /// Replaces the job by a copy that this record alone holds.
   Job& edit(JobId id);

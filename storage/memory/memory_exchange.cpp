@@ -82,6 +82,7 @@ class Edited final : public ExchangeRows {
   explicit Edited(MemoryEdit& edit) : edit_(edit), record_(edit.record()) {}
 
   PermitRows& permits() override { return permits_; }
+  OwnerRows& owners() override { return edit_; }
 
   bool is_held(JobId job) override { return edit_.claimed().contains(job); }
 

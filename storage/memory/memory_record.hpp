@@ -92,6 +92,16 @@ struct MemoryRecord {
   };
   std::map<std::int64_t, ChunkRow> logs;
   std::int64_t last_log_number = 0;
+  struct Owner {
+    std::string tenant{};
+    std::optional<TimePoint> unlinked_since{};
+    std::set<JobId> jobs{};
+    /// Every copy of the record owns the bytes.
+    std::map<std::string, std::shared_ptr<const std::string>, std::less<>> pieces{};
+
+    [[nodiscard]] bool is_released() const { return jobs.empty() && !unlinked_since; }
+  };
+  std::map<engine::PieceOwner, Owner> owners;
   Epoch epoch;
   JobId highest_id;
   std::vector<engine::Era> eras;

@@ -34,6 +34,7 @@ class MemoryStore final : public Store, public Reader, public JobLogWriter, publ
                                              std::span<const NewJob> submits,
                                              std::span<const Change> changes,
                                              std::span<const Posting> postings) override;
+  void keep_pieces(Epoch epoch, std::span<const Piece> pieces, TimePoint now) override;
   bool open_bundle(Epoch epoch, engine::EventNumber up_to) override;
   [[nodiscard]] std::optional<engine::EventNumber> last_bundled() override;
   using Store::claim;
@@ -100,6 +101,11 @@ class MemoryStore final : public Store, public Reader, public JobLogWriter, publ
   [[nodiscard]] std::optional<Duplicate> job_of_key(const std::string& tenant,
                                                     const engine::SubmitKey& key,
                                                     TimePoint now) override;
+  [[nodiscard]] std::optional<std::string> pieces(const std::string& tenant,
+                                                  engine::PieceOwner owner,
+                                                  std::string_view digests) override;
+  [[nodiscard]] std::vector<bool> has_pieces(engine::PieceOwner owner,
+                                             std::string_view digests) override;
   [[nodiscard]] std::vector<DerivedLine> derived(JobId origin, std::size_t limit) override;
   [[nodiscard]] std::optional<JobId> undo_of(JobId origin) override;
   [[nodiscard]] std::vector<Count> counts() override;

@@ -121,6 +121,12 @@ class Comparison {
       const LogRange range{.job = {row.integer(0)}, .newest_first = true};
       require_equal(before_.log_chunks(range, 2) == after_.log_chunks(range, 2), "logs");
     });
+    for_some("SELECT tenant, owner, digest FROM piece JOIN piece_owner USING (owner)",
+             [&](const sqlite::Rows& row) {
+               same("large values", [&](Reader& store) {
+                 return store.pieces(row.bytes(0), {row.integer(1)}, row.view(2));
+               });
+             });
     for_some("SELECT parent, step, key FROM child", [&](const sqlite::Rows& row) {
       same("children", [&](Reader& store) {
         return store.child({row.integer(0)}, {step_in(row), row.bytes(2)});

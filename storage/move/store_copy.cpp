@@ -27,7 +27,7 @@ struct TableSource {
 static_assert(static_cast<int>(engine::PermitState::used) == 3);
 
 /// All but `job` and `journal`.
-constexpr std::array<TableSource, 26> table_sources{{
+constexpr std::array<TableSource, 29> table_sources{{
     {"era", "first_job name", "SELECT first_job, name FROM era"},
     {"retention", "kind$ seconds", "SELECT kind, seconds FROM retention"},
     {"step_blob", "job step phase kind key$ bytes$ checksum",
@@ -37,6 +37,10 @@ constexpr std::array<TableSource, 26> table_sources{{
      "SELECT job, number, call, lines, dropped, written, bytes FROM job_log"},
     {"job_log_link", "ancestor number job step",
      "SELECT ancestor, number, job, step FROM job_log_link CROSS JOIN job_log USING (number)"},
+    {"piece", "owner digest$ checksum bytes$", "SELECT owner, digest, checksum, bytes FROM piece"},
+    {"piece_owner", "owner tenant$ unlinked_since released?",
+     "SELECT owner, tenant, unlinked_since, released FROM piece_owner"},
+    {"piece_link", "job owner", "SELECT job, owner FROM piece_link"},
     {"backlog", "type$ tenant$ priority job", "SELECT type, tenant, priority, job FROM backlog"},
     {"job_key", "tenant$ key$ job content$ word settled_at",
      "SELECT tenant, key, job, content, word, settled_at FROM job_key"},

@@ -10,6 +10,7 @@
 #include "storage/postgres/job_removal.hpp"
 #include "storage/postgres/letter_rows.hpp"
 #include "storage/postgres/permit_rows.hpp"
+#include "storage/postgres/pieces/piece_rows.hpp"
 #include "storage/postgres/sharing/batch_access.hpp"
 
 namespace stepd::storage::postgres {
@@ -25,6 +26,7 @@ class BatchWriter final : public ExchangeRows {
   bool open_bundle(engine::EventNumber up_to);
 
   PermitRows& permits() override { return permits_; }
+  OwnerRows& owners() override { return pieces_; }
 
   bool is_held(JobId job) override;
   std::uint64_t last_row(JobId job) override;
@@ -127,6 +129,7 @@ class BatchWriter final : public ExchangeRows {
   SettingRows settings_{buffer_};
   CachedLetters letters_{buffer_, jobs_, waits_, settings_};
   CachedPermits permits_{buffer_, jobs_};
+  PieceRows pieces_{buffer_};
   JobRemoval removal_{buffer_, jobs_, derivations_, waits_, children_};
   Cache<JobId, bool> is_busy_{buffer_, busy_id, read_column};
   std::map<JobId, LoadedJob> compared_;  // The current import will load these.

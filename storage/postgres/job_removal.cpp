@@ -24,7 +24,11 @@ constexpr std::string_view delete_rest_sql = R"(
     blobs AS (DELETE FROM step_blob WHERE job = ANY($1)),
     tags AS (DELETE FROM job_tag WHERE job = ANY($1)),
     waits AS (DELETE FROM event_wait WHERE job = ANY($1)),
-    broods AS (DELETE FROM brood WHERE parent = ANY($1))
+    broods AS (DELETE FROM brood WHERE parent = ANY($1)),
+    links AS (DELETE FROM piece_link WHERE job = ANY($1) RETURNING owner),
+    owners AS (UPDATE piece_owner SET released = true
+      WHERE owner = ANY(ARRAY(SELECT owner FROM links)) AND NOT EXISTS (
+        SELECT FROM piece_link WHERE owner = piece_owner.owner AND job <> ALL($1) OFFSET 0))
   DELETE FROM child WHERE parent = ANY(ARRAY(
     SELECT id FROM unnest($1) AS gone (id)
     WHERE NOT EXISTS (SELECT FROM child WHERE parent = gone.id OFFSET 500))))";

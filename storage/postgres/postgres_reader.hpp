@@ -79,6 +79,11 @@ class PostgresReader final : public Reader, public Survey, public JobLogReader, 
   [[nodiscard]] std::optional<Duplicate> job_of_key(const std::string& tenant,
                                                     const engine::SubmitKey& key,
                                                     TimePoint now) override;
+  [[nodiscard]] std::optional<std::string> pieces(const std::string& tenant,
+                                                  engine::PieceOwner owner,
+                                                  std::string_view digests) override;
+  [[nodiscard]] std::vector<bool> has_pieces(engine::PieceOwner owner,
+                                             std::string_view digests) override;
   [[nodiscard]] std::vector<DerivedLine> derived(JobId origin, std::size_t limit) override;
   [[nodiscard]] std::optional<JobId> undo_of(JobId origin) override;
   [[nodiscard]] std::vector<Count> counts() override;
@@ -123,6 +128,9 @@ class PostgresReader final : public Reader, public Survey, public JobLogReader, 
   [[nodiscard]] std::vector<JobLinks> job_links(const LinkRange& range) override;
   [[nodiscard]] std::vector<MessageLinks> message_links(const LinkRange& range) override;
   [[nodiscard]] std::vector<EventLinks> event_links(const LinkRange& range) override;
+
+  /// Returns the jobs that are linked to an owner of pieces. It reads all links.
+  [[nodiscard]] std::set<JobId> jobs_with_pieces();
 
  private:
   std::size_t read_together(const ItemReads& items) override;

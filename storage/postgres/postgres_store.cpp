@@ -5,6 +5,7 @@
 #include "storage/postgres/job_loading.hpp"
 #include "storage/postgres/logs/log_rows.hpp"
 #include "storage/postgres/membership.hpp"
+#include "storage/postgres/pieces/piece_rows.hpp"
 #include "storage/postgres/schema.hpp"
 #include "storage/postgres/sharing/batch_access.hpp"
 #include "storage/postgres/transaction.hpp"
@@ -150,6 +151,16 @@ void PostgresStore::note_holders(std::span<const NewJob> submits, std::span<cons
     const bool settles = change.head && change.head->settled_at;
     if (change.release || change.remove || settles) held_.erase(change.job.value);
   }
+}
+
+void PostgresStore::keep_pieces(Epoch epoch, std::span<const Piece> pieces, TimePoint now) {
+  const auto work = [&](LogTransaction& transaction) {
+    postgres::RowBuffer buffer(transaction);
+    postgres::PieceRows rows(buffer);
+    write_pieces(rows, pieces, now);
+    buffer.queue_writes();
+  };
+  write(epoch, work, Access::jobs);
 }
 
 bool PostgresStore::open_bundle(Epoch epoch, engine::EventNumber up_to) {
@@ -305,7 +316,7 @@ std::size_t PostgresStore::offer(Epoch epoch, const std::set<std::string>& types
 
 std::size_t PostgresStore::expire(Epoch epoch, const Expiry& expiry, std::size_t limit) try {
   require_own(epoch);
-  const auto candidates = postgres::find_expired(connection_, expiry, limit);
+  const auto candidates = postgres::find_expired(connection_, epoch, expiry, limit);
   std::size_t removed = 0;
   write(epoch, [&](LogTransaction& transaction) {
     removed = postgres::expire(transaction, expiry, candidates, limit);

@@ -47,6 +47,7 @@ class PostgresStore final : public SharedStore, public JobLogWriter, public Eras
                                              std::span<const NewJob> submits,
                                              std::span<const Change> changes,
                                              std::span<const Posting> postings) override;
+  void keep_pieces(Epoch epoch, std::span<const Piece> pieces, TimePoint now) override;
   bool open_bundle(Epoch epoch, engine::EventNumber up_to) override;
   [[nodiscard]] std::optional<engine::EventNumber> last_bundled() override;
   [[nodiscard]] Claim claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) override;

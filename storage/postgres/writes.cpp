@@ -121,6 +121,11 @@ class ExpiryPass final : public ErasureRows {
 
   /// How many jobs and other rows it has removed.
   std::size_t run(const Expiry& expiry, const ExpiryCandidates& candidates) {
+    // The pieces come first, so that a steady flow of expired jobs cannot keep them.
+    if (candidates.has_pieces) {
+      release_unlinked(buffer_, expiry);
+      removed_ += sweep_pieces(buffer_, left());
+    }
     const auto jobs = std::span(candidates.jobs).first(std::min(candidates.jobs.size(), left()));
     for (const JobId id : jobs) removal_.want(id);
     JobRetention retention(derivations_, removal_);
@@ -164,7 +169,10 @@ class ExpiryPass final : public ErasureRows {
   }
 
  private:
-  std::size_t sweep(std::size_t limit) override { return removal_.sweep(limit); }
+  std::size_t sweep(std::size_t limit) override {
+    const std::size_t removed = sweep_pieces(buffer_, limit);
+    return removed != 0 ? removed : removal_.sweep(limit);
+  }
 
   Numbers blank_messages(const Numbers& messages) override {
     buffer_.flush().send("DELETE FROM letter WHERE message = ANY($1) AND state + 0 = 3", messages);
@@ -277,7 +285,8 @@ ErasureProgress erase(WriteTransaction& transaction, std::span<const RecordId> r
   return ExpiryPass(transaction, records.size()).erase(records);
 }
 
-ExpiryCandidates find_expired(Connection& connection, const Expiry& expiry, std::size_t limit) {
+ExpiryCandidates find_expired(Connection& connection, Epoch epoch, const Expiry& expiry,
+                              std::size_t limit) {
   limit = std::min<std::size_t>(limit, JobRemoval::rows_max);
   begin_transaction(connection);
   const auto jobs = JobRemoval::send_search(connection, expiry, limit);
@@ -285,8 +294,10 @@ ExpiryCandidates find_expired(Connection& connection, const Expiry& expiry, std:
                                             .append(where_body_has_expired())
                                             .append(" ORDER BY at LIMIT $2"),
                                         expiry.messages_before, limit);
+  const Rows owners = send_piece_search(connection, epoch, expiry);
   connection.query("COMMIT");
   ExpiryCandidates found;
+  found.has_pieces = !owners.empty();
   for (const Rows& rows : jobs) {
     for (const Row& row : rows) found.jobs.push_back(row.get<JobId>(0));
   }

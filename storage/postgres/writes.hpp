@@ -21,11 +21,12 @@ bool open_bundle(WriteTransaction& transaction, engine::EventNumber up_to);
 struct ExpiryCandidates {
   std::vector<JobId> jobs{};
   std::vector<engine::EventNumber> messages{};  // whose bodies may go
+  bool has_pieces = false;                      // Some pieces of large values may go.
 };
 /// The search may have to pass many jobs and messages that are still needed, so it runs in a
 /// transaction of its own, without the store's lock.
-[[nodiscard]] ExpiryCandidates find_expired(Connection& connection, const Expiry& expiry,
-                                            std::size_t limit);
+[[nodiscard]] ExpiryCandidates find_expired(Connection& connection, Epoch epoch,
+                                            const Expiry& expiry, std::size_t limit);
 /// It checks the candidates again.
 std::size_t expire(WriteTransaction& transaction, const Expiry& expiry,
                    const ExpiryCandidates& candidates, std::size_t limit);

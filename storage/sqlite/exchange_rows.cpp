@@ -103,6 +103,7 @@ class Written final : public ExchangeRows {
       : database_(database), jobs_(jobs), rows_(rows), letters_(letters) {}
 
   PermitRows& permits() override { return rows_.permits(); }
+  OwnerRows& owners() override { return jobs_.pieces(); }
 
   bool is_held(JobId job) override { return jobs_.claimed().find(job) != nullptr; }
 

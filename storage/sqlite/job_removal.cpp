@@ -45,6 +45,7 @@ void JobWriter::remove(JobId id, TimePoint at) {
   journal_.remove(id);
   delete_tags_.run(id.value);
   delete_blobs_.run(id.value);
+  pieces_.unlink(id);
   exchange_.forget(id);
   delete_kept_from_.run(id.value);
   raise_highest_removed_.run(id.value);
@@ -65,11 +66,21 @@ ErasureProgress JobWriter::erase(std::span<const RecordId> records) {
   return erase_records(*this, *this, *this, records);
 }
 
+/// An erasure overwrites the pages of pieces, because a store with many is too large to be wiped.
+std::size_t JobWriter::sweep(std::size_t limit) {
+  database_.run("PRAGMA secure_delete = ON");
+  const std::size_t removed = pieces_.sweep(limit);
+  database_.run("PRAGMA secure_delete = FAST");
+  return removed != 0 ? removed : exchange_.sweep(limit);
+}
+
 std::size_t JobWriter::expire(const Expiry& expiry, std::size_t limit) {
   if (expiry.unused != nullptr) *expiry.unused = {};
   rows_max_ = database_.rows_changed() + rows_expired_max;
   JobRetention retention(*this, *this);
-  std::size_t removed = 0;
+  // The pieces come first, so that a steady flow of expired jobs cannot keep them.
+  pieces_.release_unlinked(expiry.unlinked_before);
+  std::size_t removed = pieces_.sweep(limit);
   const auto expire_by = [&](Statement& query, TimePoint before) {
     const std::vector<JobId> candidates =
         jobs_in(query.query(std::min(column(before), kept_offset / 2), row_limit(limit - removed)));

@@ -166,6 +166,7 @@ JobWriter::JobWriter(Database& database)
       letters_(database),
       kept_(database),
       logs_(database),
+      pieces_(database),
       key_holder_(database, select_key_holder),
       insert_key_(database, insert_key),
       insert_job_(database, insert_job),

@@ -16,6 +16,7 @@
 #include "storage/sqlite/letter_removal.hpp"
 #include "storage/sqlite/logs/log_rows.hpp"
 #include "storage/sqlite/needed_types.hpp"
+#include "storage/sqlite/pieces/piece_rows.hpp"
 #include "storage/sqlite/recent_broods.hpp"
 #include "storage/store.hpp"
 
@@ -47,6 +48,7 @@ class JobWriter final : public DerivationRows, public RemovalRows, public Erasur
   [[nodiscard]] NeededTypes& types() { return types_; }
   [[nodiscard]] KeptJobs& kept() { return kept_; }
   [[nodiscard]] LogRows& logs() { return logs_; }
+  [[nodiscard]] PieceRows& pieces() { return pieces_; }
   [[nodiscard]] JournalWriter& journal() { return journal_; }
 
  private:
@@ -68,7 +70,7 @@ class JobWriter final : public DerivationRows, public RemovalRows, public Erasur
   void make_ordinary(JobId id) override;
   [[nodiscard]] bool has_room() const override { return database_.rows_changed() < rows_max_; }
 
-  std::size_t sweep(std::size_t limit) override { return exchange_.sweep(limit); }
+  std::size_t sweep(std::size_t limit) override;
   Numbers blank_messages(const Numbers& messages) override { return letters_.blank(messages); }
   Numbers blank_events(const Numbers& events) override { return exchange_.blank(events); }
 
@@ -92,6 +94,7 @@ class JobWriter final : public DerivationRows, public RemovalRows, public Erasur
   LetterRemoval letters_;
   KeptJobs kept_;
   LogRows logs_;
+  PieceRows pieces_;
   std::uint64_t rows_max_ = 0;                     // the `rows_changed` at which removing stops
   std::size_t bodies_deleted_ = 0;                 // since the transaction began
   std::array<std::int64_t, word_count> counts_{};  // since the transaction began

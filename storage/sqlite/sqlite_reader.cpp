@@ -17,6 +17,7 @@
 #include "storage/sqlite/job_rows.hpp"
 #include "storage/sqlite/key_lookup.hpp"
 #include "storage/sqlite/logs/log_rows.hpp"
+#include "storage/sqlite/pieces/piece_rows.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 #include "storage/sqlite/survey_lines.hpp"
 #include "storage/sqlite/tenant_lines.hpp"
@@ -390,6 +391,31 @@ std::vector<engine::EventNumber> SqliteReader::dead_letter_numbers(
 
 std::optional<LetterLine> SqliteReader::letter_of_job(JobId job) {
   return Borrowed { *this } -> rows.letters().of_job(job);
+}
+
+/// A piece never changes, so the read needs no single snapshot, which would hold on to the WAL.
+std::optional<std::string> SqliteReader::pieces(const std::string& tenant, engine::PieceOwner owner,
+                                                std::string_view digests) {
+  std::string joined;
+  joined.reserve(digests.size() / engine::digest_bytes * engine::piece_bytes);
+  for (const std::string_view some : split_digests(digests, pieces_at_once)) {
+    const Borrowed connection{*this};
+    Database& database = connection->transactions.database;
+    if (!sqlite::append_pieces(database, joined, tenant, owner, some)) return std::nullopt;
+  }
+  return joined;
+}
+
+std::vector<bool> SqliteReader::has_pieces(engine::PieceOwner owner, std::string_view digests) {
+  const Borrowed connection{*this};
+  return sqlite::find_pieces(connection->transactions.database, owner, digests);
+}
+
+std::set<JobId> SqliteReader::jobs_with_pieces() {
+  const Borrowed connection{*this};
+  Statement select(connection->transactions.database, "SELECT job FROM piece_link");
+  const std::vector<JobId> jobs = sqlite::jobs_in(select.query());
+  return {jobs.begin(), jobs.end()};
 }
 
 std::vector<ListedChunk> SqliteReader::log_chunks(const LogRange& range, std::size_t limit) {

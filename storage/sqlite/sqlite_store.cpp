@@ -126,8 +126,15 @@ auto SqliteStore::read(Epoch epoch, const Work& work) {
 }
 
 template <typename Work>
-auto SqliteStore::with_room(Purpose purpose, const Work& work) {
-  return unless_broken([&] { return file_.with_room(purpose, work); });
+auto SqliteStore::with_room(Purpose purpose, const Work& work, Sync sync) {
+  return unless_broken([&] {
+    if (sync != sync_) {
+      file_.database().run(sync == Sync::at_commit ? "PRAGMA synchronous = FULL"
+                                                   : "PRAGMA synchronous = NORMAL");
+      sync_ = sync;
+    }
+    return file_.with_room(purpose, work);
+  });
 }
 
 template <typename Work>
@@ -260,6 +267,20 @@ BatchResult SqliteStore::commit_with_logs(Epoch epoch, std::span<const LogChunk>
     exchange.tell(result);
     return result;
   });
+}
+
+/// The sync of a later commit covers the whole WAL. This one may be lost, so it is not counted
+/// (D10).
+void SqliteStore::keep_pieces(Epoch epoch, std::span<const Piece> pieces, TimePoint now) {
+  const auto work = [&] {
+    Transaction transaction{transactions_, Transaction::Kind::write};
+    require_current(epoch);
+    write_pieces(jobs_.pieces(), pieces, now);
+    file_.require_blocks(Purpose::new_work);
+    transaction.commit();
+  };
+  with_room(Purpose::new_work, work, Sync::with_next_commit);
+  checkpoint_after_commit();
 }
 
 bool SqliteStore::open_bundle(Epoch epoch, engine::EventNumber up_to) {

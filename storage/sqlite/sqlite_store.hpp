@@ -44,6 +44,7 @@ class SqliteStore final : public Store, public JobLogWriter, public Eraser {
                                              std::span<const NewJob> submits,
                                              std::span<const Change> changes,
                                              std::span<const Posting> postings) override;
+  void keep_pieces(Epoch epoch, std::span<const Piece> pieces, TimePoint now) override;
   bool open_bundle(Epoch epoch, engine::EventNumber up_to) override;
   [[nodiscard]] std::optional<engine::EventNumber> last_bundled() override;
   using Store::claim;
@@ -69,12 +70,14 @@ class SqliteStore final : public Store, public JobLogWriter, public Eraser {
   [[nodiscard]] std::int64_t missing_commits() const { return commits_.missing(); }
 
  private:
+  enum class Sync : std::uint8_t { at_commit, with_next_commit };
+
   template <typename Work>
   auto unless_broken(const Work& work);
   template <typename Work>
   auto read(Epoch epoch, const Work& work);
   template <typename Work>
-  auto with_room(sqlite::Purpose purpose, const Work& work);
+  auto with_room(sqlite::Purpose purpose, const Work& work, Sync sync = Sync::at_commit);
   template <typename Work>
   auto write(Epoch epoch, sqlite::Purpose purpose, const Work& work);
 
@@ -96,7 +99,8 @@ class SqliteStore final : public Store, public JobLogWriter, public Eraser {
   sqlite::Statement raise_epoch_;
   sqlite::Statement highest_id_;
   const TimePoint restored_at_;
-  std::string broken_;  // why; empty: it is not
+  Sync sync_ = Sync::at_commit;  // The connection is set to this.
+  std::string broken_;           // why; empty: it is not
 };
 
 }  // namespace stepd::storage

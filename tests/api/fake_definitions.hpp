@@ -1,15 +1,26 @@
 #pragma once
 
+#include <mutex>
+#include <optional>
+
 #include "host/core/runtime/host.hpp"
+#include "host/core/values/large_values.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::http::testing {
 
-/// The part of a reader that has no definitions; end-to-end tests cover those.
+/// The part of a reader that has no definitions and no large values; end-to-end tests cover those.
 class ReaderWithoutDefinitions : public storage::Reader {
  public:
   std::vector<storage::ChildLine> busy_children(storage::StepOfJob, engine::TimePoint) override {
     return {};
+  }
+  std::optional<std::string> pieces(const std::string&, engine::PieceOwner,
+                                    std::string_view) override {
+    return {};
+  }
+  std::vector<bool> has_pieces(engine::PieceOwner, std::string_view digests) override {
+    return std::vector<bool>(digests.size() / engine::digest_bytes);
   }
   std::uint64_t definitions_revision() override { return 0; }
   std::vector<engine::StoredDefinition> definitions(const std::string&,
@@ -49,7 +60,8 @@ class ReaderWithoutDefinitions : public storage::Reader {
   std::optional<engine::TimePoint> next_admission() override { return {}; }
 };
 
-/// The part of a fake host that refuses to change definitions or their breakers.
+/// The part of a fake host that refuses to change definitions or their breakers, and to store
+/// pieces.
 class HostWithoutDefinitions : public runtime::Host {
  public:
   runtime::EventAnswer try_breakers(std::vector<engine::BreakerName>) override {
@@ -58,6 +70,18 @@ class HostWithoutDefinitions : public runtime::Host {
   runtime::EventAnswer define(engine::DefinitionEdit) override {
     return runtime::NotStored{"this host stores no definitions"};
   }
+  values::LargeValues& large_values() override {
+    std::call_once(has_large_values_, [this] { large_values_.emplace(reader()); });
+    return large_values_.value();
+  }
+  void store_pieces(std::span<const engine::NewPieces> pieces) override {
+    if (pieces.empty()) return;
+    throw storage::StoreError(storage::StoreError::Kind::refused, "this host stores no pieces");
+  }
+
+ private:
+  std::once_flag has_large_values_;
+  std::optional<values::LargeValues> large_values_;
 };
 
 }  // namespace stepd::http::testing

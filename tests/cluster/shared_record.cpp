@@ -321,6 +321,13 @@ std::size_t SharedMemoryStore::offer(Epoch epoch, const std::set<std::string>& t
   return found;
 }
 
+void SharedMemoryStore::keep_pieces(Epoch epoch, std::span<const storage::Piece> pieces,
+                                    engine::TimePoint now) {
+  MemoryEdit edit = begin_edit(epoch);
+  storage::write_pieces(edit, pieces, now);
+  finish(edit, {.epoch = epoch});
+}
+
 std::size_t SharedMemoryStore::expire(Epoch epoch, const storage::Expiry& expiry,
                                       std::size_t limit) {
   MemoryEdit edit = begin_edit(epoch);

@@ -99,6 +99,8 @@ class SharedMemoryStore final : public storage::SharedStore {
   [[nodiscard]] storage::BatchResult commit(Epoch epoch, std::span<const engine::NewJob> submits,
                                             std::span<const engine::Change> changes,
                                             std::span<const engine::Posting> postings) override;
+  void keep_pieces(Epoch epoch, std::span<const storage::Piece> pieces,
+                   engine::TimePoint now) override;
   bool open_bundle(Epoch epoch, engine::EventNumber up_to) override;
   [[nodiscard]] std::optional<engine::EventNumber> last_bundled() override;
   [[nodiscard]] storage::Claim claim(Epoch epoch, engine::TimePoint now,

@@ -122,9 +122,12 @@ def _(daemon):
 
 
 # These rows are left by the expiry of large jobs and message ids, or by a saga that observes.
+# large_value_life_test.py moves real pieces.
 RARE_ROWS = """
 INSERT INTO removed_parent VALUES (1); INSERT INTO removed_body_parent VALUES (2);
 INSERT INTO expired_id VALUES (3, 1);
+INSERT INTO piece VALUES (4, zeroblob(32), 0, x'00');
+INSERT INTO piece_owner VALUES (4, 'default', NULL, 0); INSERT INTO piece_link VALUES (5, 4);
 INSERT INTO observed SELECT saga, 'site.bye', 'ann', tenant, job FROM instance"""
 
 

@@ -18,9 +18,11 @@ from postgres import Postgres, postgres_program
 UNDO_LAST_MIGRATION = (
     "DROP TABLE retention; DROP INDEX event_addressed; ALTER TABLE semaphore DROP vacant; "
     "ALTER TABLE subscription DROP ordered; ALTER TABLE host DROP installation; "
+    "DROP TABLE piece; DROP TABLE piece_owner; DROP TABLE piece_link; "
     "ALTER TABLE host DROP client; PRAGMA user_version = 24",
     "DROP TABLE retention, stated_retention; DROP INDEX event_addressed; "
     "ALTER TABLE semaphore DROP vacant; ALTER TABLE subscription DROP ordered; "
+    "DROP TABLE piece, piece_owner, piece_link; "
     "ALTER TABLE store DROP installation, DROP client; UPDATE store SET schema_version = 10")
 
 _server = None

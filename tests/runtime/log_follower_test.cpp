@@ -31,6 +31,7 @@ class NewsAtClaim final : public storage::SharedStore {
                               std::span<const engine::Posting>) override {
     return {};
   }
+  void keep_pieces(engine::Epoch, std::span<const storage::Piece>, engine::TimePoint) override {}
   bool open_bundle(engine::Epoch, engine::EventNumber) override { return false; }
   std::optional<engine::EventNumber> last_bundled() override { return {}; }
   std::optional<engine::LoadedJob> load(engine::Epoch, engine::JobId) override { return {}; }

@@ -137,7 +137,7 @@ TEST_CASE("N10: a store is migrated only when no older host runs", "[postgres]")
   for (const std::string table : {"event", "message", "step_blob", "child", "definition"}) {
     run_at(url, "ALTER TABLE " + table + " DROP checksum");
   }
-  run_at(url, "DROP TABLE backlog, job_log, job_log_link");
+  run_at(url, "DROP TABLE backlog, job_log, job_log_link, piece, piece_owner, piece_link");
   run_at(url, "ALTER TABLE job DROP has_log");
   run_at(url, "ALTER TABLE child DROP operation, DROP discarded");
   run_at(url, "ALTER TABLE brood DROP has_discarded, DROP requests_until");

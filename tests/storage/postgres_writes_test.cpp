@@ -205,7 +205,8 @@ TEST_CASE("D5: a job that was found expired stays if it is needed by the time of
   BusyStore busy;
   busy.commit(batch_of(1, 4, [](auto number) { return job(number, settled(JobWord::failed)); }));
   const Expiry expiry{.unsuccessful_before = noon + 1s};
-  const auto found = postgres::find_expired(busy.backend.schema().connection(), expiry, 9);
+  const auto found =
+      postgres::find_expired(busy.backend.schema().connection(), busy.epoch, expiry, 9);
   REQUIRE(found.jobs.size() == 4);
   NewJob rerun = job(5);
   rerun.derivation = {.origin = id_of(1), .request_id = "again"};

@@ -42,6 +42,7 @@ class FaultyStore final : public storage::Store {
   /// Whether `tidy` finds room, whatever commits find. Any thread, as `tidied`.
   void leave_room_to_tidy(bool some) { room_to_tidy_ = some; }
   void leave_room_for_bundles(bool some) { room_for_bundles_ = some; }  // likewise
+  void leave_room_for_pieces(bool some) { room_for_pieces_ = some; }    // likewise
   [[nodiscard]] std::uint64_t tidied() const { return tidied_; }        // or tried to
 
   [[nodiscard]] std::uint64_t commits() const { return commits_; }
@@ -66,6 +67,12 @@ class FaultyStore final : public storage::Store {
   std::vector<engine::StepRecords> step_records(
       std::span<const storage::StepOfJob> steps) override {
     return store_.step_records(steps);
+  }
+
+  void keep_pieces(storage::Epoch epoch, std::span<const storage::Piece> pieces,
+                   storage::TimePoint now) override {
+    if (!room_for_pieces_) throw storage::StoreError{storage::StoreError::Kind::full, "planted"};
+    store_.keep_pieces(epoch, pieces, now);
   }
 
   /// Counts as a commit.
@@ -146,6 +153,7 @@ class FaultyStore final : public storage::Store {
   std::uint64_t commits_ = 0;
   std::atomic<std::uint64_t> tidied_ = 0;
   std::atomic<bool> room_for_bundles_{true};
+  std::atomic<bool> room_for_pieces_{true};
   std::atomic<bool> room_to_tidy_ = true;
   std::map<std::uint64_t, Planted> planted_;
   std::set<storage::JobId> refused_;

@@ -30,6 +30,8 @@ class ReadBatch {
   [[nodiscard]] Connection& connection() { return recorder_; }
   /// The running item reads a job. The jobs of one round are loaded by the same statements.
   [[nodiscard]] std::optional<LoadedJob> find(JobId id);
+  /// The running item's further reads go to the server at once, and do not interrupt it.
+  void go_on_alone() { running_->runs_alone = true; }
 
  private:
   struct Read {
