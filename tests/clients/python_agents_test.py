@@ -7,6 +7,7 @@ sys.dont_write_bytecode = True
 from applications import HERE  # noqa: E402
 from case import case, main, require, require_in, submit, wait_for, wait_for_state  # noqa: E402
 from python_projects import Project  # noqa: E402
+from stores import stored_bytes  # noqa: E402
 
 
 @case("H2 H6: anyio and three agent frameworks run in a function and in the kit", ("wait",))
@@ -65,6 +66,31 @@ def _(daemon):
         watched = daemon.stepctl("job", "watch", job, "--chunks").stdout
         require("All done: room-7" in watched, watched)
         require("Oslo" not in daemon.log.read_text("utf-8"), daemon.last_words())
+
+
+@case("Z1 Z3: an agent reads forty pages and a photo through kill -9 of stepd", ("wait",))
+def _(daemon):
+    daemon.start()
+    with Project(daemon) as project:
+        project.write("reader.py", (HERE / "python_agent_reader.py").read_text("utf-8"))
+        project.write("effects", "")
+
+        def pages():
+            return list(map(int, (project.folder / "effects").read_text("utf-8").split()))
+
+        project.launch("python3 -m stepd worker reader")
+        before = stored_bytes(daemon)
+        job = submit(daemon, ("reader.run", {}))
+        wait_for("half of the pages are read", lambda: 20 in pages(), patience=120)
+        daemon.kill()
+        daemon.start()
+        project.write("released", "")
+        wait_for("all pages are read", lambda: 39 in pages(), patience=120)
+        ended = wait_for_state(daemon, job, "succeeded", "failed", "parked")
+        require(ended["output"] == "read 40 pages" and pages() == list(range(40)), pages())
+        data, grown = 40 * 300_000 + 1_500_000, stored_bytes(daemon) - before
+        print(f"{data} bytes of data have grown the store by {grown}")
+        require(grown < 2 * data, grown)
 
 
 @case("the adapter passes Pydantic AI's conformance suite", ("wait",))

@@ -101,6 +101,7 @@ set(quick_on_postgres
   "D10: damaged definitions"
   "D13 D14: large jobs wait"
   "D13: large bodies"
+  "Z2 Z3: a value is stored once"
   "D14: a wide loop"
   "D15: nothing of a correlation id"
   "D15: a tenant is erased"
