@@ -26,6 +26,14 @@ PRAGMA synchronous = OFF;
 CREATE TABLE backup_piece (
   number INTEGER PRIMARY KEY, file TEXT NOT NULL, bytes BLOB NOT NULL))sql";
 
+// These are the large values of removed jobs, and of those that were not accepted yet (Z3).
+constexpr const char* drop_unlinked_values = R"sql(
+PRAGMA journal_mode = OFF;
+PRAGMA synchronous = OFF;
+DELETE FROM piece WHERE owner IN (
+  SELECT owner FROM piece_owner WHERE released = 1 OR unlinked_since IS NOT NULL);
+DELETE FROM piece_owner WHERE released = 1 OR unlinked_since IS NOT NULL)sql";
+
 // No file system has this birth time. The clock sets two restores of one backup apart.
 constexpr const char* become_a_copy = R"sql(
 DROP TABLE backup_piece;
@@ -159,6 +167,7 @@ OpenFiles copy_jobs(const fs::path& folder, const fs::path& place, const GoesOn&
 fs::path pack_backup(const fs::path& folder, const fs::path& place, OpenFiles files,
                      const GoesOn& goes_on) {
   try {
+    Database(pages_file(place), Database::Access::write).run(drop_unlinked_values);
     LongRead(pages_file(place), goes_on).copy_to(sqlite_file(place));
   } catch (const StoreError& error) {
     if (error.kind != StoreError::Kind::damaged) throw;

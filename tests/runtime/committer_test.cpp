@@ -2,6 +2,7 @@
 #include <thread>
 
 #include "tests/runtime/committer_fixture.hpp"
+#include "tests/storage/record_builders.hpp"
 
 namespace stepd::runtime::committing {
 namespace {
@@ -204,6 +205,27 @@ TEST_CASE("D4: a disk with room for commits alone is told of once and until it h
   CHECK(at.troubles.wait_until([](const auto& all) { return all.size() == 2; }));
   CHECK(at.troubles.copy().back().empty());
   CHECK(tests::eventually([&] { return at.committer().trouble().empty(); }));
+}
+
+TEST_CASE("Z3 D4: pieces that find no room hold nothing up and go soon after their job") {
+  Fixture at;
+  at.committer().post(submitting(1, 1, {1}));
+  CHECK(at.outcome(1).not_committed.empty());
+  const std::string digest(engine::digest_bytes, 'd');
+  const std::vector<storage::Piece> pieces{
+      {.tenant = "default", .owner = {7}, .job = id_of(1), .digest = digest, .bytes = "large"}};
+
+  at.store.leave_room_for_pieces(false);
+  CHECK(storage::testing::failure_of([&] { at.committer().keep_pieces(pieces); }) ==
+        StoreError::Kind::full);
+  CHECK_FALSE(at.committer().holding());
+  at.store.leave_room_for_pieces(true);
+  at.committer().keep_pieces(pieces);
+  CHECK(at.kept.pieces("default", {7}, digest) == "large");
+
+  at.committer().post(changing(2, {{.job = id_of(1), .remove = true}}));
+
+  CHECK(tests::eventually([&] { return !at.kept.pieces("default", {7}, digest); }));
 }
 
 TEST_CASE("a store that is lost is told of once and nothing is recorded or started any more") {

@@ -40,7 +40,8 @@ struct Shelf {
   JsonText cut(const std::string& json, CutRules rules = {}) {
     rules.large_bytes = engine::piece_bytes;
     return with_stand_ins(JsonText(json), rules, [this](std::string part, StandIn described) {
-      for (const engine::NewPieces& level : pieces_of({.bytes = std::move(part)})) keep(level, described);
+      for (const engine::NewPieces& level : pieces_of({.bytes = std::move(part)}))
+        keep(level, described);
       return described;
     });
   }
@@ -78,7 +79,8 @@ TEST_CASE("Z1: a value keeps its small fields and comes back with every digit") 
   CHECK(cut.view().size() < 400);
   CHECK(text::child(cut.view(), "count") == "1.50");
   CHECK(text::child(text::child(cut.view(), "page"), "title") == R"("a")");
-  CHECK(engine::parse_stand_in(text::child(cut.view(), "rows")).value_or(StandIn{}).count == 20'000);
+  CHECK(engine::parse_stand_in(text::child(cut.view(), "rows")).value_or(StandIn{}).count ==
+        20'000);
   CHECK(engine::whole_size(cut.view()) == value.size());
   CHECK(shelf.parts.filled(cut).view() == value);
 }
@@ -130,9 +132,10 @@ TEST_CASE("Z3: a range of a part of three levels is read across its pieces") {
 
 TEST_CASE("Z4: what a job's expressions look into stays up to 1 MiB and what they copy does not") {
   engine::JobDefinition job{.expressions = true};
-  job.steps.push_back({.args = JsonText(R"({"a":{"$cel":"args.copied"},"b":{"$ref":"/args/rows/7"}})"),
-                       .args_have_references = true,
-                       .condition = "size(args.text) < size(args.huge)"});
+  job.steps.push_back(
+      {.args = JsonText(R"({"a":{"$cel":"args.copied"},"b":{"$ref":"/args/rows/7"}})"),
+       .args_have_references = true,
+       .condition = "size(args.text) < size(args.huge)"});
   const engine::ValueReads reads = engine::reads_of(job, {});
   Shelf shelf;
   const std::string args = R"({"copied":)" + long_string(40'000) + R"(,"rows":)" +
@@ -149,16 +152,17 @@ TEST_CASE("Z4: what a job's expressions look into stays up to 1 MiB and what the
   CHECK(opened(shelf.cut(args).view(), *reads.find("args"), shelf.parts) == cut.view());
 }
 
-TEST_CASE("Z4: without the store an expression passes a part on and never reads it as something else") {
+TEST_CASE(
+    "Z4: without the store an expression passes a part on and never reads it as something else") {
   Shelf shelf;
   const std::string rows = list_of_numbers(20'000);
   const JsonText args = shelf.cut(R"({"rows":)" + rows + R"(,"text":)" + long_string(40'000) + '}');
 
   const auto passed = resolved(args, R"({"$cel":"has(args.rows) ? [args.rows] : []"})");
   CHECK(shelf.parts.filled(std::get<JsonText>(passed)).view() == '[' + rows + ']');
-  for (const char* json :
-       {R"x({"$cel":"size(args.rows)"})x", R"x({"$cel":"to_json(args)"})x", R"({"$text":"${args.text}"})",
-        R"({"$cel":"args.text + 'a'"})", R"({"$ref":"/args/rows/7","$default":0})"}) {
+  for (const char* json : {R"x({"$cel":"size(args.rows)"})x", R"x({"$cel":"to_json(args)"})x",
+                           R"({"$text":"${args.text}"})", R"({"$cel":"args.text + 'a'"})",
+                           R"({"$ref":"/args/rows/7","$default":0})"}) {
     CAPTURE(json);
     CHECK(std::get<engine::Error>(resolved(args, json)).message.contains("more than 1 MiB"));
     CHECK(std::holds_alternative<JsonText>(resolved(args, json, &shelf.parts)));
@@ -182,7 +186,9 @@ TEST_CASE("Z6: large calls wait in their order and a smaller one leaves room for
 TEST_CASE("Z6: a budget serves in order and gives more than it has to one alone") {
   plugin::ByteBudget budget(10);
   std::vector<plugin::ByteBudget::Lease> served;
-  const auto keep = [&served](plugin::ByteBudget::Lease lease) { served.push_back(std::move(lease)); };
+  const auto keep = [&served](plugin::ByteBudget::Lease lease) {
+    served.push_back(std::move(lease));
+  };
   auto first = budget.lease(6);
   budget.lease_then(50, keep);
   budget.lease_then(1, keep);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -51,6 +52,10 @@ class Batch {
   }
   /// Items of which it is not decided yet what becomes of them.
   [[nodiscard]] std::size_t open() const { return size() - next_; }
+
+  [[nodiscard]] bool removes_jobs() const {
+    return std::ranges::any_of(changes_, &engine::Change::remove);
+  }
 
   /// Records all that is open. What the store refuses is narrowed down until the job at fault
   /// stands alone (D1). Throws any other StoreError: what had been recorded before stands, the

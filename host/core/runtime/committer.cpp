@@ -21,6 +21,10 @@ constexpr std::chrono::milliseconds quiet_after{250};
 // Mail to the committer is bounded by the engine's window, never by waiting.
 constexpr std::size_t mailbox_capacity = 1024;
 
+// The pieces of a deleted job go after the first, and those that no record names after the second.
+constexpr std::chrono::seconds sweep_after{1};
+constexpr std::chrono::minutes unlinked_kept{10};
+
 constexpr std::chrono::milliseconds reconnect_after{100};
 constexpr std::chrono::seconds interrupt_after{2};  // at the end, without progress
 
@@ -237,6 +241,7 @@ void Committer::commit_next() {
   engine::assert_that(batch_.open() == 0, {}, "nothing is answered or started before its commit");
   if (recorded != 0) {
     expiry_.recorded(recorded);
+    if (batch_.removes_jobs()) expiry_.hurry(at_.clock.now().steady + sweep_after);
     recovered();
     tidy_soon();
   }
@@ -430,6 +435,7 @@ std::vector<ReplyDesk::Delivery> Committer::remove_ahead(engine::Turn turn) {
     Batch batch;
     batch.add(std::move(turn), {});
     batch.commit(at_.store, epoch);
+    expiry_.hurry(at_.clock.now().steady);
     replies = batch.conclude(false).replies;
   }));
   return replies;
@@ -444,17 +450,20 @@ std::optional<std::string> Committer::run_removal(std::function<void(engine::Epo
   return failure.get();
 }
 
+/// A lack of room is passed on as a refusal, because each retry would otherwise put off retention.
 void Committer::keep_pieces(std::span<const storage::Piece> pieces) {
   using storage::StoreError;
   auto kind = StoreError::Kind::away;
   const auto failure = run_removal([&](engine::Epoch epoch) {
-    if (blocked_) throw StoreError(StoreError::Kind::full, trouble());
+    kind = StoreError::Kind::full;
+    if (blocked_) throw StoreError(StoreError::Kind::refused, trouble());
     try {
       at_.store.keep_pieces(epoch, pieces, at_.clock.now().wall);
     } catch (const StoreError& error) {
       kind = error.kind;
-      if (kind == StoreError::Kind::full) say_full(error.what());
-      throw;
+      if (kind != StoreError::Kind::full) throw;
+      say_full(error.what());
+      throw StoreError(StoreError::Kind::refused, error.what());
     }
   });
   if (failure) throw StoreError(kind, *failure);
@@ -481,6 +490,7 @@ void Committer::serve_removals() {
 }
 
 void Committer::expire_while_held() {
+  sweeps_unlinked_at_ = at_.clock.now().steady + std::chrono::minutes(1);
   if (at_.log != nullptr || !expiry_.is_due(at_.clock.now().steady)) return;
   make_room([this] { return expire(true) != 0; });
 }
@@ -506,14 +516,17 @@ std::size_t Committer::expire(bool is_alone) {
   const auto ago = [&](engine::Duration age) { return leaps_.ago(age, now.wall); };
   const Retention kept = at_.retention ? at_.retention() : settings_.retention;
   storage::UnusedRecords unused;
-  const storage::Expiry expiry{.succeeded_before = ago(kept.succeeded),
-                               .unsuccessful_before = ago(kept.unsuccessful),
-                               .events_before = ago(kept.events),
-                               .messages_before = ago(kept.messages),
-                               .letters_before = ago(kept.dead_letters),
-                               .keys_before = ago(kept.keys),
-                               .generated_keys_before = ago(std::chrono::days(1)),
-                               .unused = &unused};
+  const bool sweeps_unlinked = now.steady >= sweeps_unlinked_at_;
+  const storage::Expiry expiry{
+      .succeeded_before = ago(kept.succeeded),
+      .unsuccessful_before = ago(kept.unsuccessful),
+      .events_before = ago(kept.events),
+      .messages_before = ago(kept.messages),
+      .letters_before = ago(kept.dead_letters),
+      .keys_before = ago(kept.keys),
+      .generated_keys_before = ago(std::chrono::days(1)),
+      .unused = &unused,
+      .unlinked_before = sweeps_unlinked ? ago(unlinked_kept) : engine::TimePoint{}};
   const auto removed = at_.store.expire(settings_.epoch, expiry, expiry_.limit());
   if (removed != 0 && unused.events + unused.dead_letters != 0) {
     events_expired_ += unused.events;

@@ -221,6 +221,7 @@ class Committer {
   std::chrono::milliseconds pause_;
   std::optional<engine::SteadyPoint> tidy_at_{engine::SteadyPoint{}};  // steady; none: all is tidy
   ExpiryPace expiry_;
+  engine::SteadyPoint sweeps_unlinked_at_{};  // Held changes may name unlinked pieces until then.
   engine::ClockLeaps leaps_;
   bool lacks_room_to_tidy_ = false;
   bool lost_ = false;

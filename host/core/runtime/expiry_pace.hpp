@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 
 #include "model/time.hpp"
@@ -32,6 +33,8 @@ class ExpiryPace {
     bool is_alone = false;  // nothing else waits
   };
   void removed(const Removal& removal);
+  /// Something is to be removed by then.
+  void hurry(engine::SteadyPoint time) { due_ = std::min(due_, time); }
   /// There is no room, and it is tried again then.
   void wait_until(engine::SteadyPoint time);
 

@@ -1,5 +1,6 @@
 #include "host/core/runtime/value_writer.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <system_error>
 #include <utility>
@@ -28,6 +29,7 @@ engine::Outcome unstorable(const std::exception& error) {
 void ValueWriter::write(std::span<const engine::NewPieces> all) const {
   std::vector<storage::Piece> batch;
   std::size_t batch_bytes = 0;
+  bool is_divided = false;
   for (const engine::NewPieces& each : all) {
     const std::size_t count = each.digests.size() / engine::digest_bytes;
     const std::vector<bool> is_stored =
@@ -46,9 +48,17 @@ void ValueWriter::write(std::span<const engine::NewPieces> all) const {
       if (batch_bytes < transaction_bytes_max) continue;
       at_.commit(std::exchange(batch, {}));
       batch_bytes = 0;
+      is_divided = true;
     }
   }
   if (!batch.empty()) at_.commit(batch);
+  // If the host has stood still between two transactions, the first may have been swept (Z3).
+  const auto lacks_some = [this](const engine::NewPieces& each) {
+    return !each.job &&
+           std::ranges::count(at_.reader.has_pieces(each.owner, each.digests), false) != 0;
+  };
+  if (!is_divided || std::ranges::none_of(all, lacks_some)) return;
+  throw storage::StoreError(storage::StoreError::Kind::away, "storing a large value took too long");
 }
 
 void ValueWriter::store_and_report(engine::CallReported report) {

@@ -89,7 +89,8 @@ template <class Reader>
 void prepare_downgrade(Reader reader, const Config& config, bool is_dry_run) {
   const NewerRecords found = [&] {
     ProgressBar progress(counted_jobs(reader));
-    return find_newer_records(reader, config.limits, [&progress] { progress.advance(); });
+    return find_newer_records(reader, reader.jobs_with_pieces(), config.limits,
+                              [&progress] { progress.advance(); });
   }();
   if (!found.empty()) refuse_newer(found);
   std::cout << previous_stepd() << " can read all definitions and jobs (" << found.jobs_read

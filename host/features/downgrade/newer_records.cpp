@@ -125,10 +125,12 @@ engine::LoadedJob outermost_job(storage::Reader& reader, engine::LoadedJob job) 
   return reader.find(definition->enclosure->outermost).value_or(std::move(job));
 }
 
-void note_if_newer(storage::Reader& reader, engine::JobId id, NewerRecords& found) {
+void note_if_newer(storage::Reader& reader, engine::JobId id, bool has_pieces,
+                   NewerRecords& found) {
   auto loaded = reader.find(id);
-  std::string feature = loaded ? newer_in_job(reader, *loaded) : "";
-  if (!loaded || feature.empty()) return;
+  if (!loaded) return;
+  std::string feature = has_pieces ? "a value of 32 KiB or more" : newer_in_job(reader, *loaded);
+  if (feature.empty()) return;
   const engine::LoadedJob job = outermost_job(reader, *std::move(loaded));
   GroupedJobs& group = found.jobs[{std::move(feature), job.tenant, job.name}];
   if (group.ids.insert(job.id).second && !engine::is_settled(job.head.word)) ++group.unsettled;
@@ -136,11 +138,13 @@ void note_if_newer(storage::Reader& reader, engine::JobId id, NewerRecords& foun
 
 }  // namespace
 
-NewerRecords find_newer_records(storage::Reader& reader, const engine::Limits& limits,
+NewerRecords find_newer_records(storage::Reader& reader,
+                                const std::set<engine::JobId>& jobs_with_pieces,
+                                const engine::Limits& limits,
                                 const std::function<void()>& after_job) {
   NewerRecords found{.definitions = newer_definitions(reader, limits)};
   found.jobs_read = read_each_job(reader, [&](engine::JobId id) {
-    note_if_newer(reader, id, found);
+    note_if_newer(reader, id, jobs_with_pieces.contains(id), found);
     after_job();
   });
   return found;

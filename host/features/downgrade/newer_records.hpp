@@ -42,7 +42,9 @@ struct NewerRecords {
 
 /// Reads every job and definition, and calls `after_job` for each job. Damaged records are left
 /// out, because both releases treat them alike (D10). Throws StoreError.
-[[nodiscard]] NewerRecords find_newer_records(storage::Reader& reader, const engine::Limits& limits,
+[[nodiscard]] NewerRecords find_newer_records(storage::Reader& reader,
+                                              const std::set<engine::JobId>& jobs_with_pieces,
+                                              const engine::Limits& limits,
                                               const std::function<void()>& after_job);
 
 }  // namespace stepd::daemon

@@ -1,10 +1,13 @@
 #include "host/features/doctor/integrity/damaged_records.hpp"
 
 #include <optional>
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "host/core/rules/job_state.hpp"
+#include "host/core/values/parts.hpp"
 #include "host/features/doctor/integrity/job_scan.hpp"
 #include "model/checksum.hpp"
 #include "storage/pages.hpp"
@@ -13,6 +16,8 @@ namespace stepd::daemon {
 namespace {
 
 constexpr std::size_t page_size = storage::lines_per_read;
+
+using PartNames = std::set<std::pair<engine::PieceOwner, std::string>>;
 
 class RecordSearch {
  public:
@@ -52,6 +57,9 @@ class RecordSearch {
     const auto loaded = reader_.find(id);
     if (!loaded) return;
     const engine::JobState state = engine::fold(*loaded);
+    std::vector<engine::StandIn> parts;
+    add_parts(parts, loaded->definition);
+    for (const engine::StoredRow& row : loaded->rows) add_parts(parts, row.entries);
     for (engine::StepIndex step = 0; step < state.steps.size(); ++step) {
       for (const engine::StepBlob& blob : reader_.blobs(id, step)) {
         if (blob.damaged) damaged.push_back(engine::damage_of(id, blob));
@@ -63,15 +71,40 @@ class RecordSearch {
           if (last != nullptr) after = storage::ChildPlace{last->step, last->key};
           return reader_.children(id, after, page_size);
         },
-        [&damaged](const storage::ChildLine& child) {
+        [&](const storage::ChildLine& child) {
           if (child.damaged) damaged.push_back(engine::damage_of(child));
+          if (child.outcome) add_parts(parts, child.outcome->output.view());
         });
+    check_parts(*loaded, std::move(parts));
   } catch (const engine::DamagedRecord& damage) {
     damaged.push_back(damage);
   } catch (const engine::UnreadableRecord& error) {
     damaged.emplace_back(
         "job " + engine::to_text(id) + " cannot be read: " + error.what(),
         "start the stepd that wrote it, restore a backup, or write the job off or delete it");
+  }
+
+  static void add_parts(std::vector<engine::StandIn>& parts, std::string_view record) {
+    for (auto& each : engine::stand_ins_in(record)) parts.push_back(std::move(each.stand_in));
+  }
+
+  /// Reads the parts and those inside them. A job that has been removed meanwhile is not damaged.
+  void check_parts(const engine::LoadedJob& job, std::vector<engine::StandIn> parts) try {
+    constexpr std::size_t remembered_max = 100'000;
+    PartNames read;
+    while (!parts.empty()) {
+      const engine::StandIn part = std::move(parts.back());
+      parts.pop_back();
+      const PartNames::value_type name(part.owner, part.digest);
+      if (sound_parts_.contains(name) || !read.insert(name).second) continue;
+      add_parts(parts, values::PartReader(reader_, job.tenant).text_of(part));
+    }
+    if (sound_parts_.size() > remembered_max) sound_parts_.clear();
+    sound_parts_.merge(read);
+  } catch (const engine::DamagedRecord& damage) {
+    if (!reader_.find(job.id)) return;
+    throw engine::DamagedRecord("job " + engine::to_text(job.id) + ": " + damage.fact,
+                                "restore a backup, or cancel and delete the job");
   }
 
   void events_and_messages(const std::string& tenant) {
@@ -101,6 +134,7 @@ class RecordSearch {
   storage::Reader& reader_;
   const OnDamage& found_;
   const std::function<void()>& between_pages_;
+  PartNames sound_parts_;  // The bodies of a job name the same parts, which are read once.
 };
 
 }  // namespace

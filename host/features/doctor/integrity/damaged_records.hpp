@@ -14,8 +14,9 @@ using OnDamage = std::function<void(const engine::DamagedRecord&)>;
 /// Checks the definitions that are not deleted, and the subscriptions.
 void find_damaged_definitions(storage::Reader& reader, const OnDamage& found);
 
-/// Checks every job with its checkpoints, memos and the results of its children, and every event
-/// and message. It calls `between_pages` after each page, and returns the number of jobs.
+/// Checks every job with its checkpoints, memos, large values and the results of its children,
+/// and every event and message. It calls `between_pages` after each page, and returns the number of
+/// jobs.
 std::size_t find_damaged_records(storage::Reader& reader, const OnDamage& found,
                                  const std::function<void()>& between_pages);
 
