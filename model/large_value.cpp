@@ -23,9 +23,9 @@ bool read_number(std::string_view word, Number& number) {
 
 std::string to_json(const StandIn& stand_in) {
   std::string json =
-      std::format("{}{} {} {} {} {} {}", text::stand_in_opening, stand_in.owner.value,
-                  text::hexadecimal(stand_in.digest), stand_in.stored_bytes, stand_in.whole_bytes,
-                  std::to_underlying(stand_in.kind), stand_in.count);
+      std::format("{}{} {} {} {} {} {}", text::stand_in_opening, std::to_underlying(stand_in.kind),
+                  stand_in.owner.value, text::hexadecimal(stand_in.digest), stand_in.stored_bytes,
+                  stand_in.whole_bytes, stand_in.count);
   for (const PieceOwner owner : stand_in.inner_owners) json += std::format(" {}", owner.value);
   return json.append(stand_in_closing);
 }
@@ -37,12 +37,12 @@ std::optional<StandIn> parse_stand_in(std::string_view json) {
   if (end == std::string_view::npos || !json.substr(end).starts_with(stand_in_closing)) return {};
   std::vector<std::string_view> words;
   for (const auto word : json.substr(0, end) | std::views::split(' ')) words.emplace_back(word);
-  if (words.size() < words_least || words[4].size() != 1) return std::nullopt;
-  StandIn read{.digest = text::from_hexadecimal(words[1]).value_or(""),
-               .kind = static_cast<StandIn::Kind>(words[4].front())};
-  bool is_sound = read.digest.size() == digest_bytes && read_number(words[0], read.owner.value) &&
-                  read_number(words[2], read.stored_bytes) &&
-                  read_number(words[3], read.whole_bytes) && read_number(words[5], read.count);
+  if (words.size() < words_least || words[0].size() != 1) return std::nullopt;
+  StandIn read{.digest = text::from_hexadecimal(words[2]).value_or(""),
+               .kind = static_cast<StandIn::Kind>(words[0].front())};
+  bool is_sound = read.digest.size() == digest_bytes && read_number(words[1], read.owner.value) &&
+                  read_number(words[3], read.stored_bytes) &&
+                  read_number(words[4], read.whole_bytes) && read_number(words[5], read.count);
   for (const std::string_view word : words | std::views::drop(words_least)) {
     PieceOwner owner;
     is_sound = is_sound && read_number(word, owner.value);

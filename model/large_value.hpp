@@ -34,7 +34,7 @@ struct PieceOwner {
 };
 
 struct StandIn {
-  enum class Kind : char { string = 's', list = 'l', object = 'o' };
+  using Kind = text::PartKind;
   PieceOwner owner{};
   std::string digest{};          // This is the SHA-256 of the part's topmost piece.
   std::size_t stored_bytes = 0;  // The part has this size while its own stand-ins are in it.

@@ -127,6 +127,11 @@ std::optional<std::size_t> Collection::find(const Value& key) {
   return std::nullopt;
 }
 
+bool Collection::stands_for_string() const {
+  return origin_.document != nullptr &&
+         text::is_stand_in(origin_.document->from(origin_.offset), text::PartKind::string);
+}
+
 std::string_view Collection::json() {
   if (json_.empty() && origin_.document != nullptr) {
     json_ = origin_.document->text_at(origin_.offset);

@@ -43,6 +43,7 @@ class Collection {
   /// The position of a key. Numbers match by value, whatever their types.
   [[nodiscard]] std::optional<std::size_t> find(const Value& key);
 
+  [[nodiscard]] bool stands_for_string() const;
   /// Its text in the variable; empty if the expression built it.
   [[nodiscard]] std::string_view json();
   /// `args.lines[3]`; empty if the expression built it.

@@ -18,12 +18,19 @@ Value incomparable(Evaluation& evaluation, const Value& left, const Value& right
 }
 
 /// Compares everything except the entries of lists and maps.
+/// A stand-in never stands for the empty string, with which conditions compare most often.
+bool may_be_same_string(const Value& stand_in, const Value& other) {
+  return other.type == Type::string && !other.string.empty() && stand_in.type == Type::map &&
+         stand_in.collection->stands_for_string();
+}
+
 Value shallow_equal(Evaluation& evaluation, const Value& left, const Value& right) {
   const auto is_numeric = [](const Value& value) {
     return value.is_number() || value.type == Type::oversized;
   };
   if (left.is_number() && right.is_number()) return bool_value(left.number() == right.number());
   if (is_numeric(left) && is_numeric(right)) return incomparable(evaluation, left, right);
+  if (may_be_same_string(left, right) || may_be_same_string(right, left)) throw StandInRead{};
   if (left.type != right.type) return bool_value(false);
   if (left.is_collection()) return bool_value(left.collection->size() == right.collection->size());
   if (left.type == Type::boolean) return bool_value(left.boolean == right.boolean);

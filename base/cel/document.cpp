@@ -41,6 +41,9 @@ Value Document::value_at(const JsonOrigin& origin) {
   const Kind kind = text::JsonCursor(from(origin.offset)).kind();
   if (kind == Kind::array) return evaluation_.collection(Type::list, origin);
   if (text::is_stand_in(from(origin.offset))) evaluation_.note_stand_in();
+  if (text::is_stand_in(from(origin.offset), text::PartKind::list)) {
+    return evaluation_.collection(Type::list, origin);
+  }
   if (kind == Kind::object) return evaluation_.collection(Type::map, origin);
   const std::string_view json = text_at(origin.offset);
   if (kind == Kind::string) return string_of(json);

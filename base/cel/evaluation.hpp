@@ -35,7 +35,8 @@ class Evaluation {
   [[nodiscard]] std::size_t scan_bytes_max() const { return cost_max + free_scan_bytes_; }
   [[nodiscard]] std::size_t spent() const { return budget_.spent(); }
 
-  /// A stand-in counts as a map, so that it can be passed on. A failure may stem from that.
+  /// The stand-in for a string counts as a map, so that it can be passed on. A failure may stem
+  /// from that.
   void note_stand_in() { has_met_stand_in_ = true; }
   [[nodiscard]] bool has_met_stand_in() const { return has_met_stand_in_; }
 

@@ -43,15 +43,13 @@ bool is_multiple(long double number, long double of) {
   return std::trunc(of) != of && std::abs(rest) <= std::abs(number) * 1e-15L;
 }
 
-bool holds_reference(const json::value& value) {
-  if (const json::array* array = value.if_array()) {
-    return std::ranges::any_of(*array, holds_reference);
-  }
+bool holds_field(const json::value& value, std::string_view name) {
+  const auto holds = [name](const json::value& inner) { return holds_field(inner, name); };
+  if (const json::array* array = value.if_array()) return std::ranges::any_of(*array, holds);
   const json::object* object = value.if_object();
-  if (object == nullptr) return false;
-  return object->contains("$ref") || object->contains("$literal") ||
-         std::ranges::any_of(*object,
-                             [](const auto& member) { return holds_reference(member.value()); });
+  return object != nullptr &&
+         (object->contains(name) ||
+          std::ranges::any_of(*object, [&](const auto& member) { return holds(member.value()); }));
 }
 
 /// The keywords that bound a size, and what is counted.
@@ -106,7 +104,8 @@ class Check {
 
   SchemaVerdict tried(json::value& value, const json::value& schema, const Place& place);
   [[nodiscard]] bool is_open(const json::value& value) const {
-    return references_fit_ && holds_reference(value);
+    return (references_fit_ && (holds_field(value, "$ref") || holds_field(value, "$literal"))) ||
+           (stand_ins_fit_ && holds_field(value, stand_in_field));
   }
   [[nodiscard]] bool is_full() const { return verdict_.problems.size() >= problems_max; }
   void refuse(const Place& place, std::string_view code, std::string message) {
@@ -249,7 +248,7 @@ void Check::list(json::array& list, const json::object& schema, const Place& pla
   elements(list, schema, place);
   const json::value* unique = schema.if_contains("uniqueItems");
   if (!unique || !unique->is_bool() || !unique->get_bool()) return;
-  if (references_fit_ && std::ranges::any_of(list, holds_reference)) return;
+  if (std::ranges::any_of(list, [this](const json::value& each) { return is_open(each); })) return;
   std::vector<std::string> sorted;
   for (const json::value& element : list) sorted.push_back(comparable(element));
   std::ranges::sort(sorted);

@@ -41,5 +41,11 @@ async def talk(flow: Flow, turns: int) -> int:
     return len(said)
 
 
+@worker.workflow("app.hasty")
+async def hasty(flow: Flow, size: int) -> str:
+    flow.sleep("1h")
+    return (await flow.run(make, size=size))["text"]
+
+
 if __name__ == "__main__":
     worker.run()

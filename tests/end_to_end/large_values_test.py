@@ -70,6 +70,15 @@ def _(daemon):
         require(grown < 3_000_000, f"1 MB in 50 turns has grown the store by {grown} bytes")
 
 
+@case("Z2: a function that returns beside an open operation stores its output once", ("wait",))
+def _(daemon):
+    with running(daemon):
+        before = stored_bytes(daemon)
+        require(len(output_of(daemon, ("app.hasty", {"size": 2_000_000}))) == 2_000_000, "cut short")
+        grown = stored_bytes(daemon) - before
+        require(grown < 2_600_000, f"the store has grown by {grown} bytes")
+
+
 @case("Z4: expressions read values up to 1 MiB and loop over longer lists")
 def _(daemon):
     ids = list(range(6000))

@@ -160,16 +160,18 @@ TEST_CASE(
 
   const auto passed = resolved(args, R"({"$cel":"has(args.rows) ? [args.rows] : []"})");
   CHECK(shelf.parts.filled(std::get<JsonText>(passed)).view() == '[' + rows + ']');
-  for (const char* json : {R"x({"$cel":"size(args.rows)"})x", R"x({"$cel":"to_json(args)"})x",
-                           R"({"$text":"${args.text}"})", R"({"$cel":"args.text + 'a'"})",
-                           R"({"$ref":"/args/rows/7","$default":0})"}) {
+  for (const char* json :
+       {R"x({"$cel":"size(args.rows)"})x", R"x({"$cel":"to_json(args)"})x",
+        R"({"$text":"${args.text}"})", R"({"$cel":"args.text + 'a'"})",
+        R"x({"$cel":"size([args.rows].flatten())"})x", R"({"$cel":"'a' in [args.text]"})",
+        R"({"$ref":"/args/rows/7","$default":0})"}) {
     CAPTURE(json);
     CHECK(std::get<engine::Error>(resolved(args, json)).message.contains("more than 1 MiB"));
     CHECK(std::holds_alternative<JsonText>(resolved(args, json, &shelf.parts)));
   }
 }
 
-TEST_CASE("Z6: large calls wait in their order and a smaller one leaves room for the first") {
+TEST_CASE("Z6: large calls wait in their order") {
   engine::LargeCalls calls;
   CHECK(calls.admit({.job = {1}}, 100 * mebibyte));
   CHECK_FALSE(calls.admit({.job = {2}}, 60 * mebibyte));

@@ -14,6 +14,7 @@
 #include "base/schema/schema.hpp"
 #include "host/core/definition/document.hpp"
 #include "host/core/definition/runs_on.hpp"
+#include "host/core/definition/value_reads.hpp"
 #include "model/name_check.hpp"
 
 namespace stepd::engine {
@@ -45,9 +46,9 @@ std::variant<std::string, Error> tag_value(std::string_view json, const Document
                    "or null to leave the tag out"};
 }
 
-Problems resolve_tags(JobDefinition& job) {
+Problems resolve_tags(JobDefinition& job, PartSource* parts) {
   Problems problems;
-  const Document document{.job = job};
+  const Document document{.job = job, .parts = parts};
   std::string tags;
   text::JsonCursor cursor(job.tags.view());
   cursor.open();
@@ -66,7 +67,7 @@ Problems resolve_tags(JobDefinition& job) {
 
 }  // namespace
 
-Problems bind_arguments(JobDefinition& job, text::JsonText args) {
+Problems bind_arguments(JobDefinition& job, text::JsonText args, PartSource* parts) {
   job.args = std::move(args);
   if (job.workflow) {
     if (job.args.empty()) job.args = text::JsonText("{}");
@@ -77,18 +78,22 @@ Problems bind_arguments(JobDefinition& job, text::JsonText args) {
     }
   }
   if (job.workflow && !job.workflow->args_schema.empty()) {
-    boost::json::value value = text::value_of(job.args.view());
+    std::string filled;
+    if (parts != nullptr && text::has_stand_in(job.args.view()))
+      append_whole(filled, job.args.view(), *parts);
+    const std::string_view whole = filled.empty() ? job.args.view() : filled;
+    boost::json::value value = text::value_of(whole);
     text::SchemaVerdict verdict = text::check_and_complete(
         value, text::StepSchema(job.workflow->args_schema), {.pointer = "/args"});
     if (!verdict.problems.empty()) return std::move(verdict.problems);
-    if (verdict.completed) job.args = text::JsonText(text::completed(job.args.view(), value));
+    if (verdict.completed) job.args = text::JsonText(text::completed(whole, value));
   }
   if (!job.runs_on.empty()) {
-    Resolution label = resolve_runs_on(job.runs_on, {.job = job});
+    Resolution label = resolve_runs_on(job.runs_on, {.job = job, .parts = parts});
     if (auto* error = std::get_if<Error>(&label)) return {{"bad_name", "/runs_on", error->message}};
     job.runs_on = std::get<text::JsonText>(std::move(label));
   }
-  return job.tags.empty() ? Problems() : resolve_tags(job);
+  return job.tags.empty() ? Problems() : resolve_tags(job, parts);
 }
 
 Problems check_tag_names(const text::JsonText& tags) {

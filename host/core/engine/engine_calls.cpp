@@ -72,15 +72,21 @@ void complete_for_worker(CallRequest& call, const JobState& job, const EngineSet
                          !is_retried_past_limit(job, call.step_index);
 }
 
-/// Arguments that were complete when the job was accepted have been checked whole. A function's
-/// own code checks them, once and not in each turn (Z5).
+/// Arguments that were complete when their job or workflow was accepted have been checked whole
+/// (Z5).
 text::StepSchema unchecked_schema(const JobState& job, const CallRequest& request,
                                   const Catalogue& catalogue) {
-  const StepDefinition& step = job.definition->steps[request.step_index];
+  const JobDefinition& definition = *job.definition;
+  const StepDefinition& step = definition.steps[request.step_index];
+  const bool is_own_workflow = definition.workflow && definition.workflow->name == step.type;
+  if (is_own_workflow || (step.snapshot && !step.args_have_references)) return {};
   const StepType* type = catalogue.find(request.type);
-  const bool is_checked = request.flow_job || (step.snapshot && !step.args_have_references);
-  if (is_checked || type == nullptr || type->module != request.module) return {};
-  return type->version == request.version ? type->args_schema : text::StepSchema();
+  for (const EarlierBuild& earlier : catalogue.earlier_builds(request.type)) {
+    if (earlier.type.module == request.module) type = &earlier.type;
+  }
+  const bool is_its =
+      type != nullptr && type->module == request.module && type->version == request.version;
+  return is_its ? type->args_schema : text::StepSchema();
 }
 
 /// Fills in the fields that depend on the clock, the catalogue or the job in memory.

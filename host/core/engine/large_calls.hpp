@@ -1,8 +1,8 @@
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <deque>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -14,15 +14,16 @@ namespace stepd::engine {
 /// that waits for bytes holds no slot, and counts as queued.
 class LargeCalls {
  public:
-  /// Takes the bytes and returns true, or lets the step wait. It leaves room for the first waiter.
+  /// Takes the bytes and returns true, or lets the step wait behind those that came before it.
   [[nodiscard]] bool admit(ReadyStep step, std::size_t bytes) {
-    const std::size_t wanted = waiting_.empty() ? bytes : std::max(bytes, waiting_.front().second);
-    if (!fits(taken_, wanted)) {
-      waiting_.emplace_back(step, bytes);
-      return false;
+    if (waiting_.empty()) released_.clear();
+    const bool was_released = released_.erase({step.job, step.step}) != 0;
+    if ((waiting_.empty() || was_released) && fits(taken_, bytes)) {
+      taken_ += bytes;
+      return true;
     }
-    taken_ += bytes;
-    return true;
+    waiting_.emplace(was_released ? waiting_.begin() : waiting_.end(), step, bytes);
+    return false;
   }
   void give_back(std::size_t bytes) { taken_ -= bytes; }
 
@@ -33,6 +34,7 @@ class LargeCalls {
     for (std::size_t planned = taken_; has_waiting() && fits(planned, waiting_.front().second);
          waiting_.pop_front()) {
       steps.push_back(waiting_.front().first);
+      released_.emplace(steps.back().job, steps.back().step);
       planned += waiting_.front().second;
     }
     return steps;
@@ -46,6 +48,7 @@ class LargeCalls {
 
   std::size_t taken_ = 0;
   std::deque<std::pair<ReadyStep, std::size_t>> waiting_;
+  std::set<std::pair<JobId, StepIndex>> released_;
 };
 
 }  // namespace stepd::engine

@@ -11,7 +11,9 @@ namespace {
 
 constexpr std::uint64_t format_version = 5;
 
-Checkpoint decoded(std::string_view bytes) {
+}  // namespace
+
+Checkpoint decoded_checkpoint(std::string_view bytes) {
   engine::codec::Reader reader("checkpoint of stepd.flow", bytes);
   reader.version(format_version);
   Checkpoint checkpoint;
@@ -32,8 +34,6 @@ Checkpoint decoded(std::string_view bytes) {
   return checkpoint;
 }
 
-}  // namespace
-
 std::string encoded_checkpoint(const Checkpoint& checkpoint) {
   engine::codec::Writer writer;
   const auto& [index, offset, seen, open, json, left_below, saved_by, shares_values, first_call,
@@ -49,13 +49,14 @@ std::optional<Checkpoint> load_checkpoint(const FlowCall& call, engine::Phase ph
   if (!call.request.has_blobs) return std::nullopt;
   if (const auto& given = call.request.flow_records; given && phase == engine::Phase::execute) {
     if (engine::is_damaged(given->checkpoint)) throw engine::damage_of(call.parent(), {});
-    return given->checkpoint.empty() ? std::nullopt : std::optional(decoded(given->checkpoint));
+    return given->checkpoint.empty() ? std::nullopt
+                                     : std::optional(decoded_checkpoint(given->checkpoint));
   }
   const engine::JobId job = phase == engine::Phase::execute ? call.parent() : call.request.id.job;
   for (const engine::StepBlob& blob : call.reader.blobs(job, call.request.step_index)) {
     if (blob.phase != phase || blob.kind != engine::StepBlob::Kind::checkpoint) continue;
     if (blob.damaged) throw engine::damage_of(job, blob);
-    return decoded(blob.bytes);
+    return decoded_checkpoint(blob.bytes);
   }
   return std::nullopt;
 }

@@ -30,6 +30,8 @@ struct Checkpoint {
 };
 
 [[nodiscard]] std::string encoded_checkpoint(const Checkpoint& checkpoint);
+/// Throws UnreadableRecord.
+[[nodiscard]] Checkpoint decoded_checkpoint(std::string_view bytes);
 
 /// Returns nothing if no call of the phase has suspended yet. Throws UnreadableRecord.
 [[nodiscard]] std::optional<Checkpoint> load_checkpoint(const FlowCall& call, engine::Phase phase);

@@ -62,9 +62,16 @@ bool may_read_now(const engine::Branch& branch) {
 }
 
 /// Gives a sub-workflow its arguments; absent if they fit.
-std::optional<Error> bind(JobDefinition& workflow, Resolution args) {
+std::optional<Error> bind(const FlowCall& call, JobDefinition& workflow, Resolution args,
+                          engine::PartSource& parts) {
   if (auto* error = std::get_if<Error>(&args)) return std::move(*error);
-  const auto problems = engine::bind_arguments(workflow, std::get<text::JsonText>(std::move(args)));
+  auto& json = std::get<text::JsonText>(args);
+  const std::size_t bytes = engine::whole_size(json.view());
+  const bool reads_whole = workflow.workflow && !workflow.workflow->args_schema.empty();
+  const auto lease = reads_whole && call.memory != nullptr && bytes > engine::readable_bytes_max
+                         ? call.memory->lease(bytes, call.stop)
+                         : nullptr;
+  const auto problems = engine::bind_arguments(workflow, std::move(json), &parts);
   if (problems.empty()) return std::nullopt;
   return Error{"bad_arguments", "the workflow " + workflow.name + " refuses its arguments: " +
                                     problems.front().pointer + " " + problems.front().message};
@@ -131,13 +138,6 @@ Document Iterations::document() const {
           .variables = std::move(variables),
           .now = settled_at_.value_or(first_call.value_or(call_.now)),
           .parts = &parts_};
-}
-
-Resolution Iterations::resolve_whole(const text::JsonText& json, const Document& document,
-                                     std::size_t bytes_max) {
-  Resolution resolved = resolve_template(json.view(), document, bytes_max);
-  if (auto* value = std::get_if<text::JsonText>(&resolved)) *value = parts_.filled(*value);
-  return resolved;
 }
 
 Document Iterations::document_of(const Iteration& iteration) {
@@ -209,7 +209,9 @@ Iterations::Run Iterations::run(const Body& body, const std::string& key, bool i
                                 Document& document) {
   const std::size_t bytes_max = call_.limits.output_bytes_max;
   if (body.form == Body::Form::fail) {
-    Resolution stated = resolve_whole(body.fail, document, call_.limits.inline_args_max());
+    Resolution stated =
+        resolve_template(body.fail.view(), document, call_.limits.inline_args_max());
+    if (auto* value = std::get_if<text::JsonText>(&stated)) *value = parts_.filled(*value);
     return {Iteration::Failed{stated_error(std::move(stated)), true}};
   }
   text::JsonText output;
@@ -277,12 +279,8 @@ Iterations::Run Iterations::start(const Body& body, const std::string& key,
     child->runs_on = std::get<text::JsonText>(std::move(label));
   }
   if (body.form == Body::Form::workflow) {
-    const bool reads_args = (child->workflow && !child->workflow->args_schema.empty()) ||
-                            !child->tags.empty() || !child->runs_on.empty();
-    const std::size_t bytes_max = call_.limits.args_bytes_max;
-    Resolution args = reads_args ? resolve_whole(body.args, present, bytes_max)
-                                 : resolve_template(body.args.view(), present, bytes_max);
-    if (auto error = bind(*child, std::move(args)))
+    Resolution args = resolve_template(body.args.view(), present, call_.limits.args_bytes_max);
+    if (auto error = bind(call_, *child, std::move(args), parts_))
       return {Iteration::Failed{*std::move(error), true}};
   } else {
     give_scope(*child, body, document);

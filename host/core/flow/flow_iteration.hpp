@@ -88,10 +88,6 @@ class Iterations {
   };
 
   void note_first_call();
-  /// Resolves a template for a use that needs its whole value.
-  [[nodiscard]] engine::Resolution resolve_whole(const text::JsonText& json,
-                                                 const engine::Document& document,
-                                                 std::size_t bytes_max);
   [[nodiscard]] engine::Document document_of(const Iteration& iteration);
   [[nodiscard]] Run run(const engine::Body& body, const std::string& key, bool is_new,
                         engine::Document& document);

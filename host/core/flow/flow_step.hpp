@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/encoding/utf8.hpp"
+#include "base/system/byte_budget.hpp"
 #include "host/core/rules/step_bodies.hpp"
 #include "model/assertion.hpp"
 #include "model/call_request.hpp"
@@ -34,6 +35,7 @@ struct FlowCall {
   std::function<void(const std::string&)> awaits_undo{};
   bool simulates_waits = false;  // A rehearsal answers waits like other calls (E13).
   std::vector<engine::Notice>* notices = nullptr;  // If set, it collects those for the outcome.
+  plugin::ByteBudget* memory = nullptr;  // If set, a large value that is read whole leases from it.
 
   void notice(engine::NoticeCode code, std::string_view subject = {}) const {
     constexpr std::size_t subject_bytes_max = 1000;

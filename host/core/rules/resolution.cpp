@@ -142,8 +142,6 @@ Resolution fitted_args(text::JsonText args, const text::StepSchema& schema,
     }
   }
   const text::SchemaVerdict verdict = text::check_and_complete(value, schema, how);
-  // A stand-in may be what does not fit, so the check of the whole arguments decides (Z5).
-  if (!verdict.problems.empty() && how.stand_ins_fit) return args;
   if (!verdict.problems.empty()) return bad_arguments(verdict.problems);
   return verdict.completed ? text::JsonText(text::completed(args.view(), value)) : std::move(args);
 }

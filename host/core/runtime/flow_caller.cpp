@@ -109,7 +109,8 @@ engine::Outcome FlowCaller::run(const engine::CallRequest& request, plugin::Call
                                                  .now = clock_.now().wall,
                                                  .stop = stop,
                                                  .awaits_undo = awaits_undo,
-                                                 .notices = &notices});
+                                                 .notices = &notices,
+                                                 .memory = &large_values_.outgoing()});
       if (!notices.empty()) outcome.flow.ensure().notices = std::move(notices);
       return outcome;
     } catch (const storage::StoreError& error) {

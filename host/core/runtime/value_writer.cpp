@@ -5,6 +5,7 @@
 #include <system_error>
 #include <utility>
 
+#include "host/core/flow/functions/function_record.hpp"
 #include "model/damage.hpp"
 
 namespace stepd::runtime {
@@ -81,7 +82,7 @@ void ValueWriter::stop() {
   std::unique_lock lock(mutex_);
   has_stopped_ = true;
   const auto dropped = std::exchange(reports_, {});
-  const auto ending = std::exchange(threads_, {});
+  for (std::jthread& thread : threads_) thread.request_stop();
   lock.unlock();
 }
 
@@ -104,6 +105,7 @@ bool ValueWriter::store(engine::Outcome& outcome, const std::stop_token& stop) {
   while (!stop.stop_requested()) {
     try {
       if (!pieces) pieces = cutter->cut(outcome);
+      flow::restate_returned_output(outcome);
       write(*pieces);
       return true;
     } catch (const storage::StoreError& error) {

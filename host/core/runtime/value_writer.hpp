@@ -35,7 +35,8 @@ class ValueWriter {
   /// waits out a full disk and a database that is away, because the call has had its effect.
   void store_and_report(engine::CallReported report);
 
-  /// Drops the reports that wait, whose calls are then lost with this host.
+  /// Drops the reports that wait, whose calls are then lost with this host. It does not wait for a
+  /// thread that is in a transaction; the destructor does.
   void stop();
 
  private:

@@ -209,9 +209,10 @@ std::optional<engine::Outcome> CallValues::fill(engine::CallRequest& request) tr
 /// A child that is no body gets an owner of its own, so that its values go when it does.
 std::vector<engine::NewPieces> CallValues::cut(engine::Outcome& outcome) {
   JobCutter tree(shared_, parts_, job_->tenant, outermost_);
-  const bool has_succeeded = outcome.kind == engine::OutcomeKind::succeeded;
+  const bool has_result = outcome.kind == engine::OutcomeKind::succeeded ||
+                          outcome.kind == engine::OutcomeKind::suspended;
   text::JsonText output =
-      has_succeeded ? tree.cut_output(outcome.output, *job_, step_) : outcome.output;
+      has_result ? tree.cut_output(outcome.output, *job_, step_) : outcome.output;
   std::vector<engine::NewPieces> pieces;
   std::vector<engine::Spawn> spawns = outcome.spawns;
   for (engine::Spawn& spawn : spawns) {

@@ -226,6 +226,16 @@ std::vector<std::uint32_t> FunctionState::single_results() const {
   return numbers;
 }
 
+void restate_returned_output(engine::Outcome& outcome) {
+  if (outcome.kind != engine::OutcomeKind::suspended || !outcome.checkpoint ||
+      !text::has_stand_in(outcome.output.view())) {
+    return;
+  }
+  FunctionState state = FunctionState::from(decoded_checkpoint(*outcome.checkpoint));
+  if (state.end) state.end->output = outcome.output;
+  outcome.checkpoint = encoded_checkpoint(state.stored());
+}
+
 std::uint32_t operation_of(std::string_view key) {
   if (engine::is_name_of_undo(key)) key.remove_prefix(engine::name_of_undo("").size());
   return static_cast<std::uint32_t>(stored_number(key));

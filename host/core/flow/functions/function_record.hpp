@@ -91,6 +91,10 @@ struct FunctionState {
   [[nodiscard]] std::vector<std::uint32_t> single_results() const;
 };
 
+/// A function that returns while operations are open has its output in its checkpoint too. This
+/// puts the outcome's output there, once that has stand-ins (Z2).
+void restate_returned_output(engine::Outcome& outcome);
+
 /// These convert the lists that turns and stored records share. An empty text is an empty list.
 [[nodiscard]] std::vector<std::uint32_t> stored_numbers(std::string_view list);
 [[nodiscard]] std::vector<std::string> parse_patches(std::string_view list);
