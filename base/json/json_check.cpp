@@ -13,7 +13,7 @@
 #include "base/encoding/utf8.hpp"
 #include "base/json/json_cause.hpp"
 #include "base/json/json_cursor.hpp"
-#include "base/json/json_pointer.hpp"
+#include "base/json/json_place.hpp"
 
 namespace stepd::text {
 namespace {
@@ -49,6 +49,22 @@ struct Nothing {
   bool on_comment(Text, Code&) { return true; }
 };
 
+/// Where the parser has stopped, and its error if it has one.
+struct Stop {
+  json::error_code error;
+  std::size_t offset = 0;
+};
+
+Stop run_parser(std::string_view text, std::size_t depth_max) {
+  json::parse_options options;
+  options.max_depth = depth_max;
+  json::basic_parser<Nothing> parser(options);
+  Stop stop;
+  stop.offset = parser.write_some(false, text.data(), text.size(), stop.error);
+  if (!stop.error && stop.offset < text.size()) stop.error = json::error::extra_data;
+  return stop;
+}
+
 JsonFault fault_at(std::string_view text, std::size_t offset, std::string code,
                    std::string message) {
   const std::string_view before = text.substr(0, offset);
@@ -60,18 +76,40 @@ JsonFault fault_at(std::string_view text, std::size_t offset, std::string code,
           .column = 1 + before.size() - line_begin};
 }
 
-std::string reason_of(json::error_code error, std::size_t depth_max) {
-  if (error == json::error::too_deep) {
-    return "it nests deeper than " + std::to_string(depth_max) + " levels, the limit";
-  }
-  if (error == json::error::incomplete) return "the input ends before the value is complete";
-  if (error == json::error::extra_data) return "more follows after its value";
-  return "invalid JSON";
+std::string_view cause_of(std::string_view text, const Stop& stop, std::size_t depth_max) {
+  if (is_utf16(text)) return "it is UTF-16, as PowerShell's > writes it; save it as UTF-8";
+  if (utf8_prefix(text) != text.size()) return "save it as UTF-8";
+  if (stop.error == json::error::expected_hex_digit) return lone_backslash;  // as in C:\users
+  if (stop.error != json::error::syntax && stop.error != json::error::extra_data) return {};
+  std::string changed(text.substr(0, stop.offset + 1));
+  return json_cause(text, stop.offset, [&](char other) {
+    changed.back() = other;
+    const json::error_code error = run_parser(changed, depth_max + 1).error;
+    return !error || error == json::error::incomplete;
+  });
 }
 
-std::string cause_in(std::string_view text) {
-  const std::string cause = json_cause(text);
-  return cause.empty() ? cause : ": " + cause;
+JsonFault syntax_fault(std::string_view text, const Stop& stop, std::size_t depth_max) {
+  if (stop.error == json::error::too_deep) {
+    return fault_at(text, stop.offset, "too_deep",
+                    "it nests deeper than " + std::to_string(depth_max) + " levels, the limit");
+  }
+  if (stop.error == json::error::incomplete) {
+    return fault_at(text, stop.offset, "malformed_json",
+                    "the input ends before the value is complete");
+  }
+  std::size_t offset = stop.offset;
+  std::string message =
+      stop.error == json::error::extra_data ? "more follows after its value" : "invalid JSON";
+  // The parser may stop at any byte of a character.
+  if (const std::size_t good = utf8_prefix(text);
+      good < text.size() && good <= offset + 3 && stop.error == json::error::syntax) {
+    offset = good;
+    message = "it is not UTF-8 from here on";
+  }
+  const std::string_view cause = cause_of(text, stop, depth_max);
+  if (!cause.empty()) message.append(": ").append(cause);
+  return fault_at(text, offset, "malformed_json", std::move(message));
 }
 
 /// This is the most common argument and output, and needs no parser.
@@ -101,13 +139,10 @@ bool fits(std::string_view number) {
 /// which has been checked.
 class LossSearch {
  public:
-  explicit LossSearch(std::string_view text) : text_(text), cursor_(text) {
-    keys_.reserve(32);
-    path_.reserve(8);
-  }
+  explicit LossSearch(std::string_view text) : text_(text), cursor_(text) { keys_.reserve(32); }
 
   std::optional<JsonFault> fault() && {
-    if (passes_value()) return std::nullopt;
+    if (passes_value({})) return std::nullopt;
     return std::move(fault_);
   }
 
@@ -116,68 +151,60 @@ class LossSearch {
     std::string_view name;
     std::size_t offset = 0;
   };
-  struct Token {
-    std::string_view key;
-    std::optional<std::size_t> index;  // of an element
-  };
 
-  bool passes_value() {
+  bool passes_value(const Place& place) {
     switch (cursor_.kind()) {
       case JsonCursor::Kind::object:
-        return passes_object();
+        return passes_object(place);
       case JsonCursor::Kind::array:
-        return passes_array();
+        return passes_array(place);
       case JsonCursor::Kind::number:
-        return passes_number();
+        return passes_number(place);
       default:
         cursor_.take();
         return true;
     }
   }
 
-  bool passes_object() {
+  bool passes_object(const Place& place) {
     const std::size_t first = keys_.size();
     cursor_.open();
     while (cursor_.more()) {
       const std::size_t offset = cursor_.place();
       const std::string_view name = name_of_key(cursor_.key());
       keys_.push_back({name, offset});
-      path_.push_back({name, {}});
-      if (!passes_value()) return false;
-      path_.pop_back();
+      if (!passes_value(place.at(name))) return false;
     }
-    if (!are_distinct(std::span(keys_).subspan(first))) return false;
+    if (!are_distinct(place, std::span(keys_).subspan(first))) return false;
     keys_.resize(first);
     return true;
   }
 
-  bool passes_array() {
+  bool passes_array(const Place& place) {
     cursor_.open();
     for (std::size_t index = 0; cursor_.more(); ++index) {
-      path_.push_back({{}, index});
-      if (!passes_value()) return false;
-      path_.pop_back();
+      if (!passes_value(place.at(index))) return false;
     }
     return true;
   }
 
-  bool passes_number() {
+  bool passes_number(const Place& place) {
     const std::size_t offset = cursor_.place();
     const std::string_view number = cursor_.take();
     if (fits(number)) return true;
-    return refuse(offset, "number_out_of_range",
+    return refuse(place, offset, "number_out_of_range",
                   std::string(number.substr(0, 40)) + (number.size() > 40 ? "…" : "") +
                       " is beyond what can be kept exactly: whole numbers have at most 64 bits, "
                       "others the range of a double (send it as text)");
   }
 
-  bool are_distinct(std::span<Key> keys) {
+  bool are_distinct(const Place& place, std::span<Key> keys) {
     constexpr std::size_t few = 8;
     const auto same = [](const Key& left, const Key& right) { return left.name == right.name; };
     if (keys.size() <= few) {
       for (std::size_t later = 1; later < keys.size(); ++later) {
         for (std::size_t earlier = 0; earlier < later; ++earlier) {
-          if (same(keys[earlier], keys[later])) return refuse_repeated(keys[later]);
+          if (same(keys[earlier], keys[later])) return refuse_repeated(place, keys[later]);
         }
       }
       return true;
@@ -186,21 +213,17 @@ class LossSearch {
       return std::pair(left.name, left.offset) < std::pair(right.name, right.offset);
     });
     const auto pair = std::ranges::adjacent_find(keys, same);
-    return pair == keys.end() || refuse_repeated(*std::next(pair));
+    return pair == keys.end() || refuse_repeated(place, *std::next(pair));
   }
 
-  bool refuse_repeated(const Key& key) {
-    path_.push_back({key.name, {}});
-    return refuse(key.offset, "duplicate_member",
+  bool refuse_repeated(const Place& place, const Key& key) {
+    return refuse(place.at(key.name), key.offset, "duplicate_member",
                   "the field " + in_quotes(key.name) + " appears twice; remove one");
   }
 
-  bool refuse(std::size_t offset, std::string code, std::string message) {
+  bool refuse(const Place& place, std::size_t offset, std::string code, std::string message) {
     fault_ = fault_at(text_, offset, std::move(code), std::move(message));
-    for (const Token& token : path_) {
-      fault_.pointer = token.index ? pointer_to(fault_.pointer, *token.index)
-                                   : pointer_to(fault_.pointer, token.key);
-    }
+    fault_.pointer = place.pointer();
     return false;
   }
 
@@ -215,7 +238,6 @@ class LossSearch {
   std::string_view text_;
   JsonCursor cursor_;
   std::vector<Key> keys_;  // of all objects from the outermost down to the one walked
-  std::vector<Token> path_;
   std::forward_list<std::string> unescaped_;  // names that are not in the text as they are meant
   JsonFault fault_;
 };
@@ -224,23 +246,9 @@ class LossSearch {
 
 std::optional<JsonFault> find_syntax_fault(std::string_view text, std::size_t depth_max) {
   if (is_empty_object(text, depth_max)) return std::nullopt;
-  json::parse_options options;
-  options.max_depth = depth_max;
-  json::basic_parser<Nothing> parser(options);
-  json::error_code error;
-  std::size_t read = parser.write_some(false, text.data(), text.size(), error);
-  if (!error && read < text.size()) error = json::error::extra_data;
-  if (!error) return std::nullopt;
-  // The parser may stop at any byte of a character.
-  if (const std::size_t good = utf8_prefix(text);
-      good < text.size() && good <= read + 3 && error == json::error::syntax) {
-    return fault_at(text, good, "malformed_json", "it is not UTF-8 from here on" + cause_in(text));
-  }
-  if (error == json::error::too_deep) {
-    return fault_at(text, read, "too_deep", reason_of(error, depth_max));
-  }
-  const std::string cause = error == json::error::incomplete ? "" : cause_in(text);
-  return fault_at(text, read, "malformed_json", reason_of(error, depth_max) + cause);
+  const Stop stop = run_parser(text, depth_max);
+  if (!stop.error) return std::nullopt;
+  return syntax_fault(text, stop, depth_max);
 }
 
 std::optional<JsonFault> find_fault(std::string_view text, std::size_t depth_max) {

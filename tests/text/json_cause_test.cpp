@@ -1,5 +1,3 @@
-#include "base/json/json_cause.hpp"
-
 #include <catch2/catch.hpp>
 
 #include "base/json/json_check.hpp"
@@ -35,6 +33,17 @@ TEST_CASE("a file as people and programs save it is told why it is no JSON") {
       {"{\"a\": 007}", "a number does not begin with a 0 that counts nothing"},
       {"{\"a\": .5}", "a number begins with a digit, as 0.5 does"},
       {"{\"a\": +5}", "a number has no + before it"},
+      {"{\"a\": 1.}", "a digit is missing behind the point"},
+      {"{\"a\": -Infinity}", "JSON has no such number; write null or a string"},
+      {"{\"a\": no}", "strings need double quotes"},
+      {"{\"a\": 10s}", "strings need double quotes"},
+      {"{\"a\": 2026-01-31}", "strings need double quotes"},
+      {"{\"a\": \"C:\\users\"}", "a backslash in a string is written \\\\"},
+      {"{\"a\": \"b\x01\"}", "a control character in a string is written \\u00.."},
+      {"{\"a\": 1,, \"b\": 2}", "a comma too many"},
+      {"{\"a\": 1}}", "it closes nothing"},
+      {"\ufeff{}", "a byte-order mark stands here; take it out"},
+      {"```json\n{}\n```", "this is a fence of Markdown; take it out"},
       {"{}\x1a", "a character that does not show (Ctrl-Z) stands here; take it out"},
       {std::string("{}\0\0", 4), "a NUL stands here; take it out"},
       {std::string("\xff\xfe{\0}\0", 6),
@@ -44,7 +53,6 @@ TEST_CASE("a file as people and programs save it is told why it is no JSON") {
   };
   for (const auto& [text, cause] : rows) {
     INFO(text);
-    CHECK(json_cause(text) == cause);
     const auto fault = find_fault(text, 100);
     REQUIRE(fault);
     CHECK(fault->message.ends_with(": " + cause));
@@ -53,16 +61,15 @@ TEST_CASE("a file as people and programs save it is told why it is no JSON") {
 
 TEST_CASE("the cause of any text that was cut or changed is found without harm") {
   const std::string good = R"({"a":[1.5e3,-2,{"b":"c\\n\u00e4"},true,null,[]],"d":{"e":""}})";
-  CHECK(json_cause(good).empty());
+  CHECK_FALSE(find_fault(good, 100));
   for (std::size_t place = 0; place < good.size(); ++place) {
-    static_cast<void>(json_cause(good.substr(0, place)));
     // NOLINTNEXTLINE(bugprone-unchecked-optional-access): a cut text has a fault
     CHECK(find_fault(good.substr(0, place), 100)->message.find("double quotes") ==
           std::string::npos);
     for (const char letter : {'}', ',', '"', '\\', 'x', '\0'}) {
       std::string changed = good;
       changed[place] = letter;
-      static_cast<void>(json_cause(changed));
+      CHECK(find_fault(changed, 100).value_or(JsonFault{}).offset <= changed.size());
     }
   }
 }
