@@ -76,6 +76,12 @@ TEST_CASE("a broken object over many lines is one job up to the next") {
   CHECK(read_all(broken + "\n{\"n\":2}\n") == std::vector<Read>{{1, broken}, {5, "{\"n\":2}"}});
 }
 
+TEST_CASE("a trailing comma does not split an object that has no indent") {
+  const std::string job = "{\"steps\":[\n{\"id\":\"a\\\\\"},\n{\"id\":\"b\\\"]\"},\n]}";
+
+  CHECK(read_all(job + "\n{\"n\":2}\n") == std::vector<Read>{{1, job}, {5, "{\"n\":2}"}});
+}
+
 TEST_CASE("an object cut off at the end of the file is still a job to be judged") {
   CHECK(read_all("{\n \"a\": [1,\n") == std::vector<Read>{{1, "{\n \"a\": [1,"}});
 }

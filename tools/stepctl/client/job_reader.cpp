@@ -19,55 +19,38 @@ namespace {
 
 constexpr std::size_t job_bytes_max = std::size_t{64} << 20U;
 
-/// Follows the brackets of one JSON value over lines. It sees only what decides where the value
-/// ends: strings, brackets, and a bracket where none can stand.
+/// Returns the end of the string that begins at `quote`, or the text's end if it is not closed.
+std::size_t end_of_string(std::string_view text, std::size_t quote) {
+  return quote + text::JsonCursor(text.substr(quote)).take().size();
+}
+
+/// Matches the brackets of one JSON value over lines. It ignores other faults, at which a parser
+/// would stop, so that a job with a trailing comma stays one job and is reported once.
 class Nesting final {
  public:
   enum class Verdict : std::uint8_t { open, closed, malformed };
 
-  Verdict add(std::string_view line) {
-    for (const char c : line) {
-      if (in_string_) {
-        string_character(c);
-      } else if (!structure(c)) {
-        return Verdict::malformed;
+  Verdict add(std::string line) {
+    line += '\n';  // Only a string that is not closed includes this byte.
+    for (std::size_t at = 0; (at = line.find_first_not_of(" \t\r\n", at)) != line.npos;) {
+      const char c = line[at];
+      at = c == '"' ? end_of_string(line, at) : at + 1;
+      if (at == line.size()) return Verdict::malformed;
+      if (c == '{' || c == '[') {
+        if (last_ != '[' && last_ != ',' && last_ != ':') return Verdict::malformed;
+        closers_ += c == '{' ? '}' : ']';
+      } else if (c == '}' || c == ']') {
+        if (!closers_.ends_with(c)) return Verdict::malformed;
+        closers_.pop_back();
       }
+      last_ = c;
     }
-    if (in_string_) return Verdict::malformed;  // no string goes over a line
-    return open_.empty() ? Verdict::closed : Verdict::open;
+    return closers_.empty() ? Verdict::closed : Verdict::open;
   }
 
  private:
-  void string_character(char c) {
-    if (escaped_) {
-      escaped_ = false;
-    } else if (c == '\\') {
-      escaped_ = true;
-    } else if (c == '"') {
-      in_string_ = false;
-    }
-  }
-
-  bool structure(char c) {
-    if (c == ' ' || c == '\t' || c == '\r') return true;
-    bool fits = true;
-    if (c == '"') {
-      in_string_ = true;
-    } else if (c == '{' || c == '[') {
-      fits = last_ == '\0' || last_ == '[' || last_ == ',' || last_ == ':';
-      open_ += c;
-    } else if (c == '}' || c == ']') {
-      fits = !open_.empty() && open_.back() == (c == '}' ? '{' : '[');
-      if (fits) open_.pop_back();
-    }
-    last_ = c;
-    return fits;
-  }
-
-  std::string open_;
-  bool in_string_ = false;
-  bool escaped_ = false;
-  char last_ = '\0';
+  std::string closers_;
+  char last_ = ',';  // A value may follow a comma, as it may at the start.
 };
 
 bool is_blank(std::string_view line) { return line.find_first_not_of(" \t\r") == line.npos; }
@@ -259,18 +242,10 @@ std::string place_in(std::string_view text, std::size_t offset, std::size_t firs
 
 std::string on_one_line(std::string job) {
   constexpr char never_in_json = '\x1f';
-  bool in_string = false;
-  bool escaped = false;
-  for (char& c : job) {
-    if (c == '\n' || c == '\r') {
-      c = in_string ? never_in_json : ' ';
-    } else if (escaped) {
-      escaped = false;
-    } else if (in_string && c == '\\') {
-      escaped = true;
-    } else if (c == '"') {
-      in_string = !in_string;
-    }
+  std::size_t string_end = 0;
+  for (std::size_t at = 0; at < job.size(); ++at) {
+    if (job[at] == '"' && at >= string_end) string_end = end_of_string(job, at);
+    if (job[at] == '\n' || job[at] == '\r') job[at] = at < string_end ? never_in_json : ' ';
   }
   return job;
 }
