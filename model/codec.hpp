@@ -25,4 +25,12 @@ struct UnreadableRecord : std::runtime_error {
 [[nodiscard]] std::string encode(std::span<const Entry> entries);
 [[nodiscard]] std::vector<Entry> decode_entries(std::string_view bytes);
 
+/// These entries have no tag of their own. A row holds the returned verb in their place, and
+/// `decode_entries` turns it back.
+[[nodiscard]] OperatorActed stored_verb(const Notice& notice);
+[[nodiscard]] OperatorActed stored_verb(const Quarantined& entry);
+[[nodiscard]] OperatorActed stored_verb(const HiddenEffect& entry);
+[[nodiscard]] OperatorActed stored_verb(const HiddenEffectResolved& entry);
+[[nodiscard]] OperatorActed stored_verb(const AcceptedOnce& entry);
+
 }  // namespace stepd::engine

@@ -242,9 +242,14 @@ void fields(A& archive, typename A::template Field<AvoidanceEnded> entry) {
   archive(step);
 }
 
-/// No row has a notice under a tag of its own.
-template <class A>
-void fields([[maybe_unused]] A& archive, typename A::template Field<Notice>) {
+template <class T>
+concept StoredAsVerb = requires(const T& entry) {
+  stored_verb(entry);
+};
+
+/// No row has such an entry under a tag of its own.
+template <class A, StoredAsVerb T>
+void fields([[maybe_unused]] A& archive, T&) {
   if constexpr (std::same_as<A, codec::Reader>) {
     archive.refuse("it holds an alternative this stepd does not know");
   }
@@ -252,31 +257,67 @@ void fields([[maybe_unused]] A& archive, typename A::template Field<Notice>) {
 
 namespace {
 
-/// A notice is stored as a verb of stepd that has the name of its code.
-Entry stored_form(const Notice& notice) {
-  return OperatorActed{.verb = std::string(name_of(notice.code)),
-                       .actor = "stepd",
-                       .reason = notice.subject,
-                       .step = notice.step};
-}
+constexpr const char* own_actor = "stepd";
+constexpr const char* quarantine_verb = "quarantine";
+constexpr const char* hidden_effect_verb = "hidden_effect";
+constexpr const char* accept_verb = "accept";
 
-void restore_notice(Entry& entry) {
-  const auto* acted = std::get_if<OperatorActed>(&entry);
-  if (acted == nullptr || !acted->step) return;
-  if (const auto code = parse_notice_code(acted->verb)) {
-    entry = Notice{.code = *code, .step = *acted->step, .subject = acted->reason};
+/// Returns the entry for which the verb stands, or nothing if it is an operator's.
+std::optional<Entry> entry_stored_as(const OperatorActed& acted) {
+  if (acted.verb == quarantine_verb) return Quarantined{acted.request_id, acted.reason};
+  if (!acted.step) return std::nullopt;
+  if (acted.verb == accept_verb) return AcceptedOnce{*acted.step, acted.reason, acted.actor};
+  if (acted.verb == hidden_effect_verb) {
+    if (acted.reason.empty()) return HiddenEffectResolved{*acted.step};
+    return HiddenEffect{*acted.step, acted.reason};
   }
+  const auto code = parse_notice_code(acted.verb);
+  if (!code) return std::nullopt;
+  return Notice{.code = *code, .step = *acted.step, .subject = acted.reason};
 }
 
 }  // namespace
+
+OperatorActed stored_verb(const Notice& notice) {
+  return {.verb = std::string(name_of(notice.code)),
+          .actor = own_actor,
+          .reason = notice.subject,
+          .step = notice.step};
+}
+
+OperatorActed stored_verb(const Quarantined& entry) {
+  return {.verb = quarantine_verb,
+          .request_id = entry.failure_id,
+          .actor = own_actor,
+          .reason = entry.assertion};
+}
+
+OperatorActed stored_verb(const HiddenEffect& entry) {
+  return {.verb = hidden_effect_verb, .actor = own_actor, .reason = entry.fact, .step = entry.step};
+}
+
+OperatorActed stored_verb(const HiddenEffectResolved& entry) {
+  return {.verb = hidden_effect_verb, .actor = own_actor, .step = entry.step};
+}
+
+OperatorActed stored_verb(const AcceptedOnce& entry) {
+  return {.verb = accept_verb, .actor = entry.actor, .reason = entry.subject, .step = entry.step};
+}
 
 std::string encode(std::span<const Entry> entries) {
   codec::Writer writer;
   writer.version(codec::entries_version);
   writer.unsigned_number(entries.size());
   for (const Entry& entry : entries) {
-    const auto* notice = std::get_if<Notice>(&entry);
-    notice != nullptr ? writer(stored_form(*notice)) : writer(entry);
+    std::visit(
+        [&]<class T>(const T& each) {
+          if constexpr (StoredAsVerb<T>) {
+            writer(Entry(stored_verb(each)));
+          } else {
+            writer(entry);
+          }
+        },
+        entry);
   }
   return writer.take();
 }
@@ -287,7 +328,11 @@ std::vector<Entry> decode_entries(std::string_view bytes) {
   std::vector<Entry> entries;
   reader(entries);
   reader.end();
-  for (Entry& entry : entries) restore_notice(entry);
+  for (Entry& entry : entries) {
+    const auto* acted = std::get_if<OperatorActed>(&entry);
+    if (acted == nullptr) continue;
+    if (auto meant = entry_stored_as(*acted)) entry = *std::move(meant);
+  }
   return entries;
 }
 

@@ -242,13 +242,44 @@ struct AvoidanceEnded {
   friend bool operator==(const AvoidanceEnded&, const AvoidanceEnded&) = default;
 };
 
-/// The order is part of the journal's format: append only. A notice is stored as a verb instead.
+/// The job has failed an assertion of stepd, and rests until an operator's next verb (D8).
+struct Quarantined {
+  std::string failure_id{};  // One failure quarantines the job only once.
+  std::string assertion{};
+  friend bool operator==(const Quarantined&, const Quarantined&) = default;
+};
+
+/// An operation of this step, or of a body below it, has lost to a timer and may have left an
+/// effect (H9). The job is flagged for the last such entry.
+struct HiddenEffect {
+  StepIndex step = 0;
+  std::string fact{};  // It is never empty.
+  friend bool operator==(const HiddenEffect&, const HiddenEffect&) = default;
+};
+
+/// An operator has checked the step's hidden effect, which ends the job's flag (H9).
+struct HiddenEffectResolved {
+  StepIndex step = 0;
+  friend bool operator==(const HiddenEffectResolved&, const HiddenEffectResolved&) = default;
+};
+
+/// A retry accepts `subject` for the function's next turn only: changed arguments (H3), or that an
+/// event is set aside (H14).
+struct AcceptedOnce {
+  StepIndex step = 0;
+  std::string subject{};
+  std::string actor{};  // This operator has asked for the retry.
+  friend bool operator==(const AcceptedOnce&, const AcceptedOnce&) = default;
+};
+
+/// The order is part of the journal's format: append only.
 using Entry = std::variant<Submitted, SnapshotCompleted, ArgumentsResolved, CallStarted, CallEnded,
                            StepMoved, AttentionRaised, TurnedBack, CancelNoted, DeadlinePassed,
                            Paused, Resumed, OperatorActed, Settled, WaitEnded, ChildrenSpawned,
                            ChildrenSettled, PriorityChanged, BuildBound, LetterTaken, LetterDropped,
                            TimeoutsSet, ConditionEvaluated, Admitted, Rescheduled, StepDeferred,
-                           DeferredStarted, LabelResolved, AvoidanceEnded, Notice>;
+                           DeferredStarted, LabelResolved, AvoidanceEnded, Notice, Quarantined,
+                           HiddenEffect, HiddenEffectResolved, AcceptedOnce>;
 
 /// What one commit adds to a job's journal. `number` counts rows of the job from 1; numbers of
 /// dropped rows are not used again (D6). Recorded time never decreases within a job.

@@ -45,13 +45,30 @@ TEST_CASE("every kind of journal entry reads back as it was written") {
   }
 }
 
-TEST_CASE("O4: a notice is stored as the verb that earlier releases wrote") {
-  const std::vector<Entry> notice{Notice{NoticeCode::event_kept, 3, "paid"}};
-  const std::vector<Entry> verb{
-      OperatorActed{.verb = "event_kept", .actor = "stepd", .reason = "paid", .step = 3}};
+TEST_CASE("O4, D8, H3, H9: an entry without a tag is stored as the verb that 1.4.0 writes") {
+  using namespace std::string_literals;
+  // A row has its format, the count of its entries and the tag of a verb. The verb, request id,
+  // actor, reason, optional step and content hash follow.
+  const std::vector<std::pair<Entry, std::string>> stored{
+      {Notice{NoticeCode::event_kept, 3, "paid"}, "\12event_kept\0\5stepd\4paid\1\3\0"s},
+      {Quarantined{.failure_id = "f1", .assertion = "bug"}, "\12quarantine\2f1\5stepd\3bug\0\0"s},
+      {HiddenEffect{3, "sent"}, "\15hidden_effect\0\5stepd\4sent\1\3\0"s},
+      {HiddenEffectResolved{3}, "\15hidden_effect\0\5stepd\0\1\3\0"s},
+      {AcceptedOnce{.step = 3, .subject = "pay", .actor = "ann"}, "\6accept\0\3ann\3pay\1\3\0"s}};
 
-  CHECK(encode(notice) == encode(verb));
-  CHECK(decode_entries(encode(verb)) == notice);
+  for (const auto& [entry, verb] : stored) {
+    const std::vector<Entry> entries{entry};
+    const std::string row = std::string{20, 1, 12} + verb;
+    CHECK(encode(entries) == row);
+    CHECK(decode_entries(row) == entries);
+  }
+}
+
+TEST_CASE("a row with the tag of an entry that is stored as a verb is unreadable") {
+  for (auto tag = Entry(Notice{}).index(); tag <= Entry(AcceptedOnce{}).index(); ++tag) {
+    INFO("tag " << tag);
+    CHECK_FALSE(are_entries(std::string{20, 1, static_cast<char>(tag)}));
+  }
 }
 
 TEST_CASE("every condition a step moves to reads back as it was written") {

@@ -62,6 +62,18 @@ struct Told {
   std::string operator()(const Notice& notice) const {
     return "notice " + std::string(name_of(notice.code));
   }
+  std::string operator()(const Quarantined& entry) const {
+    return "quarantined: " + entry.assertion;
+  }
+  std::string operator()(const HiddenEffect& entry) const {
+    return step(entry.step) + " may hide an effect: " + entry.fact;
+  }
+  std::string operator()(const HiddenEffectResolved& entry) const {
+    return step(entry.step) + " hides no effect";
+  }
+  std::string operator()(const AcceptedOnce& entry) const {
+    return step(entry.step) + " accepts once: " + entry.subject;
+  }
   std::string operator()(const PriorityChanged& entry) const {
     return "priority " + std::to_string(entry.priority);
   }

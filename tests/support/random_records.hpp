@@ -168,6 +168,12 @@ class RandomRecords {
     const auto kinds = engine::notice_kinds();
     to = {.code = kinds[chance_.below(kinds.size())].code, .step = small(), .subject = text()};
   }
+  void fill(engine::Quarantined& to) { to = {.failure_id = text(), .assertion = text()}; }
+  void fill(engine::HiddenEffect& to) { to = {.step = small(), .fact = "a" + text()}; }
+  void fill(engine::HiddenEffectResolved& to) { to.step = small(); }
+  void fill(engine::AcceptedOnce& to) {
+    to = {.step = small(), .subject = text(), .actor = text()};
+  }
   void fill(engine::ChildrenSpawned& to) { to = {.step = small(), .count = small()}; }
   void fill(engine::ChildrenSettled& to) {
     to = {.step = small(), .spawned = small(), .settled = small(), .unsuccessful = small()};

@@ -107,7 +107,7 @@ bool Quarantine::gives_up_recording(const LoadedJob& loaded) {
 bool Quarantine::keep(const LoadedJob& loaded, JobState& job) {
   if (job.settled) return false;
   const auto suspect = std::ranges::find_if(host_.settings.suspects, [&job](const Suspect& each) {
-    return each.job == job.id && !job.request_ids.contains(each.failure_id);
+    return each.job == job.id && !(job.failure_ids && job.failure_ids->contains(each.failure_id));
   });
   const bool is_new = suspect != host_.settings.suspects.end();
   if (!is_new && !job.quarantine) return false;
@@ -118,12 +118,10 @@ bool Quarantine::keep(const LoadedJob& loaded, JobState& job) {
   const JobWord word = is_prepared(job) ? JobWord::prepared : JobWord::parked;
   output_.changes.push_back(parking_of(loaded, word, host_.now.wall));
   if (is_new) {
-    const JournalRow row{job.rows + 1,
-                         std::max(host_.now.wall, job.last_at),
-                         {OperatorActed{.verb = std::string(quarantine_verb),
-                                        .request_id = suspect->failure_id,
-                                        .actor = "stepd",
-                                        .reason = suspect->message}}};
+    const JournalRow row{
+        job.rows + 1,
+        std::max(host_.now.wall, job.last_at),
+        {Quarantined{.failure_id = suspect->failure_id, .assertion = suspect->message}}};
     apply(job, row);
     Change& change = output_.changes.back();
     change.row = row.number;

@@ -100,7 +100,7 @@ class CallEnd {
                                  outcome_.error, outcome_.used, outcome_.is_suspect,
                                  outcome_.worker});
     if (outcome_.flow && !outcome_.flow->hidden_effect.empty()) {
-      entries_.push_back(hidden_effect_entry(index_, outcome_.flow->hidden_effect));
+      entries_.push_back(HiddenEffect{index_, outcome_.flow->hidden_effect});
     }
     if (outcome_.flow) {
       for (const Notice& notice : outcome_.flow->notices) add_notice(notice);

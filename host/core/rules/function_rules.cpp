@@ -97,19 +97,6 @@ bool is_between_turns(const JobState& job, StepIndex step) {
          !job.backward && !job.deadline_passed;
 }
 
-Entry hidden_effect_entry(StepIndex step, std::string fact) {
-  return OperatorActed{.verb = std::string(hidden_effect_code),
-                       .actor = "stepd",
-                       .reason = std::move(fact),
-                       .step = step};
-}
-
-void apply_hidden_effect(JobState& job, const OperatorActed& entry) {
-  job.hidden_effect = {};
-  if (entry.reason.empty() || !entry.step) return;
-  job.hidden_effect = HiddenEffect{.step = *entry.step, .fact = entry.reason};
-}
-
 Error hidden_effect_error(const JobState& job) {
   return {.code = std::string(hidden_effect_code), .message = job.hidden_effect->fact};
 }

@@ -18,12 +18,10 @@ namespace stepd::engine {
 inline constexpr std::string_view patch_missed_code = "patch_missed";
 /// Nobody offers the type of a new operation. The error's details name it as `step_type`.
 inline constexpr std::string_view type_missing_code = "type_missing";
-/// This is the verb of the journal entry, the code of the reason, and the code of the error with
-/// which a body that has succeeded passes its flag to its parent.
+/// This is the code of the reason, and the code of the error with which a body that has succeeded
+/// passes its flag to its parent.
 inline constexpr std::string_view hidden_effect_code = "hidden_effect";
-/// A journal entry with this verb has, as its reason, what a retry accepts in the next turn only.
-inline constexpr std::string_view accept_verb = "accept";
-/// That reason stands for whichever arguments differ in that turn (H3).
+/// As the subject of AcceptedOnce, this stands for whichever arguments differ in that turn (H3).
 inline constexpr std::string_view any_changed_arguments = "changed arguments";
 
 [[nodiscard]] inline bool is_patch_missed(OutcomeKind kind, const Error& error) {
@@ -65,10 +63,6 @@ void note_unfit_build(JobState& job, const CallEnded& entry);
   return retry.retry_mode == Verb::RetryMode::accept_arguments && is_between_turns(job, step) &&
          waits_for_bodies(job, step);
 }
-
-/// Returns the entry that flags the job, or ends the flag if `fact` is empty.
-[[nodiscard]] Entry hidden_effect_entry(StepIndex step, std::string fact);
-void apply_hidden_effect(JobState& job, const OperatorActed& entry);
 
 /// A body that has settled is not flagged, because nobody could end that flag.
 [[nodiscard]] inline bool is_flagged_for_effect(const JobState& job) {

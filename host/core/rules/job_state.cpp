@@ -213,12 +213,19 @@ class Fold {
     job_.notices.push_back(notice);
   }
 
+  void operator()(const Quarantined& entry) const {
+    job_.quarantine = entry.assertion;
+    job_.failure_ids.ensure().insert(entry.failure_id);
+  }
+
+  void operator()(const HiddenEffect& entry) const { job_.hidden_effect = entry; }
+  void operator()(const HiddenEffectResolved&) const { job_.hidden_effect = {}; }
+
+  void operator()(const AcceptedOnce& entry) const {
+    job_.steps[entry.step].accepted_once = entry.subject;
+  }
+
   void operator()(const OperatorActed& entry) const {
-    if (entry.verb == hidden_effect_code) return apply_hidden_effect(job_, entry);
-    if (entry.verb == accept_verb && entry.step) {
-      job_.steps[*entry.step].accepted_once = entry.reason;
-      return;
-    }
     if ((job_.definition->message || job_.definition->enclosure) && entry.verb == "retry")
       job_.chain_restarted = true;
     if (entry.verb == "retry") {
@@ -227,7 +234,6 @@ class Fold {
     if (entry.verb == "submit" && !job_.submitted_at) job_.submitted_at = job_.last_at;
     if (entry.verb == "pause") job_.has_own_pause = true;
     job_.quarantine = {};
-    if (entry.verb == quarantine_verb) job_.quarantine = entry.reason;
     if (entry.request_id.empty()) return;
     job_.request_ids.try_emplace(entry.request_id,
                                  AskedVerb{entry.verb, entry.step, entry.reason, entry.content});

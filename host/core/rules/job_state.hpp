@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -48,9 +49,6 @@ struct AskedVerb {
   friend bool operator==(const AskedVerb&, const AskedVerb&) = default;
 };
 
-/// The verb with which stepd records a quarantine; the next verb of an operator ends it (D8).
-inline constexpr std::string_view quarantine_verb = "quarantine";
-
 /// The fixed outcome of a job whose `finally` has begun (G2). Until it settles, such a job obeys
 /// the rules of one that goes forward past its pivot, so `backward` is false and `past_pivot` is
 /// true.
@@ -66,14 +64,6 @@ struct Deferrals {
   std::uint32_t next_number = 0;  // Their bodies are numbered after the function's operations.
   std::optional<std::uint32_t> last_started{};
   friend bool operator==(const Deferrals&, const Deferrals&) = default;
-};
-
-/// An operation of this step, or of a body below it, has lost to a timer and may have left an
-/// effect (H9). The journal has the earlier such facts.
-struct HiddenEffect {
-  StepIndex step = 0;
-  std::string fact{};
-  friend bool operator==(const HiddenEffect&, const HiddenEffect&) = default;
 };
 
 /// One job as the fold over its journal leaves it. Changes by `apply` only.
@@ -92,6 +82,7 @@ struct JobState {
   Rare<std::string> queue_key{};   // of the queue's permit that it holds
   Rare<Due> moved_start{};         // replaces the start time of its definition (K5)
   Rare<std::string> quarantine{};  // the failed assertion for which the job is quarantined
+  Rare<std::set<std::string>> failure_ids{};  // Each has quarantined the job once (D8).
   Rare<std::map<StepIndex, Deferrals>> deferred{};
   Rare<HiddenEffect> hidden_effect{};
   std::vector<Notice> notices{};

@@ -81,8 +81,7 @@ std::optional<StepTrouble> trouble_in(const JobState& job, const Entry& entry) {
     if (!step.is_silent) trouble->error = step.last_error;
   } else if (const auto* notice = std::get_if<Notice>(&entry)) {
     return trouble_of(job, *notice);
-  } else if (const auto* acted = std::get_if<OperatorActed>(&entry)) {
-    if (acted->verb != hidden_effect_code || !job.hidden_effect) return std::nullopt;
+  } else if (std::holds_alternative<HiddenEffect>(entry) && job.hidden_effect) {
     trouble = trouble_of(job, job.hidden_effect->step, StepTrouble::Kind::attention);
     trouble->reason = hidden_effect_code;
     trouble->error = hidden_effect_error(job);

@@ -271,10 +271,8 @@ class VerbRules {
 
   void accept_once(StepIndex step, std::string subject) {
     if (subject.empty()) return;
-    entries_.emplace_back(OperatorActed{.verb = std::string(accept_verb),
-                                        .actor = verb_.actor,
-                                        .reason = std::move(subject),
-                                        .step = step});
+    entries_.emplace_back(
+        AcceptedOnce{.step = step, .subject = std::move(subject), .actor = verb_.actor});
   }
 
   void accept_arguments(StepIndex step) {
@@ -365,7 +363,7 @@ class VerbRules {
     const StepState& state = job_.steps[step];
     if (!std::holds_alternative<Parked>(state.condition)) {
       if (hides_effect(job_, step)) {
-        entries_.push_back(hidden_effect_entry(step, ""));
+        entries_.push_back(HiddenEffectResolved{step});
         return std::move(entries_);
       }
       return refuse_step(

@@ -1,3 +1,5 @@
+#include <concepts>
+
 #include "base/http/text.hpp"
 #include "base/json/json_cursor.hpp"
 #include "host/core/flow/functions/function_record.hpp"
@@ -260,8 +262,13 @@ std::string entry_json(const engine::OperatorActed& entry, const StepIds& steps)
   return text;
 }
 
+/// The API shows an entry for which it has no type as the verb that is stored for it.
 std::string entry_json(const auto& entry, const StepIds& steps) {
-  return api::to_json(ShownEntry(steps)(entry));
+  if constexpr (std::invocable<ShownEntry, decltype(entry)>) {
+    return api::to_json(ShownEntry(steps)(entry));
+  } else {
+    return entry_json(engine::stored_verb(entry), steps);
+  }
 }
 
 }  // namespace
