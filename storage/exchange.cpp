@@ -87,12 +87,12 @@ void Exchange::listen_for_event(const Change& change, const StepWait& said) {
   if (said.multi) return listen_for_events(change, said);
   const auto given = std::ranges::find(given_, said.step, &GivenEvent::step);
   if (given != given_.end()) return send({.job = change.job, .posts = {*given}}, change.now());
+  const EventWait wait{change.job, {said.step}, said.call};
   const bool had_none = has_no_wait(change, said);
-  const auto call = had_none ? std::nullopt : rows_.call_waiting(change.job, said.step);
+  const auto call = had_none ? std::nullopt : rows_.call_waiting(change.job, wait.slot);
   if (call == said.call && !said.key.empty()) return;
-  if (call) rows_.end_wait(change.job, said.step);
+  if (call) rows_.end_wait(change.job, wait.slot);
   if (said.key.empty()) return;
-  const EventWait wait{change.job, said.step, said.call};
   if (change.hears_letters) {
     auto letter = letters_.first_letter(change.job);
     if (!letter) return rows_.begin_wait(wait, {});
@@ -134,7 +134,8 @@ void Exchange::return_events(const Change& change) {
     while (const auto wait = rows_.first_wait(sent)) {
       auto event = rows_.first_event(wait->job, sent.key);
       if (!event) break;
-      give(*std::move(event), end_wait(*wait), change.now());
+      end_wait(wait->job, wait->slot);
+      give(*std::move(event), *wait, change.now());
     }
   }
 }
@@ -162,7 +163,8 @@ EventResult Exchange::record(const SentEvent& sent) {
   TakenEvent event{rows_.insert(sent), sent.id, sent.key, sent.data, sent.at};
   const auto wait = rows_.first_wait(sent);
   if (!wait) return EventStored{};
-  give(std::move(event), end_wait(*wait), sent.at);
+  end_wait(wait->job, wait->slot);
+  give(std::move(event), *wait, sent.at);
   return EventStored{wait->job};
 }
 
@@ -180,7 +182,7 @@ bool Exchange::make(const NewJob& job, engine::EventNumber message) {
 void Exchange::give(TakenEvent event, const EventWait& to, TimePoint now) {
   rows_.give(event.number, to);
   note_given(event.id, to.job);
-  send({.job = to.job, .posts = {{to.step, to.call, std::move(event)}}}, now);
+  send({.job = to.job, .posts = {{to.slot.step, to.call, std::move(event)}}}, now);
 }
 
 /// The wait that comes with every new child tells the parent, should all have settled.

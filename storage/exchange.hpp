@@ -1,5 +1,6 @@
 #pragma once
 
+#include <compare>
 #include <cstdint>
 #include <optional>
 #include <set>
@@ -15,10 +16,24 @@
 /// backend finds and writes rows.
 namespace stepd::storage {
 
-/// A step's wait for an event; it has one at most.
+/// One key of a multi-wait, by its place from 0 among so many keys (E15).
+struct MultiWaitKey {
+  std::uint32_t place = 0;
+  std::uint32_t count = 0;
+  friend auto operator<=>(const MultiWaitKey&, const MultiWaitKey&) = default;
+};
+
+/// Names a wait within its job. A step has one at most, but a multi-wait has one for each key.
+struct WaitSlot {
+  engine::StepIndex step = 0;
+  std::optional<MultiWaitKey> multi{};
+  friend auto operator<=>(const WaitSlot&, const WaitSlot&) = default;
+};
+
+/// A step's wait for an event.
 struct EventWait {
   JobId job;
-  engine::StepIndex step = 0;
+  WaitSlot slot{};
   std::uint64_t call = 0;
 };
 
@@ -82,9 +97,9 @@ class ExchangeRows {
   /// The oldest that may get it.
   [[nodiscard]] virtual std::optional<EventWait> first_wait(const SentEvent& event) = 0;
   [[nodiscard]] virtual std::optional<std::uint64_t> call_waiting(JobId job,
-                                                                  engine::StepIndex step) = 0;
+                                                                  const WaitSlot& slot) = 0;
   virtual void begin_wait(const EventWait& wait, const std::string& key) = 0;
-  virtual void end_wait(JobId job, engine::StepIndex step) = 0;
+  virtual void end_wait(JobId job, const WaitSlot& slot) = 0;
 
   // Jobs that steps have started
   [[nodiscard]] virtual std::optional<Brood> brood(JobId parent, engine::StepIndex step) = 0;
@@ -122,8 +137,8 @@ class ExchangeRows {
   return change.hears_letters ? said.is_new || !change.taken.empty() : said.is_eventless;
 }
 
-/// Returns the step under which the wait, or the first key of a multi-wait, is stored.
-[[nodiscard]] engine::StepIndex stored_step(const engine::StepWait& said);
+/// Returns the slot of the wait, or of the first key of a multi-wait.
+[[nodiscard]] WaitSlot first_slot(const engine::StepWait& said);
 
 /// One for each commit. What asks nothing of it costs nothing.
 class Exchange {
@@ -167,8 +182,8 @@ class Exchange {
 
   // Multi-waits (multi_waits.cpp)
   void listen_for_events(const Change& change, const engine::StepWait& said);
-  /// Ends the stored wait, with all other keys of a multi-wait, and returns it under its real step.
-  EventWait end_wait(EventWait stored);
+  /// Ends the wait, and with one key of a multi-wait all others.
+  void end_wait(JobId job, const WaitSlot& slot);
 
   // Imports (imports.cpp)
   [[nodiscard]] EventResult record(const engine::JobImport& asked);

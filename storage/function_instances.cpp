@@ -106,9 +106,9 @@ void Exchange::send_as_event(LetterRow& letter, JobId instance, const Address& a
   if (wait) letter.state = LetterState::taken;
   letters_.write(letter);
   if (!wait) return;
-  const EventWait to = end_wait(*wait);
-  rows_.give(event.number, to);
-  send({.job = to.job, .posts = {{to.step, to.call, std::move(event)}}}, address.now);
+  end_wait(wait->job, wait->slot);
+  rows_.give(event.number, *wait);
+  send({.job = wait->job, .posts = {{wait->slot.step, wait->call, std::move(event)}}}, address.now);
 }
 
 /// The dead letter keeps its job, whose rerun or resume then gets it (I4).

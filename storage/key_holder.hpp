@@ -1,11 +1,10 @@
 #pragma once
 
 #include <algorithm>
-#include <array>
-#include <chrono>
 #include <optional>
 #include <string_view>
 
+#include "model/job_key.hpp"
 #include "storage/expired_ids.hpp"
 #include "storage/store.hpp"
 
@@ -19,34 +18,9 @@ struct KeyHolder {
   std::optional<TimePoint> settled_at;
 };
 
-/// A client marks the keys that it generates, which expire sooner (A15).
-[[nodiscard]] inline bool is_generated_key(std::string_view key) {
-  constexpr std::string_view mark = "auto~";
-  constexpr std::size_t digits = 32;
-  return key.size() == mark.size() + digits && key.starts_with(mark);
-}
-
-/// Once its job is gone, the row of a generated key has a `settled_at` that is so much too early.
-/// The two kinds of key thus lie in separate ranges of one index, which meet at
-/// `generated_keys_end`.
-inline constexpr engine::Duration generated_key_offset = std::chrono::years(1000);
-inline constexpr TimePoint generated_keys_end = TimePoint{} - generated_key_offset / 2;
-
-/// Returns the `settled_at` for the row of a key whose job is being removed.
-[[nodiscard]] inline TimePoint key_time(std::string_view key, TimePoint settled_at) {
-  return is_generated_key(key) ? settled_at - generated_key_offset : settled_at;
-}
-
-/// The rows of keys whose `settled_at` is at least `from` and less than `before` have expired.
-struct ExpiredKeys {
-  TimePoint from{};
-  TimePoint before{};
-};
-[[nodiscard]] inline std::array<ExpiredKeys, 2> expired_keys(const Expiry& expiry) {
-  const TimePoint generated_before = std::max(expiry.generated_keys_before, expiry.keys_before);
-  return {{{.from = generated_keys_end - generated_key_offset,
-            .before = generated_before - generated_key_offset},
-           {.from = generated_keys_end, .before = expiry.keys_before}}};
+/// A generated key expires if its job is gone and has settled before this time (A15).
+[[nodiscard]] inline TimePoint generated_keys_expire_before(const Expiry& expiry) {
+  return std::max(expiry.generated_keys_before, expiry.keys_before);
 }
 
 /// The key names nobody any more, or goes over to the new job.
@@ -56,16 +30,14 @@ struct ExpiredKeys {
   if (holder.word == engine::JobWord::discarded && !key.taken_by_discarded) return true;  // (P11)
   const bool succeeded = holder.word == engine::JobWord::succeeded;
   const engine::Duration kept = succeeded ? key.kept_after_success : key.kept_otherwise;
-  TimePoint settled_at = *holder.settled_at;
-  if (settled_at < generated_keys_end) settled_at += generated_key_offset;
-  if (now - settled_at > kept) return true;  // it may not have been removed yet
+  if (now - *holder.settled_at > kept) return true;  // it may not have been removed yet
   return key.rerun_unsuccessful && !succeeded && key.content == holder.job.content;
 }
 
 /// Returns the number under which a key's expiries are counted. stepd's own keys have none.
 [[nodiscard]] inline std::optional<std::int64_t> digest_of_key(std::string_view tenant,
                                                                std::string_view key) {
-  if (is_generated_key(key) || key.starts_with('\x1f')) return std::nullopt;
+  if (engine::is_generated_key(key) || engine::is_internal_key(key)) return std::nullopt;
   return digest_of_id(tenant, "\x1fkey:" + std::string(key));  // A UUID may name a customer.
 }
 

@@ -359,11 +359,11 @@ void Exchange::begin_instance(LetterRow& letter, const InstanceName& name, const
 /// other letter does.
 void Exchange::hand_over(LetterRow& letter, JobId instance, TimePoint now) {
   queue(letter, instance);
-  letter.given_call = rows_.call_waiting(instance, 0);
+  letter.given_call = rows_.call_waiting(instance, {.step = 0});
   if (!letter.given_call) return letters_.write(letter);
   letter.state = LetterState::given;
   letters_.write(letter);
-  rows_.end_wait(instance, 0);
+  rows_.end_wait(instance, {.step = 0});
   Mail mail{.job = instance};  // who has it not in memory finds the letter with its record
   if (rows_.is_held(instance)) mail.posts = letters_.given_letters(instance);
   send(std::move(mail), now);

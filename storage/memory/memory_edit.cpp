@@ -201,7 +201,7 @@ void MemoryEdit::remove(JobId id, TimePoint at) {
   const auto key = record_.keys.find({job.key, job.tenant, id});
   if (key != record_.keys.end() && !job.imported_at) {
     key->second.word = job.head.word;
-    key->second.settled_at = key_time(job.key, job.head.settled_at.value_or(at));
+    key->second.settled_at = job.head.settled_at.value_or(at);
   }
   record_.jobs.erase(found);
   const auto is_of_job = [id](const auto& row) { return std::get<0>(row.first) == id; };
@@ -274,9 +274,10 @@ std::size_t MemoryEdit::expire(const Expiry& expiry, std::size_t limit) {
     event = outlived ? (++count, record_.events.erase(event)) : std::next(event);
   }
   for (auto key = record_.keys.begin(); key != record_.keys.end() && count < limit;) {
-    const bool outlived = std::ranges::any_of(expired_keys(expiry), [&](const ExpiredKeys& range) {
-      return key->second.settled_at >= range.from && key->second.settled_at < range.before;
-    });
+    const TimePoint before = engine::is_generated_key(std::get<0>(key->first))
+                                 ? generated_keys_expire_before(expiry)
+                                 : expiry.keys_before;
+    const bool outlived = key->second.settled_at && key->second.settled_at < before;
     const auto digest = digest_of_key(std::get<1>(key->first), std::get<0>(key->first));
     if (outlived && digest) ++record_.expired_ids[*digest];
     key = outlived ? (++count, record_.keys.erase(key)) : std::next(key);

@@ -163,7 +163,7 @@ class Edited final : public ExchangeRows {
   void give(EventNumber event, const EventWait& to) override {
     MemoryRecord::EventRow& row = record_.events.at(event);
     row.line.given_to = to.job;
-    row.step = to.step;
+    row.step = to.slot.step;
     row.call = to.call;
   }
 
@@ -197,17 +197,17 @@ class Edited final : public ExchangeRows {
     return EventWait{oldest->first.first, oldest->first.second, oldest->second.call};
   }
 
-  std::optional<std::uint64_t> call_waiting(JobId job, StepIndex step) override {
-    const auto wait = record_.waits.find({job, step});
+  std::optional<std::uint64_t> call_waiting(JobId job, const WaitSlot& slot) override {
+    const auto wait = record_.waits.find({job, slot});
     return wait == record_.waits.end() ? std::nullopt : std::optional(wait->second.call);
   }
 
   void begin_wait(const EventWait& wait, const std::string& key) override {
     const std::string& tenant = record_.jobs.at(wait.job)->kept.tenant;
-    record_.waits[{wait.job, wait.step}] = {++record_.last_number, tenant, key, wait.call};
+    record_.waits[{wait.job, wait.slot}] = {++record_.last_number, tenant, key, wait.call};
   }
 
-  void end_wait(JobId job, StepIndex step) override { record_.waits.erase({job, step}); }
+  void end_wait(JobId job, const WaitSlot& slot) override { record_.waits.erase({job, slot}); }
 
   std::optional<Brood> brood(JobId parent, StepIndex step) override {
     const auto found = record_.broods.find({parent, step});

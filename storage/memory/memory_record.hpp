@@ -59,7 +59,7 @@ struct MemoryRecord {
   std::map<JobId, std::shared_ptr<const Job>> jobs;  // owned by every copy of the record
   std::map<KeyName, KeyRow> keys;
   std::map<engine::EventNumber, EventRow> events;
-  std::map<StepName, WaitRow> waits;
+  std::map<std::pair<JobId, WaitSlot>, WaitRow> waits;
   std::map<StepName, Brood> broods;
   std::map<ChildName, ChildLine> children;
   std::uint64_t last_number = 0;  // of events, waits, messages and letters

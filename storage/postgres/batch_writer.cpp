@@ -190,7 +190,7 @@ void BatchWriter::want(const Change& change) {
   for (const engine::StepWait& said : change.waits) {
     if (said.children) children_.want_brood(change.job, said.step);
     if (has_no_wait(change, said)) continue;
-    waits_.want(change.job, stored_step(said));
+    waits_.want(change.job, first_slot(said));
     if (!change.hears_letters) events_.want_given(change.job);
     if (!change.hears_letters && !said.key.empty()) events_.want_first(change.job, said.key);
   }

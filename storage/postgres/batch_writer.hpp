@@ -51,13 +51,13 @@ class BatchWriter final : public ExchangeRows {
   std::optional<EventWait> first_wait(const SentEvent& event) override {
     return waits_.first(event);
   }
-  std::optional<std::uint64_t> call_waiting(JobId job, engine::StepIndex step) override {
-    return waits_.call_waiting(job, step);
+  std::optional<std::uint64_t> call_waiting(JobId job, const WaitSlot& slot) override {
+    return waits_.call_waiting(job, slot);
   }
   void begin_wait(const EventWait& wait, const std::string& key) override {
     waits_.begin(wait, key);
   }
-  void end_wait(JobId job, engine::StepIndex step) override { waits_.end(job, step); }
+  void end_wait(JobId job, const WaitSlot& slot) override { waits_.end(job, slot); }
 
   std::optional<Brood> brood(JobId parent, engine::StepIndex step) override {
     return children_.brood(parent, step);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "storage/body_marks.hpp"
+#include "storage/column_forms.hpp"
 
 namespace stepd::storage::postgres {
 namespace {
@@ -32,6 +33,13 @@ engine::JobHead read_head(const Row& row, int first) {
   head.also_needs.assign(std::make_move_iterator(needs.begin() + 1),
                          std::make_move_iterator(needs.end()));
   return head;
+}
+
+KeyHolder read_key_holder(const Row& row, int first) {
+  KeyHolder holder;
+  row.read(first, holder.job.id, holder.job.content.bytes, holder.word, holder.settled_at);
+  holder.settled_at = key_time_of(holder.settled_at);
+  return holder;
 }
 
 EventLine read_event(const Row& row, int first) {

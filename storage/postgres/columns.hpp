@@ -7,6 +7,7 @@
 
 #include "storage/checksums.hpp"
 #include "storage/exchange.hpp"
+#include "storage/key_holder.hpp"
 #include "storage/postgres/connection.hpp"
 
 /// Column lists, each with the function that reads it from column `first` on. The lists name their
@@ -45,6 +46,9 @@ inline constexpr std::string_view head_columns =
     "job.word, job.due, job.wait, job.attention, job.settled_at, job.priority, job.target, "
     "job.needs";
 [[nodiscard]] engine::JobHead read_head(const Row& row, int first = 0);
+
+/// Reads a key's job, content, word and `settled_at`.
+[[nodiscard]] KeyHolder read_key_holder(const Row& row, int first = 0);
 
 inline constexpr std::string_view event_columns =
     "event.number, event.id, event.key, event.data, event.at, event.addressee, event.given_to, "

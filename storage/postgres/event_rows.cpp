@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "storage/column_forms.hpp"
 #include "storage/postgres/columns.hpp"
 
 namespace stepd::storage::postgres {
@@ -103,6 +104,10 @@ WaitRows::WaitRows(RowBuffer& buffer, JobRows& jobs)
                 read_oldest(oldest, row);
               }) {}
 
+WaitRows::Place WaitRows::place_of(JobId job, const WaitSlot& slot) {
+  return {job, wait_step_column(slot)};
+}
+
 WaitRows::Wait WaitRows::read_wait(const Row& row, int first) {
   Wait wait;
   row.read(first, wait.call, wait.number, wait.tenant, wait.key, wait.outermost);
@@ -127,7 +132,9 @@ std::optional<EventWait> WaitRows::first(const SentEvent& event) {
   while (const std::optional<Oldest> oldest = oldest_.get(queue)) {
     const auto [job, step] = oldest->place;
     const std::optional<Wait>& wait = waits_.get(oldest->place);
-    if (wait && wait->number == oldest->number) return EventWait{job, step, wait->call};
+    if (wait && wait->number == oldest->number) {
+      return EventWait{job, wait_slot_of(step), wait->call};
+    }
     oldest_.refresh([this](const Queue& any) { return names_ended_wait(any); });
   }
   return std::nullopt;
@@ -140,15 +147,15 @@ bool WaitRows::names_ended_wait(const Queue& queue) {
   return wait == nullptr || !*wait || (*wait)->number != (*oldest)->number;
 }
 
-std::optional<std::uint64_t> WaitRows::call_waiting(JobId job, engine::StepIndex step) {
-  const std::optional<Wait>& wait = waits_.get({job, step});
+std::optional<std::uint64_t> WaitRows::call_waiting(JobId job, const WaitSlot& slot) {
+  const std::optional<Wait>& wait = waits_.get(place_of(job, slot));
   return wait ? std::optional(wait->call) : std::nullopt;
 }
 
 void WaitRows::begin(const EventWait& wait, const std::string& key) {
   const JobRow* job = jobs_.find(wait.job);
   if (job == nullptr) return;
-  const Oldest added{{wait.job, wait.step}, buffer_.next_number()};
+  const Oldest added{place_of(wait.job, wait.slot), buffer_.next_number()};
   waits_.put(added.place, Wait{wait.call, added.number, job->tenant, key, job->outermost});
   if (key.empty()) return;
   // The wait is the newest, so it changes only the answers that had none.
@@ -284,7 +291,7 @@ void EventRows::give(Number number, const EventWait& to) {
   std::optional<Event>& event = events_.edit(number);
   if (!event) return;
   event->line.given_to = to.job;
-  event->step = to.step;
+  event->step = to.slot.step;
   event->call = to.call;
   if (std::set<Number>* given = given_.peek(to.job)) given->insert(number);
 }

@@ -20,13 +20,13 @@ class WaitRows {
  public:
   WaitRows(RowBuffer& buffer, JobRows& jobs);
 
-  void want(JobId job, engine::StepIndex step) { waits_.want({job, step}); }
+  void want(JobId job, const WaitSlot& slot) { waits_.want(place_of(job, slot)); }
   void want_first(const SentEvent& event) { oldest_.want(queue_of(event)); }
 
   [[nodiscard]] std::optional<EventWait> first(const SentEvent& event);
-  [[nodiscard]] std::optional<std::uint64_t> call_waiting(JobId job, engine::StepIndex step);
+  [[nodiscard]] std::optional<std::uint64_t> call_waiting(JobId job, const WaitSlot& slot);
   void begin(const EventWait& wait, const std::string& key);
-  void end(JobId job, engine::StepIndex step) { waits_.put({job, step}, std::nullopt); }
+  void end(JobId job, const WaitSlot& slot) { waits_.put(place_of(job, slot), std::nullopt); }
 
   /// Saves a lookup: a job that has just been inserted does not wait.
   void note_new(JobId job) { waits_.learn({job, 0}, std::nullopt); }
@@ -41,7 +41,7 @@ class WaitRows {
     std::string key{};
     std::optional<JobId> outermost{};
   };
-  using Place = std::tuple<JobId, engine::StepIndex>;
+  using Place = std::tuple<JobId, engine::StepIndex>;  // These are the columns job and step.
   using Queue = std::tuple<std::string, std::string, std::optional<JobId>>;  // tenant, key, job
   struct Oldest {
     Place place{};
@@ -51,6 +51,7 @@ class WaitRows {
   [[nodiscard]] static Queue queue_of(const SentEvent& event) {
     return {event.tenant, event.key, event.job};
   }
+  [[nodiscard]] static Place place_of(JobId job, const WaitSlot& slot);
   [[nodiscard]] static Wait read_wait(const Row& row, int first);
   [[nodiscard]] bool names_ended_wait(const Queue& queue);
   void read_oldest(std::optional<Oldest>& oldest, const Row& row);

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <string>
 
+#include "storage/column_forms.hpp"
 #include "storage/job_streams.hpp"
-#include "storage/key_holder.hpp"
 #include "storage/storable.hpp"
 
 namespace stepd::storage::postgres {
@@ -146,7 +146,7 @@ void JobRemoval::remove(JobId id, TimePoint at) {
   rows_removed_ += ties_.get(id).rows + static_cast<std::int64_t>(job->last_row) + 2;
   if (!job->key.empty()) {
     settle_key_.add(job->tenant, job->key, id, job->head.word,
-                    key_time(job->key, job->head.settled_at.value_or(at)));
+                    key_time_column(job->key, job->head.settled_at.value_or(at)));
   }
   if (job->has_log) {
     rows_removed_ += log_rows(id);

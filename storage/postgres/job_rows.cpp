@@ -107,12 +107,6 @@ JobRow read_job_row(const Row& row, int first) {
   return job;
 }
 
-KeyHolder read_newest_of_key(const Row& row, int first) {
-  KeyHolder holder;
-  row.read(first, holder.job.id, holder.job.content.bytes, holder.word, holder.settled_at);
-  return holder;
-}
-
 /// All hosts and versions must agree on this number.
 std::int32_t lock_of_key(const std::string& key) {
   return static_cast<std::int32_t>(engine::Checksum().add(key).value());
@@ -164,7 +158,7 @@ JobRows::JobRows(RowBuffer& buffer)
           },
           [this](JobId id, std::optional<JobRow>& row) { write(id, row); }),
       key_locks_(buffer, key_lock, read_column),
-      keys_(buffer, newest_job_of_key, read_by(read_newest_of_key)),
+      keys_(buffer, newest_job_of_key, read_by(read_key_holder)),
       expired_keys_(buffer, expired_key, read_column),
       checkpoints_(
           buffer, short_checkpoint,

@@ -100,7 +100,7 @@ void CachedLetters::want_message(const std::string& tenant, const std::string& i
 void CachedLetters::want_instance(JobId instance) {
   jobs_.want(instance);
   jobs_.want_saga_state(instance);
-  waits_.want(instance, 0);
+  waits_.want(instance, {.step = 0});
   inboxes_.want(instance);
 }
 

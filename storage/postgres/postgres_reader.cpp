@@ -195,8 +195,7 @@ std::optional<Duplicate> PostgresReader::job_of_key(const std::string& tenant,
                                                     const engine::SubmitKey& key, TimePoint now) {
   const postgres::Rows found = source_.query(postgres::select_key_line, tenant, key.key);
   if (found.empty()) return std::nullopt;
-  KeyHolder holder;
-  found.front().read(0, holder.job.id, holder.job.content.bytes, holder.word, holder.settled_at);
+  KeyHolder holder = postgres::read_key_holder(found.front());
   if (gives_way(holder, key, now)) return std::nullopt;
   return std::move(holder.job);
 }

@@ -7,8 +7,8 @@
 #include <string>
 #include <string_view>
 
+#include "storage/column_forms.hpp"
 #include "storage/expired_ids.hpp"
-#include "storage/key_holder.hpp"
 #include "storage/postgres/batch_writer.hpp"
 #include "storage/postgres/transaction.hpp"
 

@@ -1,6 +1,7 @@
 #include "storage/sqlite/exchange_rows.hpp"
 
 #include "storage/checksums.hpp"
+#include "storage/column_forms.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -154,7 +155,7 @@ class Written final : public ExchangeRows {
   }
 
   void give(EventNumber event, const EventWait& to) override {
-    give_.run(to.job.value, std::int64_t{to.step}, static_cast<std::int64_t>(to.call),
+    give_.run(to.job.value, std::int64_t{to.slot.step}, static_cast<std::int64_t>(to.call),
               column(event));
   }
 
@@ -175,27 +176,28 @@ class Written final : public ExchangeRows {
                            : first_wait_.query(event.tenant, event.key);
     if (!found.next()) return std::nullopt;
     return EventWait{{found.integer(0)},
-                     static_cast<StepIndex>(found.integer(1)),
+                     wait_slot_of(static_cast<StepIndex>(found.integer(1))),
                      static_cast<std::uint64_t>(found.integer(2))};
   }
 
-  std::optional<std::uint64_t> call_waiting(JobId job, StepIndex step) override {
-    Rows found = call_waiting_.query(job.value, std::int64_t{step});
+  std::optional<std::uint64_t> call_waiting(JobId job, const WaitSlot& slot) override {
+    Rows found = call_waiting_.query(job.value, std::int64_t{wait_step_column(slot)});
     if (!found.next()) return std::nullopt;
     return static_cast<std::uint64_t>(found.integer(0));
   }
 
   void begin_wait(const EventWait& wait, const std::string& key) override {
+    const std::int64_t step = wait_step_column(wait.slot);
     const auto call = static_cast<std::int64_t>(wait.call);
     if (key.empty()) {
-      insert_wait_for_letter_.run(wait.job.value, std::int64_t{wait.step}, call);
+      insert_wait_for_letter_.run(wait.job.value, step, call);
     } else {
-      insert_wait_.run(wait.job.value, std::int64_t{wait.step}, call, key);
+      insert_wait_.run(wait.job.value, step, call, key);
     }
   }
 
-  void end_wait(JobId job, StepIndex step) override {
-    delete_wait_.run(job.value, std::int64_t{step});
+  void end_wait(JobId job, const WaitSlot& slot) override {
+    delete_wait_.run(job.value, std::int64_t{wait_step_column(slot)});
   }
 
   std::optional<Brood> brood(JobId parent, StepIndex step) override {

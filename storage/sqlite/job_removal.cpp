@@ -1,7 +1,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "storage/key_holder.hpp"
+#include "storage/column_forms.hpp"
 #include "storage/sqlite/job_writer.hpp"
 #include "storage/storable.hpp"
 
@@ -35,8 +35,9 @@ void JobWriter::remove(JobId id, TimePoint at) {
     const auto settled_at = gone.maybe_integer(3);
     may_be_kept = has_kept_offset(settled_at) || gone.maybe_integer(4).has_value();
     const auto key = gone.bytes(0);
-    settle_key_.run(gone.integer(2), column(key_time(key, settled_time(settled_at).value_or(at))),
-                    key, gone.bytes(1), id.value);
+    settle_key_.run(gone.integer(2),
+                    column(key_time_column(key, settled_time(settled_at).value_or(at))), key,
+                    gone.bytes(1), id.value);
     types_.remove(id, {gone.bytes(5), gone.bytes(1), static_cast<std::int32_t>(gone.integer(6))});
     if (gone.integer(7) != 0) logs_.remove_all(id);
   }

@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-#include "storage/key_holder.hpp"
+#include "storage/column_forms.hpp"
 #include "storage/sqlite/database.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
@@ -25,7 +25,7 @@ ORDER BY job_key.job DESC LIMIT 1)sql";
   if (!found.next()) return std::nullopt;
   return KeyHolder{.job = {{found.integer(0)}, {found.bytes(1)}},
                    .word = word_of(found.integer(2)),
-                   .settled_at = time_of(found.maybe_integer(3))};
+                   .settled_at = key_time_of(time_of(found.maybe_integer(3)))};
 }
 
 }  // namespace stepd::storage::sqlite

@@ -63,6 +63,22 @@ STORE_TEST_CASE("W2 E2 E3: an event goes to the oldest wait on its key and to no
   CHECK(given(first) == Strings{"2 e1", "1 e2"});
 }
 
+STORE_TEST_CASE("E15: an event for one key of a multi-wait ends its waits for all keys") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  submit(store, epoch, {claimed_job(1), claimed_job(2)});
+  Change for_three = waits(1, "a");
+  for_three.waits[0].multi = stepd::engine::WantedEvents{.keys = {"a", "b", "c"}};
+  change(store, epoch, {for_three, waits(2, "c")});
+
+  const auto result = send(store, epoch, {event("e1", "b"), event("e2", "a"), event("e3", "c")});
+
+  REQUIRE(given(result) == Strings{"1 e1", "2 e3"});
+  CHECK(result.mail[0].posts[0].step == 0);
+  CHECK(result.mail[0].posts[0].call == 1);
+}
+
 STORE_TEST_CASE("W2 E1: an event that nobody waits for is kept and given to the wait that comes") {
   TestType backend;
   Store& store = backend.store();

@@ -8,6 +8,8 @@
 #include <iterator>
 
 #include "model/names.hpp"
+#include "storage/column_forms.hpp"
+#include "storage/sqlite/job_columns.hpp"
 #include "storage/sqlite/schema.hpp"
 #include "tests/storage/backends.hpp"
 
@@ -461,6 +463,44 @@ TEST_CASE("D5: one expiry removes fewer jobs when they have many rows", "[storag
   CHECK(store.expire(epoch, expiry, 10) == 2);
   CHECK(store.expire(epoch, expiry, 10) == 1);
   CHECK(store.expire(epoch, expiry, 10) == 0);
+}
+
+TEST_CASE("E15: the rows of a multi-wait have the steps that 1.4.0 writes", "[storage]") {
+  const TemporaryFolder folder;
+  SqliteStore store{folder.path(), quick_start};
+  const auto epoch = store.acquire();
+  submit(store, epoch, {claimed_job(1)});
+  Change waits = row(1, 2, waiting(std::nullopt));
+  waits.waits = {{.call = 1, .key = "a", .multi = stepd::engine::WantedEvents{{"a", "b", "c"}}}};
+
+  change(store, epoch, {waits});
+
+  Database file{sqlite_file(folder.path()), Database::Access::read};
+  CHECK(file.number("SELECT step FROM wait WHERE key = 'a'") == 0x4000'0300);
+  CHECK(file.number("SELECT step FROM wait WHERE key = 'c'") == 0x4000'0302);
+  CHECK(wait_slot_of(0x4000'0302) == WaitSlot{.multi = MultiWaitKey{.place = 2, .count = 3}});
+}
+
+TEST_CASE("A15: the row of a generated key has the time that 1.4.0 writes", "[storage]") {
+  const TemporaryFolder folder;
+  SqliteStore store{folder.path(), quick_start};
+  const auto epoch = store.acquire();
+  const SubmitKey generated{.key = "auto~" + std::string(32, '1'), .content = content('a')};
+  const SubmitKey chosen{.key = "order", .content = content('a')};
+  const auto done = settled(JobWord::succeeded);
+  submit(store, epoch, {keyed_job(1, generated), keyed_job(2, chosen)});
+
+  change(store, epoch, {row(1, 2, done), row(2, 2, done), removal(1), removal(2)});
+
+  Database file{sqlite_file(folder.path()), Database::Access::read};
+  const auto time_of = [&file](const std::string& key) {
+    const std::string select = "SELECT settled_at FROM job_key WHERE key = '" + key + "'";
+    return sqlite::time_of(file.number(select));
+  };
+  CHECK(time_of(chosen.key) == noon);
+  CHECK(time_of(generated.key) == noon - std::chrono::years(1000));
+  CHECK(key_time_of(time_of(chosen.key)) == noon);
+  CHECK(key_time_of(time_of(generated.key)) == noon);
 }
 
 TEST_CASE("D5: what is kept of many children goes bit by bit after their parent", "[storage]") {

@@ -11,6 +11,7 @@
 #include "host/core/definition/function_job.hpp"
 #include "host/core/definition/reference.hpp"
 #include "host/core/definition/type_settings.hpp"
+#include "model/job_key.hpp"
 
 namespace stepd::schedule {
 namespace {
@@ -161,8 +162,7 @@ engine::Validated placed_under_job(engine::Validated validated) {
 
 /// The content hash is constant, so that a changed job does not make an instant a new one.
 engine::SubmitKey key_within(std::string_view schedule, std::string_view part) {
-  return {.key = std::string("\x1fschedule/").append(schedule).append("/").append(part),
-          .content = {std::string(32, '\0')}};
+  return {.key = engine::key_in_schedule(schedule, part), .content = {std::string(32, '\0')}};
 }
 
 }  // namespace

@@ -17,7 +17,7 @@
 #include "model/cause_digest.hpp"
 #include "model/codec.hpp"
 #include "model/http_connection.hpp"
-#include "storage/key_holder.hpp"
+#include "model/job_key.hpp"
 
 namespace stepd::http {
 namespace {
@@ -157,7 +157,7 @@ Judged judge(engine::ParsedJob parsed, const Rules& rules) {
   engine::JobDefinition& job = validated.definition;
   const std::uint64_t lineage = rules.scope.host.lineage().value;
   const bool derives_keys = rules.derives_keys && !parsed.is_keyed_for_good && !job.key.empty() &&
-                            !storage::is_generated_key(job.key);
+                            !engine::is_generated_key(job.key);
   if (parsed.is_keyed_for_good || derives_keys) {
     job.key_root = engine::root_of_job_key(lineage, rules.tenant, job.key);
   }

@@ -13,10 +13,10 @@
 #include "host/features/routes.hpp"
 #include "host/features/workers/worker_reasons.hpp"
 #include "model/codec.hpp"
+#include "model/job_key.hpp"
 #include "model/name_check.hpp"
 #include "model/names.hpp"
 #include "model/tags.hpp"
-#include "storage/key_holder.hpp"
 #include "storage/pages.hpp"
 #include "storage/survey.hpp"
 
@@ -98,7 +98,7 @@ api::JobLine listed_line(const ListedJob& job) {
   };
   if (!job.summary.empty()) {
     shown.instance = unless_empty(job.instance);
-    shown.generated_key = storage::is_generated_key(line.key);
+    shown.generated_key = engine::is_generated_key(line.key);
   }
   if (job.rerun) shown.rerun = {engine::to_text(job.rerun->job), state_field(job.rerun->word)};
   return shown;

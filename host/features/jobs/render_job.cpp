@@ -9,6 +9,7 @@
 #include "host/core/rules/step_bodies.hpp"
 #include "host/features/jobs/render.hpp"
 #include "host/features/jobs/search/dtm_secrets.hpp"
+#include "model/job_key.hpp"
 #include "model/left_out.hpp"
 #include "model/names.hpp"
 #include "model/tags.hpp"
@@ -230,8 +231,7 @@ std::vector<std::string> ids_of_steps(const engine::JobDefinition& job,
 api::Job shown_job(const JobState& job, engine::JobWord state, const JobKin& kin,
                    std::size_t output_bytes_max) {
   const engine::JobDefinition& definition = *job.definition;
-  // A job from `flow.submit` may have an internal key (H8).
-  const bool has_own_key = !kin.imported_at && !definition.key.starts_with("\x1fsubmit/");
+  const bool has_own_key = !kin.imported_at && !engine::is_key_of_function_submit(definition.key);
   const bool is_flagged = kin.flagged || kin.trouble || job.quarantine ||
                           std::ranges::any_of(job.steps, engine::wants_attention);
   api::Job shown{

@@ -14,6 +14,7 @@
 #include "model/built_in_operation.hpp"
 #include "model/cause_digest.hpp"
 #include "model/codec.hpp"
+#include "model/job_key.hpp"
 #include "model/submit_child.hpp"
 #include "model/tags.hpp"
 
@@ -157,9 +158,9 @@ engine::Outcome FunctionSubmits::submit(const engine::CallRequest& call) const {
     job.key_root =
         engine::cause_digest({"submit", engine::idempotency_key(call, engine::Phase::execute)});
   }
-  // No user can choose a key with a control character.
-  engine::SubmitKey key{.key = job.key.empty() ? "\x1fsubmit/" + job.key_root : job.key,
-                        .content = {plugin::sha256(checked.canonical)}};
+  engine::SubmitKey key{
+      .key = job.key.empty() ? engine::key_of_function_submit(job.key_root) : job.key,
+      .content = {plugin::sha256(checked.canonical)}};
   if (!checked.problems.empty()) {
     const auto first = host_.reader().job_of_key(call.tenant, key, host_.now().wall);
     const bool is_repeated = first && first->content == key.content;
