@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <limits>
 #include <memory>
 #include <optional>
 #include <set>
@@ -189,15 +188,16 @@ class ActiveJob {
   /// Brings the timers in line with the state; spans that have begun go on.
   void reset_timers(Now now, const ClockLeaps& leaps, bool clock_leapt) {
     std::vector<Timer> timers;
-    const auto keep_or_set = [&](std::optional<StepIndex> step, const Due& due) {
+    const auto keep_or_set = [&](Timer::Subject subject, const Due& due) {
       for (const Timer& timer : timers_) {
-        if (timer.step != step || timer.due != due) continue;
+        if (!timer.is_for(subject) || timer.due != due) continue;
         timers.push_back(timer);
         if (clock_leapt || timer.look_at <= now.steady) timers.back().follow(now);
         return;
       }
-      const TimePoint end = leaps.end_of(step ? due : with_delay(state_, due));
-      timers.push_back(Timer::set(step, due, end, now));
+      const bool is_deadline = subject == Timer::Subject(Timer::OfJob::deadline);
+      const TimePoint end = leaps.end_of(is_deadline ? with_delay(state_, due) : due);
+      timers.push_back(Timer::set(subject, due, end, now));
     };
     for (const StepIndex step : state_.progress.active) {
       const StepCondition& condition = state_.steps[step].condition;
@@ -214,13 +214,13 @@ class ActiveJob {
       for (const auto& [step, due] : requests_awaited_at_end(state_)) keep_or_set(step, due);
     }
     if (const auto start = state_.gate ? start_of(state_) : std::nullopt) {
-      keep_or_set(start_timer, *start);
+      keep_or_set(Timer::OfJob::start, *start);
     }
     const auto deadline = deadline_of(state_);
     if (deadline && !state_.backward && !state_.deadline_passed && !state_.settled) {
-      keep_or_set(std::nullopt, {*deadline, *state_.definition->deadline});
+      keep_or_set(Timer::OfJob::deadline, {*deadline, *state_.definition->deadline});
     } else if (deadline && is_overtime_due(state_)) {
-      keep_or_set(std::nullopt, {.at = std::min(*deadline, now.wall)});
+      keep_or_set(Timer::OfJob::deadline, {.at = std::min(*deadline, now.wall)});
     }
     timers_ = std::move(timers);
     if (const auto aside = std::exchange(set_aside_, std::nullopt)) end_span(*aside, now);
@@ -242,15 +242,15 @@ class ActiveJob {
     std::optional<TimePoint> first;
     for (const Timer& timer : timers_) {
       if (!timer.is_over(now)) continue;
-      if (!timer.step) {
+      if (timer.is_for(Timer::OfJob::deadline)) {
         passed.deadline = true;
-      } else if (timer.step == start_timer) {
+      } else if (timer.is_for(Timer::OfJob::start)) {
         passed.start = true;
       } else if (!is_instance(state_)) {
-        passed.steps.push_back(*timer.step);
+        passed.steps.push_back(std::get<StepIndex>(timer.subject));
       } else if (!first || timer.at < *first) {  // of several time-outs one at a time
         first = timer.at;
-        passed.steps = {*timer.step};
+        passed.steps = {std::get<StepIndex>(timer.subject)};
         passed.time_out = timer.due;
       }
     }
@@ -340,7 +340,7 @@ class ActiveJob {
 
   /// The former start time must neither start the job in this turn nor shorten its new delay (K5).
   void forget_start() {
-    std::erase_if(timers_, [](const Timer& timer) { return timer.step == start_timer; });
+    std::erase_if(timers_, [](const Timer& timer) { return timer.is_for(Timer::OfJob::start); });
     set_aside_.reset();
   }
 
@@ -380,13 +380,11 @@ class ActiveJob {
       if (timer.due.span != recorded.span) continue;
       if (!first || timer.due.at < first->due.at) first = &timer;
     }
-    if (first) *first = Timer::set(first->step, first->due, recorded.at, now);
+    if (first) *first = Timer::set(first->subject, first->due, recorded.at, now);
   }
 
   // From the end of one call to the start of the next.
   static constexpr std::size_t entries_usual = 6;
-  // In place of a step, the timer of the job's start time has this (K1).
-  static constexpr StepIndex start_timer = std::numeric_limits<StepIndex>::max();
 
   JobState state_;
   Draft draft_{};

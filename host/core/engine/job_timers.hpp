@@ -1,9 +1,11 @@
 #pragma once
 
 #include <algorithm>
+#include <cstdint>
 #include <optional>
 #include <set>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "model/id.hpp"
@@ -14,16 +16,20 @@ namespace stepd::engine {
 /// One due time of a job, on both clocks: the wall clock's, and when on the steady clock it is to
 /// be looked at. A span goes by the steady clock, whatever the wall clock does; any other by that.
 struct Timer {
-  std::optional<StepIndex> step;  // absent: the job's deadline
-  Due due;                        // as recorded
+  enum class OfJob : std::uint8_t { start, deadline };
+  using Subject = std::variant<StepIndex, OfJob>;
+
+  Subject subject;
+  Due due;  // as recorded
   SteadyPoint look_at{};
   TimePoint at{};  // by the wall clock as it goes now
 
+  [[nodiscard]] bool is_for(Subject other) const { return subject == other; }
   [[nodiscard]] bool is_span() const { return due.span > Duration::zero(); }
 
   /// `end`: when it is due by the wall clock as it goes now.
-  static Timer set(std::optional<StepIndex> step, Due due, TimePoint end, Now now) {
-    Timer timer{step, due, now.steady, end};
+  static Timer set(Subject subject, Due due, TimePoint end, Now now) {
+    Timer timer{subject, due, now.steady, end};
     Duration wait = std::max(Duration::zero(), end - now.wall);
     if (timer.is_span()) wait = std::min(wait, due.span);
     timer.look_at += wait;
