@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"runtime/debug"
 	"strings"
 	"time"
@@ -82,9 +83,16 @@ func (c *Call) success(output any) *result {
 	if reason, hasSpared := c.stopper.state(); hasSpared && reason == StopAbandon {
 		return &result{Outcome: "cancelled"}
 	}
-	text, err := encodeWithin("the output", output, c.limits().Output)
+	text, err := encodeWithin("the output", output, math.MaxInt)
 	if err != nil {
 		return c.badAnswer(err)
+	}
+	if limit := c.limits().Output; len(text) > limit {
+		answer := c.badAnswer(Fail("bad_output", "the output has %d bytes, and the limit is %d. The "+
+			"step has had its effect, so do not retry it: resolve it with a smaller output",
+			len(text), limit))
+		answer.Code = "output_too_large"
+		return answer
 	}
 	return &result{Outcome: "succeeded", Output: text}
 }
@@ -179,7 +187,7 @@ func (c *Call) end(answer *result, duration time.Duration) []byte {
 	if sharesFiles {
 		shareFiles(c.Folder)
 	}
-	line, err := encodeWithin("the result", answer, max(c.limits().Frame, 8*textBytesMax))
+	line, err := encodeWithin("the result", answer, max(c.limits().Line, 8*textBytesMax))
 	if err != nil {
 		return c.end(c.badAnswer(err), duration)
 	}

@@ -11,6 +11,10 @@ import (
 // their memory, which cannot be measured.
 const cachedBytesMax = 128 << 20
 
+// A function counts with at most so many bytes. One with a very long history thus leaves room for
+// small ones, so none displaces it.
+const cachedShareMax = 96 << 20
+
 // A flowCache keeps a worker's blocked functions, so that their next turns need no replay. It is
 // safe for concurrent use.
 type flowCache struct {
@@ -44,7 +48,7 @@ func (c *flowCache) take(key string, next turn) *Flow {
 
 // put keeps a blocked function, and returns the name for its answer.
 func (c *flowCache) put(flow *Flow) string {
-	entry := cachedFlow{flow, rand.Text(), flow.run.bytes}
+	entry := cachedFlow{flow, rand.Text(), min(flow.run.bytes, cachedShareMax)}
 	key := flow.identity.idempotencyKey
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -81,7 +85,7 @@ func (c *flowCache) close() {
 
 func (c *flowCache) trim() {
 	for count := c.byAge.Len(); count > 0; count-- {
-		if !c.isClosed && count <= c.countMax && (c.bytes <= cachedBytesMax || count == 1) {
+		if !c.isClosed && count <= c.countMax && c.bytes <= cachedBytesMax {
 			return
 		}
 		oldest := c.byAge.Front().Value.(cachedFlow)

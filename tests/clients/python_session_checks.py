@@ -34,7 +34,7 @@ class Host:
     def welcome(self, session, **fields):
         self.send({"type": "welcome", "session": session, "lease_ms": 600_000,
                    "features": ["1.5"], "frame_bytes_max": 1 << 24, "output_bytes_max": 1 << 20,
-                   "checkpoint_bytes_max": 1 << 20} | fields)
+                   "message_bytes_max": 1 << 24, "checkpoint_bytes_max": 1 << 20} | fields)
 
     def next(self):
         """Answers pings, and returns the next other message."""

@@ -23,7 +23,7 @@ from case import OutOfTime, require_in_time
 
 Message = dict[str, Any]
 PATIENCE = 60
-UNCOUNTED = {"hello", "welcome", "error", "ping", "pong", "bye"}
+UNCOUNTED = {"hello", "welcome", "error", "ping", "pong", "bye", "fetch", "fragment"}
 TEXT, CLOSE = 1, 8
 
 
@@ -196,6 +196,9 @@ class RawWorker:
     def _read(self, link: WebSocket, closed: threading.Event) -> None:
         with contextlib.suppress(OSError):
             while (frame := link.receive()) is not None:
+                if frame.startswith(b'{"type":"fragment",'):
+                    head, text = frame.split(b"\n")
+                    frame = json.dumps(json.loads(head) | {"text": text.decode()}).encode()
                 for line in frame.split(b"\n"):
                     self._handle(line)
         link.cut()

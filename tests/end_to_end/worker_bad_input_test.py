@@ -114,7 +114,7 @@ def _(daemon):
             ("succeeded", '"output":{"a":1,"a":2}', "bad_output"),
             ("succeeded", '"output":NaN', "bad_output"),
             ("succeeded", f'"output":{"[" * 40_000}{"]" * 40_000}', "bad_output"),
-            ("succeeded", f'"output":{large}', "output_too_big"),
+            ("succeeded", f'"output":{large}', "output_too_large"),
             ("succeeded", '"messages":[{"type":"a.b","body":7}]', "no object"),
             ("succeeded", '"messages":[7]', "JSON object"),
             ("suspended", f'"checkpoint":{large}', "bad_checkpoint"),

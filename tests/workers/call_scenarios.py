@@ -75,7 +75,8 @@ def _(test):
         require(output == value and type(output) is type(value), f"{output!r:.500} came back")
 
 
-@scenario("U8 A10: a result that cannot be recorded parks only its step")
+@scenario("U8 A10: a result that cannot be recorded parks only its step",
+          config="[limits]\noutput_bytes_max = 1048576")
 def _(test):
     test.worker()
     other, bystander = test.begin()

@@ -127,6 +127,7 @@ std::string HostSession::hello() {
       {"pid", own.pid}, {"pid_namespace", own.pid_namespace}, {"boot_id", own.boot_id}};
   const std::scoped_lock lock(shared_.mutex);
   link_ = Link::greeting;
+  replies_.clear();
   greeted_at_ = Clock::now();
   MessageWriter message("hello");
   message.integer("protocol", 1)
@@ -141,6 +142,7 @@ std::string HostSession::hello() {
       .flag("keeps_calls", true)
       .flag("call_leases", true)
       .flag("draining", is_draining_)
+      .flag("fragments", true)
       .flag("runs_plugin", true)
       .json("plugin", shared_.offer.source)
       .json("process", text::text_of(process))
@@ -181,12 +183,18 @@ std::optional<std::string> HostSession::next_frame() {
   if (link_ == Link::down || Clock::now() - std::max(renewed_at_, greeted_at_) > lease_ / 4)
     return std::nullopt;
   if (link_ == Link::greeting) return "";
+  if (!replies_.empty() && !is_ping_due()) {
+    std::string reply = std::move(replies_.front());
+    replies_.pop_front();
+    if (!replies_.empty() || outbox_.has_unsent()) wake();
+    return reply;
+  }
   if (is_done() && outbox_.entries().empty()) {
     end_session();
     return MessageWriter("bye").take();
   }
   std::string frame = outbox_.take_frame();
-  if (outbox_.has_unsent()) wake();
+  if (outbox_.has_unsent() || !replies_.empty()) wake();
   if (!is_ping_due()) return frame;
   // The number of a ping is its time, from which the lease counts once it is answered.
   pinged_at_ = Clock::now();
@@ -198,6 +206,10 @@ std::optional<std::string> HostSession::next_frame() {
 
 void HostSession::receive(std::string_view frame) {
   const std::scoped_lock lock(shared_.mutex);
+  if (const auto fragment = workers::fragment_in(frame)) {
+    frame = {};
+    if (link_ == Link::up) take(*fragment);
+  }
   while (!frame.empty() && link_ != Link::down) {
     const std::string_view line = frame.substr(0, frame.find('\n'));
     frame.remove_prefix(std::min(frame.size(), line.size() + 1));
@@ -205,6 +217,16 @@ void HostSession::receive(std::string_view frame) {
   }
   shared_.steps.dispatch();
   shared_.turns.dispatch();
+}
+
+/// After a broken connection, stepd may repeat the last fragment.
+void HostSession::take(const workers::Fragment& fragment) {
+  if (fragment.from > incomplete_.size()) workers::reject_field("from", "the next byte");
+  incomplete_.reserve(fragment.message_bytes);
+  incomplete_.erase(fragment.from).append(fragment.text);
+  if (!fragment.is_last()) return replies_.push_back(MessageWriter("fetch").take());
+  take(std::exchange(incomplete_, {}));
+  pinged_at_ = {};  // stepd keeps the message in memory until a ping acknowledges it.
 }
 
 void HostSession::take(std::string_view line) {
@@ -218,7 +240,14 @@ void HostSession::take(std::string_view line) {
     shared_.update_kill_timer();
     return outbox_.acknowledge(message.required("received"));
   }
+  if (type == "fetch") {
+    return replies_.push_back(
+        workers::frame_of(workers::fragment_of(outbox_.large_result(message.required("call")),
+                                               message.required("from"), message.required("to"))));
+  }
   ++received_;
+  incomplete_.clear();
+  incomplete_.shrink_to_fit();
   if (type == "call") return take_call(message);
   if (type == "drain") {
     is_draining_ = true;
@@ -303,6 +332,7 @@ void HostSession::split_off(const Numbers& calls) {
   old->received_ = received_;
   old->last_call_ = last_call_;
   old->outbox_ = outbox_.about(calls);
+  old->incomplete_ = std::exchange(incomplete_, {});
   for (const std::uint64_t number : calls) {
     auto call = calls_.extract(number);
     if (!call) continue;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <condition_variable>
+#include <deque>
 #include <filesystem>
 #include <functional>
 #include <mutex>
@@ -13,6 +14,7 @@
 #include "host/core/runtime/work_floor.hpp"
 #include "host/executors/plugin_worker/call_threads.hpp"
 #include "host/executors/plugin_worker/outbox.hpp"
+#include "host/executors/workers/fragments.hpp"
 #include "host/executors/workers/message.hpp"
 #include "model/plugin_grants.hpp"
 
@@ -139,6 +141,7 @@ class HostSession {
   using Numbers = std::set<std::uint64_t>;
 
   void take(std::string_view line);
+  void take(const workers::Fragment& fragment);
   void take_welcome(const workers::Message& welcome);
   void take_error(const workers::Message& error);
   void take_call(const workers::Message& message);
@@ -166,6 +169,8 @@ class HostSession {
   std::size_t offered_slots_ = shared_.offer.slots;
   std::string sent_refusals_;
   Outbox outbox_;
+  std::string incomplete_;           // These are the fragments of stepd's next message so far.
+  std::deque<std::string> replies_;  // These uncounted frames go before all others.
   std::map<std::uint64_t, SharedCall> calls_;
 };
 

@@ -110,7 +110,9 @@ void AdoptionTable::take(engine::BoxedCall request) {
   hub_.tasks.put(
       [this, adoption, id,
        call = PreparedCall{.request = std::move(request)}]() mutable -> TaskThreads::Completion {
-        const bool has_secrets = !prepare(call, hub_.at, hub_.settings.limits);
+        // Only the digest needs the arguments, so no budget delays the worker's welcome.
+        const bool has_secrets = call.request->secrets.empty() || !fill_in(call, hub_.at);
+        call.request->args = {};
         return [this, adoption, id, has_secrets, prepared = std::move(call)]() mutable {
           Candidate& candidate = adoption->candidates.at(id);
           if (has_secrets && prepared.secrets_digest == candidate.named.ticket.secrets_digest) {

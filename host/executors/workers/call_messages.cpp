@@ -99,7 +99,10 @@ std::optional<engine::Outcome> take_turn(plugin::CallAnswer& answer, const Messa
   const std::string_view turn = request.is_function ? result.json_unless_null("workflow") : "";
   if (turn.empty() || answer.set_turn(plugin::lend(turn)) == STEPD_OK) return std::nullopt;
   const auto fault = text::find_fault(turn, plugin::call_limits::turn_depth_max);
-  const std::string fact = fault ? fault->message : "they must be an object of at most 16 MiB";
+  const std::string fact = fault ? fault->message
+                                 : "they must be an object of at most " +
+                                       std::to_string(plugin::call_limits::turn_bytes_max >> 20U) +
+                                       " MiB";
   return engine::Outcome{.kind = OutcomeKind::retry,
                          .error = {.code = "bad_operation",
                                    .message = "the function's operations cannot be recorded: " +
@@ -235,8 +238,11 @@ void add_plugin_fields(MessageWriter& call, const engine::CallRequest& request) 
 std::string call_message(const engine::CallRequest& request, const Placement& placement,
                          engine::TimePoint now) {
   constexpr std::size_t usual_bytes = 448;
+  const std::size_t data_bytes =
+      request.args.view().size() + request.own_output.view().size() + request.turn.view().size();
   const std::string key = engine::idempotency_key(request, request.phase);
-  MessageWriter call("call", usual_bytes + request.args.view().size());
+  // The margin keeps a large text from being copied for its last fields.
+  MessageWriter call("call", usual_bytes + data_bytes + data_bytes / 8);
   call.integer("call", placement.number)
       .string("phase", engine::name_of(request.phase))
       .string("step_type", request.type)
@@ -314,6 +320,10 @@ engine::Outcome outcome_of(const Message& result, const engine::CallRequest& req
   }
   reject_field("outcome", "an outcome of the worker protocol");
 } catch (const BadMessage& error) {
+  return bad_result(error, request);
+}
+
+engine::Outcome bad_result(const BadMessage& error, const engine::CallRequest& request) {
   return {.kind = OutcomeKind::bad_answer,
           .error = {"bad_answer",
                     "the result of " + request.type + " cannot be recorded: " +

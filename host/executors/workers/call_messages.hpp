@@ -42,6 +42,9 @@ struct Placement {
 [[nodiscard]] engine::Outcome outcome_of(const Message& result, const engine::CallRequest& request,
                                          const engine::Limits& limits, engine::TimePoint now);
 
+[[nodiscard]] engine::Outcome bad_result(const BadMessage& error,
+                                         const engine::CallRequest& request);
+
 /// Reads the `jobs` of an `ask` into the outcome's spawns, or returns one that parks the step (W3).
 [[nodiscard]] engine::Outcome jobs_of_checkpoint(std::string_view jobs,
                                                  const engine::CallRequest& request,

@@ -12,6 +12,7 @@ namespace {
 /// Quick calls take no room from the others, which the worker starts first.
 bool has_room(Session& session, const engine::CallRequest& request) {
   if (!session.takes_calls() || session.channel.bytes() > unacknowledged_bytes_max) return false;
+  if (session.channel.is_behind()) return false;
   if (request.is_suspect) {
     const std::size_t reserve = request.uses_turn_slot ? session.suspects_reserve() : 0;
     if (session.suspect_calls >= session.suspects_max() + reserve) return false;

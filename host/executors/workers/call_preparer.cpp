@@ -42,6 +42,16 @@ bool is_no_json(std::string_view checkpoint) {
 
 }  // namespace
 
+engine::Outcome outcome_of_trouble(const std::exception& error, engine::Phase phase) {
+  if (const auto* damage = dynamic_cast<const engine::DamagedRecord*>(&error)) {
+    return engine::outcome_of_damage(*damage, phase);
+  }
+  return {.kind = engine::OutcomeKind::not_started,
+          .error = {"host_trouble",
+                    std::string("the host could not prepare the call: ") + error.what()},
+          .retry_after = std::chrono::seconds(1)};
+}
+
 bool prepare_from_memory(PreparedCall& call, const Surroundings& at, const engine::Limits& limits) {
   engine::CallRequest& request = *call.request;
   if (!request.secrets.empty() || (request.has_blobs && !request.flow_records)) return false;
@@ -55,36 +65,45 @@ bool prepare_from_memory(PreparedCall& call, const Surroundings& at, const engin
 std::optional<engine::Outcome> prepare(PreparedCall& call, const Surroundings& at,
                                        const engine::Limits& limits) try {
   engine::CallRequest& request = *call.request;
-  if (request.is_function && !request.is_adopted) {
+  if (call.turn) return std::nullopt;
+  if (request.is_function) {
     call.turn = turn_for(request, at, limits);
-    if (auto outcome = call.turn->begin()) return outcome;
+    if (auto outcome = call.turn->begin()) {
+      values::attach_cutter(at.host.large_values(), request, *outcome);
+      return outcome;
+    }
     request.turn = call.turn->json();
-  } else if (request.has_blobs && !request.is_adopted) {
+  } else if (request.has_blobs) {
     load_checkpoints(at.sink, call);
   }
-  if (is_no_json(request.checkpoint) || is_no_json(call.execute_checkpoint)) {
-    return engine::Outcome{
-        .kind = engine::OutcomeKind::bad_answer,
-        .error = {"bad_checkpoint",
-                  "a plugin has saved the step's checkpoint, which is not JSON and cannot go to a "
-                  "worker; load that plugin again, then retry the step"}};
-  }
-  if (request.secrets.empty()) return std::nullopt;
-  auto filled = at.secrets.fill(request);
-  if (auto* outcome = std::get_if<engine::Outcome>(&filled)) return std::move(*outcome);
-  auto& [args, given] = std::get<runtime::CallSecrets::Filled>(filled);
-  request.args = std::move(args);
-  call.secrets = std::move(given);
-  call.secrets_digest = digest_of_arguments(request.args.view());
-  return std::nullopt;
-} catch (const engine::DamagedRecord& damage) {
-  return engine::outcome_of_damage(damage, call.request->phase);
-} catch (const std::exception& error) {
+  if (!is_no_json(request.checkpoint) && !is_no_json(call.execute_checkpoint)) return std::nullopt;
   return engine::Outcome{
-      .kind = engine::OutcomeKind::not_started,
-      .error = {"host_trouble",
-                std::string("the host could not prepare the call: ") + error.what()},
-      .retry_after = std::chrono::seconds(1)};
+      .kind = engine::OutcomeKind::bad_answer,
+      .error = {"bad_checkpoint",
+                "a plugin has saved the step's checkpoint, which is not JSON and cannot go to a "
+                "worker; load that plugin again, then retry the step"}};
+} catch (const std::exception& error) {
+  return outcome_of_trouble(error, call.request->phase);
+}
+
+/// The digest is taken before the schema adds defaults, which a host that adopts the call may lack.
+std::optional<engine::Outcome> fill_in(PreparedCall& call, const Surroundings& at) try {
+  engine::CallRequest& request = *call.request;
+  if (values::needs_filling(request)) {
+    call.large_values = std::make_shared<values::CallValues>(at.host.large_values(), request);
+    request.args = call.large_values->filled(request.args);
+  }
+  if (!request.secrets.empty()) {
+    auto filled = at.secrets.fill(request);
+    if (auto* outcome = std::get_if<engine::Outcome>(&filled)) return std::move(*outcome);
+    auto& [args, given] = std::get<runtime::CallSecrets::Filled>(filled);
+    request.args = std::move(args);
+    call.secrets = std::move(given);
+    call.secrets_digest = digest_of_arguments(request.args.view());
+  }
+  return call.large_values && !request.is_adopted ? call.large_values->fill(request) : std::nullopt;
+} catch (const std::exception& error) {
+  return outcome_of_trouble(error, call.request->phase);
 }
 
 }  // namespace stepd::workers

@@ -27,16 +27,43 @@ using engine::StopCause;
 
 constexpr std::size_t open_asks_max = 1000;
 constexpr std::size_t open_wakes_max = 1000;
+constexpr std::size_t answer_head_bytes_max = 100;
 constexpr std::size_t log_bytes_per_second = 1'000'000;
 constexpr std::size_t log_line_bytes_min = 1000;  // A shorter line counts as this long.
 constexpr double duration_us_max = 1e15;
 constexpr engine::Duration process_start_max = std::chrono::minutes(1);
 
-engine::Outcome call_too_large(std::size_t bytes) {
-  return {.kind = OutcomeKind::bad_answer,
-          .error = {"call_too_large", "the call has " + std::to_string(bytes) +
-                                          " bytes, and a worker takes at most " +
-                                          std::to_string(frame_bytes_max) + "; pass less data"}};
+engine::Error call_too_large(const std::string& what, std::size_t bytes, const Hello& worker) {
+  return {"call_too_large",
+          what + " has " + std::to_string(bytes) + " bytes, and the worker " + worker.name +
+              " takes at most " + std::to_string(worker.message_bytes_max()) +
+              (worker.has_fragments ? "; pass less data"
+                                    : "; upgrade its stepd package, then retry the step")};
+}
+
+engine::Error output_too_large(const std::string& fact) {
+  return {"output_too_large", fact +
+                                  ". The step has had its effect, so do not retry it: resolve it "
+                                  "with a smaller output"};
+}
+
+/// A worker without fragments refuses an output in words of its own, which name the limit.
+void advise_upgrade(engine::Outcome& outcome, const Hello& worker, const engine::Limits& limits) {
+  const std::size_t told = worker.output_bytes_max(limits);
+  if (outcome.kind != OutcomeKind::bad_answer || worker.has_fragments ||
+      told == limits.output_bytes_max || !outcome.error.message.contains(std::to_string(told))) {
+    return;
+  }
+  outcome.error = output_too_large(outcome.error.message);
+  outcome.error.message += ". For larger outputs, upgrade the worker's stepd package";
+}
+
+std::string history_answer(std::uint64_t call, std::uint64_t ask, std::string_view history) {
+  return MessageWriter("answer", history.size() + answer_head_bytes_max)
+      .integer("call", call)
+      .integer("ask", ask)
+      .json("history", history)
+      .take();
 }
 
 void add_sends(const Call& call, std::vector<engine::Spawn>& spawns,
@@ -79,9 +106,21 @@ CallTable::CallTable(const Surroundings& surroundings, const Settings& settings,
       tasks_(tasks),
       on_saved_(std::move(on_saved)) {}
 
-std::uint64_t CallTable::post(Session& session, std::string message) {
+std::uint64_t CallTable::post(Session& session, std::string message,
+                              plugin::ByteBudget::Lease memory) {
   pending_.unflushed.insert(&session);
-  return session.channel.post(std::move(message));
+  return session.channel.post(std::move(message), for_a_while(std::move(memory)));
+}
+
+LeasedMemory CallTable::for_a_while(plugin::ByteBudget::Lease memory) const {
+  return {.lease = std::move(memory), .until = now_.steady + settings_.lease / 2};
+}
+
+/// A call that was detached may be adopted again, with another request.
+Call* CallTable::find(const engine::CallRequest& request) {
+  const auto found = calls_.find(request.id);
+  const bool is_it = found != calls_.end() && found->second.request.get() == &request;
+  return is_it ? &found->second : nullptr;
 }
 
 void CallTable::send(PreparedCall prepared, const Pools& pools) {
@@ -105,11 +144,15 @@ void CallTable::send(PreparedCall prepared, const Pools& pools) {
     placement.ticket = ticket_text({request.id, request.session_token, prepared.secrets_digest});
   }
   std::string message = call_message(request, placement, now_.wall);
-  if (message.size() > frame_bytes_max) {
-    return pending_.reports.push_back({request.id, call_too_large(message.size())});
+  if (message.size() > session->hello.message_bytes_max()) {
+    return pending_.reports.push_back(
+        {request.id,
+         {.kind = OutcomeKind::bad_answer,
+          .error = call_too_large("the call", message.size(), session->hello)}});
   }
+  auto memory = std::move(prepared.memory);
   Call& call = add(std::move(prepared), *session, ++session->last_call);
-  call.message = post(*session, std::move(message));
+  call.message = call.awaited_message = post(*session, std::move(message), std::move(memory));
   call.awaits_process = placement.is_isolated;
   session->last_turn = ++turns_;
   if (session->health->call_sent(request, now_.steady)) pending_.members_may_differ = true;
@@ -139,8 +182,9 @@ void CallTable::adopt(PreparedCall prepared, Session& session, const NamedCall& 
 
 Call& CallTable::add(PreparedCall prepared, Session& session, std::uint64_t number) {
   engine::CallRequest& request = *prepared.request;
-  // A running call needs neither, and they may be large.
+  // A running call needs none of these, and they may be large.
   request.args = {};
+  request.own_output = {};
   request.turn = {};
   const bool has_checkpoint = !request.checkpoint.empty();
   std::string().swap(request.checkpoint);
@@ -156,7 +200,8 @@ Call& CallTable::add(PreparedCall prepared, Session& session, std::uint64_t numb
             .beat_at = now_.steady,
             .checkpoints = {.seen = {.has_begun_at_checkpoint = has_checkpoint}},
             .turn = std::move(prepared.turn),
-            .began_at = now_.steady};
+            .began_at = now_.steady,
+            .large_values = std::move(prepared.large_values)};
   engine::assert_that(!calls_.contains(request.id), request.id.job, "a call is in one session");
   Call& call = calls_.emplace(request.id, std::move(sent)).first->second;
   call.counter.begin();
@@ -204,8 +249,9 @@ void CallTable::stop(Call& call, StopCause cause) {
   call.has_overrun = cause == StopCause::timed_out || cause == StopCause::silent;
   // The protocol has no word for a check-back that has become needless.
   const auto reason = engine::name_of(cause == StopCause::submitted ? StopCause::cancel : cause);
-  post(call.session,
-       MessageWriter("stop").integer("call", call.number).string("reason", reason).take());
+  call.awaited_message =
+      post(call.session,
+           MessageWriter("stop").integer("call", call.number).string("reason", reason).take());
 }
 
 const Call* CallTable::check_times(Session& session) {
@@ -215,6 +261,8 @@ const Call* CallTable::check_times(Session& session) {
   const engine::Duration limit = session.hello.stop_limit;
   // A worker that has just returned first sends the results that it has kept.
   const bool is_away = !session.is_reachable() || now_.steady < session.catches_up_at;
+  session.channel.check_times(now_.steady);
+  fetch_result(session);
   const Call* stubborn = nullptr;
   for (const auto& [number, call] : session.calls) {
     // The call's lease bounds it meanwhile, and a dead worker must not cost it an attempt (U15).
@@ -224,6 +272,11 @@ const Call* CallTable::check_times(Session& session) {
       continue;
     }
     save_next(*call);
+    if (call->large_result) continue;
+    if (call->awaits_memory || session.channel.holds_back(call->awaited_message)) {
+      call->began_at = call->beat_at = now_.steady;
+      if (call->stopped_at) call->stopped_at = now_.steady;
+    }
     if (!call->stopped_at) check_overrun(*call);
     const engine::Duration ignored_for = now_.steady - call->stopped_at.value_or(now_.steady);
     if (!session.hello.keeps_stuck_calls) {
@@ -288,34 +341,134 @@ void CallTable::take_wake(const Session& session, const Message& wake) {
 
 void CallTable::receive(Session& session, std::string_view type, const Message& message) {
   if (type == "wake") return take_wake(session, message);
-  if (type != "result" && type != "beat" && type != "ask" && type != "log" && type != "started" &&
+  const bool is_result = type == "result" || type == "large_result";
+  if (!is_result && type != "beat" && type != "ask" && type != "log" && type != "started" &&
       type != "chunk")
     return;
   const auto found = session.calls.find(message.required("call"));
-  Call* call = found == session.calls.end() ? nullptr : found->second;
+  const bool has_ended = found == session.calls.end() || found->second->large_result;
+  Call* call = has_ended ? nullptr : found->second;
   if (type == "ask") return take_ask(session, call, message);
   if (call == nullptr) return;
-  if (type == "result") return take_result(*call, message);
+  if (is_result) return take_result(*call, message, type == "result");
   if (type == "beat") return take_beat(*call, message);
   if (type == "log") return take_log(*call, message);
   if (type == "chunk") return take_chunk(*call, message);
   if (std::exchange(call->awaits_process, false)) call->began_at = call->beat_at = now_.steady;
 }
 
-void CallTable::take_result(Call& call, const Message& result) {
+void CallTable::take_result(Call& call, const Message& message, bool is_whole) {
+  Session& session = call.session;
   // A result proves that its call has arrived, long before the next ping does.
-  call.session.channel.acknowledge(call.message);
-  if (call.session.hello.has_call_leases) call.session.receipts.hold(call.request->id);
+  session.channel.acknowledge(call.message);
+  const std::size_t bytes = is_whole ? message.line().size() : message.required("bytes", 1);
+  const bool is_small = is_whole && bytes <= whole_bytes_max;
+  if (session.hello.has_call_leases || !is_small) session.receipts.hold(call.request->id);
+  if (is_small) {
+    return finish_with(
+        call, message,
+        runtime::without_secrets(outcome_of(message, *call.request, settings_.limits, now_.wall),
+                                 call.secrets));
+  }
+  if (bytes > fragmented_bytes_max) {
+    const std::string fact = "the result has " + std::to_string(bytes) +
+                             " bytes, and the limit is " + std::to_string(fragmented_bytes_max);
+    return finish(call, {.kind = OutcomeKind::bad_answer, .error = output_too_large(fact)},
+                  now_.steady - call.sent_at);
+  }
+  call.large_result = std::make_unique<LargeResult>(
+      LargeResult{.bytes = bytes, .text = std::string(is_whole ? message.line() : "")});
+  session.large_results.push_back(call.number);
+  fetch_result(session);
+}
+
+/// Does what is due for the session's first large result. The worker keeps the others meanwhile.
+void CallTable::fetch_result(Session& session) {
+  using enum LargeResult::Stage;
+  auto& queue = session.large_results;
+  while (!queue.empty() && !session.calls.contains(queue.front())) queue.pop_front();
+  if (queue.empty()) return;
+  Call& call = *session.calls.at(queue.front());
+  LargeResult& result = *call.large_result;
+  if (result.stage == queued) {
+    result.stage = awaiting_memory;
+    const auto task = [this, request = call.request](plugin::ByteBudget::Lease memory) {
+      return [this, request, memory = std::move(memory)]() mutable {
+        Call* waiter = find(*request);
+        if (waiter == nullptr) return;
+        waiter->large_result->stage = arriving;
+        waiter->large_result->memory = for_a_while(std::move(memory));
+        fetch_result(waiter->session);
+      };
+    };
+    return tasks_.put_leased(at_.host.large_values().incoming(), result.bytes, task);
+  }
+  if (result.stage != arriving) return;
+  if (result.text.size() == result.bytes) {
+    queue.pop_front();
+    read_large_result(call);
+    return fetch_result(session);
+  }
+  result.memory.check_time(now_.steady);
+  Connection* connection = session.connection;
+  if (connection == nullptr || std::exchange(connection->awaits_fragment, true)) return;
+  result.text.reserve(result.bytes);
+  connection->link->send(MessageWriter("fetch")
+                             .integer("call", call.number)
+                             .integer("from", result.text.size())
+                             .integer("to", result.text.size() + connection->fetching.bytes())
+                             .take());
+}
+
+void CallTable::receive(Session& session, const Fragment& fragment) {
+  if (!std::exchange(session.connection->awaits_fragment, false)) {
+    throw BadMessage("it sends a fragment that stepd has not fetched");
+  }
+  const auto found =
+      session.calls.find(session.large_results.empty() ? 0 : session.large_results.front());
+  LargeResult* result = found == session.calls.end() ? nullptr : found->second->large_result.get();
+  if (result == nullptr || fragment.from != result->text.size() ||
+      fragment.message_bytes != result->bytes) {
+    throw BadMessage("it sends another fragment than stepd has fetched");
+  }
+  result->text += fragment.text;
+  if (!fragment.is_last()) session.connection->fetching.note_crossing(now_.steady, settings_.lease);
+  fetch_result(session);
+}
+
+/// A task parses, checks and blots the result, which takes too long for the hub's lock.
+void CallTable::read_large_result(Call& call) {
+  tasks_.put([this, request = call.request, secrets = call.secrets, now = now_.wall,
+              line = text::JsonText(std::move(call.large_result->text)),
+              memory = std::move(call.large_result->memory.lease)]() -> TaskThreads::Completion {
+    Message result("{}");
+    engine::Outcome outcome;
+    try {
+      result = Message(line.view());
+      outcome =
+          runtime::without_secrets(outcome_of(result, *request, settings_.limits, now), secrets);
+    } catch (const BadMessage& error) {
+      outcome = bad_result(error, *request);
+    }
+    outcome.memory = memory;
+    // The message has views of the line, which therefore stays with it.
+    return [this, request, line, result, outcome = std::move(outcome)]() mutable {
+      if (Call* ended = find(*request)) finish_with(*ended, result, std::move(outcome));
+    };
+  });
+}
+
+void CallTable::finish_with(Call& call, const Message& result, engine::Outcome outcome) {
   if (!take_checkpoint(call, result) && !call.fault && result.json("outcome") == R"("succeeded")") {
     take_sends(call, result.json_unless_null("pending"));
   }
   const bool is_isolated = call.request->is_suspect && call.session.hello.isolated_slots != 0;
   const auto death = read_death(result, {is_isolated, call.stop_cause}, at_.secrets);
-  if (death) log_death(call, *death);
-  engine::Outcome outcome =
-      death ? death->outcome
-            : runtime::without_secrets(
-                  outcome_of(result, *call.request, settings_.limits, now_.wall), call.secrets);
+  if (death) {
+    log_death(call, *death);
+    outcome = death->outcome;
+  }
+  advise_upgrade(outcome, call.session.hello, settings_.limits);
   if (call.fault && !death) outcome = {.kind = OutcomeKind::bad_answer, .error = *call.fault};
   at_.secrets.blot(outcome.error);
   engine::Duration took = now_.steady - call.sent_at;
@@ -379,20 +532,58 @@ void CallTable::take_ask(Session& session, Call* call, const Message& ask) {
 
 void CallTable::read_history(Call& call, std::uint64_t ask, std::string_view operations) {
   call.reads_history = true;
+  call.session.channel.acknowledge(call.message);  // The history may need the call's memory.
   tasks_.put([this, request = call.request, turn = call.turn, ask,
               asked = std::string(operations)]() -> TaskThreads::Completion {
-    return [this, id = request->id, ask, history = turn->history(asked)] {
-      const auto found = calls_.find(id);
-      if (found == calls_.end()) return;
-      Call& asker = found->second;
-      asker.reads_history = false;
-      post(asker.session, MessageWriter("answer")
-                              .integer("call", asker.number)
-                              .integer("ask", ask)
-                              .json("history", history)
-                              .take());
+    const text::JsonText history(turn->history(asked));
+    return [this, request, ask, history] {
+      if (Call* asker = find(*request)) fill_history(*asker, ask, history);
     };
   });
+}
+
+/// A worker that gets no history returns the turn, which is then repeated or parks with its fault.
+void CallTable::fill_history(Call& call, std::uint64_t ask, text::JsonText history) {
+  const std::size_t bytes = engine::whole_size(history.view());
+  const bool needs_memory = bytes > engine::readable_bytes_max;
+  if (bytes + answer_head_bytes_max > call.session.hello.message_bytes_max()) {
+    call.fault = call_too_large("the function's history", bytes, call.session.hello);
+    return send_history(call, history_answer(call.number, ask, {}));
+  }
+  if (!needs_memory && !text::has_stand_in(history.view())) {
+    return send_history(call, history_answer(call.number, ask, history.view()));
+  }
+  values::LargeValues& shared = at_.host.large_values();
+  if (!call.large_values)
+    call.large_values = std::make_shared<values::CallValues>(shared, *call.request);
+  auto task = [this, request = call.request, parts = call.large_values, number = call.number, ask,
+               history = std::move(history)](plugin::ByteBudget::Lease memory) {
+    std::string answer;
+    std::optional<engine::Error> fault;
+    try {
+      answer = history_answer(number, ask, parts->filled(history).view());
+    } catch (const std::exception& error) {
+      const engine::Outcome trouble = outcome_of_trouble(error, request->phase);
+      if (trouble.kind != OutcomeKind::not_started) fault = trouble.error;
+    }
+    return [=, this, answer = std::move(answer), memory = std::move(memory)]() mutable {
+      Call* asker = find(*request);
+      if (asker == nullptr) return;
+      if (fault) asker->fault = fault;
+      if (answer.empty() || (memory && asker->session.channel.is_behind())) {
+        return send_history(*asker, history_answer(number, ask, {}));
+      }
+      send_history(*asker, std::move(answer), std::move(memory));
+    };
+  };
+  call.awaits_memory = needs_memory;
+  if (needs_memory) return tasks_.put_leased(shared.outgoing(), bytes, std::move(task));
+  tasks_.put([task = std::move(task)]() -> TaskThreads::Completion { return task({}); });
+}
+
+void CallTable::send_history(Call& call, std::string answer, plugin::ByteBudget::Lease memory) {
+  call.reads_history = call.awaits_memory = false;
+  call.awaited_message = post(call.session, std::move(answer), std::move(memory));
 }
 
 void CallTable::take_log(Call& call, const Message& line) {
@@ -551,16 +742,28 @@ void CallTable::report(const Call& call, engine::CallReported reported) {
   const bool goes_on = reported.outcome.kind == OutcomeKind::succeeded ||
                        reported.outcome.kind == OutcomeKind::suspended;
   if (call.reads_history && goes_on) reported.outcome = busy_outcome();
-  if (!call.turn || call.reads_history) return pending_.reports.push_back(std::move(reported));
-  if (!std::exchange(pending_.has_run_turn, true)) {
-    if (auto outcome = call.turn->end_from_memory(reported.outcome, worker_of(call.session))) {
-      reported.outcome = *std::move(outcome);
-      return pending_.reports.push_back(std::move(reported));
-    }
+  const auto ready = [this, memory = std::exchange(reported.outcome.memory, {}),
+                      cutter = call.reads_history ? nullptr : call.large_values](
+                         const engine::CallRequest& request, engine::Outcome& outcome) {
+    outcome.cutter = cutter;
+    outcome.memory = memory;
+    values::attach_cutter(at_.host.large_values(), request, outcome);
+  };
+  bool is_complete = !call.turn || call.reads_history;
+  if (!is_complete && !engine::is_large_value(reported.outcome.output.view()) &&
+      !std::exchange(pending_.has_run_turn, true)) {
+    auto outcome = call.turn->end_from_memory(reported.outcome, worker_of(call.session));
+    is_complete = outcome.has_value();
+    if (outcome) reported.outcome = *std::move(outcome);
+  }
+  if (is_complete) {
+    ready(*call.request, reported.outcome);
+    return pending_.reports.push_back(std::move(reported));
   }
   tasks_.put([this, request = call.request, turn = call.turn, worker = worker_of(call.session),
-              reported = std::move(reported)]() mutable -> TaskThreads::Completion {
+              ready, reported = std::move(reported)]() mutable -> TaskThreads::Completion {
     reported.outcome = turn->end(reported.outcome, worker);
+    ready(*request, reported.outcome);
     return [this, reported = std::move(reported)]() mutable {
       pending_.reports.push_back(std::move(reported));
     };

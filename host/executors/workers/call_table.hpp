@@ -34,6 +34,15 @@ struct Checkpoints {
   engine::SendsSeen seen{};
 };
 
+/// A result of more than `whole_bytes_max`, from its announcement until a task has read it (Z6).
+struct LargeResult {
+  enum class Stage : std::uint8_t { queued, awaiting_memory, arriving };
+  std::size_t bytes = 0;
+  std::string text{};  // A worker without fragments has sent all of it at once.
+  Stage stage = Stage::queued;
+  LeasedMemory memory{};
+};
+
 /// A call that was sent to a worker.
 struct Call {
   std::shared_ptr<const engine::CallRequest> request;  // Its unwritten log lines share it.
@@ -58,6 +67,11 @@ struct Call {
   engine::SteadyPoint began_at{};  // Its timeout counts from here.
   bool is_stuck = false;           // Its job was asked for attention (U5).
   bool is_silent = false;          // Its job was asked for attention (A5).
+  std::shared_ptr<values::CallValues> large_values{};  // See PreparedCall.
+  std::unique_ptr<LargeResult> large_result{};
+  /// Its times do not count while this message about it is held back, or awaits its memory.
+  std::uint64_t awaited_message = 0;
+  bool awaits_memory = false;
 
   [[nodiscard]] bool has_own_lease() const { return request->worker_lease != engine::Duration{}; }
 };
@@ -104,9 +118,10 @@ class CallTable {
   bool stop(const engine::CallId& id, engine::StopCause cause);
   /// Tells the workers that may have cached a function that this call rolls it back (H2).
   void forget_function(const engine::CallRequest& rollback, const Pools& pools);
-  /// Takes `result`, `beat`, `ask`, `log`, `started` and `wake`, and ignores other types. Throws
-  /// BadMessage.
+  /// Takes `wake` and the messages about a call, and ignores other types. Throws BadMessage.
   void receive(Session& session, std::string_view type, const Message& message);
+  /// Takes the next part of a large result. Throws BadMessage.
+  void receive(Session& session, const Fragment& fragment);
   void saved(const engine::CallId& id, engine::BlobStatus status);
   /// Stops the session's calls that have overrun. Returns one that has ignored `stop` for too long,
   /// or null (U5).
@@ -119,19 +134,28 @@ class CallTable {
   void lose(Call& call, const std::string& message);
 
  private:
-  std::uint64_t post(Session& session, std::string message);
+  std::uint64_t post(Session& session, std::string message, plugin::ByteBudget::Lease memory = {});
+  [[nodiscard]] LeasedMemory for_a_while(plugin::ByteBudget::Lease memory) const;
+  /// Returns null if the call has left the table.
+  [[nodiscard]] Call* find(const engine::CallRequest& request);
   Call& add(PreparedCall prepared, Session& session, std::uint64_t number);
   void erase(Call& call);
   void turn_away(const engine::CallRequest& request, const Pools& pools);
   void note_health(const Call& call, const engine::Outcome& outcome);
   void stop(Call& call, engine::StopCause cause);
   void check_overrun(Call& call);
-  void take_result(Call& call, const Message& result);
+  void take_result(Call& call, const Message& message, bool is_whole);
+  void fetch_result(Session& session);
+  void read_large_result(Call& call);
+  /// The outcome is what the result says, without the call's secrets.
+  void finish_with(Call& call, const Message& result, engine::Outcome outcome);
   void log_death(const Call& call, const ProcessDeath& death);
   void take_wake(const Session& session, const Message& wake);
   void take_beat(Call& call, const Message& beat);
   void take_ask(Session& session, Call* call, const Message& ask);
   void read_history(Call& call, std::uint64_t ask, std::string_view operations);
+  void fill_history(Call& call, std::uint64_t ask, text::JsonText history);
+  void send_history(Call& call, std::string answer, plugin::ByteBudget::Lease memory = {});
   void take_log(Call& call, const Message& line);
   void take_chunk(Call& call, const Message& chunk);
   bool take_checkpoint(Call& call, const Message& message) const;

@@ -240,6 +240,7 @@ Hello read_hello(const Message& message, const Grant& grant,
   hello.keeps_calls = message.flag("keeps_calls");
   hello.has_call_leases = hello.keeps_calls && message.flag("call_leases");
   hello.keeps_stuck_calls = message.flag("keeps_stuck_calls");
+  hello.has_fragments = message.flag("fragments");
   hello.is_draining = hello.has_call_leases && message.flag("draining");
   hello.age = milliseconds(message.integer("age_ms", 0, hello_ms_max).value_or(0));
   hello.stop_limit =

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -9,6 +10,7 @@
 
 #include "host/core/engine/engine.hpp"
 #include "host/executors/workers/call_ticket.hpp"
+#include "host/executors/workers/fragments.hpp"
 #include "host/executors/workers/message.hpp"
 #include "host/executors/workers/workers.hpp"
 #include "model/catalogue.hpp"
@@ -35,7 +37,8 @@ struct Hello {
   bool keeps_calls = false;
   bool has_call_leases = false;    // It follows U15 and U16.
   bool keeps_stuck_calls = false;  // It goes on beside a call that ignores `stop` (U5).
-  bool is_draining = false;        // The session is only for the calls that it has (U18).
+  bool has_fragments = false;
+  bool is_draining = false;  // The session is only for the calls that it has (U18).
   engine::Duration age{};
   engine::Duration stop_limit{};
   std::string session{};  // With this, `types` are read only if a new session may follow.
@@ -52,6 +55,14 @@ struct Hello {
   int process = 0;  // This is the worker's pid if this host can see its end, and otherwise 0 (U15).
   /// It is present if `calls` are all that the worker has in `session` (U24).
   std::optional<engine::SessionLeft> left{};
+
+  [[nodiscard]] std::size_t message_bytes_max() const {
+    return has_fragments ? fragmented_bytes_max : frame_bytes_max;
+  }
+  /// The rest of the message is room for a checkpoint and the other fields of a result.
+  [[nodiscard]] std::size_t output_bytes_max(const engine::Limits& limits) const {
+    return std::min(limits.output_bytes_max, message_bytes_max() - 2 * whole_bytes_max);
+  }
 };
 
 [[nodiscard]] bool covers(const Grant& grant, std::string_view step_type);

@@ -57,7 +57,7 @@ void reject_field(std::string_view name, const std::string& expected) {
 }
 
 /// The error does not quote the text, which may hold a secret.
-Message::Message(std::string_view object) {
+Message::Message(std::string_view object) : line_(object) {
   std::string_view rest = object;
   const auto expect = [&](bool holds) {
     if (holds) return;

@@ -34,6 +34,7 @@ class Message {
   /// Throws BadMessage unless the text has the outline of an object.
   explicit Message(std::string_view object);
 
+  [[nodiscard]] std::string_view line() const { return line_; }
   /// Returns the unchecked text of the value, which is empty if there is none.
   [[nodiscard]] std::string_view json(std::string_view name) const;
   [[nodiscard]] std::string_view json_unless_null(std::string_view name) const;
@@ -48,6 +49,7 @@ class Message {
   [[nodiscard]] std::optional<double> number(std::string_view name) const;
 
  private:
+  std::string_view line_;
   boost::container::small_vector<std::pair<std::string_view, std::string_view>, 8> fields_;
 };
 

@@ -27,6 +27,9 @@ struct Connection {
   const Grant grant;
   std::shared_ptr<Link> link;  // The HTTP server shares it. It is null once stepd has closed it.
   Session* session = nullptr;
+  FragmentPace sending{};
+  FragmentPace fetching{};
+  bool awaits_fragment = false;
 };
 
 /// A session only moves forward through these, and skips some.
@@ -81,7 +84,8 @@ struct Session {
 
   Channel channel{};
   Receipts receipts{};
-  std::map<std::uint64_t, Call*> calls{};  // The key is the call's number in the session.
+  std::map<std::uint64_t, Call*> calls{};     // The key is the call's number in the session.
+  std::deque<std::uint64_t> large_results{};  // These calls' results are fetched in this order.
   Slots steps{};
   Slots turns{};
   std::size_t suspect_calls = 0;
@@ -107,7 +111,9 @@ struct Session {
     return is_reachable() && stage == Stage::working && !is_drained;
   }
   void flush(bool at_once = false) {
-    if (connection != nullptr) channel.flush(*connection->link, at_once);
+    if (connection == nullptr) return;
+    channel.flush(*connection->link, at_once,
+                  hello.has_fragments ? connection->sending.bytes() : 0);
   }
 };
 

@@ -261,7 +261,8 @@ std::string SessionTable::welcome(const Session& session, bool is_resumed) const
       .json("adopted", is_resumed ? std::string_view() : session.adopted)
       .json("elsewhere", is_resumed ? std::string_view() : session.elsewhere)
       .integer("frame_bytes_max", frame_bytes_max)
-      .integer("output_bytes_max", settings_.limits.output_bytes_max)
+      .integer("message_bytes_max", session.hello.message_bytes_max())
+      .integer("output_bytes_max", session.hello.output_bytes_max(settings_.limits))
       .integer("checkpoint_bytes_max", checkpoint_bytes_max(settings_.limits))
       .integer("jobs_max", submitted_jobs_max)
       .take();
@@ -273,6 +274,11 @@ void SessionTable::receive(Session& session, const Message& message) {
   session.adopted.clear();
   if (session.hello.left) report_left(session);
   if (type == "ping") return answer_ping(session, message);
+  if (type == "fetch") {
+    session.channel.fetch();
+    session.connection->sending.note_crossing(now_.steady, settings_.lease);
+    return session.flush();
+  }
   if (type == "hello") throw BadMessage("a connection has only one hello");
   if (type == "welcome" || type == "error" || type == "pong") return;
   if (type == "bye") {

@@ -5,6 +5,8 @@
 #include <system_error>
 #include <utility>
 
+#include "host/executors/workers/call_placement.hpp"
+
 namespace stepd::workers {
 namespace {
 
@@ -67,6 +69,11 @@ class WorkerHub::Reception final : public Receiver {
   void receive(std::string_view frame) override {
     std::optional<Refusal> refusal;
     try {
+      if (const auto fragment = has_greeted_ ? fragment_in(frame) : std::nullopt) {
+        return while_open([&] {
+          if (connection_.session != nullptr) hub_.calls_.receive(*connection_.session, *fragment);
+        });
+      }
       while (!frame.empty()) {
         const std::string_view line = frame.substr(0, frame.find('\n'));
         frame.remove_prefix(std::min(frame.size(), line.size() + 1));
@@ -261,19 +268,41 @@ void WorkerHub::start(std::vector<engine::BoxedCall> requests) {
 void WorkerHub::prepare_and_send(engine::BoxedCall request) {
   PreparedCall call{.request = std::move(request)};
   if (call.request->is_function && !std::exchange(pending_.has_run_turn, true) &&
-      prepare_from_memory(call, at_, settings_.limits)) {
+      prepare_from_memory(call, at_, settings_.limits) && !has_gaps(*call.request) &&
+      !is_large(*call.request)) {
     return calls_.send(std::move(call), sessions_.pools());
   }
   preparing_.insert(call.request->id);
   tasks_.put([this, call = std::move(call)]() mutable -> TaskThreads::Completion {
     auto outcome = prepare(call, at_, settings_.limits);
-    return [this, call = std::move(call), outcome = std::move(outcome)]() mutable {
-      const engine::CallId id = call.request->id;
-      if (preparing_.erase(id) == 0) return;  // It was stopped meanwhile.
-      if (outcome) return pending_.reports.push_back({.call = id, .outcome = *std::move(outcome)});
-      calls_.send(std::move(call), sessions_.pools());
-    };
+    if (!outcome && is_large(*call.request)) {
+      return [this, call = std::move(call)]() mutable { fill_in_and_send(std::move(call)); };
+    }
+    if (!outcome) outcome = fill_in(call, at_);
+    return sending(std::move(call), std::move(outcome));
   });
+}
+
+/// A large call waits for its memory, unless no worker could take it anyway (Z6).
+void WorkerHub::fill_in_and_send(PreparedCall call) {
+  if (session_for(call, sessions_.pools()) == nullptr) return sending(std::move(call), {})();
+  const std::size_t bytes = values::filled_size(*call.request);
+  tasks_.put_leased(at_.host.large_values().outgoing(), bytes,
+                    [this, call = std::move(call)](plugin::ByteBudget::Lease memory) mutable {
+                      call.memory = std::move(memory);
+                      auto outcome = fill_in(call, at_);
+                      return sending(std::move(call), std::move(outcome));
+                    });
+}
+
+TaskThreads::Completion WorkerHub::sending(PreparedCall call,
+                                           std::optional<engine::Outcome> outcome) {
+  return [this, call = std::move(call), outcome = std::move(outcome)]() mutable {
+    const engine::CallId id = call.request->id;
+    if (preparing_.erase(id) == 0) return;  // It was stopped meanwhile.
+    if (outcome) return pending_.reports.push_back({.call = id, .outcome = *std::move(outcome)});
+    calls_.send(std::move(call), sessions_.pools());
+  };
 }
 
 void WorkerHub::complete(std::span<const TaskThreads::Completion> completions) {

@@ -51,6 +51,10 @@ class WorkerHub final : public runtime::AttemptRunner {
   template <class Work>
   void change(const Work& work);
   void prepare_and_send(engine::BoxedCall request);
+  void fill_in_and_send(PreparedCall call);
+  /// Returns what ends a call's preparation. With an outcome, the call is not sent.
+  [[nodiscard]] TaskThreads::Completion sending(PreparedCall call,
+                                                std::optional<engine::Outcome> outcome);
   void complete(std::span<const TaskThreads::Completion> completions);
   void saved(const engine::CallId& call, engine::BlobStatus status);
   // Each of these returns the time until its next round.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/coder/websocket"
@@ -34,6 +35,7 @@ type connection struct {
 	lastPing      int64
 	writtenAtPing int64
 	traffic       int
+	replies       [][]byte // These uncounted frames go before the session's messages.
 }
 
 func (k *keeper) connect() {
@@ -93,12 +95,36 @@ func (c *connection) serve(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if bytes.HasPrefix(frame, []byte(fragmentOpening)) {
+			if frame, err = c.receiveFragment(frame); err != nil {
+				return err
+			}
+		}
 		messages, err := parse(frame)
 		if err != nil {
 			return err
 		}
 		c.whileCurrent(func() { c.receive(messages, len(frame)) })
 	}
+}
+
+// receiveFragment takes the mutex, and returns the message that the fragment completes, or nil.
+func (c *connection) receiveFragment(frame []byte) (line []byte, _ error) {
+	first, text, _ := bytes.Cut(frame, []byte("\n"))
+	heads, err := parse(first)
+	c.whileCurrent(func() {
+		if s := c.keeper.session; err == nil && c.isWelcomed && s != nil {
+			if line = s.assemble(heads[0], text); line == nil {
+				c.reply(Fields{}.line("fetch"))
+			}
+		}
+	})
+	return line, err
+}
+
+func (c *connection) reply(frame []byte) {
+	c.replies = append(c.replies, frame)
+	c.wake()
 }
 
 func dialFailure(response *http.Response, err error) error {
@@ -176,6 +202,11 @@ func (c *connection) nextFrame() []byte {
 	}
 	if now()-c.pingedAt >= s.lease/20 || c.traffic >= trafficPerPing {
 		return c.ping(s)
+	}
+	if len(c.replies) > 0 {
+		reply := c.replies[0]
+		c.replies = slices.Delete(c.replies, 0, 1)
+		return reply
 	}
 	frame := s.nextFrame()
 	c.traffic += len(frame)

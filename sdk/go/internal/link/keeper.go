@@ -120,7 +120,8 @@ func (k *keeper) hello() []byte {
 		"labels": config.Labels, "slots": config.Slots, "turn_slots": config.TurnSlots,
 		"steps": config.Steps, "stop_limit_ms": config.StopLimit.Milliseconds(),
 		"age_ms": (now() - k.link.startedAt).Milliseconds(), "process": ownProcess(),
-		"keeps_calls": true, "call_leases": true, "keeps_stuck_calls": true, "draining": k.isRetired}
+		"keeps_calls": true, "call_leases": true, "keeps_stuck_calls": true, "fragments": true,
+		"draining": k.isRetired}
 	if s := k.session; s != nil {
 		hello["session"], hello["received"] = s.id, s.received
 		hello["calls"], hello["last_call"] = s.claims(), s.lastCall
@@ -141,8 +142,10 @@ func (k *keeper) receive(m *message) {
 		if s.isDraining {
 			k.wake()
 		}
+	case m.Type == "fetch":
+		k.connection.reply(s.fragment(m.Number, m.From, m.To))
 	default:
-		s.received++
+		s.received, s.incomplete = s.received+1, nil
 		k.receiveCounted(s, m)
 	}
 }

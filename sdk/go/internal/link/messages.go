@@ -43,7 +43,7 @@ type Request struct {
 
 // Limits are the sizes that stepd accepts, in bytes.
 type Limits struct {
-	Frame      int `json:"frame_bytes_max"`
+	Line       int `json:"message_bytes_max"`
 	Output     int `json:"output_bytes_max"`
 	Checkpoint int `json:"checkpoint_bytes_max"`
 }
@@ -62,6 +62,9 @@ type message struct {
 	Received  int64    `json:"received"`
 	Ping      int64    `json:"ping"`
 	Ask       int64    `json:"ask"`
+	From      int      `json:"from"`
+	To        int      `json:"to"`
+	Bytes     int      `json:"bytes"`
 	Reason    string   `json:"reason"`
 	Key       string   `json:"key"`
 	Code      string   `json:"code"`

@@ -1,14 +1,18 @@
 package link
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
+	"unicode/utf8"
 )
 
 const (
 	frameBytes = 1 << 20
 	claimsMax  = 50_000
+
+	fragmentOpening = `{"type":"fragment",`
 )
 
 // An entry is a counted message to stepd.
@@ -17,6 +21,15 @@ type entry struct {
 	call, ask int64
 	isResult  bool
 	claim     claim // A result has this as long as its call may be adopted.
+}
+
+// counted returns the line that is sent for the entry. A large result is only announced, and stepd
+// fetches it in fragments.
+func (e entry) counted() []byte {
+	if e.isResult && len(e.line) > frameBytes {
+		return Fields{"call": e.call, "bytes": len(e.line)}.line("large_result")
+	}
+	return e.line
 }
 
 // A session outlives a broken connection. It has calls, a lease, and the messages that stepd may
@@ -32,6 +45,7 @@ type session struct {
 	isDraining        bool
 	hasSentDrain      bool
 	wake              func() // It tells the connection that there is something to send.
+	incomplete        []byte // These are the fragments of stepd's next message so far.
 
 	backlog      []entry
 	backlogBytes int
@@ -48,7 +62,7 @@ func (s *session) isSilent(at time.Duration) bool { return at-s.leaseStart >= s.
 
 func (s *session) write(e entry) {
 	s.backlog = append(s.backlog, e)
-	s.backlogBytes += len(e.line)
+	s.backlogBytes += len(e.counted())
 	if e.isResult {
 		s.lastResult = s.written()
 	}
@@ -57,7 +71,7 @@ func (s *session) write(e entry) {
 
 func (s *session) acknowledge(count int64) {
 	for ; s.acknowledged < count && len(s.backlog) > 0; s.acknowledged++ {
-		s.backlogBytes -= len(s.backlog[0].line)
+		s.backlogBytes -= len(s.backlog[0].counted())
 		s.backlog[0], s.backlog = entry{}, s.backlog[1:]
 	}
 	s.sent = max(s.sent, s.acknowledged)
@@ -66,7 +80,7 @@ func (s *session) acknowledge(count int64) {
 // nextFrame takes the next unsent messages. A long message gets a frame of its own.
 func (s *session) nextFrame() (frame []byte) {
 	for ; s.sent < s.written(); s.sent++ {
-		line := s.backlog[s.sent-s.acknowledged].line
+		line := s.backlog[s.sent-s.acknowledged].counted()
 		if len(frame) > 0 {
 			if len(frame)+len(line) > frameBytes {
 				break
@@ -76,6 +90,33 @@ func (s *session) nextFrame() (frame []byte) {
 		frame = append(frame, line...)
 	}
 	return frame
+}
+
+// fragment returns the frame with these bytes of a result, and the rest of the last character. It
+// returns nil if there are none.
+func (s *session) fragment(call int64, from, to int) []byte {
+	at := slices.IndexFunc(s.backlog, func(e entry) bool { return e.isResult && e.call == call })
+	if at < 0 || from < 0 || from >= min(to, len(s.backlog[at].line)) {
+		return nil
+	}
+	line := s.backlog[at].line
+	for to = min(to, len(line)); to < len(line) && !utf8.RuneStart(line[to]); {
+		to++
+	}
+	head := fmt.Appendf(nil, fragmentOpening+`"from":%d,"bytes":%d}`+"\n", from, len(line))
+	return append(head, line[from:to]...)
+}
+
+// assemble returns the message once it is complete. After a broken connection, stepd may repeat the
+// last fragment, so the others stay until the message is counted.
+func (s *session) assemble(head *message, text []byte) []byte {
+	before := s.incomplete[:max(0, min(head.From, len(s.incomplete)))]
+	if s.incomplete = append(before, text...); len(s.incomplete) < head.Bytes {
+		return nil
+	}
+	line := s.incomplete
+	s.incomplete = slices.Clip(line[:len(before)]) // A repeat must not write into the line.
+	return line
 }
 
 // claims lists the calls without an acknowledged result.

@@ -19,10 +19,10 @@ const SETTLE_MS = 30;
  * @param {string} text
  */
 function write(text) {
-  for (let done = 0, length = Buffer.byteLength(text); done < length;) {
+  for (let done = 0, length = Buffer.byteLength(text), bytes; done < length;) {
     try {
       done += done === 0 ? writeSync(PIPES.fromMain, text)
-        : writeSync(PIPES.fromMain, Buffer.from(text), done);
+        : writeSync(PIPES.fromMain, bytes ??= Buffer.from(text), done);
     } catch (error) {
       if (/** @type {NodeJS.ErrnoException} */ (error).code !== "EINTR") killGroup(process.pid);
     }

@@ -16,11 +16,13 @@ function parseCall(line) {
 }
 
 /**
- * Parses any message for the link, which only passes the data of a step's call on.
+ * Parses any message for the link, which only passes on the data of a call and a history.
  * @param {string} line
  */
 function parseWithoutData(line) {
-  const end = line.length > LONG_LINE && line.startsWith('{"type":"call",') && startOfData(line);
+  if (line.length <= LONG_LINE) return JSON.parse(line);
+  if (line.startsWith('{"type":"answer",')) return JSON.parse(`${line.split(',"history":', 1)[0]}}`);
+  const end = line.startsWith('{"type":"call",') && startOfData(line);
   return JSON.parse(end && !line.includes(',"workflow":', end) ? `${line.slice(0, end)}}` : line);
 }
 

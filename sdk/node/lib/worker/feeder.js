@@ -11,6 +11,8 @@ const PROBE_MS = 200;
 const BLOCKED_MS = 1000;
 // A longer gap between ticks means that the observer has stalled, and may have missed the answer.
 const TICK_MS_MAX = 100;
+// A busy runner receives and parses a call at least this fast, which does not count as silence.
+const LENGTH_PER_MS = 4000;
 const NUMBER_AT = '{"type":"result","call":'.length;
 
 class Feeder {
@@ -22,6 +24,7 @@ class Feeder {
   silentMs = 0;
   #probeAt = 0;
   #tickedAt = now();
+  #parsedAt = 0;
   /** @type {number[]} The last ticket of each cell that has been used. */
   #tickets = [];
   /** @type {number[]} */
@@ -56,6 +59,7 @@ class Feeder {
     call.ticket = ++this.#tickets[call.cell];
     if (++this.load[call.kind] > slots) call.withdrawAt = call.receivedAt + SLOT_WAIT_MS;
     this.calls.set(call.number, call);
+    this.#parsedAt = Math.max(this.#parsedAt, call.receivedAt + line.length / LENGTH_PER_MS);
     this.#lines.push(line);
     this.#places.push(call.cell, call.ticket);
   }
@@ -84,8 +88,9 @@ class Feeder {
    */
   tick(time) {
     const wasBlocked = this.isBlocked;
-    if (this.#probeAt === Infinity) this.silentMs += Math.min(time - this.#tickedAt, TICK_MS_MAX);
-    else if (time >= this.#probeAt) {
+    if (this.#probeAt === Infinity) {
+      if (time >= this.#parsedAt) this.silentMs += Math.min(time - this.#tickedAt, TICK_MS_MAX);
+    } else if (time >= this.#probeAt) {
       this.#probeAt = Infinity;
       this.#post({ type: "probe" });
     }

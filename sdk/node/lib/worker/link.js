@@ -22,7 +22,7 @@ const { SuspensionDetector } = require("./suspension.js");
  * @property {string} wsPath
  */
 /** @typedef {{ code: string, message: string }} Failure */
-/** @typedef {{ frame: number, output: number, checkpoint: number }} Limits */
+/** @typedef {{ message: number, output: number, checkpoint: number }} Limits */
 /** @typedef {import("./session.js").OpenCall} OpenCall */
 /** @typedef {Record<import("./session.js").Kind, number>} Slots */
 /**

@@ -94,7 +94,7 @@ function nextOf({ free, waiting, ahead }) {
 }
 
 class Runner {
-  limits = { frame: Infinity, output: Infinity, checkpoint: Infinity };
+  limits = { message: Infinity, output: Infinity, checkpoint: Infinity };
   #entries;
   #programs;
   #turns;

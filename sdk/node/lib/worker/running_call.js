@@ -38,13 +38,18 @@ function logFields(given) {
     .map(([name, value]) => [textOf(name), logValue(value)]));
 }
 
+/** @type {(text: string, bytesMax: number) => boolean} */
+function exceeds(text, bytesMax) {
+  return 3 * text.length > bytesMax && Buffer.byteLength(text) > bytesMax;
+}
+
 /**
  * @param {string} what
  * @param {string} text
  * @param {number} bytesMax
  */
 function limited(what, text, bytesMax) {
-  if (3 * text.length <= bytesMax || Buffer.byteLength(text) <= bytesMax) return text;
+  if (!exceeds(text, bytesMax)) return text;
   throw new Failed("bad_output", `${what} has ${Buffer.byteLength(text)} bytes, and the limit is `
     + `${bytesMax}: store the data elsewhere, and pass a reference`);
 }
@@ -278,11 +283,15 @@ class RunningCall {
     try {
       return this.#result(this.#fields(answer), milliseconds);
     } catch (error) {
-      const message = textOf(messageOf(error));
-      const names = namesOf(this.#place.request);
-      console.error(`stepd: a step's result cannot be recorded ${names}: ${message}`);
-      return this.#result(this.#fields({ outcome: "bad_answer", message }), milliseconds);
+      return this.#result(this.#refusal(textOf(messageOf(error))), milliseconds);
     }
+  }
+
+  /** @type {(message: string, code?: string) => string} Returns the fields that park the step. */
+  #refusal(message, code) {
+    const names = namesOf(this.#place.request);
+    console.error(`stepd: a step's result cannot be recorded ${names}: ${message}`);
+    return this.#fields({ outcome: "bad_answer", code, message });
   }
 
   /** @param {string} fact */
@@ -302,8 +311,13 @@ class RunningCall {
       const fields = { ...rest, message: message && textOf(message), workflow: undefined };
       return encode(fields).slice(1, -1) + turn;
     }
-    const output = answer.output === undefined ? "null"
-      : limited("the output", encode(answer.output), this.#runner.limits.output);
+    const output = answer.output === undefined ? "null" : encode(answer.output);
+    const bytesMax = this.#runner.limits.output;
+    if (exceeds(output, bytesMax)) {
+      return this.#refusal(`the output has ${Buffer.byteLength(output)} bytes, and the limit is `
+        + `${bytesMax}. The step has had its effect, so do not retry it: resolve it with a smaller `
+        + "output", "output_too_large");
+    }
     const messages = this.#messages ? `,"messages":[${this.#messages.join(",")}]` : "";
     const jobs = this.#jobs ? `,"jobs":[${this.#jobs.join(",")}]` : "";
     return `"outcome":"succeeded","output":${output}${messages}${jobs}${turn}`;
@@ -317,7 +331,7 @@ class RunningCall {
     const checkpoint = (this.#checkpoint ? `,"checkpoint":${this.#checkpoint}` : "")
       + this.#pending();
     return limited("the result", `{"type":"result","call":${this.number},${fields}${checkpoint},`
-      + `"duration_us":${Math.round(milliseconds * 1000)}}`, this.#runner.limits.frame);
+      + `"duration_us":${Math.round(milliseconds * 1000)}}`, this.#runner.limits.message);
   }
 
   /**

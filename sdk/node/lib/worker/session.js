@@ -48,6 +48,15 @@ const BACKLOG_LENGTH_MAX = 16 << 20;
 const HELD_LOG_LENGTH_MAX = 64 << 10;
 const CLAIMS_MAX = 50_000;
 const CALL_OF_LINE = /^\{"type":"\w+","call":(\d+)/;
+const FRAGMENT = '{"type":"fragment",';
+
+/**
+ * Such a line is only announced, and stepd fetches it in fragments. No other line waits for it.
+ * @param {string} line
+ */
+function isLargeResult(line) {
+  return line.length > FRAME_LENGTH && line.startsWith('{"type":"result",');
+}
 
 /**
  * @param {OpenCall} call
@@ -83,6 +92,10 @@ class Session {
   #ended = [];
   /** @type {Map<string, { call: OpenCall, ask: number, line: string }>} */
   #asks = new Map();
+  /** @type {{ from: number, text: string }[]} The fragments of stepd's next message so far. */
+  #fragments = [];
+  /** @type {{ call: number, bytes: Buffer } | undefined} The result that stepd is fetching. */
+  #fetched;
   #executor;
 
   /**
@@ -120,7 +133,7 @@ class Session {
   write(line) {
     if (this.state === "over") return;
     this.#unacknowledged.push(line);
-    this.#backlogLength += line.length;
+    if (!isLargeResult(line)) this.#backlogLength += line.length;
   }
 
   /**
@@ -168,7 +181,7 @@ class Session {
   /** @param {number} count */
   acknowledge(count) {
     for (const line of this.#unacknowledged.splice(0, count - this.#acknowledged)) {
-      this.#backlogLength -= line.length;
+      if (!isLargeResult(line)) this.#backlogLength -= line.length;
       this.#acknowledged += 1;
     }
     this.#ended = this.#ended.filter(({ written }) => written > this.#acknowledged);
@@ -228,11 +241,40 @@ class Session {
   nextFrame() {
     let frame = "";
     for (; this.#sent < this.written; this.#sent += 1) {
-      const line = this.#unacknowledged[this.#sent - this.#acknowledged];
+      let line = this.#unacknowledged[this.#sent - this.#acknowledged];
+      if (isLargeResult(line)) {
+        line = `{"type":"large_result","call":${CALL_OF_LINE.exec(line)?.[1]},`
+          + `"bytes":${Buffer.byteLength(line)}}`;
+      }
       if (frame && frame.length + line.length > FRAME_LENGTH) break;
       frame += frame ? `\n${line}` : line;
     }
     return frame;
+  }
+
+  /**
+   * Returns the frame with these bytes of a result, and the rest of the last character.
+   * @param {{ call: number, from: number, to: number }} fetch
+   */
+  fragment({ call, from, to }) {
+    const head = `{"type":"result","call":${call},`;
+    const bytes = this.#fetched?.call === call ? this.#fetched.bytes
+      : Buffer.from(this.#unacknowledged.find((line) => line.startsWith(head)) ?? "");
+    while ((bytes[to] & 0xc0) === 0x80) to += 1;
+    this.#fetched = to < bytes.length ? { call, bytes } : undefined;
+    return `${FRAGMENT}"from":${from},"bytes":${bytes.length}}\n${bytes.toString("utf8", from, to)}`;
+  }
+
+  /**
+   * Returns the message once it is complete. After a broken connection, stepd may repeat a fragment.
+   * @param {{ from: number, bytes: number }} head
+   * @param {string} text
+   */
+  assemble({ from, bytes }, text) {
+    while ((this.#fragments.at(-1)?.from ?? -1) >= from) this.#fragments.pop();
+    this.#fragments.push({ from, text });
+    if (from + Buffer.byteLength(text) < bytes) return undefined;
+    return this.#fragments.splice(0).map((each) => each.text).join("");
   }
 
   /**
@@ -374,4 +416,4 @@ class Session {
   }
 }
 
-module.exports = { SLOT_WAIT_MS, Session, notStarted };
+module.exports = { FRAGMENT, SLOT_WAIT_MS, Session, notStarted };

@@ -8,7 +8,7 @@ const { parseWithoutData } = require("./call_line.js");
 const { now } = require("./cells.js");
 const { Connection } = require("./connection.js");
 const { log } = require("./log.js");
-const { Session } = require("./session.js");
+const { FRAGMENT, Session } = require("./session.js");
 
 /** @typedef {import("./link.js").Failure} Failure */
 
@@ -77,7 +77,8 @@ class SessionClient {
   #connect() {
     this.#connection = new Connection(this.#settings, {
       hello: () => stringify({
-        type: "hello", protocol: 1, keeps_calls: true, call_leases: true, ...this.#settings.hello,
+        type: "hello", protocol: 1, keeps_calls: true, call_leases: true, fragments: true,
+        ...this.#settings.hello,
         age_ms: Math.round(now() - this.#link.startedAt), draining: this.isRetired || undefined,
         session: this.session?.id, received: this.session?.received, process: ownProcess(),
         ...this.session?.claims() ?? { last_call: this.#link.lastCall || undefined },
@@ -107,14 +108,24 @@ class SessionClient {
 
   /** @param {string} frame */
   #receive(frame) {
-    const time = now();
     const lines = frame.split("\n");
+    if (frame.startsWith(FRAGMENT)) return this.#receiveFragment(this.#parse(lines[0]), lines[1]);
+    const time = now();
     for (let index = 0; index < lines.length && this.#connection; index += 1) {
       const message = this.#parse(lines[index]);
       if (message) this.#dispatch(this.#connection, message, lines[index], time);
     }
     this.#executor.flush();
     this.#link.advanceSoon();
+  }
+
+  /** @type {(head: { from: number, bytes: number }, text: string) => void} */
+  #receiveFragment(head, text) {
+    if (this.#connection?.state !== "welcomed" || !this.session) return;
+    const line = this.session.assemble(head, text);
+    if (line === undefined) return this.#connection.send('{"type":"fetch"}');
+    this.#connection.traffic = Infinity; // stepd keeps the message until a ping acknowledges it.
+    this.#receive(line);
   }
 
   /** @param {string} line */
@@ -138,6 +149,7 @@ class SessionClient {
     if (message.type === "welcome") this.#welcomed(connection, message);
     else if (message.type === "error") this.#errorReceived(message);
     else if (!session) return;
+    else if (message.type === "fetch") connection.send(session.fragment(message));
     else if (message.type === "pong") {
       connection.pong(message.ping);
       session.acknowledge(message.received);
@@ -177,8 +189,8 @@ class SessionClient {
     this.#farewellAfter = -1;
     if (this.#link.isLeaving) session.leave();
     if (this.isRetired) return session.drain();
-    this.#executor.welcomed({ frame: welcome.frame_bytes_max, output: welcome.output_bytes_max,
-      checkpoint: welcome.checkpoint_bytes_max });
+    this.#executor.welcomed({ message: welcome.message_bytes_max,
+      output: welcome.output_bytes_max, checkpoint: welcome.checkpoint_bytes_max });
   }
 
   /** @param {any} welcome */

@@ -19,6 +19,8 @@ const { isolated } = require("../workflow/isolation.js");
  */
 
 const SIZE_MAX = 128 << 20;
+// One function with a very long history leaves room for small ones, so none displaces it.
+const SHARE_MAX = 96 << 20;
 const WAKE_EVERY_MS = 1000;
 
 /**
@@ -169,8 +171,8 @@ class Turns {
     cached.name = cache;
     this.forget(execution.identity.idempotencyKey);
     this.#cache.set(execution.identity.idempotencyKey, cached);
-    this.#size += size;
-    while (this.#cache.size > this.#countMax || (this.#size > SIZE_MAX && this.#cache.size > 1)) {
+    this.#size += Math.min(size, SHARE_MAX);
+    while (this.#cache.size > this.#countMax || this.#size > SIZE_MAX) {
       this.forget(this.#cache.keys().next().value ?? "");
     }
     return text;
@@ -182,7 +184,7 @@ class Turns {
     if (!cached) return;
     clearInterval(cached.wakes);
     this.#cache.delete(idempotencyKey);
-    this.#size -= cached.size;
+    this.#size -= Math.min(cached.size, SHARE_MAX);
   }
 }
 

@@ -12,6 +12,11 @@ from ._transport import Json
 _BYTES_MAX = 128 << 20
 
 
+def _share_of(replay: Replay) -> int:
+    """One function with a very long history leaves room for small ones, so none displaces it."""
+    return min(replay.data_bytes, _BYTES_MAX * 3 // 4)
+
+
 class FunctionCache:
     """Thread-safe. It drops the function that has been blocked longest."""
 
@@ -42,7 +47,7 @@ class FunctionCache:
         with self._lock:
             if not (entry := self._blocked.pop(key, None)):
                 return "", None
-            self._bytes -= entry[1].data_bytes
+            self._bytes -= _share_of(entry[1])
             return entry
 
     def put(self, replay: Replay) -> str:
@@ -51,7 +56,7 @@ class FunctionCache:
             name = f"{self._prefix}{next(self._serials)}"
             other = self._blocked.pop(replay.call.idempotency_key, None)
             self._blocked[replay.call.idempotency_key] = name, replay
-            self._bytes += replay.data_bytes - (other[1].data_bytes if other else 0)
+            self._bytes += _share_of(replay) - (_share_of(other[1]) if other else 0)
             is_full = len(self._blocked) > self._size or self._bytes > _BYTES_MAX
         if other:
             self.close(other[1])
@@ -62,9 +67,9 @@ class FunctionCache:
     def shrink(self, size: int) -> None:
         dropped = []
         with self._lock:
-            while len(self._blocked) > (min(size, 1) if self._bytes > _BYTES_MAX else size):
+            while len(self._blocked) > size or self._bytes > _BYTES_MAX:
                 dropped.append(replay := self._blocked.popitem(last=False)[1][1])
-                self._bytes -= replay.data_bytes
+                self._bytes -= _share_of(replay)
         for replay in dropped:
             self.close(replay)
 

@@ -530,11 +530,13 @@ class WorkerCall(Channel):
 
     def _encode_answer(self, answer: Json) -> bytes:
         link = self._link
-        bytes_max = link.frame_bytes_max - min(link.checkpoint_bytes_max + 200,
-                                               link.frame_bytes_max // 2)
+        bytes_max = link.message_bytes_max - min(link.checkpoint_bytes_max + 200,
+                                                 link.message_bytes_max // 2)
         if answer["outcome"] == "succeeded":
-            fields = b'"outcome":"succeeded","output":' + encode(
-                answer["output"], "the step's output", link.output_bytes_max)
+            fields = encode(answer["output"], "the step's output", sys.maxsize)
+            if len(fields) > link.output_bytes_max:
+                return self._refuse_output(len(fields))
+            fields = b'"outcome":"succeeded","output":' + fields
             if "workflow" in answer and answer["workflow"] != {"discard": []}:
                 fields += b',"workflow":' + encode(answer["workflow"], "the function's answer")
             if self._messages:
@@ -553,6 +555,14 @@ class WorkerCall(Channel):
                 self._drop_held_checkpoint()
         texts = {name: _text(answer[name]) for name in ("code", "message") if name in answer}
         return encode(answer | texts, "the step's result", bytes_max)[1:-1]
+
+    def _refuse_output(self, size: int) -> bytes:
+        message = (f"the output has {size} bytes, and the limit is {self._link.output_bytes_max}. "
+                   "The step has had its effect, so do not retry it: resolve it with a smaller "
+                   "output")
+        _log.error("the result of %s cannot be recorded: %s", self, message)
+        return self._encode_answer(
+            {"outcome": "bad_answer", "code": "output_too_large", "message": message})
 
     def _encode_checkpoint(self, checkpoint: Any) -> bytes:
         """It also closes the batch of jobs and messages that the checkpoint commits."""

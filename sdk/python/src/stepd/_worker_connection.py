@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import json
 import logging
 import math
 import os
@@ -60,7 +61,7 @@ class Connection(ABC):
 
     def __init__(self, settings: Transport, hello: Json, loop: asyncio.AbstractEventLoop) -> None:
         self.settings = settings
-        self.hello: Json = hello | {"keeps_calls": True, "call_leases": True}
+        self.hello: Json = hello | {"keeps_calls": True, "call_leases": True, "fragments": True}
         self.link = Link(loop, self.flush)
         self.started = now()
         #: The last one is the current one, which gets new calls. All others are draining (U18).
@@ -325,7 +326,8 @@ class HostConnection:
                 return
             self._has_said_bye = False
             self._heard = now()
-            self._socket = Socket(self._worker.settings, self._say_hello, self._receive)
+            self._socket = Socket(self._worker.settings, self._say_hello, self._receive,
+                                  self._receive_fragment)
             await self._socket.connect(self._patience())
             error = await self._socket.closed
             self._socket = None
@@ -400,6 +402,8 @@ class HostConnection:
                 self._renew(session, message["ping"], message)
                 if self._is_drained() and not self.has_results():
                     self._say_bye()
+            elif kind == "fetch":
+                self._send([session.fragment(message["call"], message["from"], message["to"])])
             elif kind not in ("hello", "ping", "bye"):
                 session.received += 1
                 if kind == "call":
@@ -412,6 +416,16 @@ class HostConnection:
                     executor.take(message)
         executor.dispatch()
         self._worker.flush()
+
+    def _receive_fragment(self, head: Json, text: bytes) -> None:
+        """After a broken connection, stepd may repeat the last fragment."""
+        if not (session := self.session) or not self.is_connected:
+            return
+        session.incomplete[head["from"]:] = text
+        if len(session.incomplete) < head["bytes"]:
+            return self._send([b'{"type":"fetch"}'])
+        message, session.incomplete = json.loads(session.incomplete), bytearray()
+        self._receive([message | {"bytes": head["bytes"]}], head["bytes"])
 
     def _take_while_draining(self, session: Session, message: Json) -> None:
         """A call that was on its way may have the same number as one of the next session."""

@@ -19,7 +19,7 @@ if hasattr(time, "clock_gettime"):  # The lease must also run while the machine 
                             getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 #: The fields of `welcome` that a Link keeps.
-LIMITS = "frame_bytes_max", "output_bytes_max", "checkpoint_bytes_max"
+LIMITS = "frame_bytes_max", "message_bytes_max", "output_bytes_max", "checkpoint_bytes_max"
 _LOG_BYTES_PER_PING = 512 << 10
 _CHUNK_BYTES_PER_PING = 8 << 20
 #: The number, ticket and seconds of a call.
@@ -55,7 +55,8 @@ class Link:
     def __init__(self, loop: asyncio.AbstractEventLoop, flush: Callable[[], None]) -> None:
         self.loop = loop
         self._flush = flush
-        self.frame_bytes_max = self.output_bytes_max = self.checkpoint_bytes_max = FRAME_BYTES_MAX
+        self.frame_bytes_max = self.message_bytes_max = FRAME_BYTES_MAX
+        self.output_bytes_max = self.checkpoint_bytes_max = FRAME_BYTES_MAX
         #: No call starts after this time, which is half of the current session's lease.
         self.leased_until = 0.0
         #: It guards the members below and the state of all calls. A finalizer may log under it.

@@ -9,10 +9,12 @@ from typing import Protocol
 from ._transport import Json
 from ._worker_call import RESULT
 from ._worker_link import EndedCall, now
+from ._worker_socket import FRAGMENT
 
 #: Every line about a call begins like this, so the rest need not be parsed.
 HEAD = re.compile(rb'\{"type":"(\w+)","call":(\d+)')
 _TICKETS_MAX = 50_000
+_WHOLE_BYTES_MAX = 1 << 20
 
 
 class OpenCall(Protocol):
@@ -43,6 +45,8 @@ class Session:
     disowned: dict[int, float] = field(default_factory=dict)
     #: It cannot be resumed, and is kept only until its calls have ended.
     is_over: bool = False
+    #: The fragments of stepd's next message so far.
+    incomplete: bytearray = field(default_factory=bytearray)
 
     def acknowledge(self, count: int) -> None:
         if count > self.acknowledged:
@@ -52,9 +56,20 @@ class Session:
             self.ended.popleft()
 
     def take_unsent(self) -> list[bytes]:
+        """A large result is only announced, and stepd fetches it in fragments."""
         lines = self.unacknowledged[max(self.sent - self.acknowledged, 0):]
         self.sent = self.acknowledged + len(self.unacknowledged)
-        return lines
+        return [line if len(line) <= _WHOLE_BYTES_MAX or not line.startswith(RESULT)
+                else b'{"type":"large_result","call":%d,"bytes":%d}'
+                % (call_in(line) or 0, len(line)) for line in lines]
+
+    def fragment(self, call: int, begin: int, end: int) -> bytes:
+        """Returns the frame with these bytes of a result, and the rest of the last character."""
+        head = b'%b,"call":%d,' % (RESULT, call)
+        line = next(each for each in self.unacknowledged if each.startswith(head))
+        while end < len(line) and line[end] & 0xc0 == 0x80:
+            end += 1
+        return b'%b"from":%d,"bytes":%d}\n%b' % (FRAGMENT, begin, len(line), line[begin:end])
 
     def has_results(self) -> bool:
         return any(line.startswith(RESULT) for line in self.unacknowledged)

@@ -11,6 +11,7 @@ from . import errors
 from ._transport import Json, Transport, error_in
 
 FRAME_BYTES_MAX = 32 << 20
+FRAGMENT = b'{"type":"fragment",'
 _CONTINUATION, _TEXT, _CLOSE = 0, 1, 8  # the opcodes of RFC 6455
 _CLOSE_SECONDS = 1
 
@@ -34,11 +35,13 @@ class Socket(asyncio.Protocol):
     """One connection, used on the connection's thread. `closed` gets the reason for its end."""
 
     def __init__(self, settings: Transport, on_open: Callable[[], None],
-                 on_messages: Callable[[list[Json], int], None]) -> None:
+                 on_messages: Callable[[list[Json], int], None],
+                 on_fragment: Callable[[Json, bytes], None]) -> None:
         self._settings = settings
         self._headers = settings.current_headers()
         self._on_open = on_open
         self._on_messages = on_messages
+        self._on_fragment = on_fragment
         self._framing = new_framing(settings)
         self._loop = asyncio.get_running_loop()
         self._transport: asyncio.Transport | None = None
@@ -123,6 +126,9 @@ class Socket(asyncio.Protocol):
             self._fragments.append(event.data)
             if event.fin:
                 text, self._fragments = b"".join(self._fragments), []
+                if text.startswith(FRAGMENT):
+                    head, _, text = text.partition(b"\n")
+                    return self._on_fragment(json.loads(head), text)
                 lines = filter(bytes.strip, text.split(b"\n"))
                 self._on_messages(json.loads(b"[%b]" % b",".join(lines)), len(text))
 

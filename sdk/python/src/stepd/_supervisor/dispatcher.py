@@ -21,6 +21,7 @@ _LEFTOVER_SECONDS = 5  # A failed call's programs have this long, if the kill hu
 _SPARE_SECONDS = 10
 _SLOW_CALL_SECONDS = 0.02
 _CLOCK_MARGIN_SECONDS = 0.05
+_PIPE_BYTES_PER_SECOND = 4 << 20  # A busy step process reads a call at least this fast.
 
 
 class Dispatcher:
@@ -227,6 +228,8 @@ class Dispatcher:
 
     def _give(self, process: StepProcess, call: RelayedCall, begin_by: float) -> None:
         call.process = process
+        if size := call.request.get("bytes"):  # Such a call has come in fragments.
+            begin_by = min(begin_by + size / _PIPE_BYTES_PER_SECOND, self._link.leased_until)
         call.request["begin_by"] = begin_by
         process.calls[call.number] = call
         process.outbox.append(call.request)
