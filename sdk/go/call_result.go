@@ -88,8 +88,7 @@ func (c *Call) success(output any) *result {
 		return c.badAnswer(err)
 	}
 	if limit := c.limits().Output; len(text) > limit {
-		answer := c.badAnswer(Fail("bad_output", "the output has %d bytes, and the limit is %d. The "+
-			"step has had its effect, so do not retry it: resolve it with a smaller output",
+		answer := c.badAnswer(Fail("bad_output", "the output has %d bytes, and the limit is %d",
 			len(text), limit))
 		answer.Code = "output_too_large"
 		return answer

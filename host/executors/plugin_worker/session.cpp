@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "host/core/call/stream_chunk.hpp"
+#include "host/executors/workers/workers.hpp"
 
 namespace stepd::plugin_worker {
 namespace {
@@ -166,8 +167,14 @@ void Session::stream(std::string_view chunk, Call& call) {
 std::string Session::ask(const Call& call, MessageWriter question) {
   std::unique_lock lock(shared_.mutex);
   const std::uint64_t number = ++last_ask_;
+  std::string line = question.integer("call", call.number).integer("ask", number).take();
+  if (line.size() > workers::frame_bytes_max - workers::whole_bytes_max) {
+    throw std::runtime_error(
+        "a checkpoint has over 31 MiB with its jobs and messages; submit large jobs after the last "
+        "checkpoint");
+  }
   SharedState::Ask& open = shared_.asks[number];
-  open = {&call, question.integer("call", call.number).integer("ask", number).take()};
+  open = {&call, std::move(line)};
   if (call.session != nullptr) {
     call.session->post({.text = open.question});
     call.session->wake();

@@ -40,7 +40,8 @@ class Session {
   void beat(Call& call, std::optional<std::uint32_t> permille, const std::string& note);
   void log(const runtime::CallLogLine& line, Call& call);
   void stream(std::string_view chunk, Call& call);
-  /// Returns stepd's answer. Throws std::runtime_error if the lease or the session ends first.
+  /// Returns stepd's answer. Throws std::runtime_error if the lease or the session ends first, or
+  /// if the question is too long for a frame.
   [[nodiscard]] std::string ask(const Call& call, workers::MessageWriter question);
   /// The result is sent after the next `wake` or `tick`.
   void finish(Call& call, engine::Outcome outcome);

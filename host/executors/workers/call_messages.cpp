@@ -62,6 +62,7 @@ engine::Publish read_publish(const Message& message, const engine::Limits& limit
 std::vector<engine::Spawn> read_submits(std::string_view jobs, const engine::CallRequest& request,
                                         const engine::Limits& limits) {
   constexpr std::size_t name_bytes_max = 150;
+  const std::size_t bytes_max = limits.args_bytes_max + plugin::call_limits::published_bytes_max;
   std::vector<engine::Spawn> children;
   text::JsonCursor cursor(jobs);
   for (cursor.open(); cursor.more();) {
@@ -79,10 +80,9 @@ std::vector<engine::Spawn> read_submits(std::string_view jobs, const engine::Cal
       key.append("/submit:").append(name);
     }
     const std::string_view job = cursor.take();
-    if (!job.starts_with('{') || children.size() == submitted_jobs_max ||
-        jobs.size() > plugin::call_limits::published_bytes_max) {
-      reject_field("jobs",
-                   "at most " + std::to_string(submitted_jobs_max) + " objects of 16 MiB together");
+    if (!job.starts_with('{') || children.size() == submitted_jobs_max || jobs.size() > bytes_max) {
+      reject_field("jobs", "at most " + std::to_string(submitted_jobs_max) + " objects of " +
+                               std::to_string(bytes_max >> 20U) + " MiB together");
     }
     if (const auto fault = text::find_fault(job, limits.json_depth_max)) {
       throw BadMessage("a job cannot be submitted: " + fault->message);

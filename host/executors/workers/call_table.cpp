@@ -30,6 +30,7 @@ constexpr std::size_t open_wakes_max = 1000;
 constexpr std::size_t answer_head_bytes_max = 100;
 constexpr std::size_t log_bytes_per_second = 1'000'000;
 constexpr std::size_t log_line_bytes_min = 1000;  // A shorter line counts as this long.
+constexpr const char* output_too_large_code = "output_too_large";
 constexpr double duration_us_max = 1e15;
 constexpr engine::Duration process_start_max = std::chrono::minutes(1);
 
@@ -41,21 +42,19 @@ engine::Error call_too_large(const std::string& what, std::size_t bytes, const H
                                     : "; upgrade its stepd package, then retry the step")};
 }
 
-engine::Error output_too_large(const std::string& fact) {
-  return {"output_too_large", fact +
-                                  ". The step has had its effect, so do not retry it: resolve it "
-                                  "with a smaller output"};
-}
-
-/// A worker without fragments refuses an output in words of its own, which name the limit.
-void advise_upgrade(engine::Outcome& outcome, const Hello& worker, const engine::Limits& limits) {
+/// Adds the remedy to an outcome that refuses an output for its size. A worker without fragments
+/// may state no code for that, but its words name the limit that it was told.
+void advise_on_size(engine::Outcome& outcome, const Hello& worker, const engine::Limits& limits) {
+  if (outcome.kind != OutcomeKind::bad_answer) return;
+  engine::Error& error = outcome.error;
   const std::size_t told = worker.output_bytes_max(limits);
-  if (outcome.kind != OutcomeKind::bad_answer || worker.has_fragments ||
-      told == limits.output_bytes_max || !outcome.error.message.contains(std::to_string(told))) {
-    return;
-  }
-  outcome.error = output_too_large(outcome.error.message);
-  outcome.error.message += ". For larger outputs, upgrade the worker's stepd package";
+  const bool needs_fragments = !worker.has_fragments && told < limits.output_bytes_max &&
+                               error.message.contains(std::to_string(told));
+  if (needs_fragments) error.code = output_too_large_code;
+  if (error.code != output_too_large_code) return;
+  error.message +=
+      ". The step has had its effect, so do not retry it: resolve it with a smaller output";
+  if (needs_fragments) error.message += ". For larger outputs, upgrade the worker's stepd package";
 }
 
 std::string history_answer(std::uint64_t call, std::uint64_t ask, std::string_view history) {
@@ -373,8 +372,8 @@ void CallTable::take_result(Call& call, const Message& message, bool is_whole) {
   if (bytes > fragmented_bytes_max) {
     const std::string fact = "the result has " + std::to_string(bytes) +
                              " bytes, and the limit is " + std::to_string(fragmented_bytes_max);
-    return finish(call, {.kind = OutcomeKind::bad_answer, .error = output_too_large(fact)},
-                  now_.steady - call.sent_at);
+    return finish_with(call, message,
+                       {.kind = OutcomeKind::bad_answer, .error = {output_too_large_code, fact}});
   }
   call.large_result = std::make_unique<LargeResult>(
       LargeResult{.bytes = bytes, .text = std::string(is_whole ? message.line() : "")});
@@ -468,7 +467,7 @@ void CallTable::finish_with(Call& call, const Message& result, engine::Outcome o
     log_death(call, *death);
     outcome = death->outcome;
   }
-  advise_upgrade(outcome, call.session.hello, settings_.limits);
+  advise_on_size(outcome, call.session.hello, settings_.limits);
   if (call.fault && !death) outcome = {.kind = OutcomeKind::bad_answer, .error = *call.fault};
   at_.secrets.blot(outcome.error);
   engine::Duration took = now_.steady - call.sent_at;

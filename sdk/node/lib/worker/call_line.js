@@ -21,7 +21,9 @@ function parseCall(line) {
  */
 function parseWithoutData(line) {
   if (line.length <= LONG_LINE) return JSON.parse(line);
-  if (line.startsWith('{"type":"answer",')) return JSON.parse(`${line.split(',"history":', 1)[0]}}`);
+  if (line.startsWith('{"type":"answer",')) {
+    return JSON.parse(`${line.split(',"history":', 1)[0]}}`);
+  }
   const end = line.startsWith('{"type":"call",') && startOfData(line);
   return JSON.parse(end && !line.includes(',"workflow":', end) ? `${line.slice(0, end)}}` : line);
 }

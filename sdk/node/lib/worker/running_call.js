@@ -315,8 +315,7 @@ class RunningCall {
     const bytesMax = this.#runner.limits.output;
     if (exceeds(output, bytesMax)) {
       return this.#refusal(`the output has ${Buffer.byteLength(output)} bytes, and the limit is `
-        + `${bytesMax}. The step has had its effect, so do not retry it: resolve it with a smaller `
-        + "output", "output_too_large");
+        + bytesMax, "output_too_large");
     }
     const messages = this.#messages ? `,"messages":[${this.#messages.join(",")}]` : "";
     const jobs = this.#jobs ? `,"jobs":[${this.#jobs.join(",")}]` : "";

@@ -262,11 +262,12 @@ class Session {
       : Buffer.from(this.#unacknowledged.find((line) => line.startsWith(head)) ?? "");
     while ((bytes[to] & 0xc0) === 0x80) to += 1;
     this.#fetched = to < bytes.length ? { call, bytes } : undefined;
-    return `${FRAGMENT}"from":${from},"bytes":${bytes.length}}\n${bytes.toString("utf8", from, to)}`;
+    const text = bytes.toString("utf8", from, to);
+    return `${FRAGMENT}"from":${from},"bytes":${bytes.length}}\n${text}`;
   }
 
   /**
-   * Returns the message once it is complete. After a broken connection, stepd may repeat a fragment.
+   * Returns the message once it is complete. After a broken connection, a fragment may repeat.
    * @param {{ from: number, bytes: number }} head
    * @param {string} text
    */

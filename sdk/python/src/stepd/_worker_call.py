@@ -326,7 +326,7 @@ class WorkerCall(Channel):
             raise RuntimeError(f"a forked child cannot {verb} a {noun}: return it to the step")
         if self.has_ended:
             raise RuntimeError(f"the call of {self} has ended: {verb} before the step returns")
-        return encode(value, f"the {noun}")
+        return encode(value, f"the {noun}", self._link.message_bytes_max)
 
     def log(self, level: str, message: str, values: Mapping[str, Any]) -> None:
         entry = {"type": "log", "call": self.number, "level": level, "message": _text(message)}
@@ -557,9 +557,7 @@ class WorkerCall(Channel):
         return encode(answer | texts, "the step's result", bytes_max)[1:-1]
 
     def _refuse_output(self, size: int) -> bytes:
-        message = (f"the output has {size} bytes, and the limit is {self._link.output_bytes_max}. "
-                   "The step has had its effect, so do not retry it: resolve it with a smaller "
-                   "output")
+        message = f"the output has {size} bytes, and the limit is {self._link.output_bytes_max}"
         _log.error("the result of %s cannot be recorded: %s", self, message)
         return self._encode_answer(
             {"outcome": "bad_answer", "code": "output_too_large", "message": message})
