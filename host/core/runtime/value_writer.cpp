@@ -1,9 +1,11 @@
 #include "host/core/runtime/value_writer.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <system_error>
 #include <utility>
 
+#include "host/core/flow/functions/function_record.hpp"
 #include "model/damage.hpp"
 
 namespace stepd::runtime {
@@ -28,6 +30,7 @@ engine::Outcome unstorable(const std::exception& error) {
 void ValueWriter::write(std::span<const engine::NewPieces> all) const {
   std::vector<storage::Piece> batch;
   std::size_t batch_bytes = 0;
+  bool is_divided = false;
   for (const engine::NewPieces& each : all) {
     const std::size_t count = each.digests.size() / engine::digest_bytes;
     const std::vector<bool> is_stored =
@@ -46,9 +49,17 @@ void ValueWriter::write(std::span<const engine::NewPieces> all) const {
       if (batch_bytes < transaction_bytes_max) continue;
       at_.commit(std::exchange(batch, {}));
       batch_bytes = 0;
+      is_divided = true;
     }
   }
   if (!batch.empty()) at_.commit(batch);
+  // If the host has stood still between two transactions, the first may have been swept (Z3).
+  const auto lacks_some = [this](const engine::NewPieces& each) {
+    return !each.job &&
+           std::ranges::count(at_.reader.has_pieces(each.owner, each.digests), false) != 0;
+  };
+  if (!is_divided || std::ranges::none_of(all, lacks_some)) return;
+  throw storage::StoreError(storage::StoreError::Kind::away, "storing a large value took too long");
 }
 
 void ValueWriter::store_and_report(engine::CallReported report) {
@@ -71,7 +82,7 @@ void ValueWriter::stop() {
   std::unique_lock lock(mutex_);
   has_stopped_ = true;
   const auto dropped = std::exchange(reports_, {});
-  const auto ending = std::exchange(threads_, {});
+  for (std::jthread& thread : threads_) thread.request_stop();
   lock.unlock();
 }
 
@@ -94,6 +105,7 @@ bool ValueWriter::store(engine::Outcome& outcome, const std::stop_token& stop) {
   while (!stop.stop_requested()) {
     try {
       if (!pieces) pieces = cutter->cut(outcome);
+      flow::restate_returned_output(outcome);
       write(*pieces);
       return true;
     } catch (const storage::StoreError& error) {
