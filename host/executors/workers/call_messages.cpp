@@ -62,6 +62,7 @@ engine::Publish read_publish(const Message& message, const engine::Limits& limit
 std::vector<engine::Spawn> read_submits(std::string_view jobs, const engine::CallRequest& request,
                                         const engine::Limits& limits) {
   constexpr std::size_t name_bytes_max = 150;
+  const std::size_t bytes_max = limits.args_bytes_max + plugin::call_limits::published_bytes_max;
   std::vector<engine::Spawn> children;
   text::JsonCursor cursor(jobs);
   for (cursor.open(); cursor.more();) {
@@ -79,10 +80,9 @@ std::vector<engine::Spawn> read_submits(std::string_view jobs, const engine::Cal
       key.append("/submit:").append(name);
     }
     const std::string_view job = cursor.take();
-    if (!job.starts_with('{') || children.size() == submitted_jobs_max ||
-        jobs.size() > plugin::call_limits::published_bytes_max) {
-      reject_field("jobs",
-                   "at most " + std::to_string(submitted_jobs_max) + " objects of 16 MiB together");
+    if (!job.starts_with('{') || children.size() == submitted_jobs_max || jobs.size() > bytes_max) {
+      reject_field("jobs", "at most " + std::to_string(submitted_jobs_max) + " objects of " +
+                               std::to_string(bytes_max >> 20U) + " MiB together");
     }
     if (const auto fault = text::find_fault(job, limits.json_depth_max)) {
       throw BadMessage("a job cannot be submitted: " + fault->message);
@@ -99,7 +99,10 @@ std::optional<engine::Outcome> take_turn(plugin::CallAnswer& answer, const Messa
   const std::string_view turn = request.is_function ? result.json_unless_null("workflow") : "";
   if (turn.empty() || answer.set_turn(plugin::lend(turn)) == STEPD_OK) return std::nullopt;
   const auto fault = text::find_fault(turn, plugin::call_limits::turn_depth_max);
-  const std::string fact = fault ? fault->message : "they must be an object of at most 16 MiB";
+  const std::string fact = fault ? fault->message
+                                 : "they must be an object of at most " +
+                                       std::to_string(plugin::call_limits::turn_bytes_max >> 20U) +
+                                       " MiB";
   return engine::Outcome{.kind = OutcomeKind::retry,
                          .error = {.code = "bad_operation",
                                    .message = "the function's operations cannot be recorded: " +
@@ -235,8 +238,11 @@ void add_plugin_fields(MessageWriter& call, const engine::CallRequest& request) 
 std::string call_message(const engine::CallRequest& request, const Placement& placement,
                          engine::TimePoint now) {
   constexpr std::size_t usual_bytes = 448;
+  const std::size_t data_bytes =
+      request.args.view().size() + request.own_output.view().size() + request.turn.view().size();
   const std::string key = engine::idempotency_key(request, request.phase);
-  MessageWriter call("call", usual_bytes + request.args.view().size());
+  // The margin keeps a large text from being copied for its last fields.
+  MessageWriter call("call", usual_bytes + data_bytes + data_bytes / 8);
   call.integer("call", placement.number)
       .string("phase", engine::name_of(request.phase))
       .string("step_type", request.type)
@@ -314,6 +320,10 @@ engine::Outcome outcome_of(const Message& result, const engine::CallRequest& req
   }
   reject_field("outcome", "an outcome of the worker protocol");
 } catch (const BadMessage& error) {
+  return bad_result(error, request);
+}
+
+engine::Outcome bad_result(const BadMessage& error, const engine::CallRequest& request) {
   return {.kind = OutcomeKind::bad_answer,
           .error = {"bad_answer",
                     "the result of " + request.type + " cannot be recorded: " +
