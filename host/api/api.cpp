@@ -148,6 +148,7 @@ Answer answer_by(const Scope& scope, const Route& route, const Head& head, Body&
       percent_decoded(operations::subject_in(head.path, route.operation).value_or(""));
   Request request{{route.operation, {}, std::move(subject)}, head, body, std::move(query)};
   request.tenant = tenant_of(scope, head, request.query);
+  request.names_tenant = head.field("X-Stepd-Tenant").has_value();
   // Who finds a token lying about revokes it whole, and the audit is not to have it.
   if (route.operation.id == "revoke_token") {
     request.subject = std::string(access::id_of_token(request.subject));

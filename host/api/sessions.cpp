@@ -15,7 +15,7 @@ void refuse_session(const Scope& scope) {
 }  // namespace
 
 /// The code stands behind the #: the page takes it from there, and browsers send it to nobody.
-Answer show_dashboard(const Scope& scope, Request& request) {
+api::Dashboard show_dashboard(const Scope& scope, const api::ShowDashboardRequest& request) {
   refuse_session(scope);
   std::string address = to_text(scope.settings.public_url);
   if (address.empty()) address = scope.caller.origin;
@@ -25,8 +25,8 @@ Answer show_dashboard(const Scope& scope, Request& request) {
            "a browser cannot reach this stepd, which listens on no TCP address: put listen = "
            "[\"unix:PATH\", \"tcp:127.0.0.1:7711\"] into its configuration and start it again");
   }
-  note(scope, request, access::outcome_done);
-  return reply_of(api::Dashboard{address + "/#code=" + scope.access.sessions.invite(scope.caller)});
+  note(scope, deed_of(request), access::outcome_done);
+  return {address + "/#code=" + scope.access.sessions.invite(scope.caller)};
 }
 
 api::Caller show_caller(const Scope& scope, const api::ShowCallerRequest&) {
@@ -42,18 +42,18 @@ api::Caller show_caller(const Scope& scope, const api::ShowCallerRequest&) {
   return response;
 }
 
-Answer log_in(const Scope& scope, Request& request) {
+api::Caller log_in(const Scope& scope, const api::LogInRequest& request) {
   refuse_session(scope);
-  note(scope, request, access::outcome_done);
+  note(scope, deed_of(request), access::outcome_done);
   api::Caller caller = show_caller(scope, request);
   caller.secret = scope.access.sessions.begin(scope.caller);
-  return reply_of(caller, 201);
+  return caller;
 }
 
-Answer log_out(const Scope& scope, Request& request) {
+api::Caller log_out(const Scope& scope, const api::LogOutRequest& request) {
   scope.access.sessions.end(scope.caller);
-  note(scope, request, access::outcome_done);
-  return reply_of(show_caller(scope, request));
+  note(scope, deed_of(request), access::outcome_done);
+  return show_caller(scope, request);
 }
 
 }  // namespace stepd::http

@@ -44,18 +44,23 @@ access::Deed by_caller(const Scope& scope, access::Deed deed) {
   return deed;
 }
 
+access::Deed deed_of(const api::Target& request) {
+  const bool has_tenant = request.operation.of_a_tenant || request.names_tenant;
+  return {.tenant = has_tenant ? request.tenant : "",
+          .verb = request.operation.id,
+          .object = request.subject};
+}
+
 access::Deed deed_of(const Scope& scope, Request& request) {
   const std::string_view body = body_for_audit(scope, request);
   const auto said = [&](std::string_view name) {
     return request.query.one(name).value_or(plain_member(body, name));
   };
-  const bool has_tenant = request.operation.of_a_tenant || request.head.field("X-Stepd-Tenant");
-  access::Deed deed{.on_behalf_of = said("actor"),
-                    .tenant = has_tenant ? request.tenant : "",
-                    .verb = request.operation.id,
-                    .object = request.subject.empty() ? said("job") : request.subject,
-                    .request = said("request_id"),
-                    .reason = said("reason")};
+  access::Deed deed = deed_of(request);
+  if (deed.object.empty()) deed.object = said("job");
+  deed.on_behalf_of = said("actor");
+  deed.request = said("request_id");
+  deed.reason = said("reason");
   if (deed.verb == "erase_data") return deed;  // The audit must not keep the erased value (D15).
   for (const char* name : {"verb",        "filter", "expect",
                            "step",        "from",   "to",
@@ -74,10 +79,9 @@ access::Deed deed_of(const Scope& scope, Request& request) {
   return deed;
 }
 
-void note(const Scope& scope, Request& request, std::string outcome) {
-  access::Deed deed = by_caller(scope, deed_of(scope, request));
+void note(const Scope& scope, access::Deed deed, std::string outcome) {
   deed.outcome = std::move(outcome);
-  scope.access.audit.note(std::move(deed));
+  scope.access.audit.note(by_caller(scope, std::move(deed)));
 }
 
 void deny(const Scope& scope, access::Deed deed, Problem problem) {

@@ -11,11 +11,13 @@ namespace stepd::http {
 /// The deed as one of whoever asks.
 [[nodiscard]] access::Deed by_caller(const Scope& scope, access::Deed deed);
 
-/// What the request asks for, without any of the data that it carries. Reads its body.
+/// Returns the operation, and the tenant and object that the request names.
+[[nodiscard]] access::Deed deed_of(const api::Target& request);
+/// The same with what the query and the body ask for, without any of the data that they carry.
 [[nodiscard]] access::Deed deed_of(const Scope& scope, Request& request);
 
 /// For what has to work on a full disk, too.
-void note(const Scope& scope, Request& request, std::string outcome);
+void note(const Scope& scope, access::Deed deed, std::string outcome);
 
 /// Refuses, with a line in the audit.
 [[noreturn]] void deny(const Scope& scope, access::Deed deed, Problem problem);

@@ -95,8 +95,7 @@ class JobWaiter final : public Pending {
 
 }  // namespace
 
-std::optional<engine::Duration> wait_of(const Query& query) {
-  const auto given = query.one("wait");
+std::optional<engine::Duration> wait_of(const std::optional<std::string>& given) {
   if (!given) return std::nullopt;
   const auto span = text::parse_span(*given);
   if (span && *span <= std::chrono::minutes(10)) return span;

@@ -5,12 +5,13 @@
 
 #include "host/core/rules/job_state.hpp"
 #include "host/core/runtime/host.hpp"
+#include "host/features/responses.hpp"
 #include "host/features/scope.hpp"
 
 namespace stepd::http {
 
 /// Reads the parameter `wait`. Throws Refusal.
-[[nodiscard]] std::optional<engine::Duration> wait_of(const Query& query);
+[[nodiscard]] std::optional<engine::Duration> wait_of(const std::optional<std::string>& given);
 
 /// Throws Refusal if the caller's token or session has ended during a wait (X7), and StoreError if
 /// that cannot be known.
@@ -37,6 +38,15 @@ using AfterWait = std::function<Answer(const Scope& scope, std::optional<engine:
 /// has left or the server stops. No thread is held meanwhile. `then` may block briefly, throw a
 /// Refusal, or wait again.
 [[nodiscard]] Answer after_job(const Scope& scope, JobWait wait, AfterWait then);
+
+/// The same for a typed operation, whose `then` returns the response or an Eventual one.
+template <class Response>
+[[nodiscard]] Eventual<Response> respond_after_job(const Scope& scope, JobWait wait, auto then) {
+  const auto answer = [then](const Scope& kept, const std::optional<engine::JobState>& job) {
+    return Eventual<Response>(then(kept, job)).answer;
+  };
+  return Eventual<Response>(after_job(scope, std::move(wait), answer));
+}
 
 /// The same with the job's record, for a continuation that shows the job.
 struct AwaitedJob {

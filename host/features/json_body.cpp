@@ -3,7 +3,6 @@
 #include <boost/json.hpp>
 #include <boost/uuid/random_generator.hpp>
 #include <boost/uuid/uuid_io.hpp>
-#include <charconv>
 
 #include "base/http/text.hpp"
 #include "base/json/json_check.hpp"
@@ -12,6 +11,8 @@
 #include "base/json/json_value.hpp"
 #include "base/schema/schema.hpp"
 #include "host/features/job_refused.hpp"
+#include "model/definition.hpp"
+#include "model/message.hpp"
 
 namespace stepd::http {
 
@@ -34,79 +35,44 @@ std::string code_of(const text::Problem& problem) {
   return problem.pointer == "/filter/state" ? "wrong_value" : "missing_member";
 }
 
-std::string not_empty(std::string_view field, std::string value) {
-  if (value.empty()) {
-    invalid("missing_member", text::pointer_to("", field), "is required and must not be empty");
-  }
-  return value;
-}
-
 }  // namespace
 
-JsonBody::JsonBody(std::string_view text, const engine::Limits& limits)
-    : text_(text), limits_(limits) {
-  if (text.empty()) return;
-  if (const auto fault = text::find_fault(text, limits.json_depth_max)) {
+std::string_view body_text(const Scope& scope, Request& request, BodyLimit limit) {
+  if (limit == BodyLimit::job) return request.body.all(scope.settings.job_bytes_max);
+  if (limit == BodyLimit::ignored) return request.body.all(1024);
+  constexpr std::size_t other_fields_bytes_max = 64 * 1024;
+  std::size_t field_bytes_max = scope.settings.limits.output_bytes_max;
+  if (limit == BodyLimit::message) field_bytes_max = engine::message_limits::body_bytes_max;
+  if (limit == BodyLimit::transaction) field_bytes_max = engine::transaction_output_bytes_max;
+  if (limit == BodyLimit::step_types) field_bytes_max = std::size_t{4} << 20U;
+  return request.body.all(field_bytes_max + other_fields_bytes_max);
+}
+
+void require_object(const Scope& scope, std::string_view body) {
+  if (body.empty()) return;
+  if (const auto fault = text::find_fault(body, scope.settings.limits.json_depth_max)) {
     invalid(fault->code, fault->pointer, fault->message);
   }
-  text::JsonCursor cursor(text);
-  if (cursor.kind() != text::JsonCursor::Kind::object) {
+  if (text::JsonCursor(body).kind() != text::JsonCursor::Kind::object) {
     invalid("wrong_type", "", "the body must be an object");
   }
 }
 
-void JsonBody::check(const boost::json::value& schema,
-                     const std::vector<std::string_view>& also) const {
-  boost::json::value value = text::value_of(text_.empty() ? "{}" : text_);
+void check_body(std::string_view body, const boost::json::value& schema,
+                const std::vector<std::string_view>& unchecked) {
+  boost::json::value value = text::value_of(body.empty() ? "{}" : body);
   leave_out_nulls(value.get_object());
-  for (const std::string_view name : also) value.get_object().erase(name);
+  for (const std::string_view name : unchecked) value.get_object().erase(name);
+  for (const auto& field : schema.at("properties").as_object()) {
+    // The only reference that the table leaves unresolved is that to the schema of a job.
+    if (field.value().as_object().contains("$ref")) value.get_object().erase(field.key());
+  }
   text::SchemaVerdict verdict = text::check_and_complete(value, schema, {});
   if (verdict.problems.empty()) return;
   for (text::Problem& problem : verdict.problems) {
     problem.code = code_of(problem);
   }
   throw Refusal(job_refused(std::move(verdict.problems)));
-}
-
-std::string JsonBody::text(std::string_view name, std::size_t bytes_max) const {
-  const std::string_view value = member(name);
-  if (value.empty() || value == "null") return {};
-  return checked_text(name, text::unquoted(value), bytes_max);
-}
-
-std::string JsonBody::needed(std::string_view member, std::size_t bytes_max) const {
-  return not_empty(member, text(member, bytes_max));
-}
-
-text::JsonText JsonBody::json(std::string_view name, std::size_t bytes_max) const {
-  return checked_json(name, member(name), bytes_max);
-}
-
-std::optional<std::int64_t> JsonBody::whole_number(std::string_view name) const {
-  const std::string_view value = member(name);
-  if (value.empty() || value == "null") return std::nullopt;
-  std::int64_t number = 0;
-  const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), number);
-  if (error != std::errc() || end != value.data() + value.size()) {
-    invalid("wrong_type", text::pointer_to("", name), "must be a whole number");
-  }
-  return number;
-}
-
-std::string_view JsonBody::member(std::string_view name) const {
-  return text_.empty() ? text_ : text::child(text_, name);
-}
-
-JsonBody json_body_of(const Scope& scope, Request& request) {
-  return json_body_of(scope, request, scope.settings.limits.output_bytes_max);
-}
-
-JsonBody json_body_of(const Scope& scope, Request& request, std::size_t member_bytes_max) {
-  constexpr std::size_t other_members_bytes_max = 64 * 1024;
-  JsonBody body(request.body.all(member_bytes_max + other_members_bytes_max),
-                scope.settings.limits);
-  body.check(request.operation.body);
-  return body;
 }
 
 std::string checked_text(std::string_view field, std::optional<std::string> value,
@@ -126,12 +92,15 @@ std::string checked_name(const Scope& scope, std::string_view field,
 
 std::string required_text(std::string_view field, std::optional<std::string> value,
                           std::size_t bytes_max) {
-  return not_empty(field, checked_text(field, std::move(value), bytes_max));
+  if (!value || value->empty()) {
+    invalid("missing_member", text::pointer_to("", field), "is required and must not be empty");
+  }
+  return checked_text(field, std::move(value), bytes_max);
 }
 
 std::string required_name(const Scope& scope, std::string_view field,
                           std::optional<std::string> value) {
-  return not_empty(field, checked_name(scope, field, std::move(value)));
+  return required_text(field, std::move(value), scope.settings.limits.name_bytes_max);
 }
 
 text::JsonText checked_json(std::string_view field, std::string_view json, std::size_t bytes_max) {

@@ -14,50 +14,26 @@ namespace stepd::http {
 /// Refuses the request's body with 422: the member at the pointer, and what is wrong with it.
 [[noreturn]] void invalid(std::string code, std::string pointer, std::string message);
 
-/// A body that is an object, or nothing at all, read by the names of its members. What it refuses
-/// is a Refusal. The text outlives it.
-class JsonBody {
- public:
-  JsonBody(std::string_view text, const engine::Limits& limits);
+/// What the size of a body goes by. The table of operations names it as `body_limit`.
+enum class BodyLimit : std::uint8_t { output, message, transaction, step_types, job, ignored };
 
-  /// Refuses what is not as the schema says, which holds no references; a member that is null
-  /// counts as absent. `also` names members that are somebody else's business.
-  void check(const boost::json::value& schema,
-             const std::vector<std::string_view>& also = {}) const;
+/// Returns the whole body, and refuses one that is too large.
+[[nodiscard]] std::string_view body_text(const Scope& scope, Request& request, BodyLimit limit);
 
-  /// Empty when it is absent or null.
-  [[nodiscard]] std::string text(std::string_view name, std::size_t bytes_max) const;
-  [[nodiscard]] std::string name(std::string_view member) const {
-    return text(member, limits_.name_bytes_max);
-  }
-  /// Refused when it is absent or empty.
-  [[nodiscard]] std::string needed(std::string_view member, std::size_t bytes_max) const;
-  [[nodiscard]] std::string needed_name(std::string_view member) const {
-    return needed(member, limits_.name_bytes_max);
-  }
-  /// Any JSON, without blanks; empty when it is absent.
-  [[nodiscard]] text::JsonText json(std::string_view name, std::size_t bytes_max) const;
-  [[nodiscard]] std::optional<std::int64_t> whole_number(std::string_view member) const;
-  /// As it was sent; empty when there is none.
-  [[nodiscard]] std::string_view member(std::string_view name) const;
-  [[nodiscard]] std::string_view whole() const { return text_; }
-  [[nodiscard]] const engine::Limits& limits() const { return limits_; }
+/// Refuses a text that is neither empty nor a JSON object within the limits.
+void require_object(const Scope& scope, std::string_view body);
 
- private:
-  std::string_view text_;
-  const engine::Limits& limits_;
-};
+/// Refuses an object that is not as the schema says. A null field counts as absent. The fields in
+/// `unchecked` are skipped, and so are jobs, which their own parser checks.
+void check_body(std::string_view body, const boost::json::value& schema,
+                const std::vector<std::string_view>& unchecked = {});
 
-/// The whole body of a request, as its operation takes it. One of its members may have as many
-/// bytes as an output, or as `member_bytes_max`.
-[[nodiscard]] JsonBody json_body_of(const Scope& scope, Request& request);
-[[nodiscard]] JsonBody json_body_of(const Scope& scope, Request& request,
-                                    std::size_t member_bytes_max);
-
-/// Reads the body of a typed request.
+/// Checks the body of a typed request, and reads it.
 template <class Body>
-void read_body(const Scope& scope, Request& request, Body& body) try {
-  read(json_body_of(scope, request).whole(), body);
+void read_body(const Scope& scope, const api::Target& request, Body& body) try {
+  require_object(scope, request.body_text);
+  check_body(request.body_text, request.operation.body);
+  read(request.body_text, body);
 } catch (const api::NotWhole& error) {
   invalid("wrong_type", "/" + error.field, "must be a whole number");
 }

@@ -26,6 +26,15 @@ template <class Body>
   return reply_of(response.body, response.status);
 }
 
+/// The response of an operation that waits: the value itself, or an answer that brings it later.
+template <class Response>
+struct Eventual {
+  // NOLINTNEXTLINE(google-explicit-constructor)
+  Eventual(const Response& response) : answer(reply_of(response)) {}
+  explicit Eventual(Answer later) : answer(std::move(later)) {}
+  Answer answer;
+};
+
 /// These return nothing for an empty or absent value, which a field then writes as null or omits.
 [[nodiscard]] std::optional<std::string> unless_empty(std::string_view text);
 [[nodiscard]] std::optional<std::vector<std::string>> unless_empty(std::vector<std::string> texts);

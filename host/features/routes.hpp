@@ -1,7 +1,6 @@
 #pragma once
 
 #include "host/features/functions.hpp"
-#include "host/features/responses.hpp"
 
 /// What the functions of the operations share; they stand in a file for each group, and are
 /// declared by functions.hpp.

@@ -39,7 +39,9 @@ using Map = std::vector<std::pair<std::string, T>>;
 struct Target {
   const operations::Operation& operation;
   std::string tenant;
-  std::string subject;  // This stands for the {…} of the operation's path.
+  std::string subject;           // This stands for the {…} of the operation's path.
+  bool names_tenant = false;     // The request has the header X-Stepd-Tenant.
+  std::string_view body_text{};  // It is as it was sent, and valid until the function returns.
 };
 
 /// The response of an operation that has several statuses, such as 201 for something new.

@@ -11,7 +11,7 @@ import sys
 from typing import NamedTuple
 
 from .package_types import kinds_of, response_schemas, values_of
-from .table import Json, Table, name_in
+from .table import Json, Table, component, name_in
 
 SIMPLE_TYPES = {"string": "std::string", "integer": "Integer", "number": "double",
                 "boolean": "bool"}
@@ -55,7 +55,7 @@ class Structs:
         self._by_fields: dict[tuple[Field, ...], str] = {}
         self.fields: dict[str, list[Field]] = {}
         self.definitions: dict[str, str] = {}
-        for name in ["Job", *response_schemas(table)]:
+        for name in ["Job", "Progress", "Chunk", *response_schemas(table)]:
             self.type_of(table.schemas[name], name)
 
     def type_of(self, schema: Json, name: str) -> str:
@@ -138,12 +138,19 @@ class Route:
         self.query = [self._parameter(table, each)
                       for each in map(table.resolved, operation.get("parameters", []))
                       if each["in"] == "query"]
+        self.is_later = bool(entry.get("later"))
+        self.body_limit: str = entry.get("body_limit", "output" * ("body" in entry))
         body = operation.get("requestBody", {}).get("content", {}).get("application/json")
+        if "read_as" in entry:
+            body = entry["read_as"] and {"schema": component("schemas", entry["read_as"])}
         self.body = structs.type_of(body["schema"], self.request + "Body") if body else ""
         self.statuses = list(entry["answers"])
-        content = table.resolved(operation["responses"][self.statuses[0]]).get("content", {})
-        schema = content.get("application/json", {}).get("schema", {})
-        self.response = structs.type_of(schema, pascal_case(self.function) + "Response")
+        contents = [table.resolved(operation["responses"][status]).get("content", {})
+                    for status in self.statuses]
+        self.responses = list(dict.fromkeys(
+            "api::" + structs.type_of(content.get("application/json", {}).get("schema", {}),
+                                      pascal_case(self.function) + "Response")
+            for content in contents))
 
     @staticmethod
     def _parameter(table: Table, parameter: Json) -> Field:
@@ -159,9 +166,13 @@ class Route:
     def declaration(self) -> str:
         if self.is_raw:
             return f"[[nodiscard]] Answer {self.function}(const Scope& scope, Request& request);\n"
-        response = f"api::{self.response}"
+        response = ", ".join(self.responses)
+        if len(self.responses) > 1:
+            response = f"std::variant<{response}>"
         if len(self.statuses) > 1:
             response = f"api::WithStatus<{response}>"
+        if self.is_later:
+            response = f"Eventual<{response}>"
         return (f"[[nodiscard]] {response} {self.function}(const Scope& scope, "
                 f"const api::{self.request}& request);\n")
 
@@ -169,12 +180,15 @@ class Route:
         if self.is_raw:
             return f'Served{{"{self.name}", {self.function}}},\n'
         reads = [f'request.query.read("{field.key}", typed.{field.name});' for field in self.query]
-        reads += ["read_body(scope, request, typed.body);"] * bool(self.body)
+        if self.body_limit:
+            reads += [f"typed.body_text = body_text(scope, request, BodyLimit::{self.body_limit});"]
+        reads += ["read_body(scope, typed, typed.body);"] * bool(self.body)
         status = f", {self.statuses[0]}" * (len(self.statuses) == 1)
+        call = f"{self.function}(scope, typed)"
+        answer = f"{call}.answer" if self.is_later else f"reply_of({call}{status})"
         return "\n  ".join([
             f'Served{{"{self.name}", [](const Scope& scope, Request& request) -> Answer {{',
-            f"api::{self.request} typed{{request}};", *reads,
-            f"return reply_of({self.function}(scope, typed){status});\n}}}},\n"])
+            f"api::{self.request} typed{{request}};", *reads, f"return {answer};\n}}}},\n"])
 
 
 def requests(routes: list[Route]) -> str:

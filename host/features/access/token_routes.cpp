@@ -18,12 +18,10 @@ void require_word(const Scope& scope, const std::string& word, const std::string
 }
 
 /// Who names a tenant as in any other request does not mean all.
-std::vector<std::string> tenants_in(const Scope& scope, const api::TokenToAdd& body,
-                                    const Request& request) {
-  if (!body.tenants) {
-    if (request.head.field("X-Stepd-Tenant")) return {request.tenant};
-    return {};
-  }
+std::vector<std::string> tenants_in(const Scope& scope, const api::AddTokenRequest& request) {
+  const api::TokenToAdd& body = request.body;
+  if (!body.tenants)
+    return request.names_tenant ? std::vector{request.tenant} : std::vector<std::string>();
   for (const std::string& tenant : *body.tenants) require_word(scope, tenant, "/tenants");
   return *body.tenants;
 }
@@ -71,14 +69,13 @@ api::Token described_token(const storage::TokenRow& row, engine::TimePoint now) 
 
 }  // namespace
 
-Answer add_token(const Scope& scope, Request& request) {
-  api::TokenToAdd body;
-  read_body(scope, request, body);
+api::Token add_token(const Scope& scope, const api::AddTokenRequest& request) {
+  const api::TokenToAdd& body = request.body;
   const engine::TimePoint now = scope.host.now().wall;
   const access::TokenRole role = role_in(scope, body);
   const storage::TokenRow wanted{.name = required_name(scope, "name", body.name),
                                  .role = access::stored_text(role),
-                                 .tenants = tenants_in(scope, body, request),
+                                 .tenants = tenants_in(scope, request),
                                  .expires_at = end_in(scope, body, now)};
   require_word(scope, wanted.name, "/name");
   if (!wanted.tenants.empty() &&
@@ -89,7 +86,7 @@ Answer add_token(const Scope& scope, Request& request) {
   const access::Tokens::Made made = scope.access.tokens.add(wanted);
   api::Token token = described_token(made.row, now);
   token.token = made.token;
-  return reply_of(token, 201);
+  return token;
 }
 
 api::Tokens list_tokens(const Scope& scope, const api::ListTokensRequest&) {
@@ -99,12 +96,14 @@ api::Tokens list_tokens(const Scope& scope, const api::ListTokensRequest&) {
 }
 
 /// Noted, not announced: who fills the disk must not keep his token by that.
-Answer revoke_token(const Scope& scope, Request& request) {
+api::Token revoke_token(const Scope& scope, const api::RevokeTokenRequest& request) {
+  access::Deed deed = deed_of(request);
+  deed.on_behalf_of = request.actor.value_or("");
   std::optional<storage::TokenRow> row;
   try {
     row = scope.access.tokens.revoke(request.subject);
   } catch (const storage::StoreError& error) {
-    note(scope, request, "until_restart");
+    note(scope, deed, "until_restart");
     if (scope.host.hosts() != nullptr) {
       const std::string detail =
           std::string("other hosts still accept the token; revoke it again later: ") + error.what();
@@ -116,12 +115,12 @@ Answer revoke_token(const Scope& scope, Request& request) {
                        "mended: ") +
                error.what());
   }
-  note(scope, request, row ? access::outcome_done : "no_such_token");
+  note(scope, deed, row ? access::outcome_done : "no_such_token");
   if (!row) {
     refuse(404, "no_such_token",
            "no token has the id " + in_quotes(request.subject) + " (see: GET /v1/tokens)");
   }
-  return reply_of(described_token(*row, scope.host.now().wall));
+  return described_token(*row, scope.host.now().wall);
 }
 
 }  // namespace stepd::http

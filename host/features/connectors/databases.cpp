@@ -50,11 +50,10 @@ engine::JobDefinition job_of(const Errand& errand, const engine::Database& datab
   return job;
 }
 
-/// The reply for a database, made of the step that has run there.
-using ErrandReply = Reply (*)(const std::string& name, const engine::StepState& step);
-
-Answer run(const Errand& errand, const Scope& scope, const api::Target& request,
-           ErrandReply reply) {
+/// `reply` makes the response from the database's name and the step that has run there.
+template <class Response>
+Eventual<Response> run(const Errand& errand, const Scope& scope, const api::Target& request,
+                       Response (*reply)(const std::string&, const engine::StepState&)) {
   constexpr std::chrono::seconds longest{30};
   const auto catalogue = scope.host.catalogue();
   const engine::Database& database = database_in(request, *catalogue);
@@ -87,23 +86,23 @@ Answer run(const Errand& errand, const Scope& scope, const api::Target& request,
            "the database " + text::in_quotes(name) + " has not answered yet; job " +
                engine::to_text(id) + " tells when it does");
   };
-  return after_job(scope, {.job = accepted->id, .longest = longest}, then);
+  return respond_after_job<Response>(scope, {.job = accepted->id, .longest = longest}, then);
 }
 
-Reply test_reply(const std::string& database, const engine::StepState& look) {
+api::DatabaseTest test_reply(const std::string& database, const engine::StepState& look) {
   auto test = look.output.empty() ? api::DatabaseTest{.problem = engine::in_words(look.last_error)}
                                   : api::from_json<api::DatabaseTest>(look.output.view());
   test.name = database;
   // The plugin leaves the table's state empty if the database has not answered.
   if (test.table == "") test.table.reset();
-  return reply_of(test);
+  return test;
 }
 
-Reply tidy_reply(const std::string& database, const engine::StepState& tidied) {
+api::DatabaseTidied tidy_reply(const std::string& database, const engine::StepState& tidied) {
   if (tidied.output.empty()) refuse(409, "not_tidied", engine::in_words(tidied.last_error));
   auto response = api::from_json<api::DatabaseTidied>(tidied.output.view());
   response.name = database;
-  return reply_of(response);
+  return response;
 }
 
 }  // namespace
@@ -147,13 +146,15 @@ api::Brokers list_brokers(const Scope& scope, const api::ListBrokersRequest& /*r
 }
 
 /// As the plugin that speaks to it finds it: a problem is part of the answer.
-Answer test_database(const Scope& scope, Request& request) {
+Eventual<api::DatabaseTest> test_database(const Scope& scope,
+                                          const api::TestDatabaseRequest& request) {
   return run({"database test", "inspect"}, scope, request, test_reply);
 }
 
 /// A row is needed for as long as a transaction may still insert one of its key, or a job that has
 /// not settled may ask for it (P12).
-Answer tidy_database(const Scope& scope, Request& request) {
+Eventual<api::DatabaseTidied> tidy_database(const Scope& scope,
+                                            const api::TidyDatabaseRequest& request) {
   constexpr std::chrono::days kept{90};
   const engine::TimePoint now = scope.host.now().wall;
   const auto oldest = scope.host.reader().oldest_unsettled();

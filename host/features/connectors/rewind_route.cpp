@@ -105,22 +105,21 @@ engine::JobId submit_rewind(const Scope& scope, runtime::JobOffer offer) {
   refuse_for_now(scope.host, "the job for the rewind could not be recorded");
 }
 
-Reply rewind_reply(const RewindRequest& asked, const engine::JobState& job) {
+api::SourceRewound rewind_reply(const RewindRequest& asked, const engine::JobState& job) {
   const engine::StepState& step = job.steps.front();
   if (step.output.empty()) refuse(409, "not_rewound", engine::in_words(step.last_error));
-  return reply_of(
-      api::SourceRewound{.request_id = asked.request_id,
-                         .source = asked.source,
-                         .records = api::from_json<api::SourceRewound>(step.output.view()).records,
-                         .carried_out = asked.executes,
-                         .job = engine::to_text(job.id)});
+  return {.request_id = asked.request_id,
+          .source = asked.source,
+          .records = api::from_json<api::SourceRewound>(step.output.view()).records,
+          .carried_out = asked.executes,
+          .job = engine::to_text(job.id)};
 }
 
 }  // namespace
 
-Answer rewind_source(const Scope& scope, Request& request) {
-  api::RewindSource body;
-  read_body(scope, request, body);
+Eventual<api::SourceRewound> rewind_source(const Scope& scope,
+                                           const api::RewindSourceRequest& request) {
+  const api::RewindSource& body = request.body;
   RewindRequest asked{.broker = request.subject,
                       .source = required_text("source", body.source, 1024),
                       .to = required_name(scope, "to", body.to),
@@ -134,7 +133,8 @@ Answer rewind_source(const Scope& scope, Request& request) {
            "the broker " + text::in_quotes(asked.broker) + " has not answered yet; job " +
                engine::to_text(id) + " has the result when it does");
   };
-  return after_job(scope, {.job = id, .longest = std::chrono::seconds(45)}, then);
+  return respond_after_job<api::SourceRewound>(
+      scope, {.job = id, .longest = std::chrono::seconds(45)}, then);
 }
 
 }  // namespace stepd::http

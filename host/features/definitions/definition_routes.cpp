@@ -124,11 +124,11 @@ Workflow workflow_fields(const engine::StoredDefinition& row) {
 
 /// Limits hold for all tenants. A dry run would show them, so it needs the same.
 void demand_role_for_limits(const Scope& scope, const api::Target& request,
-                            const std::vector<std::string_view>& documents) {
+                            const std::vector<api::Json>& documents) {
   const bool has_role = scope.caller.role >= access::Role::administer;
   if (has_role && scope.caller.tenants.empty()) return;
-  const auto limit = std::ranges::find_if(documents, [](std::string_view document) {
-    return document.starts_with('{') && string_member(document, "kind") == "limit";
+  const auto limit = std::ranges::find_if(documents, [](const api::Json& document) {
+    return document.view().starts_with('{') && string_member(document.view(), "kind") == "limit";
   });
   if (limit == documents.end()) return;
   Problem problem = job_refused(
@@ -204,30 +204,23 @@ api::PauseAnswer set_paused(const Scope& scope, const api::PauseQueueRequest& re
   return {.name = request.subject, .paused = pauses, .changed = has_changed};
 }
 
-Answer apply_definitions(const Scope& scope, Request& request) {
-  const JsonBody body(request.body.all(scope.settings.job_bytes_max), scope.settings.limits);
-  body.check(request.operation.body);
-  std::vector<std::string_view> documents;
-  text::JsonCursor cursor(body.member("documents"));
-  cursor.open();
-  while (cursor.more()) {
-    if (documents.size() == documents_max) {
-      invalid(
-          "too_many_documents", "/documents",
-          "has more than " + std::to_string(documents_max) + " documents: apply fewer at a time");
-    }
-    documents.push_back(cursor.take());
+api::DefinitionChanges apply_definitions(const Scope& scope,
+                                         const api::ApplyDefinitionsRequest& request) {
+  const api::Apply& body = request.body;
+  if (body.documents.size() > documents_max) {
+    invalid("too_many_documents", "/documents",
+            "has more than " + std::to_string(documents_max) + " documents: apply fewer at a time");
   }
-  demand_role_for_limits(scope, request, documents);
-  const std::string asked_by = asker_of(request, body.name("actor"));
-  const Storing storing = body.member("dry_run") == "true" ? Storing::dry_run : Storing::store;
+  demand_role_for_limits(scope, request, body.documents);
+  const std::string asked_by = asker_of(request, checked_name(scope, "actor", body.actor));
+  const Storing storing = body.dry_run == true ? Storing::dry_run : Storing::store;
   DeploymentPlan plan = deploy(scope, request.tenant, storing, [&](Deployment& deployment) {
-    for (const std::string_view document : documents) deployment.add(document);
-    if (body.member("prune") == "true") deployment.prune();
-    if (body.member("force") == "true") deployment.force();
+    for (const api::Json& document : body.documents) deployment.add(document.view());
+    if (body.prune == true) deployment.prune();
+    if (body.force == true) deployment.force();
   });
   if (!plan.problems.empty()) throw Refusal(job_refused(std::move(plan.problems)));
-  return reply_of(changes_of(scope, plan, storing, asked_by));
+  return changes_of(scope, plan, storing, asked_by);
 }
 
 api::Workflows list_workflows(const Scope& scope, const api::ListWorkflowsRequest& request) {

@@ -33,16 +33,15 @@ std::string to_text(const std::vector<ConfigChange>& changes) {
   return text.empty() ? "no key changed" : text;
 }
 
-Answer reload_config(const Scope& scope, Request& request) {
-  static_cast<void>(request.body.all(1024));
+api::ConfigReload reload_config(const Scope& scope, const api::ReloadConfigRequest& /*request*/) {
   const ConfigReload reload = scope.settings.upkeep->reload();
-  return reply_of(api::ConfigReload{.host = reload.host,
-                                    .file = unless_empty(reload.file),
-                                    .changes = list_of(reload.changes, listed_change),
-                                    .plugins = reload.plugins,
-                                    .needs_restart = reload.needs_restart,
-                                    .warnings = unless_empty(reload.warnings),
-                                    .summary = reload_summary(reload)});
+  return {.host = reload.host,
+          .file = unless_empty(reload.file),
+          .changes = list_of(reload.changes, listed_change),
+          .plugins = reload.plugins,
+          .needs_restart = reload.needs_restart,
+          .warnings = unless_empty(reload.warnings),
+          .summary = reload_summary(reload)};
 }
 
 }  // namespace stepd::http

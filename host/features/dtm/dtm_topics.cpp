@@ -141,7 +141,8 @@ class TopicEditor {
           "dtm_only", "message": "this subscriber receives only messages of DTM's clients"}}]})");
     }
     const std::string text = json::serialize(wanted);
-    const JsonBody body(text, scope_.settings.limits);
+    require_object(scope_, text);
+    const auto body = api::from_json<api::SubscriptionToAdd>(text);
     engine::Subscription made = subscription_in(scope_, body, std::string(dtm_tenant)).subscription;
     engine::JobDefinition job = engine::decode_definition(made.workflow);
     job.output = text::JsonText(R"({"$literal":)" + json::serialize(noted) + "}");

@@ -127,11 +127,9 @@ class ErasureRequest final : public Pending {
 
 }  // namespace
 
-Answer erase_data(const Scope& scope, Request& request) {
-  api::EraseData body;
-  read_body(scope, request, body);
-  return Later{
-      std::make_shared<ErasureRequest>(scope, data_subject_in(body, request.tenant), body.expect)};
+Eventual<api::DataErased> erase_data(const Scope& scope, const api::EraseDataRequest& request) {
+  return Eventual<api::DataErased>(Later{std::make_shared<ErasureRequest>(
+      scope, data_subject_in(request.body, request.tenant), request.body.expect)});
 }
 
 }  // namespace stepd::http

@@ -59,9 +59,9 @@ text::JsonText reply_to(storage::Reader& reader, const ReplyWait& wait) {
 }
 
 /// An error reply is a refusal, which the clients raise.
-Reply answer_with(const text::JsonText& reply) {
+api::InstanceReply answer_with(const text::JsonText& reply) {
   const std::string_view error = text::child(reply.view(), "error");
-  if (error.empty()) return Reply{.body = reply.text()};
+  if (error.empty()) return api::from_json<api::InstanceReply>(reply.view());
   const auto [code, message] = text::fields_named(error, "code", "message");
   const bool has_message = message.starts_with('"') && message.size() > 2;
   refuse(422, text::unquoted(code), text::unquoted(has_message ? message : code));
@@ -101,13 +101,13 @@ std::optional<Answer> answer_if_replied(const ReplyWait& wait, const Scope& scop
   const text::JsonText reply = reply_to(scope.host.reader(), wait);
   if (reply.empty()) return std::nullopt;
   require_access(scope);
-  return answer_with(reply);
+  return reply_of(answer_with(reply));
 }
 
 /// The job `settled` is known to have settled. The delivery is read after that, so it names the
 /// successor if it has moved on (I3).
-Answer await_reply(const Scope& scope, const ReplyWait& wait,
-                   std::optional<engine::JobId> settled) {
+Eventual<api::InstanceReply> await_reply(const Scope& scope, const ReplyWait& wait,
+                                         std::optional<engine::JobId> settled) {
   storage::Reader& reader = scope.host.reader();
   const auto letter = delivery_of(reader, wait.tenant, wait.message);
   if (!letter && !settled && !reader.message(wait.tenant, wait.message)) {
@@ -149,28 +149,29 @@ Answer await_reply(const Scope& scope, const ReplyWait& wait,
     if (!state.settled) *found = reply_to(host.reader(), wait);
     return state.settled || !found->empty();
   };
-  const auto go_on = [wait, id, found, pending = fact + " from job " + job + " yet"](
-                         const Scope& kept,
-                         const std::optional<engine::JobState>& state) -> Answer {
+  const auto go_on =
+      [wait, id, found, pending = fact + " from job " + job + " yet"](
+          const Scope& kept,
+          const std::optional<engine::JobState>& state) -> Eventual<api::InstanceReply> {
     require_access(kept);
     if (!state || state->settled) return await_reply(kept, wait, id);
     const text::JsonText reply = found->empty() ? reply_to(kept.host.reader(), wait) : *found;
     if (reply.empty()) refuse(404, "value_not_set", pending + "; wait for it");
     return answer_with(reply);
   };
-  return after_job(scope,
-                   {.job = id,
-                    .longest = std::max(wait.end - scope.host.now().steady, engine::Duration{}),
-                    .is_as_wanted = is_decided,
-                    .is_news = may_bring_reply,
-                    .shortcut = std::bind_front(answer_if_replied, wait)},
-                   go_on);
+  return respond_after_job<api::InstanceReply>(
+      scope,
+      {.job = id,
+       .longest = std::max(wait.end - scope.host.now().steady, engine::Duration{}),
+       .is_as_wanted = is_decided,
+       .is_news = may_bring_reply,
+       .shortcut = std::bind_front(answer_if_replied, wait)},
+      go_on);
 }
 
-engine::Publish send_in(const Scope& scope, Request& request) {
+engine::Publish send_in(const Scope& scope, const api::SendToInstanceRequest& request) {
   constexpr std::size_t bytes_max = engine::message_limits::body_bytes_max;
-  const auto body =
-      api::from_json<api::InstanceSend>(json_body_of(scope, request, bytes_max).whole());
+  const api::InstanceSend& body = request.body;
   engine::Publish send{.id = checked_name(scope, "id", body.id),
                        .type = required_name(scope, "key", body.key),
                        .correlation = required_name(scope, "instance", body.instance),
@@ -194,7 +195,8 @@ engine::Publish send_in(const Scope& scope, Request& request) {
 
 }  // namespace
 
-Answer send_to_instance(const Scope& scope, Request& request) {
+api::WithStatus<api::InstanceSent> send_to_instance(const Scope& scope,
+                                                    const api::SendToInstanceRequest& request) {
   const engine::Publish send = send_in(scope, request);
   engine::Subscription function = recipient_of_send(scope, request.tenant, {.function = send.to});
   const auto reservation = reserve_instance(scope, request.tenant, send);
@@ -210,11 +212,11 @@ Answer send_to_instance(const Scope& scope, Request& request) {
   const auto letter = delivery_of(scope.host.reader(), request.tenant, send.id);
   api::InstanceSent sent{.id = send.id, .instance = send.correlation, .repeated = is_repeat};
   if (letter && letter->state != storage::LetterState::dead) sent.job = maybe_text(letter->job);
-  return reply_of(sent, is_repeat ? 200 : 201);
+  return {is_repeat ? 200 : 201, sent};
 }
 
-Answer show_reply(const Scope& scope, Request& request) {
-  const engine::Duration longest = wait_of(request.query).value_or(engine::Duration{});
+Eventual<api::InstanceReply> show_reply(const Scope& scope, const api::ShowReplyRequest& request) {
+  const engine::Duration longest = wait_of(request.wait).value_or(engine::Duration{});
   return await_reply(scope,
                      {.tenant = request.tenant,
                       .message = request.subject,

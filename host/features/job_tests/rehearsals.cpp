@@ -369,8 +369,8 @@ std::vector<std::string> test_remarks(const RehearsalSetting& setting, const Reh
 
 }  // namespace
 
-Answer test_job(const Scope& scope, Request& request) {
-  const std::string_view body = request.body.all(scope.settings.job_bytes_max);
+api::JobTest test_job(const Scope& scope, const api::TestJobRequest& request) {
+  const std::string_view body = request.body_text;
   std::vector<text::Problem> warnings;
   const engine::Catalogue simulated = with_simulated_workers(*scope.host.catalogue());
   RehearsalSetting setting{.catalogue = without_pools(simulated),
@@ -393,7 +393,7 @@ Answer test_job(const Scope& scope, Request& request) {
   if (asked.real) test.code_calls = code_calls_in(rehearsed);
   test.remarks = test_remarks(setting, rehearsed, std::move(made.remarks));
   test.warnings = remarks_of(warnings);
-  return reply_of(test);
+  return test;
 }
 
 }  // namespace stepd::http

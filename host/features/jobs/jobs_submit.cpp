@@ -405,7 +405,7 @@ class BatchUpload final : public Pending {
 }  // namespace
 
 Answer submit_job(const Scope& scope, Request& request) {
-  const std::optional<engine::Duration> wait = wait_of(request.query);
+  const std::optional<engine::Duration> wait = wait_of(request.query.one("wait"));
   const std::string_view text = request.body.all(scope.settings.job_bytes_max);
   Judged judged = within_quotas(scope, judge(text, rules_of(scope, request.tenant, request)));
   if (const auto* problem = std::get_if<Problem>(&judged.result)) return reply_to(*problem);

@@ -60,15 +60,13 @@ api::StepPlan planned_step(const engine::JobDefinition& job, engine::StepIndex i
 
 }  // namespace
 
-Answer plan_job(const Scope& scope, Request& request) {
-  const ApiSettings& settings = scope.settings;
-  engine::ParsedJob parsed =
-      parse_draft(scope, request.tenant, request.body.all(settings.job_bytes_max));
-  if (!parsed.problems.empty()) return reply_to(job_refused(std::move(parsed.problems)));
+api::Plan plan_job(const Scope& scope, const api::PlanJobRequest& request) {
+  engine::ParsedJob parsed = parse_draft(scope, request.tenant, request.body_text);
+  if (!parsed.problems.empty()) throw Refusal(job_refused(std::move(parsed.problems)));
   parsed.definition.tenant = request.tenant;
   const auto catalogue = scope.host.catalogue();
   engine::Validated validated = validate_draft(scope, std::move(parsed), *catalogue);
-  if (!validated.problems.empty()) return reply_to(job_refused(validated.problems));
+  if (!validated.problems.empty()) throw Refusal(job_refused(validated.problems));
   const engine::JobDefinition& job = validated.definition;
   const engine::JobPlan plan = engine::plan_of(job);
 
@@ -80,7 +78,7 @@ Answer plan_job(const Scope& scope, Request& request) {
   for (const engine::StepIndex step : plan.order) {
     shown.steps.push_back(planned_step(job, step, plan.steps[step], *catalogue));
   }
-  return reply_of(shown);
+  return shown;
 }
 
 }  // namespace stepd::http

@@ -18,12 +18,6 @@ using engine::Verb;
 
 constexpr std::size_t reason_bytes_max = 4096;
 
-Verb::Truth truth_of(const JsonBody& body) {
-  const std::string truth = body.name("truth");
-  if (truth == "none") return Verb::Truth::none;
-  return truth == "undone" ? Verb::Truth::undone : Verb::Truth::done;
-}
-
 std::string_view word_of(Verb::Truth truth) {
   switch (truth) {
     case Verb::Truth::done:
@@ -36,18 +30,12 @@ std::string_view word_of(Verb::Truth truth) {
   return "";
 }
 
-/// Verbs about one step say which, and why: they decide what is true of the outside world.
-void read_step(Verb& verb, const JsonBody& body) {
-  verb.step = body.needed_name("step");
-  verb.reason = body.needed("reason", reason_bytes_max);
-}
-
-void read_rerun(Verb& verb, const JsonBody& body) {
-  verb.step = body.name("from");
-  verb.latest = body.member("latest") == "true";
-  verb.from_failure = body.member("failed") == "true";
-  verb.repeats_cleanups = body.member("repeat_cleanups") == "true";
-  verb.repeats_effects = body.member("again") == "true";
+void read_rerun(Verb& verb, const Scope& scope, const api::ActOnJobs& body) {
+  verb.step = checked_name(scope, "from", body.from);
+  verb.latest = body.latest == true;
+  verb.from_failure = body.failed == true;
+  verb.repeats_cleanups = body.repeat_cleanups == true;
+  verb.repeats_effects = body.again == true;
   if (verb.from_failure && verb.repeats_effects) {
     invalid("not_allowed", "/again",
             "cannot be combined with failed, which repeats no effect: keep one of the two");
@@ -60,10 +48,10 @@ void read_rerun(Verb& verb, const JsonBody& body) {
 }
 
 /// It takes the times that a job's own `run_at` and `delay` take.
-engine::NewStart new_start(const JsonBody& body) {
+engine::NewStart new_start(const Scope& scope, const api::ActOnJobs& body) {
   constexpr engine::TimePoint end = std::chrono::sys_days(std::chrono::year(2200) / 1 / 1);
-  const std::string run_at = body.name("run_at");
-  const std::string delay = body.name("delay");
+  const std::string run_at = checked_name(scope, "run_at", body.run_at);
+  const std::string delay = checked_name(scope, "delay", body.delay);
   if (run_at.empty() && delay.empty()) {
     invalid("missing_member", "/run_at",
             R"(is required: the new start time; or use delay, such as "2h")");
@@ -110,29 +98,30 @@ engine::ContentHash content_of(const Verb& verb) {
 }
 
 /// But for what tells one request from another.
-Verb asked_in(const JsonBody& body, Verb::Kind kind) {
+Verb asked_in(const Scope& scope, const api::ActOnJobs& body, Verb::Kind kind) {
   Verb verb;
   verb.kind = kind;
-  verb.actor = body.name("actor");
-  verb.reason = body.text("reason", reason_bytes_max);
-  if (kind == Verb::Kind::retry) verb.step = body.name("step");
-  if (kind == Verb::Kind::rerun) read_rerun(verb, body);
-  if (kind == Verb::Kind::priority) {
-    verb.priority = static_cast<std::int32_t>(body.whole_number("priority").value());
+  verb.actor = checked_name(scope, "actor", body.actor);
+  verb.reason = checked_text("reason", body.reason, reason_bytes_max);
+  if (kind == Verb::Kind::retry) verb.step = checked_name(scope, "step", body.step);
+  if (kind == Verb::Kind::rerun) read_rerun(verb, scope, body);
+  if (body.priority) verb.priority = static_cast<std::int32_t>(body.priority->value);
+  if (body.accept_arguments == true) verb.retry_mode = Verb::RetryMode::accept_arguments;
+  if (kind == Verb::Kind::reschedule) verb.start = new_start(scope, body);
+  // These say which step, and why, because they decide what is true of the outside world.
+  if (kind == Verb::Kind::abandon || kind == Verb::Kind::skip || kind == Verb::Kind::resolve) {
+    verb.step = required_name(scope, "step", body.step);
+    verb.reason = required_text("reason", body.reason, reason_bytes_max);
   }
-  if (kind == Verb::Kind::retry && body.member("accept_arguments") == "true") {
-    verb.retry_mode = Verb::RetryMode::accept_arguments;
-  }
-  if (kind == Verb::Kind::reschedule) verb.start = new_start(body);
-  if (kind == Verb::Kind::abandon) read_step(verb, body);
-  if (kind == Verb::Kind::submit)
-    verb.output = body.json("output", engine::transaction_output_bytes_max);
-  if (kind == Verb::Kind::skip || kind == Verb::Kind::resolve) {
-    read_step(verb, body);
-    verb.output = body.json("output", body.limits().output_bytes_max);
+  if (kind == Verb::Kind::submit) {
+    verb.output = checked_json("output", body.output.view(), engine::transaction_output_bytes_max);
+  } else if (kind == Verb::Kind::skip || kind == Verb::Kind::resolve) {
+    verb.output =
+        checked_json("output", body.output.view(), scope.settings.limits.output_bytes_max);
   }
   if (kind != Verb::Kind::resolve) return verb;
-  verb.truth = truth_of(body);
+  if (body.truth == "none") verb.truth = Verb::Truth::none;
+  if (body.truth == "undone") verb.truth = Verb::Truth::undone;
   if (verb.truth != Verb::Truth::done && !verb.output.empty()) {
     invalid("wrong_value", "/output",
             "must be left out: only a step resolved as done has an output");
@@ -142,11 +131,11 @@ Verb asked_in(const JsonBody& body, Verb::Kind kind) {
 
 }  // namespace
 
-Verb verb_in(const Scope& scope, const JsonBody& body, Verb::Kind kind) {
-  Verb verb = asked_in(body, kind);
+Verb verb_in(const Scope& scope, const api::ActOnJobs& body, Verb::Kind kind) {
+  Verb verb = asked_in(scope, body, kind);
   // A token or a user of single sign-on cannot pass for another actor in the journal.
   if (!scope.caller.token.empty() || scope.caller.claim) verb.actor = scope.caller.actor;
-  verb.request_id = body.name("request_id");
+  verb.request_id = checked_name(scope, "request_id", body.request_id);
   if (verb.request_id.empty()) verb.request_id = fresh_id();
   verb.content = content_of(verb);
   return verb;

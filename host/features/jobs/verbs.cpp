@@ -206,12 +206,11 @@ std::string actor_of(const Scope& scope, const std::optional<std::string>& param
 }
 
 /// The verb is the last word of the operation's path.
-Answer act_on_job(const Scope& scope, Request& request) {
+api::VerbAnswer act_on_job(const Scope& scope, const api::ActOnJobRequest& request) {
   const std::string_view path = request.operation.path;
   const auto kind = engine::parse_verb(path.substr(path.rfind(':') + 1));
   if (!kind) throw std::logic_error("the path of " + request.operation.id + " ends with no verb");
-  const Verb verb = verb_in(scope, json_body_of(scope, request), *kind);
-  return reply_of(act_on_job(scope, request, verb));
+  return act_on_job(scope, request, verb_in(scope, request.body, *kind));
 }
 
 api::VerbAnswer act_on_job(const Scope& scope, const api::Target& request, const Verb& verb) {

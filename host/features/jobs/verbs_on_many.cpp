@@ -39,16 +39,16 @@ const boost::json::value& body_schema_of(std::string_view verb) {
   return own == all.end() ? operations::operation("cancel_job").body : own->body;
 }
 
-Verb verb_of(const Scope& scope, const JsonBody& body) {
-  const std::string name = body.name("verb");
+Verb verb_of(const Scope& scope, const api::ActOnJobsRequest& request) {
+  const api::ActOnJobs& body = request.body;
   std::vector<std::string_view> of_bulk{"verb", "filter", "expect"};
-  if (name == "rerun") of_bulk.emplace_back("even_if_rerun");
-  body.check(body_schema_of(name), of_bulk);
-  if (body.member("failed") == "true" && body.member("even_if_rerun") == "true") {
+  if (body.verb == "rerun") of_bulk.emplace_back("even_if_rerun");
+  check_body(request.body_text, body_schema_of(body.verb), of_bulk);
+  if (body.failed == true && body.even_if_rerun == true) {
     invalid("not_allowed", "/even_if_rerun",
             "cannot be combined with failed: a job is resumed once, so use failed on its rerun");
   }
-  return verb_in(scope, body, engine::parse_verb(name).value());
+  return verb_in(scope, body, engine::parse_verb(body.verb).value());
 }
 
 struct Matches {
@@ -324,19 +324,17 @@ void require_expected(std::size_t matched, const JobQuery& query, std::int64_t e
 
 }  // namespace
 
-Answer act_on_jobs(const Scope& scope, Request& request) {
-  const JsonBody body = json_body_of(scope, request);
-  Verb verb = verb_of(scope, body);
+api::ManyAnswers act_on_jobs(const Scope& scope, const api::ActOnJobsRequest& request) {
+  Verb verb = verb_of(scope, request);
   require_priority_within_quota(scope, request.tenant, verb.priority);
-  const auto expected = body.whole_number("expect");
-  JobQuery query = job_query_of(scope, request.tenant,
-                                api::from_json<api::ActOnJobsFilter>(body.member("filter")));
+  const auto expected = request.body.expect;
+  JobQuery query = job_query_of(scope, request.tenant, request.body.filter);
   storage::JobFilter& filter = query.filter;
   filter.not_made_by = verb.request_id;  // or a repeat would find what the first one has made
   // A retry of retrying jobs must not also wake their sleeps and waits.
   verb.from_ancestor = query.retrying && verb.kind == Verb::Kind::retry && verb.step.empty();
   Matches matches = matching(scope, query, verb.kind);
-  if (verb.kind == Verb::Kind::rerun && body.member("even_if_rerun") != "true") {
+  if (verb.kind == Verb::Kind::rerun && request.body.even_if_rerun != true) {
     verb.newest_rerun_seen = leave_out_already_rerun(matches, *scope.settings.survey, verb);
   }
   ask_each_tree_once(matches, scope.host.reader(), verb);
@@ -371,7 +369,7 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
     scope.settings.note("jobs deleted count=" + std::to_string(asking.accepted()) +
                         " tenant=" + request.tenant + " actor=" + in_quotes(verb.actor));
   }
-  return reply_of(answers);
+  return answers;
 }
 
 }  // namespace stepd::http

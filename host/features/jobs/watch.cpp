@@ -50,52 +50,38 @@ struct Row {
   const std::vector<engine::Entry>& entries;
 };
 
-/// `job` is told when the stream is about all of them.
+/// Returns an event's data. A stream of all jobs gives `job`, which becomes the first field.
+std::string event_data(const auto& fields, std::optional<engine::JobId> job) {
+  std::string text = api::to_json(fields);
+  if (job) text.insert(1, R"("job":")" + engine::to_text(*job) + R"(",)");
+  return text;
+}
+
 std::string journal_event(const Row& row, const StepIds& steps, std::optional<engine::JobId> job,
                           std::optional<std::uint64_t> chunk = {}) {
-  std::string text;
-  JsonWriter json(text);
-  json.begin_object();
-  if (job) json.member("job", engine::to_text(*job));
-  const api::Row shown = shown_row(row.number, row.at, row.entries, steps);
-  json.member("row", shown.row.value);
-  json.member("at", shown.at);
-  json.key("entries");
-  json.begin_array();
-  for (const api::Json& entry : shown.entries) json.json(entry);
-  json.end_array();
-  json.end_object();
-  return event_text("journal", {row.number, chunk}, std::move(text));
+  return event_text("journal", {row.number, chunk},
+                    event_data(shown_row(row.number, row.at, row.entries, steps), job));
 }
 
 std::string progress_event(const runtime::JobNews& news, std::optional<engine::JobId> job,
                            const StepInTree& place = {}) {
-  std::string text;
-  JsonWriter json(text);
-  json.begin_object();
-  if (job) json.member("job", engine::to_text(*job));
-  json.member("step", place.path.empty() ? news.step : place.outer_step);
-  if (!place.path.empty()) json.member("path", place.path);
-  json.member("permille", news.permille);
-  json.member("note", news.note);
-  json.end_object();
-  return event_text("progress", {}, std::move(text));
+  const api::Progress progress{.step = place.path.empty() ? news.step : place.outer_step,
+                               .path = unless_empty(place.path),
+                               .permille = news.permille,
+                               .note = news.note};
+  return event_text("progress", {}, event_data(progress, job));
 }
 
 std::string chunk_event(const StreamReader::Event& event, std::string_view path, Cursor id) {
-  std::string text;
-  JsonWriter json(text);
-  json.begin_object();
-  json.member("job", engine::to_text(event.of.job));
-  json.member("step", event.of.step);
-  json.member("path", path.empty() ? event.of.step : path);
-  json.member("phase", engine::name_of(event.of.phase));
-  json.member("attempt", event.of.attempt);
-  json.member("call", event.call);
-  json.member("index", event.index);
-  if (!event.json.empty()) json.member("data", text::JsonText(std::string(event.json)));
-  json.end_object();
-  return event_text(event.type, id, std::move(text));
+  const api::Chunk chunk{.job = engine::to_text(event.of.job),
+                         .step = event.of.step,
+                         .path = std::string(path.empty() ? event.of.step : path),
+                         .phase = std::string(engine::name_of(event.of.phase)),
+                         .attempt = event.of.attempt,
+                         .call = event.call,
+                         .index = event.index,
+                         .data = api::Json(std::string(event.json))};
+  return event_text(event.type, id, api::to_json(chunk));
 }
 
 const engine::Settled* settled_in(const std::vector<engine::Entry>& entries) {

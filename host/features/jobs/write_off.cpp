@@ -86,8 +86,8 @@ engine::JobDefinition replacement_for(const Scope& scope, const engine::LoadedJo
 
 }  // namespace
 
-Answer write_off_job(const Scope& scope, Request& request) {
-  engine::Verb verb = verb_in(scope, json_body_of(scope, request), engine::Verb::Kind::cancel);
+api::VerbAnswer write_off_job(const Scope& scope, const api::WriteOffJobRequest& request) {
+  engine::Verb verb = verb_in(scope, request.body, engine::Verb::Kind::cancel);
   verb.reason.insert(0, verb.reason.empty() ? "written off" : "written off: ");
   const engine::LoadedJob job = find_job(scope, request);
   if (!is_readable(job)) {
@@ -98,7 +98,7 @@ Answer write_off_job(const Scope& scope, Request& request) {
            "job " + id + " is not damaged, so it cannot be written off; cancel it instead (see: " +
                "POST /v1/jobs/" + id + ":cancel)");
   }
-  return reply_of(act_on_job(scope, request, verb));
+  return act_on_job(scope, request, verb);
 }
 
 }  // namespace stepd::http

@@ -350,21 +350,20 @@ void set_period(storage::DeadLetterFilter& filter, const WrittenPeriod& period,
   }
 }
 
-storage::DeadLetterFilter dead_letter_filter_in(const JsonBody& body, const std::string& tenant,
+storage::DeadLetterFilter dead_letter_filter_in(const auto& body, const std::string& tenant,
                                                 engine::TimePoint now) {
   // An empty value, as an unset shell variable leaves it, must not select all letters.
-  const auto given = [&body](std::string_view name) {
-    if (body.member(name) == R"("")") {
-      invalid("wrong_value", "/" + std::string(name), "is empty: give a value, or omit it");
-    }
-    return body.text(name, engine::message_limits::body_bytes_max);
+  const auto given = [](const std::string& name, const std::optional<std::string>& value) {
+    if (value == "") invalid("wrong_value", "/" + name, "is empty: give a value, or omit it");
+    return checked_text(name, value, engine::message_limits::body_bytes_max);
   };
-  storage::DeadLetterFilter filter{tenant, given("subscriber"), given("type"),
-                                   given("correlation")};
-  const std::string_view early = body.member("early");
-  if (early == "true" || early == "false") filter.early = early == "true";
-  filter.error = given("error");
-  const WrittenPeriod period{given("since"), given("until")};
+  storage::DeadLetterFilter filter{.tenant = tenant,
+                                   .subscriber = given("subscriber", body.subscriber),
+                                   .type = given("type", body.type),
+                                   .correlation = given("correlation", body.correlation),
+                                   .early = body.early,
+                                   .error = given("error", body.error)};
+  const WrittenPeriod period{given("since", body.since), given("until", body.until)};
   set_period(filter, period, now, [](const std::string& name, const std::string& fact) {
     invalid("wrong_value", "/" + name, fact);
   });
@@ -434,35 +433,37 @@ api::DeadLetterPage list_dead_letters(const Scope& scope,
   return page;
 }
 
-Answer replay_letters(const Scope& scope, Request& request) {
-  const JsonBody body = json_body_of(scope, request);
-  const engine::Verb verb = verb_in(scope, body, engine::Verb::Kind::rerun);
-  const auto expected = body.whole_number("expect");
+Eventual<api::LettersReplayed> replay_letters(const Scope& scope,
+                                              const api::ReplayLettersRequest& request) {
+  const engine::Verb verb = verb_in(scope, request.body, engine::Verb::Kind::rerun);
   storage::Survey& survey = *scope.settings.survey;
-  const auto filter = dead_letter_filter_in(body, request.tenant, scope.host.now().wall);
-  ReplaySelection selection = select_letters(survey, filter, expected, "replayed");
-  selection.skips_cancelled = body.member("even_if_cancelled") != "true";
-  if (!expected && selection.skips_cancelled) selection.skipped = count_cancelled(survey, filter);
-  return Later{std::make_shared<BulkReplay>(scope, request.tenant, verb, std::move(selection))};
+  const auto filter = dead_letter_filter_in(request.body, request.tenant, scope.host.now().wall);
+  ReplaySelection selection = select_letters(survey, filter, request.body.expect, "replayed");
+  selection.skips_cancelled = request.body.even_if_cancelled != true;
+  if (!selection.is_carried_out && selection.skips_cancelled)
+    selection.skipped = count_cancelled(survey, filter);
+  return Eventual<api::LettersReplayed>(
+      Later{std::make_shared<BulkReplay>(scope, request.tenant, verb, std::move(selection))});
 }
 
-Answer discard_letters(const Scope& scope, Request& request) {
-  const JsonBody body = json_body_of(scope, request);
-  const engine::Verb verb = verb_in(scope, body, engine::Verb::Kind::cancel);
-  const auto filter = dead_letter_filter_in(body, request.tenant, scope.host.now().wall);
+Eventual<api::LettersReplayed> discard_letters(const Scope& scope,
+                                               const api::DiscardLettersRequest& request) {
+  const engine::Verb verb = verb_in(scope, request.body, engine::Verb::Kind::cancel);
+  const auto filter = dead_letter_filter_in(request.body, request.tenant, scope.host.now().wall);
   ReplaySelection selection =
-      select_letters(*scope.settings.survey, filter, body.whole_number("expect"), "discarded");
+      select_letters(*scope.settings.survey, filter, request.body.expect, "discarded");
   selection.discards = true;
-  return Later{std::make_shared<BulkReplay>(scope, request.tenant, verb, std::move(selection))};
+  return Eventual<api::LettersReplayed>(
+      Later{std::make_shared<BulkReplay>(scope, request.tenant, verb, std::move(selection))});
 }
 
-Answer replay_letter(const Scope& scope, Request& request) {
-  const engine::Verb verb = verb_in(scope, json_body_of(scope, request), engine::Verb::Kind::rerun);
+api::LetterAnswer replay_letter(const Scope& scope, const api::ReplayLetterRequest& request) {
+  const engine::Verb verb = verb_in(scope, request.body, engine::Verb::Kind::rerun);
   const storage::LetterLine letter = find_letter(scope, request);
   const auto job = job_to_rerun(scope, letter, verb);
   const Replayed result = job ? replayed_as(scope, rerun(scope, *job, verb))
                               : redeliver(scope, request.tenant, letter, verb);
-  return reply_of(answer_about(letter, "replay", result));
+  return answer_about(letter, "replay", result);
 }
 
 api::LetterAnswer discard_letter(const Scope& scope, const api::DiscardLetterRequest& request) {

@@ -14,10 +14,8 @@
 namespace stepd::http {
 namespace {
 
-engine::Publish message_in(const Scope& scope, Request& request) {
+engine::Publish message_in(const Scope& scope, const api::MessageToPublish& body) {
   constexpr std::size_t bytes_max = engine::message_limits::body_bytes_max;
-  const auto body =
-      api::from_json<api::MessageToPublish>(json_body_of(scope, request, bytes_max).whole());
   engine::Publish message{.id = checked_name(scope, "id", body.id),
                           .type = required_name(scope, "type", body.type),
                           .correlation = checked_name(scope, "correlation", body.correlation),
@@ -69,8 +67,9 @@ Message message_fields(const storage::MessageLine& line) {
 
 }  // namespace
 
-Answer publish_message(const Scope& scope, Request& request) {
-  const engine::Publish message = message_in(scope, request);
+api::WithStatus<api::MessagePublished> publish_message(const Scope& scope,
+                                                       const api::PublishMessageRequest& request) {
+  const engine::Publish message = message_in(scope, request.body);
   const auto reservation = reserve_job(scope, request.tenant, message);
   const runtime::EventAnswer answer = scope.host.publish(request.tenant, message);
   refuse_unrecorded(scope.host, answer);
@@ -88,7 +87,7 @@ Answer publish_message(const Scope& scope, Request& request) {
       .letters = accepted.letters,
       .dead = accepted.dead,
       .repeated = accepted.repeated};
-  return reply_of(published, accepted.repeated ? 200 : 201);
+  return {accepted.repeated ? 200 : 201, published};
 }
 
 api::MessagePage list_messages(const Scope& scope, const api::ListMessagesRequest& request) {

@@ -128,12 +128,16 @@ void take_step(SubscriptionWanted& wanted, const Scope& scope, const std::string
 }
 
 /// Returns the field that names the subscriber.
-std::string_view kind_in(const JsonBody& body) {
-  constexpr std::array<std::string_view, 5> kinds{"workflow", "step", "post", "start", "join"};
+std::string_view kind_in(const api::SubscriptionToAdd& body) {
+  const std::array<std::pair<std::string_view, bool>, 5> kinds{
+      {{"workflow", !body.workflow.empty() && body.workflow.view() != "null"},
+       {"step", body.step.has_value()},
+       {"post", body.post.has_value()},
+       {"start", body.start.has_value()},
+       {"join", body.join.has_value()}}};
   std::string_view found;
-  for (const std::string_view kind : kinds) {
-    const std::string_view member = body.member(kind);
-    if (member.empty() || member == "null") continue;
+  for (const auto& [kind, is_given] : kinds) {
+    if (!is_given) continue;
     if (!found.empty()) {
       invalid("not_allowed", "/" + std::string(kind),
               "cannot be combined with " + std::string(found) +
@@ -147,12 +151,6 @@ std::string_view kind_in(const JsonBody& body) {
             "(a URL), or start or join (a workflow function)");
   }
   return found;
-}
-
-void refuse_beside(const JsonBody& body, std::string_view member, std::string_view why) {
-  const std::string_view value = body.member(member);
-  if (value.empty() || value == "null") return;
-  invalid("not_allowed", "/" + std::string(member), std::string(why));
 }
 
 }  // namespace
@@ -273,44 +271,55 @@ void require_message_type(const std::string& type) {
   }
 }
 
-SubscriptionWanted subscription_in(const Scope& scope, const JsonBody& body,
+SubscriptionWanted subscription_in(const Scope& scope, const api::SubscriptionToAdd& body,
                                    const std::string& tenant) {
   constexpr std::size_t url_bytes_max = 8192;
   SubscriptionWanted wanted;
   engine::Subscription& subscription = wanted.subscription;
   subscription.tenant = tenant;
-  subscription.hears.type = body.needed_name("type");
-  subscription.once = body.member("once") == "true";
-  subscription.ordered = body.member("ordered") != "false";
+  subscription.hears.type = required_name(scope, "type", body.type);
+  subscription.once = body.once == true;
+  subscription.ordered = body.ordered != false;
   require_message_type(subscription.hears.type);
   const auto lookup = [&](const engine::WorkflowName& name) {
     return runtime::find_workflow(scope.host.reader(), tenant, name);
   };
   engine::QueueLookup queues = runtime::stored_queues(scope.host.reader(), tenant);
   const std::string_view kind = kind_in(body);
-  if (kind != "post") refuse_beside(body, "sign", "requires post: only a POST can be signed");
-  const auto route = instance_route_in(body.whole());
-  if (!route) refuse_beside(body, "correlate_by", "requires start or join: it names an instance");
-  if (route) {
-    refuse_beside(body, "name", "must be left out: a function is called by its own name");
-    take_function(wanted, scope, *route, lookup, queues);
+  if (body.sign && !body.post) {
+    invalid("not_allowed", "/sign", "requires post: only a POST can be signed");
+  }
+  if (body.start || body.join) {
+    if (body.name) {
+      invalid("not_allowed", "/name", "must be left out: a function is called by its own name");
+    }
+    const InstanceRoute route{.function = body.start.value_or(body.join.value_or("")),
+                              .starts = body.start.has_value(),
+                              .named_by = body.correlate_by.value_or(""),
+                              .pointer = "/" + std::string(kind)};
+    take_function(wanted, scope, route, lookup, queues);
+  } else if (body.correlate_by) {
+    invalid("not_allowed", "/correlate_by", "requires start or join: it names an instance");
   } else if (kind == "step") {
-    refuse_beside(body, "name", "must be left out: a step type is called by its own name");
-    take_step(wanted, scope, body.name("step"));
+    if (body.name) {
+      invalid("not_allowed", "/name", "must be left out: a step type is called by its own name");
+    }
+    take_step(wanted, scope, checked_name(scope, "step", body.step));
   } else if (kind == "workflow") {
-    take_workflow(
-        wanted, scope,
-        {.job = body.member("workflow"), .name = body.name("name"), .pointer = "/workflow"}, lookup,
-        queues);
+    take_workflow(wanted, scope,
+                  {.job = body.workflow.view(),
+                   .name = checked_name(scope, "name", body.name),
+                   .pointer = "/workflow"},
+                  lookup, queues);
   } else {
-    const std::string url = body.text("post", url_bytes_max);
+    const std::string url = checked_text("post", body.post, url_bytes_max);
     const auto address = address_in(url);
     if (!address) {
       invalid("wrong_value", "/post",
               "must be a URL that begins with http:// or https://, without a password");
     }
-    const std::string job = job_that_posts(url, body.name("sign"));
-    std::string name = body.name("name");
+    const std::string job = job_that_posts(url, checked_name(scope, "sign", body.sign));
+    std::string name = checked_name(scope, "name", body.name);
     if (name.empty()) name = *address;
     take_workflow(wanted, scope,
                   {.job = job, .name = std::move(name), .pointer = "/post", .made_here = true},

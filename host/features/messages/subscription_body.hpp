@@ -8,6 +8,7 @@
 #include "host/core/definition/job_parser.hpp"
 #include "host/core/definition/queue_check.hpp"
 #include "host/features/json_body.hpp"
+#include "host/operations/types.hpp"
 
 namespace stepd::http {
 
@@ -50,7 +51,8 @@ void require_message_type(const std::string& type);
 
 /// The subscription that a body asks for that is as the operation takes it. What cannot be one is
 /// refused by its place in the body.
-[[nodiscard]] SubscriptionWanted subscription_in(const Scope& scope, const JsonBody& body,
+[[nodiscard]] SubscriptionWanted subscription_in(const Scope& scope,
+                                                 const api::SubscriptionToAdd& body,
                                                  const std::string& tenant);
 
 }  // namespace stepd::http

@@ -77,13 +77,12 @@ api::Subscriptions list_subscriptions(const Scope& scope,
   return {.subscriptions = list_of(all, subscription_fields)};
 }
 
-Answer add_subscription(const Scope& scope, Request& request) {
-  const JsonBody body(request.body.all(scope.settings.job_bytes_max), scope.settings.limits);
-  body.check(request.operation.body, {"workflow"});
+api::SubscriptionAdded add_subscription(const Scope& scope,
+                                        const api::AddSubscriptionRequest& request) {
+  const api::SubscriptionToAdd& body = request.body;
   SubscriptionWanted wanted = subscription_in(scope, body, request.tenant);
-  auto unobeyed =
-      engine::take_unobeyed(wanted.warnings, engine::stated_in(body.member("workflow")));
-  if (!unobeyed.empty()) return reply_to(job_refused(std::move(unobeyed)));
+  auto unobeyed = engine::take_unobeyed(wanted.warnings, engine::stated_in(body.workflow.view()));
+  if (!unobeyed.empty()) throw Refusal(job_refused(std::move(unobeyed)));
   const Subscription& subscription = wanted.subscription;
   const Name name{subscription.hears.type, subscription.subscriber};
   if (find_subscription(scope, request.tenant, name)) {
@@ -93,13 +92,12 @@ Answer add_subscription(const Scope& scope, Request& request) {
                "/v1/subscriptions)");
   }
   const bool follows = wanted.uses_definitions && !subscription.once;
-  edit(scope, {.subscription = subscription}, body.name("actor"),
-       follows ? body.member("workflow") : "");
-  const api::SubscriptionAdded added{.type = subscription.hears.type,
-                                     .subscriber = subscription.subscriber,
-                                     .once = subscription.once,
-                                     .warnings = remarks_of(wanted.warnings)};
-  return reply_of(added, 201);
+  edit(scope, {.subscription = subscription}, checked_name(scope, "actor", body.actor),
+       follows ? body.workflow.view() : "");
+  return {.type = subscription.hears.type,
+          .subscriber = subscription.subscriber,
+          .once = subscription.once,
+          .warnings = remarks_of(wanted.warnings)};
 }
 
 api::SubscriptionEnded end_subscription(const Scope& scope,

@@ -159,10 +159,9 @@ api::DeployPlan check_plugin(const Scope& scope, const api::CheckPluginRequest& 
   return response;
 }
 
-Answer rescan_plugins(const Scope& scope, Request& request) {
-  static_cast<void>(request.body.all(1024));
+api::Plugins rescan_plugins(const Scope& scope, const api::RescanPluginsRequest& request) {
   plugin_control(scope).rescan();
-  return reply_of(list_plugins(scope, request));
+  return list_plugins(scope, request);
 }
 
 api::PluginRestart restart_plugin(const Scope& scope, const api::RestartPluginRequest& request) {

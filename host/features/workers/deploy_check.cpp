@@ -170,16 +170,13 @@ api::StrandedStepsProblem stranded_problem(const StrandedStep& stranded) {
 
 }  // namespace
 
-Answer check_step_types(const Scope& scope, Request& request) {
+api::StrandedSteps check_step_types(const Scope& scope, const api::CheckStepTypesRequest& request) {
   constexpr std::size_t page_jobs = 1000;
-  constexpr std::size_t steps_bytes_max = std::size_t{4} << 20U;
-  const auto body =
-      api::from_json<api::StepTypesToCheck>(json_body_of(scope, request, steps_bytes_max).whole());
-  const std::string cursor = checked_name(scope, "after", body.after);
+  const std::string cursor = checked_name(scope, "after", request.body.after);
   const std::optional<engine::JobId> after = engine::parse_job_id(cursor);
   if (!after && !cursor.empty()) invalid("wrong_value", "/after", "must be the `next` of a page");
   const auto catalogue = scope.host.catalogue();
-  DeployCheck check(body, *catalogue);
+  DeployCheck check(request.body, *catalogue);
   const std::size_t schedules = after ? 0 : check_schedules(check, scope, request.tenant);
   storage::JobFilter filter{};
   filter.tenant = request.tenant;
@@ -194,7 +191,7 @@ Answer check_step_types(const Scope& scope, Request& request) {
   api::StrandedSteps page{.checked = schedules + lines.size(),
                           .problems = list_of(check.found(), stranded_problem)};
   if (lines.size() == page_jobs) page.next = engine::to_text(lines.back().id);
-  return reply_of(page);
+  return page;
 }
 
 }  // namespace stepd::http

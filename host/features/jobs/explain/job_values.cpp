@@ -133,16 +133,16 @@ text::JsonText ValueChanges::take(storage::Reader& reader) {
 }
 
 /// The values are read after the job, so a job that has settled cannot set one in between.
-Answer show_value(const Scope& scope, Request& request) {
-  const std::string name = request.query.one("name").value_or("");
+Eventual<api::JobValue> show_value(const Scope& scope, const api::ShowValueRequest& request) {
+  const std::string name = request.name;
   if (name.empty()) refuse(400, "bad_parameter", "the parameter name is empty; name a value");
-  const engine::Duration longest = wait_of(request.query).value_or(engine::Duration{});
+  const engine::Duration longest = wait_of(request.wait).value_or(engine::Duration{});
   const engine::JobId id = find_job(scope, request).id;
   const auto is_decided = [&host = scope.host, name](const engine::JobState& job) {
     return job.settled || !may_run_function(job) || !value_named(host.reader(), job, name).empty();
   };
   const auto answer = [name, id, tenant = request.tenant](
-                          const Scope& kept, const std::optional<engine::JobState>& job) -> Answer {
+                          const Scope& kept, const std::optional<engine::JobState>& job) {
     // The id of a removed job may have been imported since, by any tenant.
     if (!job || job->definition->tenant != tenant) {
       refuse(404, "no_such_job", "job " + engine::to_text(id) + " has been removed");
@@ -150,9 +150,9 @@ Answer show_value(const Scope& scope, Request& request) {
     require_access(kept);
     std::string value = value_named(kept.host.reader(), *job, name);
     if (value.empty()) refuse_missing_value(kept.host.reader(), *job, name);
-    return reply_of(api::JobValue{.name = name, .value = api::Json(std::move(value))});
+    return api::JobValue{.name = name, .value = api::Json(std::move(value))};
   };
-  return after_job(
+  return respond_after_job<api::JobValue>(
       scope,
       {.job = id, .longest = longest, .is_as_wanted = is_decided, .is_news = may_decide_value},
       answer);

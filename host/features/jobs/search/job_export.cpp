@@ -213,7 +213,7 @@ Answer export_jobs(const Scope& scope, Request& request) {
     }
     query.narrow_to(job.id);
   }
-  note(scope, request, access::outcome_done);
+  note(scope, deed_of(scope, request), access::outcome_done);
   return Download{
       .source = std::make_shared<JobExport>(scope.host, std::move(query), scope.settings.limits),
       .content_type = "application/x-ndjson"};
