@@ -124,11 +124,10 @@ TEST_CASE("whatever a document lacks reads as empty") {
   CHECK(number_at(object, "text") == 0);
   CHECK(list_at(object, "text").empty());
   CHECK(object_at(object, "list").empty());
-  CHECK_FALSE(true_at(object, "text"));
 }
 
 TEST_CASE("a problem document is told with pointer and message of each error") {
-  const json::object problem = *parse_object(
+  const auto problem = stepd::api::from_json<stepd::api::Problem>(
       R"({"title":"job refused","status":422,"detail":"the job has 2 errors","errors":[
           {"code":"a","pointer":"/steps/1/id","message":"the id out stands twice"},
           {"code":"b","pointer":"","message":"no name"}]})");
@@ -140,7 +139,7 @@ TEST_CASE("a problem document is told with pointer and message of each error") {
 }
 
 TEST_CASE("a problem with one error does not say its message twice") {
-  const json::object problem = *parse_object(
+  const auto problem = stepd::api::from_json<stepd::api::Problem>(
       R"({"detail":"/steps: the job has no steps","errors":[
           {"pointer":"/steps","message":"the job has no steps"}]})");
 
@@ -150,7 +149,7 @@ TEST_CASE("a problem with one error does not say its message twice") {
 }
 
 TEST_CASE("a problem with several errors says each of them once") {
-  const json::object problem = *parse_object(
+  const auto problem = stepd::api::from_json<stepd::api::Problem>(
       R"json({"detail":"/name: is empty (and 1 more in errors)","errors":[
           {"pointer":"/name","message":"is empty"},
           {"pointer":"/steps","message":"is missing"}]})json");

@@ -181,7 +181,7 @@ const auto two_steps = api::from_json<api::Job>(
 TEST_CASE("the board shows each step with state and attempts and progress") {
   StepsBoard board(two_steps);
   board.add_row(row(1, "00.000000", start_out));
-  board.add_progress(*parse_object(R"({"step":"out","permille":420,"note":"asking the bank"})"));
+  board.add_progress({.step = "out", .permille = 420, .note = "asking the bank"});
 
   CHECK(board.block(Screen{}, 3s, 15) ==
         "J  transfer  running  0 of 2 steps  3s\n"

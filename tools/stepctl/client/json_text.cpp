@@ -108,11 +108,6 @@ std::int64_t number_at(const json::object& object, std::string_view name) {
   return digits.empty() ? 0 : static_cast<std::int64_t>(text::value_of(digits).as_double());
 }
 
-bool true_at(const json::object& object, std::string_view name) {
-  const json::value* value = member(object, name);
-  return value != nullptr && value->is_bool() && value->get_bool();
-}
-
 const json::array& list_at(const json::object& object, std::string_view name) {
   static const json::array empty;
   const json::value* value = member(object, name);

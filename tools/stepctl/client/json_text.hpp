@@ -25,7 +25,6 @@ namespace json = boost::json;
 /// A text member; numbers and booleans as text; else empty.
 [[nodiscard]] std::string text_at(const json::object& object, std::string_view name);
 [[nodiscard]] std::int64_t number_at(const json::object& object, std::string_view name);
-[[nodiscard]] bool true_at(const json::object& object, std::string_view name);
 [[nodiscard]] const json::array& list_at(const json::object& object, std::string_view name);
 [[nodiscard]] const json::object& object_at(const json::object& object, std::string_view name);
 

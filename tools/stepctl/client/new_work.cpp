@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <iostream>
 
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/response.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -23,12 +23,11 @@ bool may_be_restarting(const Address& address) {
 
 /// Returns why the daemon has recorded nothing for now, or an empty text for any other answer.
 std::string temporary_refusal(const Answer& answer) {
-  const auto problem = answer.status == 503 ? parse_object(answer.body) : std::nullopt;
-  if (!problem) return {};
-  const std::string code = text_at(*problem, "code");
-  if (code == "starting" || code == "ending") return "it is " + code;
-  const bool is_unrecorded = text_at(*problem, "detail").starts_with("not recorded");
-  return code == "store_away" && is_unrecorded ? "its database is not available" : "";
+  if (answer.status != 503) return {};
+  const api::Problem problem = problem_in(answer);
+  if (problem.code == "starting" || problem.code == "ending") return "it is " + problem.code;
+  const bool is_unrecorded = problem.detail.starts_with("not recorded");
+  return problem.code == "store_away" && is_unrecorded ? "its database is not available" : "";
 }
 
 bool is_back(const Client& client) try {

@@ -19,6 +19,12 @@ template <class Response>
   return api::from_json<Response>(answer.body);
 }
 
+/// All fields are empty if the answer is no problem document.
+[[nodiscard]] inline api::Problem problem_in(const Answer& answer) {
+  if (answer.is_good() || !parse_object(answer.body)) return {};
+  return api::from_json<api::Problem>(answer.body);
+}
+
 /// Returns the items of an optional list. An absent list has none.
 template <class Item>
 [[nodiscard]] std::span<const Item> items_of(const std::optional<std::vector<Item>>& list) {

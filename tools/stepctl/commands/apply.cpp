@@ -157,20 +157,17 @@ ExitCode run(const Session& session, const ApplyFiles& command) {
   const std::string body =
       with_member(body_of(asked), {"documents", files.json_array()}).value_or("");
   const Answer answer = session.client.post_patiently(target_of(asked), body);
-  const json::object document = parse_object(answer.body).value_or(json::object());
   const Screen& screen = session.output.err();
-  if (document.empty()) return refuse(session, answer);
-  const Answered answered{asked, answer, document};
-  if (!answer.is_good()) {
-    const auto errors = answered.as<api::Problem>().errors;
+  const auto changes = response_in<api::DefinitionChanges>(answer);
+  if (!changes) {
+    const auto errors = problem_in(answer).errors;
     if (!errors || errors->empty()) return refuse(session, answer);
     session.output.say(files.findings(*errors, paint("error", Tone::bad, screen)));
     session.output.note("nothing was stored\n");
     return ExitCode::refused;
   }
-  session.output.note(files.findings(answered.as<api::DefinitionChanges>().warnings,
-                                     paint("warning", Tone::warn, screen)));
-  if (!session.json) return view_definition_changes(session, answered);
+  session.output.note(files.findings(changes->warnings, paint("warning", Tone::warn, screen)));
+  if (!session.json) return view_definition_changes(session, {asked, answer});
   session.output.print(indented(answer.body));
   return ExitCode::done;
 }

@@ -48,8 +48,7 @@ Answer await_value(const Client& client, Asked asked) {
     Span wait{};
     try {
       Answer answer = send(client, asked);
-      const bool is_unset =
-          text_at(parse_object(answer.body).value_or(json::object{}), "code") == "value_not_set";
+      const bool is_unset = problem_in(answer).code == "value_not_set";
       if ((!is_unset && answer.status != 503) || Clock::now() >= deadline || !patience.wait_again())
         return answer;
       if (is_unset) {
@@ -184,22 +183,22 @@ ExitCode run(const Session& session, const Ask& command) {
   }
   const bool hides_bodies = counts_jobs(asked) && !command.with_bodies && leave_out_bodies(asked);
   const Answer answer = answer_to(session, asked);
-  const std::optional<json::object> document = parse_object(answer.body);
   if (!answer.is_good() && asked.operation->id == "backfill_schedule") {
     return refuse_backfill(session, answer);
   }
-  if (!answer.is_good() || !document) return refuse(session, answer);
+  if (!answer.is_good() || !parse_object(answer.body)) return refuse(session, answer);
   const View view = view_of(asked.operation->id);
   if (!session.json && view != nullptr) {
-    const ExitCode code = view(session, {asked, answer, *document});
+    const ExitCode code = view(session, {asked, answer});
     if (hides_bodies) note_hidden_bodies(session, asked);
     return code;
   }
   session.output.print(indented(answer.body));
-  const bool is_partial = view == view_letters_replayed &&
-                          number_at(*document, "refused") + number_at(*document, "left") > 0;
-  return is_partial || tells_of_fault({asked, answer, *document}) ? ExitCode::refused
-                                                                  : ExitCode::done;
+  if (view == view_letters_replayed) {
+    const auto replayed = api::from_json<api::LettersReplayed>(answer.body);
+    if (replayed.refused + replayed.left > 0) return ExitCode::refused;
+  }
+  return tells_of_fault({asked, answer}) ? ExitCode::refused : ExitCode::done;
 }
 
 }  // namespace stepd::stepctl

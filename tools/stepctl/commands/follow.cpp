@@ -66,12 +66,13 @@ class BoardFollower final : public Follower {
     if (created && now) elapsed_before_ = std::max(Span{0}, *now - *created);
   }
 
-  void add_row(const Told& row) override {
-    const auto read = api::from_json<api::Row>(row.text);
-    board_.add_row(read);
-    for (const api::Entry& entry : entries_of(read)) keep_trouble(entry);
+  void add_row(const api::Row& row, std::string_view /*text*/) override {
+    board_.add_row(row);
+    for (const api::Entry& entry : entries_of(row)) keep_trouble(entry);
   }
-  void add_progress(const Told& progress) override { board_.add_progress(progress.document); }
+  void add_progress(std::string_view progress) override {
+    board_.add_progress(api::from_json<api::Progress>(progress));
+  }
   void draw(bool lost) override {
     limit_.check("job " + id_, 1);
     // A job of many quick steps would draw the screen more often than anybody can look.
@@ -144,17 +145,17 @@ bool drain(EventFeed& feed, std::int64_t& last_row, std::string& cursor, Followe
     if (event == nullptr) return false;
     if (event->name == "settled") return true;
     if (!event->id.empty()) cursor = event->id;
-    const std::optional<json::object> told = parse_object(event->text);
-    if (!told) continue;
-    if (event->name == "journal" && number_at(*told, "row") > last_row) {
-      last_row = number_at(*told, "row");
-      follower.add_row({*told, event->text});
+    if (!parse_object(event->text)) continue;
+    if (event->name == "journal") {
+      const auto row = api::from_json<api::Row>(event->text);
+      if (row.row > last_row) follower.add_row(row, event->text);
+      last_row = std::max(last_row, row.row.value);
     } else if (event->name == "progress") {
-      follower.add_progress({*told, event->text});
+      follower.add_progress(event->text);
     } else if (event->name == "values") {
-      follower.add_values({*told, event->text});
+      follower.add_values(event->text);
     } else if (event->name == "chunk" || event->name == "gap" || event->name == "restart") {
-      follower.add_chunk(event->name, {*told, event->text});
+      follower.add_chunk(event->name, event->text);
     }
     follower.draw(false);
   }

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/response.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 
 namespace stepd::stepctl {
@@ -30,18 +30,14 @@ class Follower {
   Follower& operator=(const Follower&) = delete;
   virtual ~Follower() = default;
 
-  /// What has come, read and as it came.
-  struct Told {
-    const json::object& document;
-    std::string_view text;
-  };
-  virtual void add_row(const Told& row) = 0;
-  virtual void add_progress(const Told& progress) = 0;
+  /// Each of these gets the event's JSON as it came.
+  virtual void add_row(const api::Row& row, std::string_view text) = 0;
+  virtual void add_progress(std::string_view progress) = 0;
   /// The values of a workflow function have changed, or the stream has been opened.
-  virtual void add_values(const Told& /*values*/) {}
+  virtual void add_values(std::string_view /*values*/) {}
   [[nodiscard]] virtual bool wants_chunks() const { return false; }
   /// Takes an event of a call's stream: `chunk`, `gap` or `restart`.
-  virtual void add_chunk(const std::string& /*type*/, const Told& /*event*/) {}
+  virtual void add_chunk(const std::string& /*type*/, std::string_view /*event*/) {}
   /// Nothing more is to be read for now.
   virtual void rest() {}
   /// Some time passed (about a tenth of a second), or something was added.

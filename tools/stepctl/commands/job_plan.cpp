@@ -277,8 +277,8 @@ ExitCode run(const Session& session, const PlanJob& command) {
     session.output.print(table_of(*plan, screen) + "\n" + drawing(*plan, screen) + "\n" +
                          totals(*plan, screen));
   }
-  session.output.note(placed_warnings(or_empty(parse_object(answer.body)), source.file, source.job,
-                                      session.output.err()));
+  session.output.note(
+      placed_warnings(plan->warnings, source.file, source.job, session.output.err()));
   return ExitCode::done;
 }
 

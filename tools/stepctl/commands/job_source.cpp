@@ -48,10 +48,9 @@ JobSource named_job(const WorkflowChoice& workflow, Output& output) {
   return {.job = {job + "}", 1}};
 }
 
-JobSource step_job(const json::object& type, const WorkflowChoice& choice, Output& output) {
-  const std::string name = text_at(type, "type");
-  const std::string id =
-      true_at(type, "workflow_function") ? name.substr(name.rfind('.') + 1) : "task";
+JobSource step_job(const api::StepType& type, const WorkflowChoice& choice, Output& output) {
+  const std::string& name = type.type;
+  const std::string id = type.workflow_function == true ? name.substr(name.rfind('.') + 1) : "task";
   const std::string args = choice.args.empty() ? "{}" : arguments_of(choice, output);
   return {.job = {R"({"name":)" + text::in_quotes(name) + R"(,"steps":[{"id":)" +
                       text::in_quotes(id) + R"(,"step":)" + text::in_quotes(name) + R"(,"args":)" +
@@ -89,29 +88,25 @@ std::string finding_line(const JobSource& source, std::string_view pointer,
          printable(with_commands(message)) + "\n";
 }
 
-std::string placed_warnings(const json::object& answer, const std::string& file, const JobText& job,
-                            const Screen& screen) {
-  if (file.empty()) return warnings_text(answer, "", screen);
+std::string placed_warnings(const std::vector<api::Remark>& warnings, const std::string& file,
+                            const JobText& job, const Screen& screen) {
   std::string lines;
-  for (const json::value& entry : list_at(answer, "warnings")) {
-    if (!entry.is_object()) continue;
-    const std::size_t line = line_at(job, text_at(entry.get_object(), "pointer"));
-    lines += warning_line(entry.get_object(), file + ":" + std::to_string(line), screen);
+  for (const api::Remark& warning : warnings) {
+    const std::string place =
+        file.empty() ? "" : file + ":" + std::to_string(line_at(job, warning.pointer));
+    lines += warning_line(warning, place, screen);
   }
   return lines;
 }
 
 ExitCode refuse_job(const Session& session, const Answer& answer, const JobSource& source,
                     const std::string& place) {
-  const json::object problem = parse_object(answer.body).value_or(json::object());
-  const json::array& errors = list_at(problem, "errors");
+  const api::Problem problem = problem_in(answer);
+  const auto errors = items_of(problem.errors);
   if (!source.is_yaml || errors.empty()) return refuse(session, answer, place);
   const std::string label = paint("error", Tone::bad, session.output.err());
-  for (const json::value& entry : errors) {
-    if (!entry.is_object()) continue;
-    const json::object& error = entry.get_object();
-    session.output.say(
-        finding_line(source, text_at(error, "pointer"), label, text_at(error, "message")));
+  for (const api::Remark& error : errors) {
+    session.output.say(finding_line(source, error.pointer, label, error.message));
   }
   return ExitCode::refused;
 }

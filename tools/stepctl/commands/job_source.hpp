@@ -4,7 +4,7 @@
 #include <string_view>
 
 #include "tools/stepctl/client/job_reader.hpp"
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/response.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 
 namespace stepd::stepctl {
@@ -20,7 +20,7 @@ struct JobSource {
 [[nodiscard]] JobSource named_job(const WorkflowChoice& workflow, Output& output);
 
 /// Returns the job that a package would make from this step type, which the daemon has described.
-[[nodiscard]] JobSource step_job(const json::object& type, const WorkflowChoice& choice,
+[[nodiscard]] JobSource step_job(const api::StepType& type, const WorkflowChoice& choice,
                                  Output& output);
 
 /// What `job plan` and `job test` send: the file's job or workflow, or without a file `named_job`.
@@ -34,9 +34,10 @@ struct JobSource {
 [[nodiscard]] std::string finding_line(const JobSource& source, std::string_view pointer,
                                        const std::string& label, const std::string& message);
 
-/// Returns the `warnings` of an answer, each after its file and line. `file` may be empty.
-[[nodiscard]] std::string placed_warnings(const json::object& answer, const std::string& file,
-                                          const JobText& job, const Screen& screen);
+/// Returns the warnings, each after its file and line. `file` may be empty.
+[[nodiscard]] std::string placed_warnings(const std::vector<api::Remark>& warnings,
+                                          const std::string& file, const JobText& job,
+                                          const Screen& screen);
 
 /// As `refuse`, but for YAML with the line of each error.
 ExitCode refuse_job(const Session& session, const Answer& answer, const JobSource& source,

@@ -56,11 +56,11 @@ std::string body_of(const TestJob& command, const std::optional<TestOutputs>& ou
 /// Of what --outputs has brought in, with the place in that file.
 ExitCode refuse_test(const Session& session, const std::optional<TestOutputs>& outputs,
                      const JobSource& source, const Answer& answer) {
-  const std::optional<json::object> problem = parse_object(answer.body);
-  const std::string place = outputs && problem ? outputs->place_of(*problem) : std::string();
+  const api::Problem problem = problem_in(answer);
+  const std::string place = outputs ? outputs->place_of(problem) : std::string();
   if (place.empty()) return refuse_job(session, answer, source);
   session.output.clear_status();
-  session.output.say(problem_text(*problem, place, session.output.err()));
+  session.output.say(problem_text(problem, place, session.output.err()));
   return ExitCode::refused;
 }
 
@@ -250,8 +250,8 @@ ExitCode run(const Session& session, const TestJob& command) {
       session.output.note(printable(remark) +
                           (command.real ? "\n" : " (stepctl job test FILE --outputs FILE)\n"));
     }
-    session.output.note(placed_warnings(or_empty(parse_object(answer.body)), source.file,
-                                        source.job, session.output.err()));
+    session.output.note(
+        placed_warnings(tested->warnings, source.file, source.job, session.output.err()));
   }
   const bool failed = std::any_of(results.begin(), results.end(), has_failed) ||
                       !or_empty(tested->cut_short).empty();

@@ -66,9 +66,8 @@ std::string_view so_already(std::string_view verb) {
 
 ExitCode act_on_one(const Session& session, const ActOnJob& command) {
   Answer answer = send(session.client, command.asked);
-  const json::object problem = parse_object(answer.body).value_or(json::object());
-  if (text_at(problem, "code") == "cleanup_has_run") {
-    const std::string detail = printable(text_at(problem, "detail"));
+  if (const api::Problem problem = problem_in(answer); problem.code == "cleanup_has_run") {
+    const std::string detail = printable(problem.detail);
     session.output.say(detail.substr(0, detail.find(';')) + "\n");
     if (!is_confirmed(session.output, {.fact = "a resume does not acquire that again",
                                        .what = "resume the job all the same"}))

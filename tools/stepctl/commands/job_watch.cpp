@@ -34,12 +34,11 @@ class TimelineFollower final : public Follower {
     if (created && answer.at) elapsed_before_ = std::max(Span{0}, *answer.at - *created);
   }
 
-  void add_row(const Told& row) override {
-    if (session_.json) return session_.output.print(compact(row.text) + "\n");
-    if (row.text.find("\"snapshot_completed\"") != std::string::npos) look_for_functions();
-    const auto read = api::from_json<api::Row>(row.text);
-    board_.add_row(read);
-    timeline_.add_own_row(read);
+  void add_row(const api::Row& row, std::string_view text) override {
+    if (session_.json) return session_.output.print(compact(text) + "\n");
+    if (text.find("\"snapshot_completed\"") != std::string::npos) look_for_functions();
+    board_.add_row(row);
+    timeline_.add_own_row(row);
     if (!bodies_) return print(timeline_.take());
     if (!bodies_->is_due()) return;
     read_bodies(*bodies_);
@@ -59,27 +58,28 @@ class TimelineFollower final : public Follower {
     print(timeline_.take());
   }
 
-  void add_progress(const Told& progress) override {
+  void add_progress(std::string_view progress) override {
     if (session_.json) {
-      session_.output.print("{\"progress\":" + compact(progress.text) + "}\n");
+      session_.output.print("{\"progress\":" + compact(progress) + "}\n");
     } else {
-      board_.add_progress(progress.document);
+      board_.add_progress(api::from_json<api::Progress>(progress));
     }
   }
 
-  void add_values(const Told& values) override {
-    if (session_.json) return session_.output.print(compact(values.text) + "\n");
+  void add_values(std::string_view values) override {
+    if (session_.json) return session_.output.print(compact(values) + "\n");
     rest();
-    for (const auto& value : object_at(values.document, "values")) {
+    const json::object event = or_empty(parse_object(values));
+    for (const auto& value : object_at(event, "values")) {
       session_.output.print("value " + printable(named_value_text(value)) + "\n");
     }
   }
 
   [[nodiscard]] bool wants_chunks() const override { return wants_chunks_; }
 
-  void add_chunk(const std::string& type, const Told& event) override {
-    const std::string lines = session_.json ? "{\"" + type + "\":" + compact(event.text) + "}\n"
-                                            : stream_.add(type, event.document);
+  void add_chunk(const std::string& type, std::string_view event) override {
+    const std::string lines = session_.json ? "{\"" + type + "\":" + compact(event) + "}\n"
+                                            : stream_.add(type, api::from_json<api::Chunk>(event));
     if (!lines.empty()) session_.output.print(lines);
   }
 
@@ -113,7 +113,7 @@ class TimelineFollower final : public Follower {
     timeline_.add_tree(tree);
     for (const api::TreeStep& step : tree.steps) {
       if (step.bodies.empty() || step.iterations.empty()) continue;
-      board_.add_progress({{"step", step.path}, {"note", iterations_text(step)}});
+      board_.set_iterations(step.path, iterations_text(step));
       const bool is_partial = or_empty(step.from) != 0 || step.next.value_or(std::nullopt);
       if (!is_partial || std::exchange(has_noted_pages_, true)) continue;
       const std::string part = is_function(step) ? "of a long function, only some operations"

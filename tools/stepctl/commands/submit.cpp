@@ -94,22 +94,23 @@ ExitCode submit_one(const Session& session, const SubmitJobs& command, const Job
     text = *more;
   }
   const Answer answer = post_one(session, command, text);
-  const std::optional<json::object> accepted = parse_object(answer.body);
-  if (!answer.is_good() || !accepted) {
+  const auto accepted = response_in<api::Submitted>(answer);
+  if (!accepted) {
     const ExitCode code =
         refuse_job(session, answer, source, command.file == "-" ? "" : command.file);
     say_array_hint(session, command, job.text);
     return code;
   }
-  const std::string id = text_at(*accepted, "id");
-  session.output.note(placed_warnings(*accepted, source.file, job, screen));
-  const bool existing = true_at(*accepted, "existing");
-  if (existing) note_existing(session, id, "");
+  const std::string& id = accepted->id;
+  session.output.note(placed_warnings(accepted->warnings, source.file, job, screen));
+  if (accepted->existing) note_existing(session, id, "");
   if (!session.json) session.output.print(id + "\n");
   if (command.wait.wanted) {
     if (session.json) session.output.note("job " + id + "\n");
     const ExitCode ended = wait_for(session, id, command.wait.at_most);
-    if (existing && ended == ExitCode::refused) note_ways_on(session, "stepctl job rerun " + id);
+    if (accepted->existing && ended == ExitCode::refused) {
+      note_ways_on(session, "stepctl job rerun " + id);
+    }
     return ended;
   }
   if (session.json) session.output.print(indented(answer.body));
@@ -212,8 +213,7 @@ class BatchSubmit final {
   void tell(const JobText& job, const std::string& line, std::string& printed) {
     const Screen& screen = session_.output.err();
     const std::string place = name_of(command_) + ":" + std::to_string(job.line);
-    const std::optional<json::object> answer = parse_object(line);
-    if (!answer) {
+    if (!parse_object(line)) {
       ++refused_;
       const std::string silence = "the daemon gave no answer to this job; submit it again";
       session_.output.say(place + ": " + error_line(silence, screen));
@@ -223,18 +223,18 @@ class BatchSubmit final {
       printed += "{\"line\":" + std::to_string(job.line) + "," + compact(line).substr(1) + "\n";
     }
     constexpr std::int64_t bad = 300;  // a refusal may name the job that has the key
-    if (number_at(*answer, "status") >= bad) {
+    if (const auto problem = api::from_json<api::Problem>(line); problem.status >= bad) {
       ++refused_;
-      session_.output.say(problem_text(*answer, place, screen));
+      session_.output.say(problem_text(problem, place, screen));
       return;
     }
-    const std::string id = text_at(*answer, "id");
-    ids_.push_back(id);
-    if (!session_.json) printed += id + "\n";
-    session_.output.note(placed_warnings(*answer, name_of(command_), job, screen));
-    if (!true_at(*answer, "existing")) return;
+    const auto accepted = api::from_json<api::Submitted>(line);
+    ids_.push_back(accepted.id);
+    if (!session_.json) printed += accepted.id + "\n";
+    session_.output.note(placed_warnings(accepted.warnings, name_of(command_), job, screen));
+    if (!accepted.existing) return;
     ++existing_;
-    note_existing(session_, id, place);
+    note_existing(session_, accepted.id, place);
   }
 
   [[nodiscard]] std::string lines_of(std::span<const JobText> jobs) const {
@@ -342,8 +342,8 @@ ExitCode submit_from(const Session& session, const SubmitJobs& command, std::ist
 ExitCode submit_step(const Session& session, SubmitJobs command) {
   const std::string name = encoded(command.step_type);
   const Answer answer = session.client.get_patiently("/v1/step-types/" + name);
-  const std::optional<json::object> type = parse_object(answer.body);
-  if (!answer.is_good() || !type) return refuse(session, answer);
+  const auto type = response_in<api::StepType>(answer);
+  if (!type) return refuse(session, answer);
   if (command.start.queue.empty()) {
     constexpr int not_found = 404;
     const Answer queue = session.client.get_patiently("/v1/queues/" + name);

@@ -46,12 +46,10 @@ TestOutputs::TestOutputs(const std::string& file, Output& output) {
                   ": it is not an object; give the outputs by step id, {\"STEP\": OUTPUT}");
 }
 
-std::string TestOutputs::place_of(const json::object& problem) const {
-  const std::string code = text_at(problem, "code");
-  if (code != "unknown_step" && code != "output_does_not_fit") return {};
-  for (const json::value& error : list_at(problem, "errors")) {
-    if (!error.is_object()) continue;
-    const auto at = find_member(text_, step_in(text_at(error.get_object(), "pointer")));
+std::string TestOutputs::place_of(const api::Problem& problem) const {
+  if (problem.code != "unknown_step" && problem.code != "output_does_not_fit") return {};
+  for (const api::Remark& error : items_of(problem.errors)) {
+    const auto at = find_member(text_, step_in(error.pointer));
     if (at) return name_ + ":" + place_in(text_, *at);
   }
   return name_;

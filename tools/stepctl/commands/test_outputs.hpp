@@ -3,7 +3,7 @@
 #include <string>
 #include <string_view>
 
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/response.hpp"
 #include "tools/stepctl/terminal/output.hpp"
 
 namespace stepd::stepctl {
@@ -16,7 +16,7 @@ class TestOutputs final {
 
   [[nodiscard]] const std::string& text() const { return text_; }
   /// Where in the file stands what the daemon objects to; empty when it is about something else.
-  [[nodiscard]] std::string place_of(const json::object& problem) const;
+  [[nodiscard]] std::string place_of(const api::Problem& problem) const;
 
  private:
   std::string name_;  // with the flag

@@ -77,17 +77,14 @@ class Census final {
     told_ = parked_;
   }
 
-  void record(const json::object& job) {
-    const std::string id = text_at(job, "id");
-    const std::string state = text_at(job, "state");
-    if (state == "parked") ++parked_;
-    if (member(job, "settled_at") == nullptr || open_.erase(id) == 0) return;
-    ends_[id] = state;
+  void record(const auto& job) {
+    if (job.state == "parked") ++parked_;
+    if (job.settled_at && open_.erase(job.id) != 0) ends_[job.id] = job.state;
   }
 
   void look_at(const std::string& id) {
     const Answer answer = session_.client.get("/v1/jobs/" + encoded(id));
-    if (const auto job = parse_object(answer.body); answer.is_good() && job) {
+    if (const auto job = response_in<api::Job>(answer)) {
       record(*job);
     } else if (answer.status == 404 && open_.erase(id) > 0) {
       ends_[id] = "gone";  // deleted meanwhile
@@ -105,17 +102,15 @@ class Census final {
     if (at + 1 == ids.size()) return ids.size();
     const Answer answer = session_.client.get("/v1/jobs?limit=" + std::to_string(page_jobs) +
                                               "&before=" + encoded(ids[at]));
-    const std::optional<json::object> page = parse_object(answer.body);
-    if (!answer.is_good() || !page) return at + 1;
+    const auto page = response_in<api::JobPage>(answer);
+    if (!page) return at + 1;
     std::set<std::string> seen;
-    for (const json::value& entry : list_at(*page, "jobs")) {
-      if (!entry.is_object()) continue;
-      seen.insert(text_at(entry.get_object(), "id"));
-      if (open_.contains(text_at(entry.get_object(), "id"))) record(entry.get_object());
+    for (const api::JobLine& job : page->jobs) {
+      seen.insert(job.id);
+      if (open_.contains(job.id)) record(job);
     }
-    const bool is_last = member(*page, "next") == nullptr;
     std::size_t next = at + 1;
-    while (next < ids.size() && (is_last || (!seen.empty() && ids[next] >= *seen.begin()))) {
+    while (next < ids.size() && (!page->next || (!seen.empty() && ids[next] >= *seen.begin()))) {
       if (!seen.contains(ids[next])) look_at(ids[next]);
       ++next;
     }
@@ -133,8 +128,8 @@ class Census final {
 void tell_end(const Session& session, const std::string& id, const std::string& state) {
   std::string text = id + "  " + paint(state, tone_of_state(state), session.output.err());
   const Answer answer = session.client.get("/v1/jobs/" + encoded(id));
-  if (const auto job = parse_object(answer.body); answer.is_good() && job) {
-    text += "  " + printable(text_at(*job, "reason"));
+  if (const auto job = response_in<api::Job>(answer)) {
+    text += "  " + printable(job->reason.value_or(""));
   }
   session.output.note(text + "\n");
 }

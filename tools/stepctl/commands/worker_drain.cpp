@@ -48,7 +48,9 @@ ExitCode run(const Session& session, const DrainWorker& command) {
   if (code != ExitCode::done) return code;
   const std::int64_t calls = worker->calls;
   if (session.json) {
-    session.output.print(indented(api::to_json(*worker)));
+    json::object fields = or_empty(parse_object(answer.body));  // A newer daemon may send more.
+    fields["calls"] = calls;
+    session.output.print(indented(one_line(fields)));
   } else {
     session.output.note("worker " + printable(worker->name) +
                         (calls == 0

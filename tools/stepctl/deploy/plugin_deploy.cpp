@@ -93,9 +93,9 @@ ExitCode deploy_into(const Session& session, const DeployPlugin& command, const 
   const Answer checked = session.client.post_patiently("/v1/plugins:check", api::to_json(request));
   const auto plan = response_in<api::DeployPlan>(checked);
   if (!plan) {
-    const json::object problem = parse_object(checked.body).value_or(json::object());
-    if (text_at(problem, "code") != "plugin_refused") return refuse(session, checked);
-    return not_deployed(session, with_source_paths(text_at(problem, "detail"), sources));
+    const api::Problem problem = problem_in(checked);
+    if (problem.code != "plugin_refused") return refuse(session, checked);
+    return not_deployed(session, with_source_paths(problem.detail, sources));
   }
   if (command.dry_run)
     say_taken_types(session, plan->id, items_of(plan->step_types), of_workers, "would take");

@@ -21,6 +21,7 @@
 #include "tools/stepctl/dev/discovery.hpp"
 #include "tools/stepctl/dev/plugin_report.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
+#include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -118,13 +119,13 @@ class DefinitionSync final {
 
   /// Returns the required arguments with sample values.
   [[nodiscard]] std::string example_arguments(const std::string& name) const {
-    const auto get = [this](const std::string& path) {
-      return parse_object(session_.client.get(path).body).value_or(json::object());
-    };
-    const json::object workflow = get("/v1/workflows/" + name);
-    const json::object stated = true_at(workflow, "function")
-                                    ? object_at(get("/v1/step-types/" + name), "args_schema")
-                                    : object_at(object_at(workflow, "definition"), "args_schema");
+    const Client& client = session_.client;
+    const auto workflow = or_empty(response_in<api::Workflow>(client.get("/v1/workflows/" + name)));
+    const json::object stated =
+        workflow.function == true
+            ? object_of(or_empty(response_in<api::StepType>(client.get("/v1/step-types/" + name)))
+                            .args_schema)
+            : object_at(object_of(workflow.definition), "args_schema");
     // It is parsed again, because the example is computed from the schema's numbers.
     const json::object schema = text::value_of(one_line(stated)).as_object();
     const json::value example = text::example_value(schema, schema);
@@ -134,10 +135,10 @@ class DefinitionSync final {
   /// Returns whether a workflow is new.
   bool announce_workflows() {
     const Answer answer = session_.client.get("/v1/workflows");
-    const json::object listing = parse_object(answer.body).value_or(json::object());
+    const auto listing = or_empty(response_in<api::Workflows>(answer));
     bool is_any_new = false;
-    for (const json::value& workflow : list_at(listing, "workflows")) {
-      const std::string name = text_at(workflow.as_object(), "name");
+    for (const api::WorkflowsWorkflow& workflow : listing.workflows) {
+      const std::string& name = workflow.name;
       if (!announced_.insert(name).second) continue;
       is_any_new = true;
       session_.output.note("Run " + printable(name) + ":  stepctl --server " +

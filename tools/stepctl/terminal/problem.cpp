@@ -17,29 +17,22 @@ std::string prefix(const std::string& place, std::string_view word, Tone tone,
 
 /// Whether the detail says no more than the first of the errors: the lines about them say it
 /// better, with their places.
-bool says_only_its_errors(const json::object& problem, const std::string& detail) {
-  const json::array& errors = list_at(problem, "errors");
-  if (errors.empty() || !errors.front().is_object()) return false;
-  const json::object& error = errors.front().get_object();
-  const std::string pointer = text_at(error, "pointer");
-  const std::string message = with_commands(text_at(error, "message"));
-  return !pointer.empty() &&
-         (detail.ends_with(message) || detail.starts_with(pointer + ": " + message));
+bool says_only_its_errors(const api::Remark& first, const std::string& detail) {
+  const std::string message = with_commands(first.message);
+  return !first.pointer.empty() &&
+         (detail.ends_with(message) || detail.starts_with(first.pointer + ": " + message));
 }
 
-void append_finding(std::string& text, const json::object& finding, const std::string& headline) {
-  const std::string pointer = text_at(finding, "pointer");
-  const std::string message = with_commands(text_at(finding, "message"));
+void append_finding(std::string& text, const api::Remark& finding, const std::string& headline) {
+  const std::string message = with_commands(finding.message);
   const std::string shown = message == headline ? std::string() : message;
-  if (!pointer.empty()) {
-    text.append("  at ").append(printable(pointer));
+  if (!finding.pointer.empty()) {
+    text.append("  at ").append(printable(finding.pointer));
     if (!shown.empty()) text.append(": ").append(printable(shown));
     text += '\n';
   } else if (!shown.empty()) {
     text.append("  ").append(printable(shown)).append("\n");
   }
-  const std::string remedy = text_at(finding, "remedy");
-  if (!remedy.empty()) text.append("     ").append(printable(remedy)).append("\n");
 }
 
 /// Quoted if a shell would split or expand it.
@@ -113,29 +106,28 @@ std::string with_commands(std::string text) {
   return text;
 }
 
-std::string problem_text(const json::object& problem, const std::string& place,
+std::string problem_text(const api::Problem& problem, const std::string& place,
                          const Screen& screen) {
-  std::string headline = with_commands(text_at(problem, "detail"));
-  if (headline.empty()) headline = text_at(problem, "title");
-  if (headline.empty()) headline = "refused with status " + text_at(problem, "status");
-  const std::string owner = text_at(problem, "tenant");
-  if (!owner.empty()) headline += " (use --tenant " + owner + ")";
-  const std::size_t errors = list_at(problem, "errors").size();
-  if (says_only_its_errors(problem, headline)) {
-    headline = errors == 1 ? "refused"
-                           : "refused for " + counted(static_cast<std::int64_t>(errors), "reason");
+  std::string headline = with_commands(problem.detail);
+  if (headline.empty()) headline = problem.title;
+  if (headline.empty()) headline = "refused with status " + std::to_string(problem.status);
+  if (problem.tenant) headline += " (use --tenant " + *problem.tenant + ")";
+  const auto errors = items_of(problem.errors);
+  if (!errors.empty() && says_only_its_errors(errors.front(), headline)) {
+    headline =
+        errors.size() == 1 ? "refused" : "refused for " + counted(std::ssize(errors), "reason");
   }
   std::string text = prefix(place, "error", Tone::bad, screen) + printable(headline) + "\n";
-  for (const json::value& finding : list_at(problem, "errors")) {
-    if (finding.is_object()) append_finding(text, finding.get_object(), headline);
-  }
+  for (const api::Remark& finding : errors) append_finding(text, finding, headline);
   return text;
 }
 
 std::string refusal_text(int status, const std::string& body, const std::string& place,
                          const Screen& screen) {
-  if (const std::optional<json::object> problem = parse_object(body)) {
-    return problem_text(*problem, place, screen);
+  if (parse_object(body)) {
+    api::Problem problem{.status = status};  // A proxy's JSON may lack the field.
+    read(body, problem);
+    return problem_text(problem, place, screen);
   }
   constexpr std::size_t shown_max = 200;
   return prefix(place, "error", Tone::bad, screen) + "the answer has status " +
@@ -148,22 +140,12 @@ std::string error_line(const std::string& message, const Screen& screen) {
   return prefix("", "error", Tone::bad, screen) + printable(message) + "\n";
 }
 
-std::string warning_line(const json::object& warning, const std::string& place,
+std::string warning_line(const api::Remark& warning, const std::string& place,
                          const Screen& screen) {
-  std::string text = prefix(place, "warning", Tone::warn, screen) +
-                     printable(with_commands(text_at(warning, "message")));
-  const std::string pointer = text_at(warning, "pointer");
-  if (!pointer.empty()) text += " (at " + printable(pointer) + ")";
+  std::string text =
+      prefix(place, "warning", Tone::warn, screen) + printable(with_commands(warning.message));
+  if (!warning.pointer.empty()) text += " (at " + printable(warning.pointer) + ")";
   return text + '\n';
-}
-
-std::string warnings_text(const json::object& answer, const std::string& place,
-                          const Screen& screen) {
-  std::string text;
-  for (const json::value& entry : list_at(answer, "warnings")) {
-    if (entry.is_object()) text += warning_line(entry.get_object(), place, screen);
-  }
-  return text;
 }
 
 }  // namespace stepd::stepctl

@@ -1,8 +1,9 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/response.hpp"
 #include "tools/stepctl/terminal/screen.hpp"
 
 namespace stepd::stepctl {
@@ -13,7 +14,7 @@ namespace stepd::stepctl {
 ///     at /steps/1/id: …
 ///
 /// `place` ("jobs.jsonl:3") goes in front when it is not empty.
-[[nodiscard]] std::string problem_text(const json::object& problem, const std::string& place,
+[[nodiscard]] std::string problem_text(const api::Problem& problem, const std::string& place,
                                        const Screen& screen);
 
 /// The same for an answer that may be no problem document at all.
@@ -24,12 +25,8 @@ namespace stepd::stepctl {
 [[nodiscard]] std::string error_line(const std::string& message, const Screen& screen);
 
 /// "PLACE: warning: MESSAGE (at POINTER)".
-[[nodiscard]] std::string warning_line(const json::object& warning, const std::string& place,
+[[nodiscard]] std::string warning_line(const api::Remark& warning, const std::string& place,
                                        const Screen& screen);
-
-/// The `warnings` of an accepted job, a line each.
-[[nodiscard]] std::string warnings_text(const json::object& answer, const std::string& place,
-                                        const Screen& screen);
 
 /// The text as one word for a shell.
 [[nodiscard]] std::string in_shell_quotes(const std::string& text);

@@ -41,11 +41,8 @@ ExitCode view_job_counts(const Session& session, const Answered& answered) {
   }
   Table table({});
   add_line(table, "total", std::to_string(counts.total), Tone::strong);
-  // The states are read by their names, so that those of a newer daemon are shown too.
-  const json::object& states = object_at(answered.document, "states");
-  for (const auto& state : states) {
-    const std::string name(state.key());
-    if (number_at(states, name) != 0) add_line(table, name, text_at(states, name));
+  for (const auto& [state, jobs] : states_in(answered.answer)) {
+    if (jobs != 0) add_line(table, state, std::to_string(jobs));
   }
   if (counts.attention != 0) {
     add_line(table, "attention", std::to_string(counts.attention), Tone::bad);
@@ -104,6 +101,15 @@ ExitCode view_failures(const Session& session, const Answered& answered) {
   session.output.note("list a group: " + session.command(group_command(answered.asked)) + "\n" +
                       hint);
   return ExitCode::done;
+}
+
+api::Map<api::Integer> states_in(const Answer& count) {
+  api::Map<api::Integer> states;
+  const api::Json field{std::string(text::child(count.body, "states"))};
+  for (const auto& [state, jobs] : object_of(field)) {
+    if (jobs.is_int64()) states.emplace_back(state, jobs.get_int64());
+  }
+  return states;
 }
 
 }  // namespace stepd::stepctl

@@ -179,8 +179,7 @@ ExitCode view_schedule_run(const Session& session, const Answered& answered) {
 }
 
 ExitCode refuse_backfill(const Session& session, const Answer& answer) {
-  const auto errors =
-      parse_object(answer.body) ? api::from_json<api::Problem>(answer.body).errors : std::nullopt;
+  const auto errors = problem_in(answer).errors;
   if (!errors || errors->size() != 1) return refuse(session, answer);
   const api::Remark& error = errors->front();
   if (error.pointer != "/from" && error.pointer != "/to") return refuse(session, answer);

@@ -27,16 +27,6 @@ std::string line(std::string_view name, const std::string& text, const Screen& s
   return paint(name, Tone::dim, screen) + std::string(name_width - name.size(), ' ') + text + "\n";
 }
 
-/// Returns the `states` of a count of jobs with their names, in the daemon's order.
-api::Map<api::Integer> states_in(const Answer& count) {
-  api::Map<api::Integer> states;
-  const api::Json field{std::string(text::child(count.body, "states"))};
-  for (const auto& [state, jobs] : object_of(field)) {
-    if (jobs.is_int64()) states.emplace_back(state, jobs.get_int64());
-  }
-  return states;
-}
-
 /// The status counts bodies as jobs, so the submitted jobs are counted apart (B3).
 std::string job_lines(const Session& session, const api::Status& status) {
   const Screen& screen = session.output.out();

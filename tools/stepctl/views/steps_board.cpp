@@ -98,16 +98,15 @@ void StepsBoard::add_entry(const api::Entry& entry, std::optional<Instant> at) {
   }
 }
 
-void StepsBoard::add_progress(const json::object& progress) {
-  Line* line = find(text_at(progress, "step"));
+void StepsBoard::add_progress(const api::Progress& progress) {
+  Line* line = find(progress.step);
   if (line == nullptr) return;
-  if (!progress.contains("permille")) {
-    line->iterations = text_at(progress, "note");
-    return;
-  }
-  const std::string path = text_at(progress, "path");
-  line->note = (path.empty() ? "" : path + " ") + text_at(progress, "note");
-  line->permille = number_at(progress, "permille");
+  line->note = (progress.path ? *progress.path + " " : "") + progress.note;
+  line->permille = progress.permille;
+}
+
+void StepsBoard::set_iterations(const std::string& step, std::string_view text) {
+  if (Line* line = find(step)) line->iterations = text;
 }
 
 std::string StepsBoard::remark(const Line& line, Span elapsed) const {

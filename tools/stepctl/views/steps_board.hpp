@@ -17,7 +17,8 @@ class StepsBoard final {
   explicit StepsBoard(const api::Job& job);
 
   void add_row(const api::Row& row);
-  void add_progress(const json::object& progress);
+  void add_progress(const api::Progress& progress);
+  void set_iterations(const std::string& step, std::string_view text);
   /// The connection is gone, or back.
   void set_lost(bool lost) { lost_ = lost; }
 

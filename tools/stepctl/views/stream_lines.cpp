@@ -13,14 +13,13 @@ std::string stream_line(const std::string& path, std::string_view text) {
 
 }  // namespace
 
-std::string StreamLines::add(const std::string& type, const json::object& event) {
+std::string StreamLines::add(const std::string& type, const api::Chunk& event) {
   constexpr std::size_t wrap_after_bytes = 60;
-  const std::string path = text_at(event, "path");
+  const std::string& path = event.path;
   std::string& text = begun_[path];
-  const json::value* data = event.if_contains("data");
   std::string lines;
-  if (data != nullptr && data->is_string()) {
-    for (const char character : data->get_string()) {
+  if (event.data.view().starts_with('"')) {
+    for (const char character : text::unquoted(event.data.view())) {
       if (character == '\n' || (character == ' ' && text.size() >= wrap_after_bytes)) {
         lines += stream_line(path, std::exchange(text, {}));
       } else {
@@ -30,7 +29,7 @@ std::string StreamLines::add(const std::string& type, const json::object& event)
     return lines;
   }
   if (!text.empty()) lines = stream_line(path, std::exchange(text, {}));
-  if (data != nullptr) return lines + stream_line(path, one_line(*data));
+  if (!event.data.empty()) return lines + stream_line(path, json_line(event.data, "null"));
   return lines + stream_line(path, type == "gap" ? "(chunks are missing here)" : "(restarted)");
 }
 

@@ -3,7 +3,7 @@
 #include <map>
 #include <string>
 
-#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/client/job_fields.hpp"
 #include "tools/stepctl/terminal/screen.hpp"
 
 namespace stepd::stepctl {
@@ -13,7 +13,7 @@ namespace stepd::stepctl {
 class StreamLines final {
  public:
   /// Takes an event of this type, and returns the lines that it completes.
-  [[nodiscard]] std::string add(const std::string& type, const json::object& event);
+  [[nodiscard]] std::string add(const std::string& type, const api::Chunk& event);
   /// Returns a few of the lines that have begun, cut to the screen's width.
   [[nodiscard]] std::string unfinished(const Screen& screen) const;
   /// Ends all lines that have begun, and returns them.

@@ -52,7 +52,9 @@ ExitCode view_subscriptions(const Session& session, const Answered& answered) {
 
 ExitCode view_added(const Session& session, const Answered& answered) {
   const auto made = answered.as<api::SubscriptionAdded>();
-  session.output.note(warnings_text(answered.document, "", session.output.err()));
+  for (const api::Remark& warning : made.warnings) {
+    session.output.note(warning_line(warning, "", session.output.err()));
+  }
   if (session.output.quiet()) {
     session.output.print(escaped(made.subscriber) + "\n");
     return ExitCode::done;

@@ -15,7 +15,6 @@ namespace stepd::stepctl {
 struct Answered {
   const Asked& asked;
   const Answer& answer;
-  const json::object& document;  // that of the answer
 
   template <class Response>
   [[nodiscard]] Response as() const {
@@ -34,6 +33,9 @@ struct Answered {
 [[nodiscard]] inline json::object object_of(const api::Json& field) {
   return parse_object(field.view()).value_or(json::object{});
 }
+
+/// Returns the `states` of a count of jobs by name, so that those of a newer daemon are shown too.
+[[nodiscard]] api::Map<api::Integer> states_in(const Answer& count);
 
 /// A line for each of the `reasons` why a job is where it is.
 [[nodiscard]] std::string reasons_text(const Session& session, const api::Why& why,
