@@ -88,7 +88,14 @@ void Body::let_go() { wire_.take(std::exchange(given_, 0)); }
 
 bool Body::receive() {
   // The client waits to be told that its body is wanted.
-  if (!std::exchange(invited_, true)) wire_.send("HTTP/1.1 100 Continue\r\n\r\n");
+  const bool invites = !std::exchange(invited_, true);
+  if (invites) wire_.send("HTTP/1.1 100 Continue\r\n\r\n");
+  // Its time counts from the invitation, and anew for each portion of a large body.
+  constexpr std::uint64_t portion_bytes = std::uint64_t{8} << 20U;
+  if (invites || bytes_ - patience_renewed_at_ >= portion_bytes) {
+    patience_renewed_at_ = bytes_;
+    wire_.begin_request();
+  }
   const Wire::Arrival arrival = wire_.receive();
   if (arrival == Wire::Arrival::closed) throw ClientGone{};
   if (arrival == Wire::Arrival::slow) {
@@ -144,6 +151,7 @@ BodyLines::Line BodyLines::cut(std::size_t bytes) {
 }
 
 std::optional<BodyLines::Line> BodyLines::next() {
+  std::string().swap(line_);  // It may be very long.
   while (!ended_) {
     if (const auto end = piece_.find('\n'); end != std::string_view::npos) {
       const Line line = cut(end);
@@ -151,7 +159,7 @@ std::optional<BodyLines::Line> BodyLines::next() {
       return line;
     }
     skipping_ = skipping_ || kept_.size() + piece_.size() > bytes_max_;
-    skipping_ ? kept_.clear() : void(kept_ += piece_);
+    skipping_ ? std::string().swap(kept_) : void(kept_ += piece_);
     piece_ = body_.piece();
     if (body_.is_starved()) return std::nullopt;
     ended_ = piece_.empty();

@@ -27,6 +27,11 @@ class Body {
   /// After BodyIncomplete, collects what has arrived. True: `all` will now return or refuse.
   [[nodiscard]] bool gather();
   [[nodiscard]] std::size_t gathered_bytes() const { return whole_.size(); }
+  /// Frees what has been gathered. `all` is empty from then on.
+  void forget() {
+    all_.emplace();
+    std::string().swap(whole_);
+  }
 
   /// From here on a body of more bytes is refused: at once when it says its length, else as soon as
   /// they have come.
@@ -36,6 +41,8 @@ class Body {
   [[nodiscard]] std::string_view piece();
   /// The last piece was empty because none had arrived.
   [[nodiscard]] bool is_starved() const { return is_starved_; }
+  /// Says that a Pending waits for something else, so that arriving bytes do not cause a poll.
+  void pause() { is_starved_ = false; }
 
   /// Takes more bytes into the wire's buffer. False: none have arrived.
   [[nodiscard]] bool receive();
@@ -62,8 +69,9 @@ class Body {
   std::uint64_t declared_;
   std::uint64_t left_;  // of the body, or of the present chunk
   std::uint64_t bytes_max_;
-  std::uint64_t bytes_ = 0;  // handed out so far
-  std::size_t given_ = 0;    // bytes of the wire's buffer that were handed out last
+  std::uint64_t bytes_ = 0;                // handed out so far
+  std::size_t given_ = 0;                  // bytes of the wire's buffer that were handed out last
+  std::uint64_t patience_renewed_at_ = 0;  // This is an earlier value of `bytes_`.
   std::string whole_;
   std::optional<std::string_view> all_;  // once it has been asked for
   std::optional<Problem> fault_;         // that `gather` has met
@@ -87,6 +95,8 @@ class BodyLines {
   /// Absent at the end, and while no further line has arrived.
   [[nodiscard]] std::optional<Line> next();
   [[nodiscard]] bool has_ended() const { return ended_; }
+  /// Returns how much it holds of a line whose end has not come yet.
+  [[nodiscard]] std::size_t unfinished_bytes() const { return kept_.size(); }
 
  private:
   [[nodiscard]] Line cut(std::size_t bytes);

@@ -299,7 +299,7 @@ Connection::Step Connection::close() {
 }
 
 Connection::Step Connection::linger() {
-  constexpr std::size_t bytes_max = std::size_t{128} << 20U;
+  constexpr std::size_t bytes_max = std::size_t{512} << 20U;
   dropped_bytes_ += wire_.buffered().size();
   wire_.take(wire_.buffered().size());
   if (dropped_bytes_ >= bytes_max) return Await{What::end};
@@ -361,6 +361,8 @@ void Connection::take(Answer answer) {
                  "Content-Type: text/event-stream\r\nX-Accel-Buffering: no\r\n", Phase::stream);
   } else {
     reply(std::get<Reply>(answer), true);
+    if (wants_content) source_ = std::get<Reply>(answer).source;
+    if (source_) phase_ = Phase::download;
   }
 }
 
@@ -386,7 +388,7 @@ void Connection::reply(const Reply& reply, bool may_keep_alive) {
   if (body_) body_->let_go();
   const bool is_read = may_keep_alive && body_->finished();
   const bool keeps_alive =
-      is_read && head_.keeps_alive && !scope_.ending && !reply.closes_connection;
+      is_read && head_.keeps_alive && !scope_.ending && !reply.closes_connection && !reply.source;
   lingers_ = !keeps_alive && (!is_read || !wire_.buffered().empty());
   phase_ = keeps_alive ? Phase::replied : Phase::closing;
 
@@ -402,13 +404,14 @@ void Connection::reply(const Reply& reply, bool may_keep_alive) {
     head += "Content-Type: ";
     head += reply.content_type;
     head += "\r\n";
-    if (!reply.is_endless) head += "Content-Length: " + std::to_string(reply.body.size()) + "\r\n";
+    const std::uint64_t bytes = reply.source ? reply.source_bytes : reply.body.size();
+    if (!reply.is_endless) head += "Content-Length: " + std::to_string(bytes) + "\r\n";
   }
   head += "Cache-Control: no-store\r\n";
   head += reply.fields;
   head += keeps_alive ? "\r\n" : "Connection: close\r\n\r\n";
   wire_.send(head);
-  if (head_.method != "HEAD") wire_.send(reply.body);
+  if (head_.method != "HEAD" && !reply.source) wire_.send(reply.body);
 }
 
 /// Made anew each second.

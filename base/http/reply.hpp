@@ -13,7 +13,9 @@
 
 namespace stepd::http {
 
-/// An answer that is whole before its first byte is sent.
+class Source;
+
+/// An answer whose status and length are known before its first byte is sent.
 struct Reply {
   int status = 200;
   std::string body{};
@@ -21,6 +23,10 @@ struct Reply {
   std::string fields{};     // further header fields, each ending with CR LF
   bool is_endless = false;  // the head of a stream
   bool closes_connection = false;
+  /// It produces so many bytes in place of `body`, and the connection then ends. It is shared only
+  /// so that an Answer can be copied.
+  std::shared_ptr<Source> source{};
+  std::uint64_t source_bytes = 0;
 };
 
 [[nodiscard]] inline Reply reply_to(const Problem& problem) {

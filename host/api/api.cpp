@@ -13,6 +13,8 @@
 #include "host/features/plugins/plugin_control.hpp"
 #include "host/features/proxy/identity_headers.hpp"
 #include "host/features/quotas/quota_checks.hpp"
+#include "host/features/values/large_bodies.hpp"
+#include "host/features/values/whole_answers.hpp"
 #include "model/name_check.hpp"
 
 namespace stepd::http {
@@ -108,6 +110,19 @@ Answer carry_out(const Scope& scope, const Route& route, Request& request) {
   return ending_with([&] { return run_route(scope, route, request); }, {finish, recover});
 }
 
+/// Only reads answer with a job's values. A submit that waits and an export fill in their own (Z5).
+Answer carry_out_read(const Scope& scope, const Route& route, Request& request) {
+  const WholeAnswers whole{.reader = scope.host.reader(),
+                           .tenant = request.tenant,
+                           .is_summary = request.query.truth("summary").value_or(false)};
+  const auto finish = [whole, &host = scope.host](Reply reply) {
+    return telling_of_damage(host, [&] { return whole(std::move(reply)); });
+  };
+  Answer answer = ending_with([&] { return carry_out(scope, route, request); }, {finish});
+  if (auto* stream = std::get_if<Stream>(&answer)) stream->source = whole(stream->source);
+  return answer;
+}
+
 /// Ends a stream or download within a second of the end of its token or session (X7).
 class AdmittedSource final : public Source {
  public:
@@ -154,7 +169,14 @@ Answer answer_by(const Scope& scope, const Route& route, const Head& head, Body&
     request.subject = std::string(access::id_of_token(request.subject));
   }
   authorize(scope, request);
-  const auto work = [&] { return carry_out(scope, route, request); };
+  const auto work = [&] {
+    if (route.operation.method == "GET" && route.operation.of_a_tenant) {
+      return carry_out_read(scope, route, request);
+    }
+    return with_body_admitted(scope, request, [&route](const Scope& kept, Request& admitted) {
+      return carry_out(kept, route, admitted);
+    });
+  };
   Answer answer = is_under_connection_quota(scope, request)
                       ? within_connection_quota(scope, request.tenant, work)
                       : work();

@@ -7,6 +7,7 @@
 
 #include "base/json/json_check.hpp"
 #include "base/json/json_cursor.hpp"
+#include "host/features/values/large_bodies.hpp"
 
 namespace stepd::http {
 namespace {
@@ -22,8 +23,9 @@ std::string plain_member(std::string_view object, std::string_view name) {
 std::string_view body_for_audit(const Scope& scope, Request& request) {
   if (request.operation.body.is_null()) return {};
   const engine::Limits& limits = scope.settings.limits;
-  const std::string_view body =
-      request.body.all(scope.settings.job_bytes_max + limits.output_bytes_max);
+  const std::string_view body = request.body.all(
+      large_body_max(scope.settings, request.operation)
+          .value_or(scope.settings.document_bytes_max + limits.inline_output_max()));
   return text::find_syntax_fault(body, limits.json_depth_max) ? "" : body;
 }
 

@@ -11,6 +11,7 @@
 #include "base/json/json_value.hpp"
 #include "base/schema/schema.hpp"
 #include "host/features/job_refused.hpp"
+#include "host/features/values/large_bodies.hpp"
 #include "model/definition.hpp"
 #include "model/message.hpp"
 
@@ -38,10 +39,12 @@ std::string code_of(const text::Problem& problem) {
 }  // namespace
 
 std::string_view body_text(const Scope& scope, Request& request, BodyLimit limit) {
-  if (limit == BodyLimit::job) return request.body.all(scope.settings.job_bytes_max);
+  if (const auto large = large_body_max(scope.settings, request.operation)) {
+    return request.body.all(*large);
+  }
+  if (limit == BodyLimit::job) return request.body.all(scope.settings.document_bytes_max);
   if (limit == BodyLimit::ignored) return request.body.all(1024);
-  constexpr std::size_t other_fields_bytes_max = 64 * 1024;
-  std::size_t field_bytes_max = scope.settings.limits.output_bytes_max;
+  std::size_t field_bytes_max = scope.settings.limits.inline_output_max();
   if (limit == BodyLimit::message) field_bytes_max = engine::message_limits::body_bytes_max;
   if (limit == BodyLimit::transaction) field_bytes_max = engine::transaction_output_bytes_max;
   if (limit == BodyLimit::step_types) field_bytes_max = std::size_t{4} << 20U;

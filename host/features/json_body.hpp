@@ -15,6 +15,7 @@ namespace stepd::http {
 [[noreturn]] void invalid(std::string code, std::string pointer, std::string message);
 
 /// What the size of a body goes by. The table of operations names it as `body_limit`.
+/// `large_body_max` replaces it for a body that may have large values.
 enum class BodyLimit : std::uint8_t { output, message, transaction, step_types, job, ignored };
 
 /// Returns the whole body, and refuses one that is too large.

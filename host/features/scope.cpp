@@ -23,7 +23,16 @@ ApiSettings settings_within(const engine::Limits& limits) {
   const std::uint64_t bytes = 2 * std::uint64_t{limits.args_bytes_max};
   settings.job_bytes_max = std::max(settings.job_bytes_max, bytes);
   settings.batch_bytes_max = std::max(settings.batch_bytes_max, bytes);
+  settings.document_bytes_max =
+      std::max(settings.document_bytes_max, 2 * std::uint64_t{limits.inline_args_max()});
   return settings;
+}
+
+engine::Limits inline_limits(const ApiSettings& settings) {
+  engine::Limits limits = settings.limits;
+  limits.args_bytes_max = limits.inline_args_max();
+  limits.output_bytes_max = limits.inline_output_max();
+  return limits;
 }
 
 }  // namespace stepd::http

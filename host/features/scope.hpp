@@ -70,6 +70,9 @@ struct BrokerLine {
   std::vector<std::string> sources{};  // one without `{tenant}` belongs to the first tenant
 };
 
+/// A body may have so much beside its one large field.
+inline constexpr std::size_t other_fields_bytes_max = std::size_t{64} << 10U;
+
 /// What the door checks and says by itself.
 struct ApiSettings {
   std::string version;  // of stepd
@@ -77,6 +80,8 @@ struct ApiSettings {
   engine::PolicyDefaults defaults;
   std::uint64_t job_bytes_max = 16ULL << 20U;    // a job as sent
   std::uint64_t batch_bytes_max = 64ULL << 20U;  // a batch of them
+  /// This bounds a body whose values are never stored in parts, such as definitions (Z7).
+  std::uint64_t document_bytes_max = 16ULL << 20U;
   std::size_t batch_jobs_max = 100'000;
   std::size_t batch_answers_bytes_max = 64ULL << 20U;
   Mount dtm{};
@@ -128,6 +133,9 @@ struct ApiSettings {
 
 /// Bodies may be as large as it takes to send arguments as large as the limits allow.
 [[nodiscard]] ApiSettings settings_within(const engine::Limits& limits);
+
+/// Returns the limits for a definition that is stored whole, such as a schedule (Z7).
+[[nodiscard]] engine::Limits inline_limits(const ApiSettings& settings);
 
 /// How many requests were answered, by route and by the first digit of their status.
 using RequestCounts = std::vector<std::array<std::atomic<std::uint64_t>, 6>>;

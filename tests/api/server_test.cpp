@@ -184,11 +184,12 @@ TEST_CASE("a client that asks first is refused before it sends too much") {
   const Served served;
   RawClient client = served.client();
 
-  client.send("POST /v1/jobs HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 99999999\r\n\r\n");
+  client.send(
+      "POST /v1/jobs HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 999999999\r\n\r\n");
 
   const Response response = client.response();
   CHECK(response.status == 413);
-  CHECK(response.detail().find("99999999") != std::string::npos);
+  CHECK(response.detail().find("999999999") != std::string::npos);
   CHECK(response.detail().find("16777216") != std::string::npos);
 }
 

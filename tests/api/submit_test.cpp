@@ -261,7 +261,7 @@ TEST_CASE("J6: what is wrong with a job is refused and nothing of it is recorded
       BadJob{"a bad span", step_with(R"("timeout":"soon")"), 422},
       BadJob{"arguments of 2 MB", args_of_bytes(2 << 20), 422},
       BadJob{"a job of 10001 steps", job_of_steps(10'001), 422});
-  Served served;
+  Served served({{}, {.limits = {.args_bytes_max = 1 << 20}}});
   served.host.set_catalogue(greeting());
 
   const Response response = served.post("/v1/jobs", bad.text);
@@ -276,7 +276,7 @@ TEST_CASE("J6: what is wrong with a job is refused and nothing of it is recorded
 }
 
 TEST_CASE("an argument over the limit is refused with both sizes") {
-  Served served;
+  Served served({{}, {.limits = {.args_bytes_max = 1 << 20}}});
   served.host.set_catalogue(greeting());
 
   const Response response = served.post("/v1/jobs", args_of_bytes(2 << 20));

@@ -333,7 +333,7 @@ TEST_CASE("a verb that is not understood is refused and does nothing") {
       BadVerb{"resolve",
               R"({"step":"a","reason":"x","output":")" + std::string(1 << 20, 'x') + R"("})", 422},
       BadVerb{"cancel", std::string(2 << 20, ' '), 413});
-  Served served;
+  Served served({{}, {.limits = {.output_bytes_max = 1 << 20}}});
   const auto id = served.host.add({"a"});
 
   const Response response = served.post(path_of(id) + ":" + bad.verb, bad.body);

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The logs and streams on a job's page. Pictures: BUILD/results/dashboard."""
+"""The logs, streams and large values on a job's page. Pictures: BUILD/results/dashboard."""
 
 import shutil
 import sys
@@ -61,6 +61,28 @@ def _(daemon):
         page.open(at(daemon, f"/jobs/{job}?step=it"))
         page.wait_for_text("[data-id=backtrace] pre", "abort at libc")
         page.wait_for_text("#logs", "Stack trace")
+        require_calm(page)
+
+
+@case("Z5: a job's page shows small fields and sizes and downloads a large part")
+def _(daemon):
+    listen_on_port(daemon)
+    job = submit(daemon, {"args": {"count": 7, "pages": ["p" * 1000] * 2000},
+                          "steps": [step("it", "demo.greet", {"name": "n" * 100, "times": 1000})]})
+    wait_for_state(daemon, job, "succeeded")
+
+    with Browser() as browser:
+        page = Page(browser)
+        page.open(at(daemon, f"/jobs/{job}?step=it"))
+        page.wait_for_text(".values", "<list of 2,000, 1.9 MiB>")
+        page.wait_for_text(".values", '"count": 7')
+        page.wait_for_text(".details .part", "/steps/it/output/text")
+        page.value("""void (HTMLAnchorElement.prototype.click = function () {
+          window.savedAs = this.download; })""")
+        page.value("""void (URL.createObjectURL = (file) => {
+          window.savedBytes = file.size; return "blob:saved"; })""")
+        page.click(".values .part button", "Download")
+        page.wait(f"window.savedAs === '{job}-args-pages.json' && window.savedBytes === 2006001")
         require_calm(page)
 
 

@@ -8,6 +8,7 @@ from case import case, main, require, require_in, step
 
 NOOP = step("it", "demo.noop")
 LIMITS = {"steps": 10_000, "bytes": 1_048_576}
+STATED_LIMIT = f"[limits]\nargs_bytes_max = {LIMITS['bytes']}\n"
 
 
 def document(*steps, **more):
@@ -59,7 +60,8 @@ def require_no_jobs(daemon):
     require(not listed, f"recorded all the same: {listed}")
 
 
-@case("J6: a bad job is refused over the socket with a problem document that says where")
+@case("J6: a bad job is refused over the socket with a problem document that says where",
+      config=STATED_LIMIT)
 def _(daemon):
     daemon.start()
     for what, body, pointer, text in BAD_JOBS:
@@ -70,7 +72,7 @@ def _(daemon):
     require_no_jobs(daemon)
 
 
-@case("J6: a bad job is refused by stepctl with its place and what is wrong")
+@case("J6: a bad job is refused by stepctl with its place and what is wrong", config=STATED_LIMIT)
 def _(daemon):
     daemon.start()
     file = daemon.place / "bad.json"

@@ -102,6 +102,7 @@ set(quick_on_postgres
   "D13 D14: large jobs wait"
   "D13: large bodies"
   "Z2 Z3: a value is stored once"
+  "R3 Z5: an export has whole values"
   "D14: a wide loop"
   "D15: nothing of a correlation id"
   "D15: a tenant is erased"
@@ -239,8 +240,8 @@ foreach(script IN LISTS scripts)
       set(labels dev)  # Only that build has the variants of the daemon.
     elseif(is_alone OR NOT (hash MATCHES "${hashes_in_dev}" OR script MATCHES "${whole_in_dev}"))
       set(labels long_in_dev)
-    elseif(NOT script MATCHES "process_limits|plugin_debugging")
-      # Those two files skip some cases under a sanitizer.
+    elseif(NOT script MATCHES "process_limits|plugin_debugging|large_reads")
+      # Those files skip some cases under a sanitizer.
       set(labels full_in_release)
     endif()
     set(builds ${labels})

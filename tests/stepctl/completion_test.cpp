@@ -55,7 +55,7 @@ TEST_CASE("the command tree holds every command of the command line") {
       "job resolve\njob rerun\njob undo\njob write-off\n"
       "job priority\njob reschedule\njob committed\njob check\n"
       "job delete\njob export\njob import\njob count\njob history\njob failures\n"
-      "job message\njob value\n"
+      "job message\njob value\njob part\n"
       "event send\nevent list\nmessage publish\nmessage list\nmessage show\nmessage reply\n"
       "message dead\nmessage replay\nmessage replay-all\nmessage discard-all\n"
       "message discard\nsaga list\n"

@@ -63,7 +63,7 @@ TEST_CASE("events are listed with where they went and how to see more") {
 
 TEST_CASE("W3: the jobs that a job has started are listed over all pages") {
   CannedDaemon daemon([](const CannedRequest& request) {
-    const bool first = request.target == "/v1/jobs/J-1/children?limit=1000";
+    const bool first = request.target == "/v1/jobs/J-1/children?limit=1000&summary=true";
     return first ? CannedReply{200, R"({"children":[{"step":"all","key":"0","id":"J-2",
         "state":"succeeded","word":"succeeded","output":{"n":1},"error":null}],"more":true})"}
                  : CannedReply{200, R"({"children":[{"step":"all","key":"1","id":"J-3",
@@ -78,5 +78,5 @@ TEST_CASE("W3: the jobs that a job has started are listed over all pages") {
         "all   0    J-2  succeeded  {\"n\":1}\n"
         "all   1    J-3  parked\n");
   CHECK(daemon.requests().at(1).target ==
-        "/v1/jobs/J-1/children?limit=1000&after_step=all&after_key=0");
+        "/v1/jobs/J-1/children?limit=1000&summary=true&after_step=all&after_key=0");
 }

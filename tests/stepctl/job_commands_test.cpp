@@ -23,12 +23,12 @@ const std::string transfer =
                   "error":{"code":"account_closed","message":"B-7","details":null}}]})";
 
 CannedReply transfer_answer(const CannedRequest& request) {
-  if (request.target == "/v1/jobs/J-1") return {200, transfer};
-  if (request.target == "/v1/jobs/J-1/journal?limit=500&after=0") {
+  if (request.path() == "/v1/jobs/J-1") return {200, transfer};
+  if (request.target.starts_with("/v1/jobs/J-1/journal?limit=500&after=0")) {
     return {200, R"({"rows":[{"row":1,"at":"2026-03-01T12:00:00Z",
                      "entries":[{"type":"submitted"}]}],"next":1})"};
   }
-  if (request.target == "/v1/jobs/J-1/journal?limit=500&after=1") {
+  if (request.target.starts_with("/v1/jobs/J-1/journal?limit=500&after=1")) {
     return {200, R"({"rows":[{"row":2,"at":"2026-03-01T12:00:01.240Z",
                      "entries":[{"type":"settled","state":"compensated"}]}],"next":null})"};
   }

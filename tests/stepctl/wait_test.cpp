@@ -38,16 +38,16 @@ class OneJob {
     if (request.method == "POST") {
       return {201, R"({"id":"J-1","existing":false,"warnings":[]})"};
     }
-    if (request.target == "/v1/jobs/J-1:watch?after=0") {
+    if (request.target.starts_with("/v1/jobs/J-1:watch?after=0")) {
       return {.body = ": hello\n\n" + first_row, .is_stream = true};
     }
-    if (request.target == "/v1/jobs/J-1:watch?after=1") {
+    if (request.target.starts_with("/v1/jobs/J-1:watch?after=1")) {
       if (std::exchange(ending_, false)) return problem(503, "the daemon is ending");
       told_all_ = true;
       // The row that was told already must not be told again.
       return {.body = first_row + last_row, .is_stream = true};
     }
-    if (request.target == "/v1/jobs/J-1") {
+    if (request.path() == "/v1/jobs/J-1") {
       return {200, told_all_ ? job_in(state_, more_) : job_in("running")};
     }
     return problem(404, "no such route");
@@ -164,7 +164,7 @@ class ManyJobs {
       return {200, R"({"jobs":[)" + line("J-3") + "," + line("J-2") + "," + line("J-1") +
                        R"(],"next":null})"};
     }
-    return {200, line(request.target.substr(request.target.rfind('/') + 1))};
+    return {200, line(request.path().substr(request.path().rfind('/') + 1))};
   }
 
  private:
@@ -229,10 +229,10 @@ TEST_CASE("whoever waits without a terminal is told of a step that is parked sti
   bool told_all = false;
   CannedDaemon daemon([&](const CannedRequest& request) {
     if (request.method == "POST") return CannedReply{201, R"({"id":"J-1","existing":false})"};
-    if (request.target == "/v1/jobs/J-1") {
+    if (request.path() == "/v1/jobs/J-1") {
       return CannedReply{200, job_in(told_all ? "succeeded" : "running")};
     }
-    if (request.target.ends_with("after=0")) {
+    if (request.target.ends_with("after=0&summary=true")) {
       return CannedReply{.body = parked_row(1, "parked") + (decided ? parked_row(2, "ready") : ""),
                          .is_stream = true};
     }
@@ -277,7 +277,7 @@ TEST_CASE(
   again.replace(again.find("id: 2"), 5, "id: 3").replace(again.find("row\":2"), 6, "row\":3");
   CannedDaemon daemon([&](const CannedRequest& request) {
     if (request.method == "POST") return CannedReply{201, R"({"id":"J-1","existing":false})"};
-    if (request.target == "/v1/jobs/J-1") return CannedReply{200, job_in("running")};
+    if (request.path() == "/v1/jobs/J-1") return CannedReply{200, job_in("running")};
     return CannedReply{.body = first_row + failure + again, .is_stream = true};
   });
 

@@ -179,6 +179,11 @@ export function read(path, owner = tenant(), patience = PATIENCE) {
   return documentOf(path, { headers: headers(owner) }, patience);
 }
 
+/** Returns the answer as a Blob. @param {string} path */
+export async function readFile(path) {
+  return (await answerOf(path, { headers: headers() })).blob();
+}
+
 /** Asks for a change; without a body to send it is a removal. */
 export function change(method, path, body, owner) {
   const own = headers(owner);

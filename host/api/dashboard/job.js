@@ -8,6 +8,7 @@ import { Logs } from "./job_logs.js";
 import { stepsTable } from "./job_steps.js";
 import { Streams } from "./job_stream.js";
 import { stepsWithBodies } from "./job_tree.js";
+import { jobValueBlock } from "./job_values.js";
 import { say } from "./language.js";
 import { stateMark } from "./marks.js";
 import { startedBy } from "./messages.js";
@@ -34,7 +35,8 @@ class Journal {
 
   async readOn() {
     const after = this.rows.at(-1)?.row ?? 0;
-    const page = await read(address(`${this.path}/journal`, { after, limit: ROWS_AT_ONCE }));
+    const page = await read(address(`${this.path}/journal`,
+      { after, limit: ROWS_AT_ONCE, summary: true }));
     const last = this.rows.at(-1)?.row ?? 0; // another look may have been faster
     this.rows.push(...page.rows.filter((row) => row.row > last));
     this.next = page.next;
@@ -61,7 +63,7 @@ function stepInNeed(job, why) {
 async function readTree(job, pages, state) {
   const hasFunction = job.steps.some((step) => step.workflow_function);
   state.pageSize = hasFunction ? OPERATIONS_AT_ONCE : ITERATIONS_AT_ONCE;
-  const tree = await read(address(`/v1/jobs/${job.id}/tree`, { limit: state.pageSize,
+  const tree = await read(address(`/v1/jobs/${job.id}/tree`, { limit: state.pageSize, summary: true,
     from: [...pages].map(([loop, first]) => `${loop}[${first}]`),
     include: state.chosen.replaceAll("catch:", "") }));
   const cut = tree.steps.filter(({ path, next, bodies }) => bodies[0]?.operation &&
@@ -122,12 +124,13 @@ export function job({ subject, query, redraw, look, go }) {
     every: (given) => (given && isSettled(given.found) ? 0 : 5000),
     watch: () => {
       streams.clear(); // Each connection gets all chunks again.
-      return address(`${path}:watch`, { after: FROM_NOW_ON, chunks: true });
+      return address(`${path}:watch`, { after: FROM_NOW_ON, chunks: true, summary: true });
     },
     absorb: (type, told) => streams.hear(type, told),
     hear: (type, told) => type === "progress" && state.progress.set(told.path ?? told.step, told),
     load: async () => {
-      const [found, why, start] = await Promise.all([read(path), read(`${path}/why`),
+      const [found, why, start] = await Promise.all([
+        read(address(path, { summary: true })), read(`${path}/why`),
         origin?.message ? origin : read(`${path}/message`),
         journal.next === null && journal.readOn()]);
       origin = start;
@@ -153,9 +156,10 @@ export function job({ subject, query, redraw, look, go }) {
       children && kin.draw(children),
       make("div", { class: "columns", "data-id": "about" },
         make("section", {}, make("h2", {}, say("job.facts")), factsList(found)),
-        make("section", { class: "values" }, valueBlock(say("job.args"), found.args, true),
+        make("section", { class: "values" },
+          jobValueBlock(say("job.args"), found.args, found.id, "/args"),
           valueBlock(say("job.values"), found.values, true),
-          valueBlock(say("job.output"), found.output, true))),
+          jobValueBlock(say("job.output"), found.output, found.id, "/output"))),
       journalTable(journal, hasJournal, toggleJournal, readOn)],
   };
 }

@@ -57,12 +57,14 @@ export class Children {
     /** @param {{step: string}} each */
     const isListed = (each) => !withBodies.includes(each.step);
     /** @type {StepCounts[]} */
-    const steps = (await read(address(this.path, { limit: 1 }))).steps.filter(isListed);
+    const steps =
+      (await read(address(this.path, { limit: 1, summary: true }))).steps.filter(isListed);
     if (steps.length === 0) return null;
     const step = this.#step ?? steps[0].step;
     const troubled = steps.filter((counts) => counts.unsuccessful > 0);
     /** @param {object} query */
-    const ask = (query) => read(address(this.path, { limit: CHILDREN_AT_ONCE, ...query }));
+    const ask = (query) =>
+      read(address(this.path, { limit: CHILDREN_AT_ONCE, summary: true, ...query }));
     const [page, failed] = await Promise.all([
       ask({ step, after_step: afterKey === null ? null : step, after_key: afterKey }),
       troubled.length === 0 ? { children: [], more: false } : ask({ unsuccessful: true,

@@ -6,6 +6,7 @@ import { valueBlock } from "./job_facts.js";
 import { flowOutline, typeLabel } from "./job_flow.js";
 import { operationCount, seriesOf } from "./job_operations.js";
 import { joinTree } from "./job_tree.js";
+import { jobValueBlock, pointerTo } from "./job_values.js";
 import { number, say, word } from "./language.js";
 import { stateMark, toneOf } from "./marks.js";
 import { railsBelow, railsOf, railsPicture, widthOf } from "./rails.js";
@@ -94,6 +95,8 @@ function details(step, { job, page, scale }) {
   // A compensation clears the step's error, but the call that crashed still has it.
   const crash = [...step.ownCalls, step].map(({ error }) => error?.details)
     .filter((each) => each?.backtrace).at(-1);
+  const owner = step.inBody ?? { job, step };
+  const pointer = pointerTo("/steps", owner.step.id);
   return make("div", { class: "details" }, make("p", {}, factsOf(step),
     step.due && [" · ", distance(step.due)],
     step.inBody && [" · ",
@@ -103,7 +106,8 @@ function details(step, { job, page, scale }) {
   step.error && make("div", { class: "error" }, folded(errorText(step.error))),
   crashBlock("backtrace", say("step.backtrace"), crash?.backtrace),
   crashBlock("sanitizer", say("step.sanitizer_report"), crash?.sanitizer_report),
-  valueBlock(say("step.args"), step.args, true), valueBlock(say("step.output"), step.output, true),
+  jobValueBlock(say("step.args"), step.args, owner.job.id, `${pointer}/args`),
+  jobValueBlock(say("step.output"), step.output, owner.job.id, `${pointer}/output`),
   step.error?.details && valueBlock(say("step.error_details"), step.error.details),
   callsTable(step, scale), stepVerbs(job, step, page));
 }

@@ -93,6 +93,8 @@ export default {
   "step.waits_for": "waits for {key}", "step.args": "Arguments", "step.output": "Output",
   "step.backtrace": "Stack trace", "step.sanitizer_report": "Sanitizer report",
   "step.error_details": "Details of the error",
+  "value.string": "string, {size}", "value.list": "list of {n}, {size}",
+  "value.object": "object of {n}, {size}", "value.download": "Download",
   "value.cut": "It has {n} characters; stepctl job show --output json has all of them.",
   "call.title": "call {call}, {phase}", "call.under_way": "running",
 

@@ -68,6 +68,8 @@ export default {
   "step.kept_from": "结果来自", "step.calls": "{n} 次调用，计入重试 {attempts} 次", "step.waits_for": "等待 {key}",
   "step.args": "参数", "step.output": "输出", "step.error_details": "错误详情",
   "step.backtrace": "堆栈跟踪", "step.sanitizer_report": "Sanitizer 报告",
+  "value.string": "字符串，{size}", "value.list": "列表，{n} 项，{size}",
+  "value.object": "对象，{n} 个字段，{size}", "value.download": "下载",
   "value.cut": "共 {n} 个字符；stepctl job show --output json 可显示全部。",
   "call.title": "第 {call} 次调用，{phase}", "call.under_way": "进行中",
 

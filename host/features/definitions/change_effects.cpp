@@ -6,7 +6,9 @@
 
 #include "base/json/json_cursor.hpp"
 #include "host/core/definition/semaphore_definition.hpp"
+#include "host/core/definition/value_reads.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
+#include "host/core/values/parts.hpp"
 #include "host/features/definitions/documents.hpp"
 #include "host/features/definitions/unsettled_jobs.hpp"
 #include "model/codec.hpp"
@@ -175,7 +177,11 @@ class SemaphoreEffects {
       const auto held = std::ranges::find(job->mail.permits, load_.owner, &engine::Permit::owner);
       if (held == job->mail.permits.end()) return false;
       const engine::JobDefinition definition = engine::decode_definition(job->definition);
-      const auto now = engine::spelled_semaphore_key(key, {job->tenant, definition.args.view()});
+      engine::ValueReads reads;
+      reads.add(key);
+      values::PartReader parts(reader_, job->tenant);
+      const std::string args = engine::opened(definition.args.view(), reads.members["args"], parts);
+      const auto now = engine::spelled_semaphore_key(key, {job->tenant, args});
       const auto* name = std::get_if<text::ValueName>(&now);
       return name == nullptr ||
              (name->text != held->key && std::ranges::count(name->spellings, held->key) == 0);

@@ -278,8 +278,9 @@ void Deployment::check_workflow(Wanted& wanted) {
   wanted.problems = std::move(parsed.problems);
   if (!wanted.problems.empty()) return;
   parsed.definition.tenant = tenant_;
-  engine::Validated validated = engine::validate(
-      std::move(parsed.definition), *scope_.host.catalogue(), settings.defaults, settings.limits);
+  engine::Validated validated =
+      engine::validate(std::move(parsed.definition), *scope_.host.catalogue(), settings.defaults,
+                       inline_limits(settings));
   wanted.problems = std::move(validated.problems);
   if (wanted.problems.empty()) wanted.problems = check_workflow_calls(validated.definition);
   engine::QueueLookup queues = queue_lookup(wanted.queues);

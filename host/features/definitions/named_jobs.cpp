@@ -9,6 +9,7 @@
 #include "host/core/definition/ignored_settings.hpp"
 #include "host/core/definition/validate.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
+#include "host/core/values/parts.hpp"
 #include "host/features/content_hash.hpp"
 #include "host/features/definitions/documents.hpp"
 #include "host/features/job_refused.hpp"
@@ -107,7 +108,8 @@ engine::Verb with_latest_workflow(const Scope& scope, const engine::LoadedJob& j
   if (rerun.from_failure && is_function) return rerun;
   const ApiSettings& settings = scope.settings;
   std::string request = R"({"workflow":)" + text::in_quotes(old.workflow->name) + "}";
-  if (!old.args.empty()) request = with_default(request, "args", old.args.view());
+  values::PartReader parts(scope.host.reader(), old.tenant);
+  if (!old.args.empty()) request = with_default(request, "args", parts.filled(old.args).view());
   if (!old.tags.empty()) request = with_default(request, "tags", old.tags.view());
   if (old.transaction) {
     const std::string link = R"({"database":)" + text::in_quotes(old.transaction->database) + '}';

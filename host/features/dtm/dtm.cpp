@@ -233,7 +233,7 @@ Answer answer_rpc(const Scope& scope, std::string_view body) {
 }  // namespace
 
 Answer answer_dtm(const Scope& scope, const Head& head, Body& body) {
-  const std::string_view sent = body.all(scope.settings.job_bytes_max);
+  const std::string_view sent = body.all(scope.settings.document_bytes_max);
   if (head.path == dtm_rpc) return answer_rpc(scope, sent);
   const std::string_view name = head.path.substr(dtm_base.size());
   const auto* const route = std::ranges::find_if(dtm_routes, [&](const DtmRoute& each) {

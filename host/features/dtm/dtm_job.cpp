@@ -80,7 +80,7 @@ class Reservation {
     constexpr std::chrono::seconds wait_max{5};
     Pool& all = pool();
     std::unique_lock lock(all.mutex);
-    const auto fits = [&] { return all.bytes + bytes <= 2 * scope.settings.job_bytes_max; };
+    const auto fits = [&] { return all.bytes + bytes <= 2 * scope.settings.document_bytes_max; };
     if (!all.freed.wait_for(lock, wait_max, fits)) {
       refuse(503, "busy", "too many large transactions are being stored: send the request again");
     }
@@ -227,11 +227,11 @@ class JobBuilder {
     std::uint64_t bytes = 0;
     for (const Planned& each : planned) {
       const std::size_t own = shared + size_as_json(each.action) + step_bytes[each.step];
-      check_dtm_size("a branch with its headers", own, scope_.settings.limits.args_bytes_max);
+      check_dtm_size("a branch with its headers", own, scope_.settings.limits.inline_args_max());
       bytes += own;
     }
     check_dtm_size("the transaction, with its headers counted for each branch,", bytes,
-                   scope_.settings.job_bytes_max);
+                   scope_.settings.document_bytes_max);
     if (bytes >= large_from) reservation_.emplace(scope_, bytes);
     json::array steps;
     for (const Planned& each : planned) steps.push_back(branch_step(each, payloads[each.step]));
@@ -324,7 +324,7 @@ json::object dtm_manner_of(const DtmTransaction& transaction, engine::TimePoint 
 
 DtmOffered offer_dtm_job(const Scope& scope, const DtmTransaction& transaction, DtmStart start) {
   check_dtm_size("custom_data", transaction.custom_data.size(),
-                 scope.settings.limits.args_bytes_max);
+                 scope.settings.limits.inline_args_max());
   const std::string tenant(dtm_tenant);
   JobBuilder builder(scope, transaction);  // holds its reservation until the job is stored
   Judged judged =

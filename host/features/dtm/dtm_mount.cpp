@@ -47,7 +47,7 @@ Reply answer_metrics(const Scope& scope, const Head& head, Body& body) {
 Answer answer_step(const Scope& scope, const Head& head, Body& body) {
   demand(scope, access::Role::operate, deed_at(head.path));
   if (!scope.settings.audits_submits) return answer_dtm_step(scope, head, body);
-  static_cast<void>(body.all(scope.settings.job_bytes_max));  // before any side effect
+  static_cast<void>(body.all(scope.settings.document_bytes_max));  // before any side effect
   // Shared by the two ways in which the request may end.
   const auto announced = std::make_shared<Announced>(scope, deed_at(head.path));
   const auto finish = [announced](Reply reply) {

@@ -174,7 +174,7 @@ json::object dtm_all(const Scope& scope, std::string_view query) {
       if (!state || (!status.empty() && name_of(state->status()) != status)) continue;
       found.push_back(dtm_facts_of(*state));
       bytes += state->job.definition->args.view().size();
-      if (found.size() == limit || bytes > scope.settings.job_bytes_max) {
+      if (found.size() == limit || bytes > scope.settings.document_bytes_max) {
         return page_of(std::move(found), line.id);
       }
     }

@@ -58,7 +58,7 @@ enum class Sent : std::uint8_t { given, kept, id_taken, too_late };
 /// The event lasts as long as the job (Y4).
 Sent send_to(const Scope& scope, const DtmState& state, const std::string& key,
              const std::string& name, std::string data) {
-  check_dtm_size("the request's data", data.size(), scope.settings.limits.args_bytes_max);
+  check_dtm_size("the request's data", data.size(), scope.settings.limits.inline_args_max());
   const runtime::EventAnswer answer = scope.host.send({.tenant = std::string(dtm_tenant),
                                                        .id = key + "/" + name,
                                                        .key = key,
@@ -137,7 +137,7 @@ void check_room(const Scope& scope, const std::vector<engine::TakenEvent>& earli
            "the transaction has " + std::to_string(count_max) + " branches, which is the limit");
   }
   for (const engine::TakenEvent& event : earlier) bytes += event.data.view().size();
-  check_dtm_size("the transaction", bytes, scope.settings.job_bytes_max);
+  check_dtm_size("the transaction", bytes, scope.settings.document_bytes_max);
 }
 
 /// Branches that arrive together do not see each other in `check_room`, so the large ones of a
@@ -261,7 +261,8 @@ DtmOutcome dtm_register_branch(const Scope& scope, const DtmBranch& branch) {
   }
   if (branch.branch_id.empty()) refuse(400, "bad_transaction", "branch_id must not be empty");
   check_dtm_size("branch_id", branch.branch_id.size(), branch_id_bytes_max);
-  check_dtm_size("the branch's data", branch.payload.size(), scope.settings.limits.args_bytes_max);
+  check_dtm_size("the branch's data", branch.payload.size(),
+                 scope.settings.limits.inline_args_max());
   const auto turn = turn_to_register(branch);
   const auto job = dtm_job_of(scope, branch.gid);
   const auto state = job ? load_dtm_state(scope, *job) : std::nullopt;

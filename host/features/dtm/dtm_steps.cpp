@@ -139,7 +139,7 @@ Answer answer_dtm_step(const Scope& scope, const Head& head, Body& body) {
   const std::string op = dtm_parameter(head.query, "op");
   const std::string key = "dtm-branch/" + dtm_parameter(head.query, "gid") + "/" +
                           dtm_parameter(head.query, "branch_id");
-  const std::string_view sent = body.all(scope.settings.job_bytes_max);
+  const std::string_view sent = body.all(scope.settings.document_bytes_max);
   auto args = text::parsed(sent.empty() ? "{}" : sent, scope.settings.limits.json_depth_max);
   if (!args || !args->is_object()) return branch_reply(500, "", "the body is no JSON object");
   const BranchJob branch(scope, key);

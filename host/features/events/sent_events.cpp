@@ -21,7 +21,7 @@ engine::SentEvent event_in(const Scope& scope, const api::SendEventRequest& requ
       .tenant = request.tenant,
       .id = checked_name(scope, "id", body.id),
       .key = required_name(scope, "key", body.key),
-      .data = checked_json("data", body.data.view(), scope.settings.limits.output_bytes_max)};
+      .data = checked_json("data", body.data.view(), scope.settings.limits.inline_output_max())};
   if (event.id.empty()) event.id = fresh_id();
   if (event.data.empty()) event.data = text::JsonText("null");
   const std::string job = checked_name(scope, "job", body.job);

@@ -182,7 +182,7 @@ engine::Publish send_in(const Scope& scope, const api::SendToInstanceRequest& re
   // The wait that takes the event has an output with its id and data.
   constexpr std::size_t envelope_bytes = 64;
   const std::size_t needed = envelope_bytes + text::in_quotes(send.id).size();
-  const std::size_t limit = scope.settings.limits.output_bytes_max;
+  const std::size_t limit = scope.settings.limits.inline_output_max();
   if (send.body.view().size() + needed > limit) {
     invalid("too_large", "/data",
             "has " + std::to_string(send.body.view().size()) +

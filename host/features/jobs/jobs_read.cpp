@@ -13,6 +13,7 @@
 #include "host/features/routes.hpp"
 #include "host/features/workers/worker_reasons.hpp"
 #include "model/codec.hpp"
+#include "model/large_value.hpp"
 #include "model/name_check.hpp"
 #include "model/names.hpp"
 #include "model/tags.hpp"
@@ -111,6 +112,16 @@ void add_reruns(std::vector<ListedJob>& jobs, storage::Survey& survey) {
   }
   const Reruns reruns(survey, settled);
   for (ListedJob& job : jobs) job.rerun = reruns.replacing(job.line.id);
+}
+
+/// Ends a page with the line that brings its whole values to the bound, and says if it has (D14).
+template <class Line>
+bool cut_to_whole_size(std::vector<Line>& lines, const auto& bytes_of) {
+  std::size_t count = 0;
+  for (std::size_t bytes = 0; count < lines.size() && bytes < storage::page_bytes_max; ++count) {
+    bytes += engine::whole_size(bytes_of(lines[count]));
+  }
+  return cut_to(count, lines);
 }
 
 /// What a list reads from each job's definition on request.
@@ -260,8 +271,12 @@ api::Children list_children(const Scope& scope, const api::ListChildrenRequest& 
                       : scope.host.reader().children(loaded.id, after, count);
   };
   // Each numeric read sorts all children, so there is only one, and the store bounds its bytes.
-  const auto [lines, more] = storage::read_page<storage::ChildLine>(
+  auto [lines, more] = storage::read_page<storage::ChildLine>(
       limit, read, is_numeric ? limit + 1 : storage::lines_per_read);
+  const auto output_of = [](const storage::ChildLine& line) {
+    return line.outcome ? line.outcome->output.view() : std::string_view();
+  };
+  if (request.summary != true && cut_to_whole_size(lines, output_of)) more = true;
   const StepIds steps = step_ids(job);
   api::Children page{.more = more};
   for (const storage::ChildLine& line : lines) page.children.push_back(listed_child(line, steps));
@@ -291,6 +306,10 @@ api::JournalPage show_journal(const Scope& scope, const api::ShowJournalRequest&
   auto rows = scope.host.reader().journal(loaded.id, request.after, request.limit + 1);
   api::JournalPage page;
   if (cut_to(request.limit, rows)) page.next = rows.back().number;
+  if (request.summary != true &&
+      cut_to_whole_size(rows, std::mem_fn(&engine::StoredRow::entries))) {
+    page.next = rows.back().number;
+  }
   page.rows = shown_rows(rows, steps);
   return page;
 }

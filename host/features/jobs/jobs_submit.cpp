@@ -13,6 +13,8 @@
 #include "host/features/posting.hpp"
 #include "host/features/quotas/quota_checks.hpp"
 #include "host/features/routes.hpp"
+#include "host/features/values/large_bodies.hpp"
+#include "host/features/values/whole_answers.hpp"
 #include "model/codec.hpp"
 #include "model/names.hpp"
 
@@ -124,9 +126,11 @@ class WaitAnswer {
   }
 
   [[nodiscard]] Reply with(const Scope& scope, const AwaitedJob& job) const {
-    return added_to(api::to_json(shown_job(job.state, engine::word_of(job.state, job.loaded.head),
-                                           kin_of(scope.host.reader(), job.loaded, job.state),
-                                           scope.settings.limits.output_bytes_max)));
+    const WholeAnswers whole{scope.host.reader(), job.loaded.tenant};
+    return whole(
+        added_to(api::to_json(shown_job(job.state, engine::word_of(job.state, job.loaded.head),
+                                        kin_of(scope.host.reader(), job.loaded, job.state),
+                                        scope.settings.limits.output_bytes_max))));
   }
 
   [[nodiscard]] Reply without_job(bool is_removed) const {
@@ -171,7 +175,10 @@ class SingleSubmit final : public Pending {
  public:
   SingleSubmit(const Scope& scope, std::string tenant, Judged judged,
                std::optional<engine::Duration> wait)
-      : scope_(scope), tenant_(std::move(tenant)), judged_(std::move(judged)), wait_(wait) {}
+      : scope_(scope), tenant_(std::move(tenant)), judged_(std::move(judged)), wait_(wait) {
+    const auto* offer = std::get_if<runtime::JobOffer>(&judged_.result);
+    may_store_pieces_ = offer != nullptr && offer->encoded.size() >= engine::large_value_bytes();
+  }
 
   /// It waits for the commit even on the last turn: the host always answers.
   std::optional<Answer> poll(const Turn& turn) override {
@@ -190,6 +197,7 @@ class SingleSubmit final : public Pending {
   /// After the commit, a transaction's job may be read and the audit entry is concluded.
   [[nodiscard]] Lane lane() const override {
     const bool is_audited = scope_->settings.audits_submits || scope_->caller.is_in_browser();
+    if (may_store_pieces_) return Lane::request;
     if (offers_ == 0) return Lane::quick;
     return is_audited ? Lane::request : judged_.in_transaction ? Lane::update : Lane::quick;
   }
@@ -215,7 +223,11 @@ class SingleSubmit final : public Pending {
     auto& own = std::get<runtime::JobOffer>(judged_.result);
     may_repeat_ = may_be_offered_again(own);
     ++offers_;
-    scope_->host.submit_then(may_repeat_ ? runtime::JobOffer(own) : std::move(own),
+    // A second offer is rare, so the job is encoded again for it instead of being kept twice.
+    std::string encoded = std::exchange(own.encoded, {});
+    runtime::JobOffer sent = may_repeat_ ? runtime::JobOffer(own) : std::move(own);
+    sent.encoded = encoded.empty() ? engine::encode(*sent.definition) : std::move(encoded);
+    scope_->host.submit_then(std::move(sent),
                              [outcome = outcome_, wake](runtime::SubmitAnswer told) {
                                outcome->put(std::move(told));
                                wake();
@@ -262,6 +274,7 @@ class SingleSubmit final : public Pending {
   const std::shared_ptr<Outcome> outcome_ = std::make_shared<Outcome>();  // with the host
   int offers_ = 0;
   bool may_repeat_ = false;
+  bool may_store_pieces_ = false;  // An offer then blocks until they are committed (Z2).
 };
 
 /// The lines of a batch, handed to the host many at a time: one commit carries them all.
@@ -361,11 +374,11 @@ class BatchUpload final : public Pending {
       : scope_(scope),
         tenant_(request.tenant),
         rules_(rules_of(*scope_, tenant_, request)),
-        lines_(request.body, static_cast<std::size_t>(scope.settings.job_bytes_max)) {}
+        lines_(scope, request, static_cast<std::size_t>(scope.settings.job_bytes_max)) {}
 
-  std::optional<Answer> poll(const Turn&) override {
+  std::optional<Answer> poll(const Turn& turn) override {
     try {
-      while (const auto line = lines_.next()) take(*line);
+      while (const auto line = lines_.next(turn)) take(*line);
       if (!lines_.has_ended()) return std::nullopt;
     } catch (const Refusal& refusal) {
       batch_.give_up(refusal.problem);
@@ -398,7 +411,7 @@ class BatchUpload final : public Pending {
   const std::string tenant_;
   const Rules rules_;
   Batch batch_{rules_};
-  BodyLines lines_;
+  AdmittedLines lines_;
   std::size_t jobs_ = 0;
 };
 

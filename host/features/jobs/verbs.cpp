@@ -9,6 +9,7 @@
 #include "host/core/rules/dtm_verbs.hpp"
 #include "host/core/rules/rules.hpp"
 #include "host/core/runtime/verbs/step_path.hpp"
+#include "host/core/values/job_values.hpp"
 #include "host/features/definitions/named_jobs.hpp"
 #include "host/features/files/job_files.hpp"
 #include "host/features/hints.hpp"
@@ -66,10 +67,14 @@ bool is_dtm_submitted(const Scope& scope, const std::string& tenant, const std::
   return first == "true";
 }
 
+struct NamedStep {
+  engine::JobDefinition job;
+  engine::StepIndex index = 0;
+};
+
 /// The step that the verb names, in the job or in one of its bodies (B1).
-std::optional<engine::StepDefinition> step_named(storage::Reader& reader,
-                                                 const engine::LoadedJob& loaded,
-                                                 const Verb& verb) {
+std::optional<NamedStep> step_named(storage::Reader& reader, const engine::LoadedJob& loaded,
+                                    const Verb& verb) {
   const auto found = runtime::find_step_by_path(reader, engine::fold(loaded), verb);
   const auto* place = std::get_if<runtime::StepPlace>(&found);
   if (place == nullptr) return std::nullopt;
@@ -77,13 +82,30 @@ std::optional<engine::StepDefinition> step_named(storage::Reader& reader,
   if (!owner) return std::nullopt;
   engine::JobDefinition job = engine::decode_definition(owner->definition);
   const auto step = engine::find_step(job, place->step);
-  return step ? std::optional(std::move(job.steps[*step])) : std::nullopt;
+  return step ? std::optional(NamedStep{std::move(job), *step}) : std::nullopt;
+}
+
+/// Stores the parts of a large output ahead of the verb (Z2).
+Verb with_output_cut(const Scope& scope, const engine::LoadedJob& loaded, Verb verb) {
+  // An imported job takes no output, and may name another tenant's job as its outermost one.
+  if (!engine::is_large_value(verb.output.view()) || loaded.imported_at) return verb;
+  const auto step = step_named(scope.host.reader(), loaded, verb);
+  if (!step) return verb;
+  const auto& around = step->job.enclosure;
+  values::PartReader parts(scope.host.reader(), loaded.tenant);
+  values::JobCutter cutter(scope.host.large_values(), parts, loaded.tenant,
+                           around ? around->outermost : loaded.id);
+  verb.output = cutter.cut_output(verb.output, step->job, step->index);
+  scope.host.store_pieces(cutter.take_pieces());
+  return verb;
 }
 
 engine::Verdict ask(const Scope& scope, const engine::LoadedJob& job, const Verb& verb) {
   if (auto refused = decide_for_dtm(scope, job, verb)) return *std::move(refused);
   if (auto problem = output_problem(scope, job, verb)) throw Refusal(*std::move(problem));
-  return act_prepared(scope, {job.id}, verb.latest ? with_latest_workflow(scope, job, verb) : verb)
+  return act_prepared(scope, {job.id},
+                      verb.latest ? with_latest_workflow(scope, job, verb)
+                                  : with_output_cut(scope, job, verb))
       .front();
 }
 
@@ -160,7 +182,7 @@ std::optional<Problem> output_problem(const Scope& scope, const engine::LoadedJo
   const auto step = step_named(scope.host.reader(), loaded, verb);
   if (!step) return std::nullopt;  // the host says so
   const auto catalogue = scope.host.catalogue();
-  const engine::StepType* type = catalogue->find(step->type);
+  const engine::StepType* type = catalogue->find(step->job.steps[step->index].type);
   if (type == nullptr || type->output_schema.empty()) return std::nullopt;
   auto value = text::value_of(verb.output.view());
   auto verdict = text::check_and_complete(value, type->output_schema, {.pointer = "/output"});

@@ -179,8 +179,8 @@ void take_workflow(SubscriptionWanted& wanted, const Scope& scope, const Subscri
   }
   job.tenant = wanted.subscription.tenant;
   if (!job.workflow) job.message = engine::MessageLink{};
-  engine::Validated validated =
-      engine::validate(std::move(job), *scope.host.catalogue(), settings.defaults, settings.limits);
+  engine::Validated validated = engine::validate(std::move(job), *scope.host.catalogue(),
+                                                 settings.defaults, inline_limits(settings));
   if (!validated.problems.empty()) {
     throw Refusal(job_refused(placed(std::move(validated.problems), workflow)));
   }

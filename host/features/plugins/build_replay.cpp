@@ -14,6 +14,7 @@
 #include "host/core/rules/function_rules.hpp"
 #include "host/core/rules/job_machine.hpp"
 #include "host/features/jobs/explain/function_history.hpp"
+#include "host/features/values/whole_answers.hpp"
 #include "model/damage.hpp"
 #include "model/shared_catalogue.hpp"
 
@@ -92,13 +93,14 @@ class FunctionReplays {
     if (job.definition->pin != engine::Pin::latest && !takes_over) {
       return "this build does not take over version " + std::to_string(recorded->version);
     }
-    const engine::Outcome outcome = run(request_for(job, step, std::move(state)));
+    engine::CallRequest request = request_for(job, step, std::move(state));
+    const auto memory = fill_call(host_, request);
+    const engine::Outcome outcome = run(without_secrets(std::move(request)));
     if (engine::is_workflow_changed(outcome.kind, outcome.error)) return outcome.error.message;
     if (flow::is_answer(outcome.kind)) return {};
     return "the replay fails (" + outcome.error.code + "): " + outcome.error.message;
   }
 
-  /// A function only passes its secrets on, so their names stand in for their values.
   [[nodiscard]] engine::CallRequest request_for(const engine::JobState& job, engine::StepIndex step,
                                                 flow::FunctionState state) const {
     engine::CallRequest request = request_of(job, step, {});
@@ -108,6 +110,11 @@ class FunctionReplays {
     request.store = host_.store_of(job.id);
     request.has_blobs = false;
     request.deadline.reset();
+    return request;
+  }
+
+  /// A function only passes its secrets on, so their names stand in for their values.
+  [[nodiscard]] static engine::CallRequest without_secrets(engine::CallRequest request) {
     if (request.secrets.empty()) return request;
     boost::json::value args = text::value_of(request.args.view());
     for (const engine::SecretUse& use : std::exchange(request.secrets, {})) {

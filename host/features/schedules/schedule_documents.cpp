@@ -66,9 +66,9 @@ CheckedSchedule check_schedule(const Scope& scope, const engine::StoredDefinitio
   const engine::TimePoint now = scope.host.now().wall;
   const auto next = parsed.schedule.timetable.next(now);
   const auto catalogue = scope.host.catalogue();
-  engine::Validated sample =
-      schedule::job_of(row.key, parsed.schedule, {next.value_or(now)},
-                       {*catalogue, scope.settings.defaults, scope.settings.limits, lookup});
+  engine::Validated sample = schedule::job_of(
+      row.key, parsed.schedule, {next.value_or(now)},
+      {*catalogue, scope.settings.defaults, inline_limits(scope.settings), lookup});
   if (sample.problems.empty()) {
     sample.problems = check_workflow_calls(sample.definition);
     for (text::Problem& problem : sample.problems) problem.pointer.insert(0, "/job");

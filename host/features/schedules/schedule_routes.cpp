@@ -68,9 +68,9 @@ class ManualFirings {
     const auto lookup = [this](const engine::WorkflowName& name) {
       return runtime::find_workflow(scope_.host.reader(), row_.key.tenant, name);
     };
-    engine::Validated job =
-        schedule::job_of(row_.key, parsed_.schedule, firing,
-                         {*catalogue_, scope_.settings.defaults, scope_.settings.limits, lookup});
+    engine::Validated job = schedule::job_of(
+        row_.key, parsed_.schedule, firing,
+        {*catalogue_, scope_.settings.defaults, inline_limits(scope_.settings), lookup});
     if (!job.problems.empty()) {
       Problem problem = job_refused(std::move(job.problems));
       problem.detail = "the schedule's job for " + timetable().zone.to_text(firing.scheduled_at) +

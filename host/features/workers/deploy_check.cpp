@@ -7,9 +7,11 @@
 
 #include "base/json/json_value.hpp"
 #include "host/core/definition/argument_check.hpp"
+#include "host/core/definition/value_reads.hpp"
 #include "host/core/rules/step_bodies.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
 #include "host/core/schedule/scheduled_job.hpp"
+#include "host/core/values/parts.hpp"
 #include "host/executors/workers/step_description.hpp"
 #include "host/features/json_body.hpp"
 #include "host/features/routes.hpp"
@@ -39,8 +41,9 @@ bool needs_own_undo(const engine::JobState& job, engine::StepIndex step) {
 
 class DeployCheck {
  public:
-  DeployCheck(const api::StepTypesToCheck& body, const engine::Catalogue& catalogue)
-      : catalogue_(catalogue) {
+  DeployCheck(const api::StepTypesToCheck& body, const engine::Catalogue& catalogue,
+              engine::PartSource& parts)
+      : catalogue_(catalogue), parts_(parts) {
     const boost::json::value steps = text::value_of(body.steps.view());
     for (const auto& entry : steps.as_object()) {
       try {
@@ -99,6 +102,11 @@ class DeployCheck {
     return next != types_.end() && next->first.starts_with(prefix);
   }
 
+  /// A part beyond 1 MiB stays a stand-in, which fits every schema (Z4).
+  [[nodiscard]] text::JsonText readable(const text::JsonText& json) const {
+    return text::JsonText(engine::opened(json.view(), {.is_whole = true}, parts_));
+  }
+
   /// Returns an empty text if the code can run this phase of the step.
   [[nodiscard]] std::string objection(const engine::JobDefinition& job,
                                       const engine::StepDefinition& step,
@@ -109,7 +117,9 @@ class DeployCheck {
     if (phase == engine::Phase::compensate && type->second.kind != engine::StepKind::saga) {
       return "this code lacks the compensation; keep it";
     }
-    const auto problem = first_misfit(job, step, type->second.args_schema, resolved);
+    engine::StepDefinition whole = step;
+    whole.args = readable(step.args);
+    const auto problem = first_misfit(job, whole, type->second.args_schema, readable(resolved));
     if (!problem) return {};
     return "this code does not accept its arguments (" + problem->pointer + " " +
            problem->message.substr(0, problem->message.find(';')) + "); keep accepting them";
@@ -129,6 +139,7 @@ class DeployCheck {
   }
 
   const engine::Catalogue& catalogue_;
+  engine::PartSource& parts_;
   std::map<std::string, engine::StepType> types_;
   std::set<std::string> removed_;
   StrandedStep owner_;
@@ -176,7 +187,8 @@ api::StrandedSteps check_step_types(const Scope& scope, const api::CheckStepType
   const std::optional<engine::JobId> after = engine::parse_job_id(cursor);
   if (!after && !cursor.empty()) invalid("wrong_value", "/after", "must be the `next` of a page");
   const auto catalogue = scope.host.catalogue();
-  DeployCheck check(request.body, *catalogue);
+  values::PartReader parts(scope.host.reader(), request.tenant);
+  DeployCheck check(request.body, *catalogue, parts);
   const std::size_t schedules = after ? 0 : check_schedules(check, scope, request.tenant);
   storage::JobFilter filter{};
   filter.tenant = request.tenant;

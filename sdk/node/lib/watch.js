@@ -39,7 +39,9 @@ async function* events(transport, response, deadline) {
   let rest = "";
   try {
     for await (const piece of response.setEncoding("utf8")) {
-      const blocks = (rest + piece).split("\n\n");
+      // An event may have many MB, so its text is searched again only when a line has ended.
+      rest += piece;
+      const blocks = piece.includes("\n") ? rest.split("\n\n") : [rest];
       rest = blocks.pop() ?? "";
       for (const block of blocks) {
         yield Object.fromEntries(

@@ -14,6 +14,8 @@ struct CannedRequest {
   std::string tenant;
   std::string authorization;
   std::string body;
+
+  [[nodiscard]] std::string path() const { return target.substr(0, target.find('?')); }
 };
 
 struct CannedReply {

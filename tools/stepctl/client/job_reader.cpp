@@ -17,7 +17,7 @@
 namespace stepd::stepctl {
 namespace {
 
-constexpr std::size_t job_bytes_max = std::size_t{64} << 20U;
+constexpr std::size_t job_bytes_max = std::size_t{128} << 20U;
 
 /// Follows the brackets of one JSON value over lines. It sees only what decides where the value
 /// ends: strings, brackets, and a bracket where none can stand.
@@ -177,7 +177,7 @@ std::optional<JobText> JobReader::next() {
   if (!text) return end();
 
   const std::size_t first = line_;
-  constexpr const char* too_large = "the job is larger than 64 MiB, the most that one may have";
+  constexpr const char* too_large = "the job is larger than 128 MiB, the most that one may have";
   if (text->size() > job_bytes_max) return given_up(first, too_large);
   const auto opening = std::string_view(*text).substr(text->find_first_not_of(" \t\r"), 2);
   // Going on would submit the jobs that are commented out.

@@ -27,7 +27,7 @@ class JobReader final {
  public:
   explicit JobReader(std::istream& in, std::string file = {}) : in_(in), file_(std::move(file)) {}
 
-  /// Absent at the end of the input, and behind what is in trouble because it has more than 64 MiB
+  /// Absent at the end of the input, and behind what is in trouble because it has more than 128 MiB
   /// or cannot be read.
   [[nodiscard]] std::optional<JobText> next();
   [[nodiscard]] std::uint64_t bytes_read() const { return bytes_; }

@@ -170,6 +170,15 @@ Answer answer_to(const Session& session, const Asked& asked) {
   return send(session.client, asked);
 }
 
+/// The value may be any JSON, and is printed as it arrives.
+ExitCode print_part(const Session& session, const Asked& asked) {
+  const Answer answer = session.client.get_in_pieces(
+      target_of(asked), [&](std::string_view piece) { session.output.print(std::string(piece)); });
+  if (!answer.is_good()) return refuse(session, answer);
+  session.output.print("\n");
+  return ExitCode::done;
+}
+
 }  // namespace
 
 /// An operation that has no view is answered with its JSON.
@@ -177,6 +186,7 @@ ExitCode run(const Session& session, const Ask& command) {
   Asked asked = command.asked;
   read_files(session, asked);
   sign(asked);
+  if (asked.operation->id == "show_part") return print_part(session, asked);
   if (asked.operation->id == "list_failures") {
     count_failures_once(asked);
     if (!session.json) asked.set("by_class", "true");

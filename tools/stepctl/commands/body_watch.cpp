@@ -47,7 +47,8 @@ Answer read_tree(const Session& session, const api::Job& job,
                  const std::vector<std::string>& from) {
   std::string target = "/v1/jobs/" + encoded(job.id) + "/tree";
   constexpr std::size_t operations_shown = 100;
-  char separator = '?';
+  if (!session.json) target += "?summary=true";
+  char separator = session.json ? '?' : '&';
   if (std::ranges::any_of(job.steps, [](const api::Step& step) { return is_function(step); })) {
     target.append(1, std::exchange(separator, '&'))
         .append("limit=")
@@ -83,8 +84,8 @@ api::Tree BodyWatch::read() {
 }
 
 std::string BodyWatch::target() const {
-  std::string text =
-      "/v1/jobs/" + encoded(job_) + "/tree?limit=" + std::to_string(watched_iterations);
+  std::string text = "/v1/jobs/" + encoded(job_) +
+                     "/tree?summary=true&limit=" + std::to_string(watched_iterations);
   for (const auto& [loop, first] : pages_) {
     text.append("&from=").append(encoded(loop + "[" + std::to_string(first) + "]"));
   }

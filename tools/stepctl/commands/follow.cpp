@@ -185,8 +185,10 @@ Answer follow(const Session& session, const std::string& id, Follower& follower)
   while (true) {
     try {
       const auto opened = session.client.open_events(
-          path + (follower.wants_chunks() ? ":watch?chunks=true&cursor=" + encoded(cursor)
-                                          : ":watch?after=" + std::to_string(last_row)));
+          path +
+          (follower.wants_chunks() ? ":watch?chunks=true&cursor=" + encoded(cursor)
+                                   : ":watch?after=" + std::to_string(last_row)) +
+          (follower.wants_whole_values() ? "" : "&summary=true"));
       if (opened.answer.status == ending || opened.answer.status == over_quota) {
         if (!patience.wait_again()) return opened.answer;
         follower.draw(true);
@@ -251,7 +253,7 @@ ExitCode wait_for(const Session& session, const std::string& id, std::optional<S
   Answer first;
   while (true) {
     try {
-      first = session.client.get("/v1/jobs/" + encoded(id));
+      first = session.client.get("/v1/jobs/" + encoded(id) + "?summary=true");
       break;
     } catch (const Unreachable&) {
       if (!patience.wait_again()) throw;

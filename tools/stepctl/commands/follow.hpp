@@ -36,6 +36,8 @@ class Follower {
   /// The values of a workflow function have changed, or the stream has been opened.
   virtual void add_values(std::string_view /*values*/) {}
   [[nodiscard]] virtual bool wants_chunks() const { return false; }
+  /// Otherwise the rows have summaries in place of large values.
+  [[nodiscard]] virtual bool wants_whole_values() const { return false; }
   /// Takes an event of a call's stream: `chunk`, `gap` or `restart`.
   virtual void add_chunk(const std::string& /*type*/, std::string_view /*event*/) {}
   /// Nothing more is to be read for now.

@@ -5,6 +5,7 @@
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
 #include "tools/stepctl/terminal/table.hpp"
+#include "tools/stepctl/views/value_views.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -15,7 +16,7 @@ using Child = api::ChildrenChildren;
 
 std::string result_of(const Child& child) {
   if (child.error) return child.error->code + ": " + child.error->message;
-  return cut(json_line(child.output), result_shown_max, true);
+  return cut(summary_line(child.output), result_shown_max, true);
 }
 
 void add_row(Table& table, const Child& child) {
@@ -41,6 +42,7 @@ void sort_by_number(std::vector<Child>& children) {
 ExitCode run(const Session& session, const ListChildren& command) {
   Asked asked = command.asked;
   asked.set("limit", "1000");
+  if (!session.json) asked.set("summary", "true");
   std::vector<Child> children;
   std::string text;  // of them, as they came
   for (bool more = true; more;) {

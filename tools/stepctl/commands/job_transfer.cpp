@@ -32,7 +32,7 @@ class ImportRequests {
   /// False: the daemon has refused a request, which has been said.
   [[nodiscard]] bool add(std::string_view piece) {
     // Beyond the daemon's limit for a line, so that it reports what is cut here.
-    constexpr std::size_t body_bytes_max = std::size_t{272} << 20U;
+    constexpr std::size_t body_bytes_max = std::size_t{2064} << 20U;
     constexpr std::size_t bytes_at_once = std::size_t{8} << 20U;
     constexpr std::int64_t lines_at_once = 1000;  // the daemon reports as many problems
     while (!piece.empty()) {
@@ -121,9 +121,10 @@ ExitCode run(const Session& session, const ExportJobs& command) {
   session.output.note("exported " + counted(number_at(*end, "jobs"), "job") + "\n");
   const std::int64_t unreadable = number_at(*end, "unreadable");
   if (unreadable == 0) return ExitCode::done;
-  session.output.say(error_line(
-      "left out " + counted(unreadable, "job") + " with a damaged record (see: stepctl doctor)",
-      session.output.err()));
+  session.output.say(
+      error_line("left out " + counted(unreadable, "job") +
+                     " with a damaged record (see: stepctl doctor), or with over 768 MiB of values",
+                 session.output.err()));
   return ExitCode::refused;
 }
 

@@ -76,6 +76,7 @@ class TimelineFollower final : public Follower {
   }
 
   [[nodiscard]] bool wants_chunks() const override { return wants_chunks_; }
+  [[nodiscard]] bool wants_whole_values() const override { return session_.json; }
 
   void add_chunk(const std::string& type, std::string_view event) override {
     const std::string lines = session_.json ? "{\"" + type + "\":" + compact(event) + "}\n"
@@ -98,7 +99,8 @@ class TimelineFollower final : public Follower {
   void look_for_functions() {
     api::Job job;
     try {
-      job = or_empty(response_in<api::Job>(session_.client.get("/v1/jobs/" + encoded(id_))));
+      job = or_empty(
+          response_in<api::Job>(session_.client.get("/v1/jobs/" + encoded(id_) + "?summary=true")));
     } catch (const Unreachable&) {
       return;
     } catch (const ConnectionLost&) {
@@ -149,7 +151,7 @@ class TimelineFollower final : public Follower {
 }  // namespace
 
 ExitCode run(const Session& session, const WatchJob& command) {
-  const Answer first = session.client.get("/v1/jobs/" + encoded(command.id()));
+  const Answer first = session.client.get("/v1/jobs/" + encoded(command.id()) + "?summary=true");
   const auto job = response_in<api::Job>(first);
   if (!job) return refuse(session, first);
   TimelineFollower follower(session, first, *job, command.asked.text("chunks") == "true");

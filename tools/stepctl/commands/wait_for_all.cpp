@@ -83,7 +83,7 @@ class Census final {
   }
 
   void look_at(const std::string& id) {
-    const Answer answer = session_.client.get("/v1/jobs/" + encoded(id));
+    const Answer answer = session_.client.get("/v1/jobs/" + encoded(id) + "?summary=true");
     if (const auto job = response_in<api::Job>(answer)) {
       record(*job);
     } else if (answer.status == 404 && open_.erase(id) > 0) {
@@ -127,7 +127,7 @@ class Census final {
 
 void tell_end(const Session& session, const std::string& id, const std::string& state) {
   std::string text = id + "  " + paint(state, tone_of_state(state), session.output.err());
-  const Answer answer = session.client.get("/v1/jobs/" + encoded(id));
+  const Answer answer = session.client.get("/v1/jobs/" + encoded(id) + "?summary=true");
   if (const auto job = response_in<api::Job>(answer)) {
     text += "  " + printable(job->reason.value_or(""));
   }

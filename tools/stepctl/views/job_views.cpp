@@ -45,7 +45,8 @@ void add_undo(Table& table, const api::Job& job) {
 /// Only the parent of a body knows whether its step is a workflow function.
 bool is_operation(const Session& session, const api::JobBodyOf& place) {
   if (!place.iteration) return false;
-  const api::Job parent = or_empty(response_in<api::Job>(session.client.get(path_of(place.job))));
+  const api::Job parent =
+      or_empty(response_in<api::Job>(session.client.get(path_of(place.job) + "?summary=true")));
   return std::ranges::any_of(parent.steps, [&place](const api::Step& step) {
     return is_function(step) && step.id == place.step;
   });
@@ -131,9 +132,9 @@ void print_head(const Session& session, const api::Job& job, std::optional<Insta
     add_line(table, "settled", local_text(*settled) + ", after " + span_text(*settled - *created));
   }
   add_line(table, "deadline", moment(job.deadline, now));
-  if (!object_of(job.args).empty()) add_line(table, "args", json_line(job.args));
+  if (!object_of(job.args).empty()) add_line(table, "args", summary_line(job.args));
   add_values(table, job);
-  add_line(table, "output", json_line(job.output));
+  add_line(table, "output", summary_line(job.output));
   add_line(table, "no output", error_text(job.output_error), Tone::bad);
   if (!job.left.empty()) add_line(table, "left", one_line(json::value_from(job.left)), Tone::warn);
   session.output.print(table.text(session.output.out()));
@@ -156,7 +157,7 @@ std::string remark_of(const api::Step& step, std::optional<Instant> now) {
   }
   const std::optional<Instant> due = parse_instant(or_empty(step.due));
   if (due) text = "due " + relative_text(*due, now) + (text.empty() ? "" : "; ") + text;
-  if (text.empty()) text = json_line(step.output);
+  if (text.empty()) text = summary_line(step.output);
   return text;
 }
 
@@ -319,7 +320,8 @@ std::optional<Journal> read_journal(const Session& session, const std::string& i
   std::int64_t after = 0;
   while (true) {
     const Answer answer =
-        session.client.get(path_of(id) + "/journal?limit=500&after=" + std::to_string(after));
+        session.client.get(path_of(id) + "/journal?limit=500&after=" + std::to_string(after) +
+                           (session.json ? "" : "&summary=true"));
     const auto page = response_in<api::JournalPage>(answer);
     if (!page) {
       refuse(session, answer);
@@ -427,7 +429,8 @@ std::string reasons_text(const Session& session, const api::Why& why, std::optio
 }
 
 ExitCode run(const Session& session, const ShowJob& command) {
-  const Answer answer = session.client.get(path_of(command.id()));
+  const Answer answer =
+      session.client.get(path_of(command.id()) + (session.json ? "" : "?summary=true"));
   const auto job = response_in<api::Job>(answer);
   if (!job) return refuse(session, answer);
   if (session.json) return show_json(session, command, *job, answer.body);
@@ -444,6 +447,7 @@ ExitCode run(const Session& session, const ShowJob& command) {
   print_head(session, *job, answer.at);
   print_steps(session, *job, tree, answer.at);
   print_control_flow(session, *job);
+  print_parts(session, *job);
   std::optional<Journal> journal = Journal{};
   if (command.journal || was_ended_by_crash(*job)) journal = read_journal(session, command.id());
   if (!journal) return ExitCode::refused;

@@ -69,7 +69,7 @@ Response fetched(const Session& session, const std::string& path) {
 void add_job(Table& table, const Session& session, const std::string& label,
              const std::string& id) {
   if (id.empty()) return;
-  const auto job = fetched<api::Job>(session, "/v1/jobs/" + encoded(id));
+  const auto job = fetched<api::Job>(session, "/v1/jobs/" + encoded(id) + "?summary=true");
   add_line(table, label, job.state.empty() ? id : id + " (" + job.state + ")",
            tone_of_state(job.state));
   add_line(table, "reason", job.reason.value_or(""));

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "tools/stepctl/views/flow_text.hpp"
+#include "tools/stepctl/views/value_views.hpp"
 #include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
@@ -270,7 +271,7 @@ void Timeline::call_ended(Row& row, const api::Entry& entry) {
   text = joined(std::move(text), " on ", or_empty(entry.worker));
   if (detail_ == Detail::usage) text += usage_text(entry);
   text = joined(std::move(text), ": ", error_text(or_empty(entry.error)));
-  text = joined(std::move(text), " → ", cut(json_line(entry.output), output_shown_max, true));
+  text = joined(std::move(text), " → ", cut(summary_line(entry.output), output_shown_max, true));
   row.ended[step] = row.lines.size();
   row.say(step, std::move(text), tone_of_outcome(outcome));
 }

@@ -108,8 +108,9 @@ class JobResume {
 
   [[nodiscard]] bool has_changed(StepIndex step) const {
     const engine::StepDefinition* latest = latest_step(step);
-    return latest_ != nullptr && (latest == nullptr || !is_same_step(job_.definition->steps[step],
-                                                                     *latest, context_.catalogue));
+    return latest_ != nullptr &&
+           (latest == nullptr ||
+            !is_same_step(job_.definition->steps[step], *latest, context_.catalogue, parts_));
   }
 
   void note_work(StepIndex step, bool must_be_same) {
@@ -134,7 +135,7 @@ class JobResume {
     const engine::StepDefinition* latest = latest_step(step);
     const engine::JobDefinition* body = nullptr;
     if (latest != nullptr && has_changed(step) &&
-        is_same_around_bodies(job_.definition->steps[step], *latest, context_.catalogue)) {
+        is_same_around_bodies(job_.definition->steps[step], *latest, context_.catalogue, parts_)) {
       body = branch_in(*latest, branch_of(job_, step)).body.job.get();
     }
     go_on(step, plan_resumed_loop(context_, work_, step, effects, body), body == nullptr);
@@ -228,6 +229,8 @@ class JobResume {
   const SettledWork& work_;
   const JobState& job_;
   const engine::JobDefinition* const latest_;
+  // Reading changes no result.
+  mutable values::PartReader parts_{context_.reader, job_.definition->tenant};
   std::set<StepIndex> with_work_;
   std::vector<std::string> repeated_;  // For each step that runs, this names the first cause.
   engine::Entries entries_;

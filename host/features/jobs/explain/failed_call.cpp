@@ -9,6 +9,7 @@
 #include "host/core/runtime/verbs/step_path.hpp"
 #include "host/features/jobs/explain/body_trouble.hpp"
 #include "host/features/routes.hpp"
+#include "host/features/values/whole_answers.hpp"
 #include "host/testing/job_simulator/recorded_call.hpp"
 #include "model/codec.hpp"
 #include "model/names.hpp"
@@ -163,8 +164,9 @@ std::optional<api::FailedCallPlugin> serving_plugin(const Scope& scope,
 }  // namespace
 
 api::FailedCall show_failed_call(const Scope& scope, const api::ShowFailedCallRequest& request) {
-  const CallToDebug failed = failed_call_of(scope, request);
-  const engine::CallRequest& call = failed.request;
+  CallToDebug failed = failed_call_of(scope, request);
+  engine::CallRequest& call = failed.request;
+  const auto memory = fill_call(scope.host, call);
   auto records = scope.host.reader().blobs(call.id.job, call.step_index);
   if (std::ranges::any_of(records, &engine::StepBlob::damaged)) {
     throw engine::UnreadableRecord("a checkpoint or memo of step " + call.step + " is damaged");

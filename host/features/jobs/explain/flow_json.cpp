@@ -10,6 +10,7 @@
 #include "host/core/flow/states.hpp"
 #include "host/core/rules/deferred_steps.hpp"
 #include "host/core/rules/step_bodies.hpp"
+#include "model/large_value.hpp"
 #include "model/resumption.hpp"
 
 namespace stepd::http {
@@ -72,6 +73,8 @@ std::vector<engine::Spawn> held_operations(storage::Reader& reader, const engine
 }
 
 std::uint32_t length_of(std::string_view list) {
+  if (const auto part = engine::parse_stand_in(list))
+    return static_cast<std::uint32_t>(part->count);
   std::uint32_t count = 0;
   text::JsonCursor cursor(list);
   for (cursor.open(); cursor.more(); ++count) cursor.take();

@@ -19,6 +19,7 @@
 #include "host/features/jobs/render.hpp"
 #include "host/features/routes.hpp"
 #include "model/damage.hpp"
+#include "model/large_value.hpp"
 #include "model/resumption.hpp"
 
 /// A bounded part of a job's tree, with the journals of its bodies (B4).
@@ -63,6 +64,7 @@ class TreeWalk {
         catalogue_(scope.host.catalogue()),
         progress_(scope.settings.progress),
         output_bytes_max_(scope.settings.limits.output_bytes_max),
+        is_summary_(request.summary == true),
         limit_(request.limit),
         pages_(request.from),
         unused_pages_(pages_.begin(), pages_.end()),
@@ -276,8 +278,12 @@ class TreeWalk {
     ++jobs_read_;
     auto loaded = engine::unless_damaged(reader_.find(id));
     if (!loaded || loaded->tenant != tenant_) return nullptr;
-    bytes_read_ += loaded->definition.size() + loaded->shared_values.view().size();
-    for (const engine::StoredRow& row : loaded->rows) bytes_read_ += row.entries.size();
+    const auto add = [this](std::string_view record) {
+      bytes_read_ += is_summary_ ? record.size() : engine::whole_size(record);
+    };
+    add(loaded->definition);
+    add(loaded->shared_values.view());
+    for (const engine::StoredRow& row : loaded->rows) add(row.entries);
     engine::JobState state = engine::fold(*loaded);
     return std::make_shared<const TreeJob>(TreeJob{*std::move(loaded), std::move(state)});
   }
@@ -290,6 +296,7 @@ class TreeWalk {
   const std::shared_ptr<const engine::Catalogue> catalogue_;  // The host shares it.
   const runtime::ProgressBoard* progress_;
   const std::size_t output_bytes_max_;
+  const bool is_summary_;
   const std::size_t limit_;
   const std::vector<std::string> pages_;
   std::set<std::string> unused_pages_;

@@ -10,6 +10,7 @@
 #include "base/json/json_cursor.hpp"
 #include "host/core/flow/functions/rerun_plan.hpp"
 #include "host/core/rules/derived_job.hpp"
+#include "host/core/values/job_values.hpp"
 #include "model/codec.hpp"
 #include "model/function_instance.hpp"
 #include "model/names.hpp"
@@ -184,6 +185,25 @@ std::vector<Prepared> prepare_portion(const Scope& scope, std::span<const JobId>
   return portion;
 }
 
+/// Cuts the job that another version makes, and puts back what that version's expressions look into
+/// (Z4). Its arguments are whole so far, and share their parts with the old job's.
+void cut_replacement(const Scope& scope, JobId id, engine::PreparedRerun& rerun) {
+  if (!rerun.replacement) return;
+  auto job = std::make_shared<engine::JobDefinition>(*rerun.replacement);
+  if (rerun.resumed) job->origin = *rerun.resumed;
+  const auto loaded = values::has_large_values(*job) ? scope.host.reader().find(id) : std::nullopt;
+  if (!loaded) return;
+  const engine::JobDefinition old = engine::decode_definition(loaded->definition);
+  job->message = old.message;
+  values::PartReader parts(scope.host.reader(), old.tenant);
+  static_cast<void>(parts.filled(old.args));
+  values::JobCutter cutter(scope.host.large_values(), parts, old.tenant);
+  cutter.cut(*job);
+  scope.host.store_pieces(cutter.take_pieces());
+  if (job->origin) rerun.resumed = *std::exchange(job->origin, std::nullopt);
+  rerun.replacement = std::move(job);
+}
+
 }  // namespace
 
 std::vector<engine::Verdict> act_prepared(const Scope& scope, const std::vector<JobId>& jobs,
@@ -203,7 +223,8 @@ std::vector<engine::Verdict> act_prepared(const Scope& scope, const std::vector<
         continue;
       }
       auto& rerun = std::get<engine::PreparedRerun>(prepared);
-      if (verb.prepared) rerun.replacement = engine::verb_for(jobs[place], verb).replacement;
+      rerun.replacement = engine::verb_for(jobs[place], verb).replacement;
+      cut_replacement(scope, jobs[place], rerun);
       if (rerun.resumed || rerun.keeps_keys || rerun.replacement)
         portion->emplace(jobs[place], std::move(rerun));
       asked.push_back(jobs[place]);

@@ -10,6 +10,7 @@
 #include "base/system/sha256.hpp"
 #include "host/features/jobs/render.hpp"
 #include "host/features/jobs/search/dtm_secrets.hpp"
+#include "host/features/values/whole_records.hpp"
 #include "model/codec.hpp"
 #include "model/codec_bytes.hpp"
 #include "model/damage.hpp"
@@ -57,12 +58,13 @@ void fields(A& archive, typename A::template Field<ExportRecord> record) {
   archive(record.number, record.output, record.error.code, record.error.message);
 }
 
-std::string text_of_record(const ExportRecord& record) {
+std::string text_of_record(ExportRecord record) {
   engine::codec::Writer writer;
   writer.version(export_format);
-  writer(record);
-  const std::string bytes = writer.take();
-  return text::base64(bytes + plugin::sha256(bytes));
+  writer(std::exchange(record, {}));  // A large record is not held longer than it is needed.
+  std::string bytes = writer.take();
+  bytes += plugin::sha256(bytes);
+  return text::base64(bytes);
 }
 
 /// Throws for anything that `text_of_record` has not written.
@@ -73,6 +75,9 @@ ExportRecord record_in(std::string base64) {
       std::string_view(all).substr(0, all.size() - std::min(all.size(), checksum_bytes));
   if (plugin::sha256(bytes) != all.substr(bytes.size())) {
     throw engine::UnreadableRecord("its checksum does not match");
+  }
+  if (!engine::stand_ins_in(bytes).empty()) {
+    throw engine::UnreadableRecord("it refers to a stored value instead of having it");
   }
   engine::codec::Reader reader("record", bytes);
   reader.version(export_format);
@@ -127,7 +132,8 @@ void require_showable(const engine::LoadedJob& job, const engine::JobState& stat
   write_job_and_journal(json, job, state, {}, limits);
   json.member("output", output);
   json.end_object();
-  require_sound(!text::find_syntax_fault(shown, limits.json_depth_max + line_depth),
+  require_sound(!text::find_syntax_fault(shown, limits.json_depth_max + line_depth) &&
+                    !text::has_stand_in(shown),
                 "it holds text that is not JSON, or nests too deep");
 }
 
@@ -203,7 +209,11 @@ std::string export_line(storage::Reader& reader, const engine::LoadedJob& job,
     whole.shares_values = false;
     record.definition = engine::encode(whole);
   }
-  for (const auto& row : stored.rows) record.rows.push_back({row.number, row.at, row.entries});
+  values::PartReader parts(reader, job.tenant);
+  record.definition = whole_definition(std::move(record.definition), parts);
+  for (const auto& row : stored.rows) {
+    record.rows.push_back({row.number, row.at, whole_entries(row.entries, parts)});
+  }
   for (const engine::ChildCounts& counts : job.mail.children) {
     record.children.push_back({counts.step, counts.settled, counts.unsuccessful});
   }
@@ -212,7 +222,7 @@ std::string export_line(storage::Reader& reader, const engine::LoadedJob& job,
   if (listed && listed->damaged) throw engine::damage_of(*listed);
   if (listed && listed->outcome) {
     record.number = listed->number;
-    record.output = std::move(listed->outcome->output);
+    record.output = parts.filled(listed->outcome->output);
     record.error = std::move(listed->outcome->error);
   }
   std::string line;
@@ -220,7 +230,7 @@ std::string export_line(storage::Reader& reader, const engine::LoadedJob& job,
   json.begin_object();
   json.member("format", export_format);
   write_job_and_journal(json, job, state, kin_of(reader, job, state, &parents), limits);
-  json.member("record", text_of_record(record));
+  json.member("record", text_of_record(std::move(record)));
   json.end_object();
   std::ranges::replace(line, '\n', ' ');  // between tokens: arguments are kept as they were sent
   line += '\n';

@@ -17,7 +17,8 @@
 /// in the encoding of `model/codec_bytes.hpp`, followed by their SHA-256.
 namespace stepd::http {
 
-/// Of a settled job, with the line end. Throws UnreadableRecord.
+/// Of a settled job, with the line end. Its `record` is whole, but `job` and `journal` still have
+/// their stand-ins. Throws UnreadableRecord.
 [[nodiscard]] std::string export_line(storage::Reader& reader, const engine::LoadedJob& job,
                                       const engine::Limits& limits, ParentSteps& parents);
 

@@ -5,31 +5,51 @@
 #include <utility>
 
 #include "base/http/text.hpp"
+#include "host/core/values/large_values.hpp"
 #include "host/features/access/audit.hpp"
 #include "host/features/audited.hpp"
 #include "host/features/jobs/job_page.hpp"
 #include "host/features/jobs/search/export_line.hpp"
 #include "host/features/routes.hpp"
+#include "host/features/values/awaited_lease.hpp"
+#include "host/features/values/whole_answers.hpp"
+#include "host/features/values/whole_records.hpp"
 #include "model/codec.hpp"
 
 namespace stepd::http {
 namespace {
 
+/// A record has each use of a value whole, and is built in memory.
+constexpr std::size_t record_bytes_max = std::size_t{768} << 20U;
+
+/// A long line is not copied.
+void append(std::string& text, std::string more) {
+  text = text.empty() ? std::move(more) : std::move(text) + more;
+}
+
 /// Writes the settled jobs that match, each followed by its children (R3). It holds about 1 MiB of
 /// lines that it has read ahead, one page of ids, a page of children for each level, and a few
-/// facts about recent parents.
+/// facts about recent parents. A larger line waits for a lease, which lasts until it is sent (Z6).
 class JobExport final : public Source {
  public:
   JobExport(runtime::Host& host, JobQuery query, const engine::Limits& limits)
-      : host_(host), query_(std::move(query)), limits_(limits) {}
+      : host_(host),
+        query_(std::move(query)),
+        limits_(limits),
+        lease_(host.large_values().outgoing()) {}
 
   /// Reads at most one page of ids.
   Next produce(std::string& out, const Turn& turn) override {
     constexpr std::size_t bytes_at_once = std::size_t{64} << 10U;
     if (turn.is_last) return Next::end;
     if (is_page_written()) read_page();
-    while (!is_page_written() && pending_.size() < bytes_at_once) write_next();
-    out += std::exchange(pending_, {});
+    if (std::exchange(has_large_line_, false)) lease_.end();
+    while (!is_page_written() && pending_.size() < bytes_at_once) {
+      if (write_next(turn.wake)) continue;
+      if (pending_.empty()) return Next::wait;
+      break;
+    }
+    append(out, std::exchange(pending_, {}));
     if (!is_page_written() || !is_last_page_) return Next::more;
     out += R"({"end":{"jobs":)" + std::to_string(jobs_) + R"(,"unreadable":)" +
            std::to_string(unreadable_) + "}}\n";
@@ -49,6 +69,7 @@ class JobExport final : public Source {
     std::string text{};  // It is empty if the job is not written in this place.
     bool is_unreadable = false;
     Level children{};
+    std::size_t bytes_to_lease = 0;  // If there are some, the line has not been read yet.
   };
 
   [[nodiscard]] bool is_page_written() const { return page_.empty() && levels_.empty(); }
@@ -63,23 +84,30 @@ class JobExport final : public Source {
     if (!is_last_page_) before_ = page.looked_to ? page.looked_to : page.jobs.back().line.id;
   }
 
-  void write_next() {
+  /// Returns false if the next line must wait for its lease, or for the earlier ones to be sent.
+  [[nodiscard]] bool write_next(const Waker& wake) {
     Level* const level = levels_.empty() ? nullptr : &levels_.back();
     if (level != nullptr && level->next.empty()) {
-      if (!level->after) return levels_.pop_back();
-      *level = children_of(level->parent, level->after);
-      return;
+      level->after ? void(*level = children_of(level->parent, level->after)) : levels_.pop_back();
+      return true;
     }
     std::deque<engine::JobId>& ids = level != nullptr ? level->next : page_;
     const Place place(ids.front(), level != nullptr ? std::optional(level->parent) : std::nullopt);
     if (!lines_.contains(place)) read_ahead(ids, place.second);
+    const std::size_t bytes = lines_.at(place).bytes_to_lease;
+    if (bytes != 0 && (!pending_.empty() || !lease_.is_held(bytes, wake))) return false;
     ids.pop_front();
     Line line = std::move(lines_.extract(place).mapped());
     lines_bytes_ -= line.text.size();
-    pending_ += line.text;
+    if (bytes != 0) {
+      line = line_at(place, record_bytes_max);
+      has_large_line_ = true;
+    }
     jobs_ += line.text.empty() ? 0U : 1U;
+    append(pending_, std::move(line.text));
     unreadable_ += line.is_unreadable ? 1U : 0U;
     if (!line.children.next.empty()) levels_.push_back(std::move(line.children));
+    return true;
   }
 
   /// Reads the line of the first job, and while there is room those of the others and of all their
@@ -99,7 +127,8 @@ class JobExport final : public Source {
     while (!wanted.empty()) {
       std::vector<Place> next;
       const auto read = [&](std::size_t at) {
-        const auto [line, is_new] = lines_.try_emplace(wanted[at], line_at(wanted[at]));
+        const auto [line, is_new] =
+            lines_.try_emplace(wanted[at], line_at(wanted[at], engine::readable_bytes_max));
         if (!is_new) return;
         lines_bytes_ += line->second.text.size();
         const Level& children = line->second.children;
@@ -120,7 +149,7 @@ class JobExport final : public Source {
     return level;
   }
 
-  Line line_at(const Place& place) {
+  Line line_at(const Place& place, std::size_t bytes_max) {
     const auto& [id, below] = place;
     const auto job = host_.reader().find(id);
     // The id of a removed child may have been imported since, by any tenant.
@@ -128,6 +157,9 @@ class JobExport final : public Source {
     try {
       const auto parent = listing_parent(*job);
       if (below ? parent != below : parent && is_written(*parent)) return {};
+      const std::size_t bytes = whole_size_of(*job);
+      if (bytes > record_bytes_max) return {.is_unreadable = true};
+      if (bytes > bytes_max) return {.bytes_to_lease = bytes};
       Level children = job->mail.children.empty() ? Level{} : children_of(id, std::nullopt);
       return {.text = export_line(host_.reader(), *job, limits_, parent_steps_),
               .children = std::move(children)};
@@ -168,6 +200,8 @@ class JobExport final : public Source {
   runtime::Host& host_;
   const JobQuery query_;
   const engine::Limits& limits_;
+  AwaitedLease lease_;
+  bool has_large_line_ = false;          // The last piece had one.
   std::optional<engine::JobId> before_;  // where the next page begins
   std::deque<engine::JobId> page_;
   std::vector<Level> levels_;
@@ -214,9 +248,10 @@ Answer export_jobs(const Scope& scope, Request& request) {
     query.narrow_to(job.id);
   }
   note(scope, deed_of(scope, request), access::outcome_done);
-  return Download{
-      .source = std::make_shared<JobExport>(scope.host, std::move(query), scope.settings.limits),
-      .content_type = "application/x-ndjson"};
+  const WholeAnswers whole{scope.host.reader(), request.tenant};
+  return Download{.source = whole(std::make_shared<JobExport>(scope.host, std::move(query),
+                                                              scope.settings.limits)),
+                  .content_type = "application/x-ndjson"};
 }
 
 }  // namespace stepd::http

@@ -6,20 +6,23 @@
 #include "host/features/jobs/search/export_line.hpp"
 #include "host/features/posting.hpp"
 #include "host/features/routes.hpp"
+#include "host/features/values/large_bodies.hpp"
+#include "host/features/values/whole_records.hpp"
 
 namespace stepd::http {
 namespace {
 
-constexpr std::size_t export_line_bytes_max = std::size_t{256} << 20U;
+/// A line has each use of a value three times. This fits 64 MiB that pass through three steps.
+constexpr std::size_t export_line_bytes_max = std::size_t{2} << 30U;
 
 /// Reads lines and stores their jobs a few at a time, so that no commit holds up running jobs (R3).
 class JobImporter final : public Pending {
  public:
   JobImporter(const Scope& scope, Request& request)
-      : scope_(scope), tenant_(request.tenant), body_(request.body, export_line_bytes_max) {}
+      : scope_(scope), tenant_(request.tenant), body_(scope, request, export_line_bytes_max) {}
 
-  std::optional<Answer> poll(const Turn&) override {
-    while (const auto line = body_.next()) add(*line);
+  std::optional<Answer> poll(const Turn& turn) override {
+    while (const auto line = body_.next(turn)) add(*line);
     if (!body_.has_ended()) return std::nullopt;
     return finish();
   }
@@ -28,7 +31,7 @@ class JobImporter final : public Pending {
  private:
   void add(const BodyLines::Line& line) {
     ++lines_;
-    if (line.too_long) return skip(lines_, {"line_too_long", "it has more than 256 MiB"});
+    if (line.too_long) return skip(lines_, {"line_too_long", "it has more than 2 GiB"});
     if (line.text.find_first_not_of(" \t\r") == std::string_view::npos) return;
     auto read = read_export_line(line.text, scope_->settings.limits, scope_->host.now().wall);
     if (auto* skipped = std::get_if<SkippedLine>(&read)) return skip(lines_, std::move(*skipped));
@@ -39,12 +42,14 @@ class JobImporter final : public Pending {
                                                " belongs to tenant " + in_quotes(job->tenant) +
                                                ", not " + tenant_ + ": import it as that tenant"});
     }
+    const bool has_parts = cut_imported(scope_->host, *job);
     places_.emplace_back(lines_, job->id);
     jobs_.push_back(std::move(*job));
     bytes_ += line.text.size();
     constexpr std::size_t jobs_in_commit = 64;
     constexpr std::size_t bytes_at_once = std::size_t{2} << 20U;
-    if (jobs_.size() == jobs_in_commit || bytes_ >= bytes_at_once) store();
+    // A repeat of a job with parts is recognised only once that job is stored.
+    if (has_parts || jobs_.size() == jobs_in_commit || bytes_ >= bytes_at_once) store();
   }
 
   [[nodiscard]] Reply finish() {
@@ -97,7 +102,7 @@ class JobImporter final : public Pending {
 
   const KeptScope scope_;
   const std::string tenant_;
-  BodyLines body_;
+  AdmittedLines body_;
   std::vector<engine::ImportedJob> jobs_;                        // not stored yet
   std::vector<std::pair<std::uint64_t, engine::JobId>> places_;  // their lines and ids
   std::size_t bytes_ = 0;                                        // of those lines

@@ -24,10 +24,11 @@ class EventLines {
   /// The next whole event, if there is one.
   [[nodiscard]] std::optional<Event> next() {
     for (;;) {
-      const std::size_t end = text_.find('\n', at_);
+      const std::size_t end = text_.find('\n', std::max(at_, searched_));
       if (end == std::string::npos) {
         text_.erase(0, at_);
         at_ = 0;
+        searched_ = text_.size();
         return std::nullopt;
       }
       const std::string_view line = std::string_view(text_).substr(at_, end - at_);
@@ -53,6 +54,7 @@ class EventLines {
 
   std::string text_;
   std::size_t at_ = 0;
+  std::size_t searched_ = 0;  // No line ends between `at_` and this place.
   Event event_;
 };
 

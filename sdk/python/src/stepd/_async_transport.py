@@ -42,11 +42,13 @@ class Response:
         return b"".join([piece async for piece in self._pieces()])
 
     async def lines(self) -> AsyncIterator[bytes]:
-        rest = b""
+        begun: list[bytes] = []
         async for piece in self._pieces():
-            *complete, rest = (rest + piece).split(b"\n")
-            for line in complete:
-                yield line + b"\n"
+            *ends, rest = piece.split(b"\n")
+            for end in ends:
+                line, begun = b"".join([*begun, end, b"\n"]), []
+                yield line
+            begun.append(rest)
 
     async def _exactly(self, size: int) -> bytes:
         async with asyncio.timeout(self.patience):
