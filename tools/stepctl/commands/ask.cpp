@@ -173,7 +173,7 @@ Answer answer_to(const Session& session, const Asked& asked) {
 /// The value may be any JSON, and is printed as it arrives.
 ExitCode print_part(const Session& session, const Asked& asked) {
   const Answer answer = session.client.get_in_pieces(
-      target_of(asked), [&](std::string_view piece) { session.output.print(std::string(piece)); });
+      target_of(asked), [&](std::string_view piece) { session.output.print(piece); });
   if (!answer.is_good()) return refuse(session, answer);
   session.output.print("\n");
   return ExitCode::done;

@@ -6,6 +6,7 @@
 #include "base/json/json_cursor.hpp"
 #include "base/json/json_pointer.hpp"
 #include "tools/stepctl/client/job_fields.hpp"
+#include "tools/stepctl/terminal/problem.hpp"
 
 namespace stepd::stepctl {
 namespace {

@@ -23,7 +23,7 @@ namespace {
 constexpr std::size_t record_bytes_max = std::size_t{768} << 20U;
 
 /// A long line is not copied.
-void append(std::string& text, std::string more) {
+void append_moved(std::string& text, std::string more) {
   text = text.empty() ? std::move(more) : std::move(text) + more;
 }
 
@@ -49,7 +49,7 @@ class JobExport final : public Source {
       if (pending_.empty()) return Next::wait;
       break;
     }
-    append(out, std::exchange(pending_, {}));
+    append_moved(out, std::exchange(pending_, {}));
     if (!is_page_written() || !is_last_page_) return Next::more;
     out += R"({"end":{"jobs":)" + std::to_string(jobs_) + R"(,"unreadable":)" +
            std::to_string(unreadable_) + "}}\n";
@@ -104,7 +104,7 @@ class JobExport final : public Source {
       has_large_line_ = true;
     }
     jobs_ += line.text.empty() ? 0U : 1U;
-    append(pending_, std::move(line.text));
+    append_moved(pending_, std::move(line.text));
     unreadable_ += line.is_unreadable ? 1U : 0U;
     if (!line.children.next.empty()) levels_.push_back(std::move(line.children));
     return true;
