@@ -7,6 +7,7 @@
 
 #include "base/json/json_check.hpp"
 #include "base/json/json_cursor.hpp"
+#include "host/features/values/large_bodies.hpp"
 
 namespace stepd::http {
 namespace {
@@ -22,8 +23,9 @@ std::string plain_member(std::string_view object, std::string_view name) {
 std::string_view body_for_audit(const Scope& scope, Request& request) {
   if (request.operation.body.is_null()) return {};
   const engine::Limits& limits = scope.settings.limits;
-  const std::string_view body =
-      request.body.all(scope.settings.job_bytes_max + limits.output_bytes_max);
+  const std::string_view body = request.body.all(
+      large_body_max(scope.settings, request.operation)
+          .value_or(scope.settings.document_bytes_max + limits.inline_output_max()));
   return text::find_syntax_fault(body, limits.json_depth_max) ? "" : body;
 }
 
@@ -44,18 +46,23 @@ access::Deed by_caller(const Scope& scope, access::Deed deed) {
   return deed;
 }
 
+access::Deed deed_of(const api::Target& request) {
+  const bool has_tenant = request.operation.of_a_tenant || request.names_tenant;
+  return {.tenant = has_tenant ? request.tenant : "",
+          .verb = request.operation.id,
+          .object = request.subject};
+}
+
 access::Deed deed_of(const Scope& scope, Request& request) {
   const std::string_view body = body_for_audit(scope, request);
   const auto said = [&](std::string_view name) {
     return request.query.one(name).value_or(plain_member(body, name));
   };
-  const bool has_tenant = request.operation.of_a_tenant || request.head.field("X-Stepd-Tenant");
-  access::Deed deed{.on_behalf_of = said("actor"),
-                    .tenant = has_tenant ? request.tenant : "",
-                    .verb = request.operation.id,
-                    .object = request.subject.empty() ? said("job") : request.subject,
-                    .request = said("request_id"),
-                    .reason = said("reason")};
+  access::Deed deed = deed_of(request);
+  if (deed.object.empty()) deed.object = said("job");
+  deed.on_behalf_of = said("actor");
+  deed.request = said("request_id");
+  deed.reason = said("reason");
   if (deed.verb == "erase_data") return deed;  // The audit must not keep the erased value (D15).
   for (const char* name : {"verb",        "filter", "expect",
                            "step",        "from",   "to",
@@ -74,10 +81,9 @@ access::Deed deed_of(const Scope& scope, Request& request) {
   return deed;
 }
 
-void note(const Scope& scope, Request& request, std::string outcome) {
-  access::Deed deed = by_caller(scope, deed_of(scope, request));
+void note(const Scope& scope, access::Deed deed, std::string outcome) {
   deed.outcome = std::move(outcome);
-  scope.access.audit.note(std::move(deed));
+  scope.access.audit.note(by_caller(scope, std::move(deed)));
 }
 
 void deny(const Scope& scope, access::Deed deed, Problem problem) {

@@ -17,7 +17,7 @@
 namespace stepd::stepctl {
 namespace {
 
-constexpr std::size_t job_bytes_max = std::size_t{64} << 20U;
+constexpr std::size_t job_bytes_max = std::size_t{128} << 20U;
 
 /// Returns the end of the string that begins at `quote`, or the text's end if it is not closed.
 std::size_t end_of_string(std::string_view text, std::size_t quote) {
@@ -160,7 +160,7 @@ std::optional<JobText> JobReader::next() {
   if (!text) return end();
 
   const std::size_t first = line_;
-  constexpr const char* too_large = "the job is larger than 64 MiB, the most that one may have";
+  constexpr const char* too_large = "the job is larger than 128 MiB, the most that one may have";
   if (text->size() > job_bytes_max) return given_up(first, too_large);
   const auto opening = std::string_view(*text).substr(text->find_first_not_of(" \t\r"), 2);
   // Going on would submit the jobs that are commented out.

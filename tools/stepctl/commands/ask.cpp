@@ -48,8 +48,7 @@ Answer await_value(const Client& client, Asked asked) {
     Span wait{};
     try {
       Answer answer = send(client, asked);
-      const bool is_unset =
-          text_at(parse_object(answer.body).value_or(json::object{}), "code") == "value_not_set";
+      const bool is_unset = problem_in(answer).code == "value_not_set";
       if ((!is_unset && answer.status != 503) || Clock::now() >= deadline || !patience.wait_again())
         return answer;
       if (is_unset) {
@@ -171,6 +170,15 @@ Answer answer_to(const Session& session, const Asked& asked) {
   return send(session.client, asked);
 }
 
+/// The value may be any JSON, and is printed as it arrives.
+ExitCode print_part(const Session& session, const Asked& asked) {
+  const Answer answer = session.client.get_in_pieces(
+      target_of(asked), [&](std::string_view piece) { session.output.print(piece); });
+  if (!answer.is_good()) return refuse(session, answer);
+  session.output.print("\n");
+  return ExitCode::done;
+}
+
 }  // namespace
 
 /// An operation that has no view is answered with its JSON.
@@ -178,28 +186,29 @@ ExitCode run(const Session& session, const Ask& command) {
   Asked asked = command.asked;
   read_files(session, asked);
   sign(asked);
+  if (asked.operation->id == "show_part") return print_part(session, asked);
   if (asked.operation->id == "list_failures") {
     count_failures_once(asked);
     if (!session.json) asked.set("by_class", "true");
   }
   const bool hides_bodies = counts_jobs(asked) && !command.with_bodies && leave_out_bodies(asked);
   const Answer answer = answer_to(session, asked);
-  const std::optional<json::object> document = parse_object(answer.body);
   if (!answer.is_good() && asked.operation->id == "backfill_schedule") {
     return refuse_backfill(session, answer);
   }
-  if (!answer.is_good() || !document) return refuse(session, answer);
+  if (!answer.is_good() || !parse_object(answer.body)) return refuse(session, answer);
   const View view = view_of(asked.operation->id);
   if (!session.json && view != nullptr) {
-    const ExitCode code = view(session, {asked, answer, *document});
+    const ExitCode code = view(session, {asked, answer});
     if (hides_bodies) note_hidden_bodies(session, asked);
     return code;
   }
   session.output.print(indented(answer.body));
-  const bool is_partial = view == view_letters_replayed &&
-                          number_at(*document, "refused") + number_at(*document, "left") > 0;
-  return is_partial || tells_of_fault({asked, answer, *document}) ? ExitCode::refused
-                                                                  : ExitCode::done;
+  if (view == view_letters_replayed) {
+    const auto replayed = api::from_json<api::LettersReplayed>(answer.body);
+    if (replayed.refused + replayed.left > 0) return ExitCode::refused;
+  }
+  return tells_of_fault({asked, answer}) ? ExitCode::refused : ExitCode::done;
 }
 
 }  // namespace stepd::stepctl

@@ -69,7 +69,7 @@ Response fetched(const Session& session, const std::string& path) {
 void add_job(Table& table, const Session& session, const std::string& label,
              const std::string& id) {
   if (id.empty()) return;
-  const auto job = fetched<api::Job>(session, "/v1/jobs/" + encoded(id));
+  const auto job = fetched<api::Job>(session, "/v1/jobs/" + encoded(id) + "?summary=true");
   add_line(table, label, job.state.empty() ? id : id + " (" + job.state + ")",
            tone_of_state(job.state));
   add_line(table, "reason", job.reason.value_or(""));
@@ -179,8 +179,7 @@ ExitCode view_schedule_run(const Session& session, const Answered& answered) {
 }
 
 ExitCode refuse_backfill(const Session& session, const Answer& answer) {
-  const auto errors =
-      parse_object(answer.body) ? api::from_json<api::Problem>(answer.body).errors : std::nullopt;
+  const auto errors = problem_in(answer).errors;
   if (!errors || errors->size() != 1) return refuse(session, answer);
   const api::Remark& error = errors->front();
   if (error.pointer != "/from" && error.pointer != "/to") return refuse(session, answer);
