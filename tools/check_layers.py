@@ -111,7 +111,7 @@ CONFINED = {
     ),
     r"boost/dll": ("host/executors/plugin_loader", "tests"),
     r"boost/asio": ("host/executors/plugin_process", "base/http", "tests"),
-    r"boost/beast": ("base/http/head.cpp",),
+    r"boost/beast": ("base/http/head.cpp", "base/http/body.cpp"),
     r"re2/": ("base/schema", "base/cel"),
     r"absl/time/": ("base/cel", "host/core/schedule", "host/daemon/bundled_zones.cpp"),
     r"nghttp2/": ("host/features/dtm/grpc", "plugins/dtm"),

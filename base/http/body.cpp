@@ -1,7 +1,8 @@
 #include "base/http/body.hpp"
 
-#include <algorithm>
-#include <charconv>
+#include <boost/beast/http/empty_body.hpp>
+#include <boost/beast/http/parser.hpp>
+#include <functional>
 #include <limits>
 #include <utility>
 
@@ -17,25 +18,68 @@ namespace {
              " bytes; at most " + std::to_string(bytes_max) + " are taken: send less at a time");
 }
 
-[[noreturn]] void bad_chunk() {
-  refuse(400, "malformed_request", "the chunked body is not framed as RFC 9112 says");
-}
-
 }  // namespace
+
+/// Finds the data in a chunked body, without copying it. Trailer fields mean nothing here.
+class Body::Chunks {
+ public:
+  Chunks() {
+    // Beast reads chunks only after a head that announces them.
+    constexpr std::string_view head = "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n";
+    boost::beast::error_code error;
+    parser_.body_limit(boost::none);
+    parser_.on_chunk_body(on_data_);
+    parser_.put(boost::asio::buffer(head), error);
+  }
+
+  [[nodiscard]] bool has_ended() const { return parser_.is_done(); }
+
+  /// Takes the framing from the wire, and returns the data that then begins its buffer, if any.
+  std::string_view next_data(Wire& wire) {
+    while (!has_ended() && !wire.buffered().empty()) {
+      const std::string_view bytes = wire.buffered().substr(0, window_bytes_max);
+      // Beast 1.81 fails an assertion if it is twice given less of an empty body than 5 bytes.
+      if (is_first_ && bytes.starts_with('0') && bytes.size() < 5) break;
+      boost::beast::error_code error;
+      const std::size_t used = parser_.put(boost::asio::buffer(bytes), error);
+      if (!data_.empty()) return std::exchange(data_, {});
+      if (error == boost::beast::http::error::need_more && bytes.size() < window_bytes_max) break;
+      // Beast counts a line's CR LF, and the one that ends the chunk before it.
+      if (error || (!has_ended() && used > line_bytes_max + (is_first_ ? 2 : 4))) {
+        refuse(400, "malformed_request", "the chunked body is not framed as RFC 9112 says");
+      }
+      is_first_ = false;
+      wire.take(used);
+    }
+    return {};
+  }
+
+ private:
+  static constexpr std::size_t line_bytes_max = 1024;
+  /// Beast has no limit for the last chunk with its trailer, so it is shown no more than this.
+  static constexpr std::size_t window_bytes_max = std::size_t{32} << 10U;
+
+  bool is_first_ = true;
+  std::string_view data_;
+  std::function<std::size_t(std::uint64_t, std::string_view, boost::beast::error_code&)> on_data_ =
+      [this](auto, std::string_view data, auto&) { return (data_ = data).size(); };
+  boost::beast::http::request_parser<boost::beast::http::empty_body> parser_;
+};
 
 Body::Body(Wire& wire, const Head& head)
     : wire_(wire),
-      chunked_(head.chunked),
+      chunks_(head.chunked ? std::make_unique<Chunks>() : nullptr),
       invited_(!head.expects_continue),
-      finished_(!head.chunked && head.length == 0),
-      part_(head.chunked ? Part::chunk_size : Part::data),
       declared_(head.length),
-      left_(head.length),
       bytes_max_(std::numeric_limits<std::uint64_t>::max()) {}
+
+Body::~Body() = default;
+
+bool Body::finished() const { return chunks_ ? chunks_->has_ended() : bytes_ == declared_; }
 
 void Body::limit(std::uint64_t bytes_max) {
   bytes_max_ = bytes_max;
-  if (!chunked_ && declared_ > bytes_max) too_large(declared_, false, bytes_max);
+  if (declared_ > bytes_max) too_large(declared_, false, bytes_max);
 }
 
 std::string_view Body::all(std::uint64_t bytes_max) { return text::without_mark(raw(bytes_max)); }
@@ -46,7 +90,7 @@ std::string_view Body::raw(std::uint64_t bytes_max) {
   if (all_) return *all_;
   if (bytes_ == 0 && !fault_) {
     const std::string_view first = piece();
-    if (finished_) return all_.emplace(first);
+    if (finished()) return all_.emplace(first);
     whole_ = first;
   }
   if (!gather()) throw BodyIncomplete{};
@@ -61,27 +105,22 @@ bool Body::gather() {
   } catch (const Refusal& refusal) {
     fault_ = refusal.problem;
   }
-  return finished_ || fault_.has_value();
+  return finished() || fault_.has_value();
 }
 
 std::string_view Body::piece() {
   let_go();
   is_starved_ = false;
-  while (!finished_ && (part_ != Part::data || wire_.buffered().empty())) {
-    if (part_ != Part::data && read_framing_line()) continue;
-    is_starved_ = !receive();
-    if (is_starved_) return {};
+  while (!finished() && !is_starved_) {
+    const std::string_view piece =
+        chunks_ ? chunks_->next_data(wire_) : wire_.buffered().substr(0, declared_ - bytes_);
+    given_ = piece.size();
+    bytes_ += piece.size();
+    if (bytes_ > bytes_max_) too_large(bytes_max_, true, bytes_max_);
+    if (!piece.empty()) return piece;
+    is_starved_ = !finished() && !receive();
   }
-  if (finished_) return {};
-  const auto bytes =
-      static_cast<std::size_t>(std::min<std::uint64_t>(left_, wire_.buffered().size()));
-  left_ -= bytes;
-  const std::string_view piece = wire_.buffered().substr(0, bytes);
-  given_ = bytes;
-  bytes_ += bytes;
-  if (bytes_ > bytes_max_) too_large(bytes_max_, true, bytes_max_);
-  if (left_ == 0) chunked_ ? void(part_ = Part::chunk_end) : void(finished_ = true);
-  return piece;
+  return {};
 }
 
 void Body::let_go() { wire_.take(std::exchange(given_, 0)); }
@@ -95,38 +134,6 @@ bool Body::receive() {
     refuse(408, "too_slow", "the body did not arrive in time: send the request again");
   }
   return arrival == Wire::Arrival::bytes;
-}
-
-/// False: the line has not arrived. Trailer fields mean nothing here and are dropped.
-bool Body::read_framing_line() {
-  constexpr std::size_t bytes_max = 1024;
-  constexpr int trailer_lines_max = 100;
-  const auto end = wire_.buffered().substr(0, bytes_max + 2).find("\r\n");
-  if (end == std::string_view::npos) {
-    // The CR of the longest line may arrive before its LF.
-    if (wire_.buffered().size() > bytes_max + 1) bad_chunk();
-    return false;
-  }
-  const std::string_view line = wire_.buffered().substr(0, end);
-  wire_.take(end + 2);
-  if (part_ == Part::chunk_size) {
-    begin_chunk(line);
-  } else if (part_ == Part::chunk_end) {
-    if (!line.empty()) bad_chunk();
-    part_ = Part::chunk_size;
-  } else {
-    finished_ = line.empty();
-    if (!finished_ && ++trailer_lines_ == trailer_lines_max) bad_chunk();
-  }
-  return true;
-}
-
-void Body::begin_chunk(std::string_view line) {
-  const std::string_view digits = line.substr(0, line.find_first_of("; \t"));
-  const auto [end, error] =
-      std::from_chars(digits.data(), digits.data() + digits.size(), left_, 16);
-  if (error != std::errc() || end != digits.data() + digits.size()) bad_chunk();
-  part_ = left_ == 0 ? Part::trailer : Part::data;
 }
 
 BodyLines::Line BodyLines::cut(std::size_t bytes) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -16,6 +17,7 @@ namespace stepd::http {
 class Body {
  public:
   Body(Wire& wire, const Head& head);
+  ~Body();
 
   /// The whole body, without a byte-order mark; refused when it has more than `bytes_max` bytes.
   /// May be asked for again; valid until the route returns. If it has not arrived yet, this throws
@@ -44,23 +46,16 @@ class Body {
   void let_go();
 
   /// Everything was read: another request may follow.
-  [[nodiscard]] bool finished() const { return finished_; }
+  [[nodiscard]] bool finished() const;
 
  private:
-  enum class Part : std::uint8_t { chunk_size, data, chunk_end, trailer };
-
-  [[nodiscard]] bool read_framing_line();
-  void begin_chunk(std::string_view line);
+  class Chunks;
 
   Wire& wire_;
-  bool chunked_;
+  std::unique_ptr<Chunks> chunks_;  // It is null unless the body is chunked.
   bool invited_;
-  bool finished_;
   bool is_starved_ = false;
-  Part part_;  // what comes next
-  int trailer_lines_ = 0;
-  std::uint64_t declared_;
-  std::uint64_t left_;  // of the body, or of the present chunk
+  std::uint64_t declared_;  // It is 0 if the body is chunked.
   std::uint64_t bytes_max_;
   std::uint64_t bytes_ = 0;  // handed out so far
   std::size_t given_ = 0;    // bytes of the wire's buffer that were handed out last

@@ -22,12 +22,6 @@ std::string_view trimmed(std::string_view text) {
   refuse(400, "malformed_request", std::move(detail));
 }
 
-[[noreturn]] void refuse_target() {
-  malformed("the request target is no path: it begins with / and holds visible ASCII only");
-}
-
-[[noreturn]] void refuse_field() { malformed("a header field is not NAME: VALUE"); }
-
 void take_target(std::string_view target, const HeadLimits& limits, Head& head) {
   if (target.size() > limits.target_bytes_max) {
     refuse(414, "target_too_long",
@@ -43,22 +37,12 @@ void take_target(std::string_view target, const HeadLimits& limits, Head& head) 
     head.host = target.substr(0, end);
     target = end == target.size() ? "/" : target.substr(end);
   }
-  if (!target.starts_with('/') || !std::ranges::all_of(target, visible)) refuse_target();
+  if (!target.starts_with('/') || !std::ranges::all_of(target, visible)) {
+    malformed("the request target is no path: it begins with / and holds visible ASCII only");
+  }
   const auto question = target.find('?');
   head.path = target.substr(0, question);
   if (question != std::string_view::npos) head.query = target.substr(question + 1);
-}
-
-/// Finds out what is wrong with a request line that Beast has refused.
-[[noreturn]] void refuse_request_line(std::string_view line, const beast::error_code& error) {
-  if (std::ranges::count(line, ' ') < 2) malformed("the request line is not METHOD TARGET VERSION");
-  if (error == beast::http::error::bad_method) malformed("the method is no token");
-  const std::string_view version = line.substr(line.rfind(' ') + 1);
-  if (!version.starts_with("HTTP/")) malformed("the request line does not end with a version");
-  if (version != "HTTP/1.1" && version != "HTTP/1.0") {
-    refuse(505, "version_not_supported", "only HTTP/1.1 and HTTP/1.0 are spoken here");
-  }
-  refuse_target();
 }
 
 /// Fills a Head with views into the text, which Beast's own messages would copy.
@@ -73,42 +57,14 @@ class HeadParser final : public beast::http::basic_parser<true> {
   /// Returns the minor version: HTTP/1.x.
   int parse(std::string_view text) {
     // Beast would join a folded line to the one before, in a buffer of its own.
-    if (text.contains("\r\n ") || text.contains("\r\n\t")) refuse_field();
-    for (beast::error_code error;;) {
-      text.remove_prefix(put(boost::asio::buffer(text), error));
-      if (!error) return minor_version_;
-      const std::string_view line = text.substr(0, text.find("\r\n"));
-      take_refused_line(line, error);
-      text.remove_prefix(std::min(line.size() + 2, text.size()));
-    }
+    if (text.contains("\r\n ") || text.contains("\r\n\t")) malformed("a header field is folded");
+    beast::error_code error;
+    put(boost::asio::buffer(text), error);
+    if (error) malformed("the request head is malformed: " + error.message());
+    return minor_version_;
   }
 
  private:
-  /// Beast also judges the values of Connection, Content-Length and Transfer-Encoding, by other
-  /// rules than ours. Such a field is kept, and judged once all fields are known.
-  void take_refused_line(std::string_view line, const beast::error_code& error) {
-    using Error = beast::http::error;
-    const auto is_control = [](unsigned char byte) {
-      return (byte < ' ' && byte != '\t') || byte == 0x7F;
-    };
-    if (error == Error::bad_line_ending || std::ranges::any_of(line, is_control)) {
-      malformed("the request head holds a control character");
-    }
-    if (head_.method.empty()) refuse_request_line(line, error);
-    if (error == Error::need_more) malformed("a line of the request head does not end with CR LF");
-    if (error == Error::bad_field) refuse_field();
-    const auto colon = line.find(':');
-    add({line.substr(0, colon), trimmed(line.substr(colon + 1))});
-  }
-
-  void add(const Field& field) {
-    if (head_.fields.size() == limits_.fields_max) {
-      refuse(431, "too_many_fields",
-             "the request has more than " + std::to_string(limits_.fields_max) + " header fields");
-    }
-    head_.fields.push_back(field);
-  }
-
   void on_request_impl(beast::http::verb, beast::string_view method, beast::string_view target,
                        int version, beast::error_code&) override {
     if (method.size() > 32) malformed("the method is no token");
@@ -118,7 +74,11 @@ class HeadParser final : public beast::http::basic_parser<true> {
   }
   void on_field_impl(beast::http::field, beast::string_view name, beast::string_view value,
                      beast::error_code&) override {
-    add({name, value});
+    if (head_.fields.size() == limits_.fields_max) {
+      refuse(431, "too_many_fields",
+             "the request has more than " + std::to_string(limits_.fields_max) + " header fields");
+    }
+    head_.fields.push_back({name, value});
   }
   void on_response_impl(int, beast::string_view, int, beast::error_code&) override {}
   void on_header_impl(beast::error_code&) override {}
@@ -141,6 +101,7 @@ std::size_t count(const Head& head, std::string_view name) {
                     [&](const Field& field) { return same_name(field.name, name); }));
 }
 
+/// Beast accepts a repeated length and any coding, which a proxy might read in another way.
 void parse_framing(Head& head, int minor_version) {
   const auto length = head.field("Content-Length");
   const auto coding = head.field("Transfer-Encoding");

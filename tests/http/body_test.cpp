@@ -34,5 +34,30 @@ TEST_CASE("the limit of a chunk line is the same when its CR and LF arrive separ
   CHECK_THROWS_AS(chunked_body_of({longest + "x\r", rest}), Refusal);
 }
 
+TEST_CASE("a later chunk's line has the same limit as the first") {
+  const std::string longest = "1\r\n{\r\n1;" + std::string(1022, 'x');
+  const std::string rest = "\r\n}\r\n0\r\n\r\n";
+
+  CHECK(chunked_body_of({longest + rest}) == "{}");
+  CHECK_THROWS_AS(chunked_body_of({longest + "x" + rest}), Refusal);
+}
+
+TEST_CASE("a chunk line or a trailer without end is refused") {
+  const std::string start = GENERATE("2;", "2;a=\"\r\n", "0\r\nA: ");
+
+  CHECK_THROWS_AS(chunked_body_of({start, std::string(32 * 1024, 'x')}), Refusal);
+}
+
+TEST_CASE("chunks may arrive byte by byte") {
+  const auto [sent, body] = GENERATE(table<std::string, std::string>(
+      {{"0\r\n\r\n", ""},
+       {"00\r\nA: b\r\n\r\n", ""},
+       {"01\r\n0\r\n2;a=b\r\n\r\n\r\n0\r\nA: b\r\n\r\n", "0\r\n"}}));
+  std::vector<std::string> bytes;
+  for (const char byte : sent) bytes.emplace_back(1, byte);
+
+  CHECK(chunked_body_of(bytes) == body);
+}
+
 }  // namespace
 }  // namespace stepd::http

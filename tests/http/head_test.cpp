@@ -52,7 +52,6 @@ TEST_CASE("Connection is a list of words") {
   CHECK_FALSE(keeps_alive("Connection: TE, close\r\n"));
   CHECK_FALSE(keeps_alive("Connection: TE\r\nConnection: ,Close ,\r\n"));
   CHECK(keeps_alive("Connection: closed, keep-alive\r\n"));
-  CHECK_FALSE(keeps_alive("Connection: keep-alive;timeout=5\r\nConnection: close\r\n"));
 }
 
 TEST_CASE("a connection ends after a request that says so or is of HTTP 1.0") {
@@ -83,8 +82,22 @@ TEST_CASE("a head that two readers could take for two things is refused") {
   CHECK(status_of(head) == 400);
 }
 
+TEST_CASE("a head that the parser refuses gets a 400 with the parser's reason") {
+  const auto [head, reason] = GENERATE(table<std::string, std::string>(
+      {{"GET / HTTP/2.0\r\n\r\n", "bad version"},
+       {"GET / HTTP/1.1\r\nContent-Length: x\r\n\r\n", "bad Content-Length"},
+       {"GET / HTTP/1.1\r\nConnection: keep-alive;timeout=5\r\n\r\n", "bad value"}}));
+
+  try {
+    static_cast<void>(parse_head(head, {}));
+    FAIL("the head was accepted: " << head);
+  } catch (const Refusal& refusal) {
+    CHECK(refusal.problem.status == 400);
+    CHECK(refusal.problem.detail == "the request head is malformed: " + reason);
+  }
+}
+
 TEST_CASE("what is understood and not offered has a status of its own") {
-  CHECK(status_of("GET / HTTP/2.0\r\n\r\n") == 505);
   CHECK(status_of("GET / HTTP/1.1\r\nTransfer-Encoding: gzip\r\n\r\n") == 501);
   CHECK(status_of("GET / HTTP/1.1\r\nExpect: a-miracle\r\n\r\n") == 417);
   CHECK(status_of("GET /" + std::string(64, 'a') + " HTTP/1.1\r\n\r\n") == 414);
