@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/encoding/url.hpp"
+
 namespace stepd::expression {
 namespace {
 
@@ -28,15 +30,9 @@ bool is_port_suffix(std::string_view text) {
 }  // namespace
 
 std::optional<std::string> url_host(std::string_view url) {
-  const std::size_t scheme_end = url.find("://");
-  if (scheme_end == std::string_view::npos || !is_scheme(url.substr(0, scheme_end))) return {};
-  std::string_view authority = url.substr(scheme_end + 3);
-  authority = authority.substr(0, authority.find_first_of("/?#"));
+  auto [scheme, user_info, authority, rest] = text::split_web_url(url);
   // Clients disagree on whether a backslash ends the authority.
-  if (authority.find('\\') != std::string_view::npos) return {};
-  if (const std::size_t at = authority.rfind('@'); at != std::string_view::npos) {
-    authority.remove_prefix(at + 1);
-  }
+  if (!is_scheme(scheme.substr(0, scheme.rfind(':'))) || user_info.contains('\\')) return {};
   const bool is_bracketed = authority.starts_with('[');
   if (is_bracketed) authority.remove_prefix(1);
   const std::size_t end = std::min(authority.find(is_bracketed ? ']' : ':'), authority.size());

@@ -75,6 +75,21 @@ std::string percent_decoded_leniently(std::string_view text) {
   return decoded;
 }
 
+QueryField take_query_field(std::string_view& query) {
+  std::string_view field = take_until(query, "&");
+  if (!field.contains('=')) return {field, std::nullopt};
+  const std::string_view name = take_until(field, "=");
+  return {name, field};
+}
+
+WebUrlParts split_web_url(std::string_view url) {
+  const std::size_t begin = url.contains("://") ? url.find("://") + 3 : 0;
+  const std::string_view authority = url.substr(begin, url.find_first_of("/?#", begin) - begin);
+  const std::size_t server = authority.contains('@') ? authority.rfind('@') + 1 : 0;
+  return {url.substr(0, begin), authority.substr(0, server), authority.substr(server),
+          url.substr(begin + authority.size())};
+}
+
 UrlParts split_url(std::string_view url) {
   UrlParts parts{.scheme = take_until(url, "://")};
   parts.path = take_until(url, "?");
@@ -91,9 +106,8 @@ UrlParts split_url(std::string_view url) {
   }
   parts.port = port_in(authority);
   while (!url.empty()) {
-    std::string_view value = take_until(url, "&");
-    const std::string_view name = take_until(value, "=");
-    parts.options.emplace_back(name, value);
+    const auto [name, value] = take_query_field(url);
+    parts.options.emplace_back(name, value.value_or(""));
   }
   return parts;
 }

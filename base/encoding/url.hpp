@@ -21,6 +21,25 @@ namespace stepd::text {
 /// Like `percent_decoded`, but a percent sign without two digits stands for itself too.
 [[nodiscard]] std::string percent_decoded_leniently(std::string_view text);
 
+struct QueryField {
+  std::string_view name;
+  std::optional<std::string_view> value;  // It is absent if the field has no equals sign.
+};
+
+/// Removes the first NAME=VALUE from a query or a form, and returns it still percent-encoded.
+[[nodiscard]] QueryField take_query_field(std::string_view& query);
+
+/// The parts of a URL, which together are its whole text. Each may be empty.
+struct WebUrlParts {
+  std::string_view scheme;     // It ends with "://".
+  std::string_view user_info;  // It ends with "@".
+  std::string_view server;     // HOST:PORT
+  std::string_view rest;       // It begins with "/", "?" or "#".
+};
+
+/// Splits a URL around its authority (RFC 3986, section 3.2), and refuses nothing.
+[[nodiscard]] WebUrlParts split_web_url(std::string_view url);
+
 /// The parts of SCHEME://USER@HOST:PORT/PATH?NAME=VALUE&…, as views that are still percent-encoded.
 struct UrlParts {
   std::string_view scheme;

@@ -17,11 +17,6 @@ namespace {
   refuse(400, "bad_parameter", std::move(detail));
 }
 
-std::string decoded(std::string text) {
-  std::replace(text.begin(), text.end(), '+', ' ');
-  return percent_decoded(text);
-}
-
 std::optional<std::uint64_t> whole_number(std::string_view text) {
   std::uint64_t value = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
@@ -59,19 +54,21 @@ std::string percent_decoded(std::string_view text) {
   return *std::move(out);
 }
 
+std::string form_decoded(std::string_view text) {
+  std::string spaced(text);
+  std::ranges::replace(spaced, '+', ' ');
+  return percent_decoded(spaced);
+}
+
 Query::Query(std::string_view text, const operations::Operation& operation)
     : operation_(operation) {
   constexpr std::size_t parameters_max = 100;
   while (!text.empty()) {
-    const auto end = std::min(text.find('&'), text.size());
-    const std::string_view pair = text.substr(0, end);
-    text.remove_prefix(std::min(end + 1, text.size()));
+    const auto [name, value] = text::take_query_field(text);
     // The clients add this name, so that an older stepd refuses their requests (A15).
-    if (pair.empty() || pair == "needs_stepd_1.5") continue;
+    if (!value && (name.empty() || name == "needs_stepd_1.5")) continue;
     if (given_.size() == parameters_max) bad_parameter("more than 100 parameters");
-    const auto sign = std::min(pair.find('='), pair.size());
-    const std::string_view value = pair.substr(std::min(sign + 1, pair.size()));
-    take({decoded(std::string(pair.substr(0, sign))), decoded(std::string(value))});
+    take({form_decoded(name), form_decoded(value.value_or(""))});
   }
   for (const operations::Member& member : operation.members) {
     const bool needed = member.required && member.place == operations::Member::Place::query;

@@ -47,6 +47,8 @@ class Query {
 
 /// Undoes percent-encoding; refuses what is not encoded properly.
 [[nodiscard]] std::string percent_decoded(std::string_view text);
+/// Like `percent_decoded`, for a query or a form, where a plus sign is a space.
+[[nodiscard]] std::string form_decoded(std::string_view text);
 
 /// A request as it has arrived. Only the functions of `raw` operations get it.
 struct Request : api::Target {

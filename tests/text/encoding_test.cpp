@@ -74,6 +74,29 @@ TEST_CASE("a server's address may have unencoded characters in its password") {
   CHECK(parts.options == decltype(parts.options){{"socket", "/run/s"}, {"x", ""}});
 }
 
+TEST_CASE("a query's field without an equals sign differs from one with an empty value") {
+  std::string_view query = "a=b=%20&c=&d&";
+
+  CHECK(take_query_field(query).value == "b=%20");
+  CHECK(take_query_field(query).value == "");
+  const QueryField last = take_query_field(query);
+  CHECK(last.name == "d");
+  CHECK_FALSE(last.value);
+  CHECK(query.empty());
+}
+
+TEST_CASE("a web address's authority ends before its path or query or fragment") {
+  const auto parts_of = [](std::string_view url) {
+    const auto [scheme, user_info, server, rest] = split_web_url(url);
+    return std::vector{scheme, user_info, server, rest};
+  };
+  using Parts = std::vector<std::string_view>;
+
+  CHECK(parts_of("http://u:p@w@here:80/a@b") == Parts{"http://", "u:p@w@", "here:80", "/a@b"});
+  CHECK(parts_of("http://here#a@b") == Parts{"http://", "", "here", "#a@b"});
+  CHECK(parts_of("here:80") == Parts{"", "", "here:80", ""});
+}
+
 TEST_CASE("a port that is not given differs from an invalid one") {
   CHECK(split_url("redis://here").port == 0);
   for (const char* bad : {"redis://here:0", "redis://here:65536", "redis://here:1x"}) {

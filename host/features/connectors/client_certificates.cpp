@@ -17,11 +17,12 @@ std::set<std::string> certificates_in_table(const boost::json::object& table) {
 }
 
 std::string certificate_in_url(const std::string& url) {
-  constexpr std::string_view key = "sslcert=";
-  const std::size_t at = url.find(key, url.find('?'));
-  if (at == std::string::npos) return {};
-  return text::percent_decoded(url.substr(at, url.find('&', at) - at).substr(key.size()))
-      .value_or("");
+  const text::UrlParts parts = text::split_url(url);
+  for (const auto& [name, value] : parts.options) {
+    // libpq accepts a question mark in a password, whose rest then precedes the first name.
+    if (name.ends_with("sslcert")) return text::percent_decoded(value).value_or("");
+  }
+  return {};
 }
 
 }  // namespace

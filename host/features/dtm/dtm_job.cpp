@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/encoding/url.hpp"
 #include "base/encoding/utf8.hpp"
 #include "host/features/dtm/dtm_text.hpp"
 #include "host/features/dtm/dtm_topics.hpp"
@@ -50,15 +51,10 @@ std::int64_t interval_of(const DtmOptions& options) {
 }
 
 /// Back-checks are paced by this name: "http://shop:8080".
-std::string application_in(std::string url) {
-  const auto scheme = url.find("://");
-  const auto host = scheme == std::string::npos ? 0 : scheme + 3;
-  url.resize(std::min(url.size(), url.find_first_of("/?#", host)));
-  const auto credentials = url.rfind('@');
-  if (credentials != std::string::npos && credentials >= host) {
-    url.erase(host, credentials + 1 - host);
-  }
-  return url.empty() ? "dtm" : text::readable(url, name_bytes_max / 2);
+std::string application_in(std::string_view url) {
+  const text::WebUrlParts parts = text::split_web_url(url);
+  const std::string origin = std::string(parts.scheme).append(parts.server);
+  return origin.empty() ? "dtm" : text::readable(origin, name_bytes_max / 2);
 }
 
 json::object literal(json::object args) {

@@ -8,6 +8,7 @@
 
 #include "base/encoding/base64.hpp"
 #include "base/encoding/hexadecimal.hpp"
+#include "base/encoding/url.hpp"
 #include "base/encoding/utf8.hpp"
 #include "base/json/json_cursor.hpp"
 #include "host/features/content_hash.hpp"
@@ -17,13 +18,8 @@ namespace stepd::http {
 
 std::string dtm_parameter(std::string_view query, std::string_view name) {
   while (!query.empty()) {
-    const std::string_view each = query.substr(0, query.find('&'));
-    query.remove_prefix(std::min(query.size(), each.size() + 1));
-    const auto equals = each.find('=');
-    if (equals == std::string_view::npos || each.substr(0, equals) != name) continue;
-    std::string value(each.substr(equals + 1));
-    std::ranges::replace(value, '+', ' ');
-    return percent_decoded(value);
+    const auto field = text::take_query_field(query);
+    if (field.value && field.name == name) return form_decoded(*field.value);
   }
   return {};
 }

@@ -2,11 +2,7 @@
 
 #include <Poco/String.h>
 
-#include <charconv>
-#include <cstdint>
-#include <optional>
-#include <system_error>
-
+#include "base/encoding/url.hpp"
 #include "base/http/head.hpp"
 #include "base/network/address_range.hpp"
 
@@ -15,9 +11,7 @@ namespace {
 
 /// These characters need no escaping in a URL, a header, JSON or HTML (RFC 3986, 2.3).
 bool is_unreserved(std::string_view text) {
-  constexpr std::string_view allowed =
-      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._~";
-  return !text.empty() && text.find_first_not_of(allowed) == std::string_view::npos;
+  return !text.empty() && text::percent_encoded(text) == text;
 }
 
 std::string_view without_port(std::string_view authority) {
@@ -27,14 +21,6 @@ std::string_view without_port(std::string_view authority) {
 bool is_host(std::string_view host) {
   if (!host.starts_with('[') || !host.ends_with(']')) return is_unreserved(host);
   return network::parse_ip_address(host.substr(1, host.size() - 2)).has_value();
-}
-
-std::optional<std::uint16_t> parse_port(std::string_view digits) {
-  const char* const end = digits.data() + digits.size();
-  std::uint16_t port = 0;
-  const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), port);
-  if (read.ec != std::errc() || read.ptr != end || port == 0) return std::nullopt;
-  return port;
 }
 
 /// Returns an empty text if the prefix can be used.
@@ -70,20 +56,17 @@ std::variant<PublicUrl, std::string> parse_public_url(std::string_view text) {
   if (text.find_first_of("@?#") != std::string_view::npos) {
     return "must have no user name, query or fragment" + example;
   }
-  const std::string scheme = has_tls ? "https://" : "http://";
-  text.remove_prefix(scheme.size());
-  if (text.ends_with('/')) text.remove_suffix(1);
-  const std::string_view authority = text.substr(0, text.find('/'));
+  auto [scheme, user_info, authority, prefix] = text::split_web_url(text);
+  if (prefix.ends_with('/')) prefix.remove_suffix(1);
   const std::string_view host = without_port(authority);
   if (!is_host(host)) return "has no valid host" + example;
 
-  PublicUrl url{.host = Poco::toLower(std::string(host)),
-                .prefix = std::string(text.substr(authority.size()))};
-  url.origin = scheme + url.host;
+  PublicUrl url{.host = Poco::toLower(std::string(host)), .prefix = std::string(prefix)};
+  url.origin = std::string(scheme) + url.host;
   if (host.size() != authority.size()) {
-    const auto port = parse_port(authority.substr(host.size() + 1));
-    if (!port) return std::string("has a bad port: write a number from 1 to 65535");
-    if (*port != (has_tls ? 443 : 80)) url.origin += ":" + std::to_string(*port);
+    const int port = text::split_url(text).port.value_or(0);
+    if (port == 0) return std::string("has a bad port: write a number from 1 to 65535");
+    if (port != (has_tls ? 443 : 80)) url.origin += ":" + std::to_string(port);
   }
   if (std::string fault = prefix_fault(url.prefix); !fault.empty()) return fault;
   return url;

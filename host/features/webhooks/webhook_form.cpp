@@ -1,21 +1,15 @@
 #include "host/features/webhooks/webhook_form.hpp"
 
-#include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 
+#include "base/encoding/url.hpp"
 #include "base/http/problem.hpp"
 #include "base/json/json_value.hpp"
 #include "host/features/request.hpp"
 
 namespace stepd::http {
 namespace {
-
-std::string form_decoded(std::string_view encoded) {
-  std::string spaced(encoded);
-  std::ranges::replace(spaced, '+', ' ');
-  return percent_decoded(spaced);
-}
 
 /// JSON has an equals sign only after a quote, and XML only after an angle bracket.
 bool starts_like_form(std::string_view raw) {
@@ -43,11 +37,9 @@ std::optional<std::string> form_as_json(SignatureScheme scheme, std::string_view
   if ((!is_slack && !is_generic) || !starts_like_form(raw)) return std::nullopt;
   boost::json::object form;
   while (!raw.empty()) {
-    const std::string_view field = raw.substr(0, raw.find('&'));
-    const std::size_t equals = field.find('=');
-    if (equals == field.npos) return std::nullopt;
-    add_field(form, form_decoded(field.substr(0, equals)), form_decoded(field.substr(equals + 1)));
-    raw.remove_prefix(std::min(field.size() + 1, raw.size()));
+    const auto [name, value] = text::take_query_field(raw);
+    if (!value) return std::nullopt;
+    add_field(form, form_decoded(name), form_decoded(*value));
   }
   return text::text_of(form);
 } catch (const Refusal&) {

@@ -7,6 +7,7 @@
 #include <variant>
 #include <vector>
 
+#include "base/encoding/url.hpp"
 #include "base/json/json_value.hpp"
 #include "model/codec.hpp"
 
@@ -39,11 +40,10 @@ bool hide_dtm_secrets(boost::json::value& value, std::string_view name) {
 }  // namespace
 
 std::string without_credentials(std::string url) {
-  const auto scheme = url.find("://");
-  if (scheme == std::string::npos) return url;
-  const auto host = scheme + 3;
-  const auto end = url.rfind('@', url.find_first_of("/?#", host));
-  if (end != std::string::npos && end > host) url.replace(host, end - host, hidden_header);
+  const auto [scheme, user_info, server, rest] = text::split_web_url(url);
+  if (!scheme.empty() && user_info.size() > 1) {
+    url.replace(scheme.size(), user_info.size() - 1, hidden_header);
+  }
   return url;
 }
 
