@@ -19,11 +19,10 @@ void require_word(const Scope& scope, const std::string& word, const std::string
 
 /// Who names a tenant as in any other request does not mean all.
 std::vector<std::string> tenants_in(const Scope& scope, const api::AddTokenRequest& request) {
-  const api::TokenToAdd& body = request.body;
-  if (!body.tenants)
-    return request.names_tenant ? std::vector{request.tenant} : std::vector<std::string>();
-  for (const std::string& tenant : *body.tenants) require_word(scope, tenant, "/tenants");
-  return *body.tenants;
+  if (!request.body.tenants && request.names_tenant) return {request.tenant};
+  auto tenants = request.body.tenants.value_or(std::vector<std::string>());
+  for (const std::string& tenant : tenants) require_word(scope, tenant, "/tenants");
+  return tenants;
 }
 
 access::TokenRole role_in(const Scope& scope, const api::TokenToAdd& body) {

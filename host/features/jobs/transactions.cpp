@@ -24,11 +24,11 @@ engine::Duration wait_in(const Scope& scope, const api::CheckJob& body) {
   invalid("out_of_range", "/wait", "must be a duration of up to 60 s, such as \"5s\"");
 }
 
-using SubmitAnswer = api::WithStatus<std::variant<api::VerbAnswer, api::JobTold>>;
+using TransactionAnswer = api::WithStatus<std::variant<api::VerbAnswer, api::JobTold>>;
 
 bool is_decided(const engine::JobState& job) { return !engine::is_prepared(job); }
 
-SubmitAnswer undecided(engine::JobId id) { return {202, api::JobTold{engine::to_text(id)}}; }
+TransactionAnswer undecided(engine::JobId id) { return {202, api::JobTold{engine::to_text(id)}}; }
 
 /// The submit of one of DTM's messages counts without a check-back (Y3).
 bool can_ask_database(const Scope& scope, const api::Target& request) {
@@ -48,8 +48,8 @@ bool can_ask_database(const Scope& scope, const api::Target& request) {
 }  // namespace
 
 /// A submit makes stepd ask the database, unless the client saw the row commit (P3).
-Eventual<SubmitAnswer> submit_transaction(const Scope& scope,
-                                          const api::SubmitTransactionRequest& request) {
+Eventual<TransactionAnswer> submit_transaction(const Scope& scope,
+                                               const api::SubmitTransactionRequest& request) {
   constexpr std::chrono::seconds answer_wait{3};  // the clients wait for 5 s
   const api::SubmitTransaction& body = request.body;
   engine::Verb verb = verb_in(scope, body, engine::Verb::Kind::submit);
@@ -59,13 +59,13 @@ Eventual<SubmitAnswer> submit_transaction(const Scope& scope,
     scope.host.tell(id, verb, request.tenant);
     return undecided(id);
   }
-  const SubmitAnswer accepted{200, act_on_job(scope, request, verb)};
+  const TransactionAnswer accepted{200, act_on_job(scope, request, verb)};
   if (!verb.asks_database) return accepted;
   const auto answer = [id, accepted](const Scope&, const std::optional<engine::JobState>& job) {
     if (job && job->settled == engine::SettledState::discarded) refuse_discarded(id);
     return job && is_decided(*job) ? accepted : undecided(id);
   };
-  return respond_after_job<SubmitAnswer>(
+  return respond_after_job<TransactionAnswer>(
       scope, {.job = id, .longest = answer_wait, .is_as_wanted = is_decided}, answer);
 }
 
