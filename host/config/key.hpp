@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <optional>
 #include <string>
@@ -19,7 +20,8 @@
 ///     key_table("traces", &Config::traces, {{"ratio", &TracesConfig::ratio, fraction(0, 1)}}),
 ///
 /// From that line it is read from the file and from its environment variable, printed, compared on
-/// a reload, and looked for in the reference. A list is read and printed in its own order.
+/// a reload and between hosts, and looked for in the reference. A list is read and printed in its
+/// own order.
 namespace stepd::daemon {
 
 struct KeyName {
@@ -33,6 +35,7 @@ struct Key {
   using Read = std::function<void(TomlReader& at, std::string_view key, Owner& owner)>;
   using Show = std::function<void(const Owner& owner, Setting& setting)>;
   using Copy = std::function<void(Owner& to, const Owner& from)>;
+  using Applies = std::function<bool(const TomlReader& at, const Owner& owner)>;
 
   Key() = default;
 
@@ -73,6 +76,22 @@ struct Key {
     return std::move(*this);
   }
 
+  /// The hosts of one store must agree on the key, or on the whole table. A key that is not one
+  /// member states how its value is copied.
+  [[nodiscard]] Key shared(const Copy& copy_value = {}) && {
+    share = copy_value ? copy_value : copy;
+    engine::assert_that(share != nullptr, {}, "a key that is shared can be copied");
+    return std::move(*this);
+  }
+
+  /// The key is unknown unless it `applies` to what has been read before it.
+  [[nodiscard]] Key read_if(const Applies& applies) && {
+    read = [applies, usual = read](TomlReader& at, Owner& owner) {
+      if (applies(at, owner)) usual(at, owner);
+    };
+    return std::move(*this);
+  }
+
   /// `adjust` changes what is printed and compared.
   [[nodiscard]] Key shown(const Show& adjust) && {
     show = [adjust, usual = show](const Owner& owner) {
@@ -97,9 +116,10 @@ struct Key {
 
   std::vector<KeyName> names{};
   std::function<void(TomlReader& at, Owner& owner)> read{};
-  std::function<Settings(const Owner& owner)> show{};  // It may be empty, like the next two.
+  std::function<Settings(const Owner& owner)> show{};  // It may be empty, like the rest.
   Copy copy{};                                         // It copies the whole value.
   Copy reload{};                                       // It copies what needs no restart.
+  Copy share{};                                        // It copies what hosts must agree on.
 };
 
 template <typename Owner>
@@ -124,6 +144,19 @@ template <typename Owner>
 void reload_keys(const Keys<Owner>& keys, Owner& running, const Owner& wanted) {
   for (const Key<Owner>& key : keys) {
     if (key.reload) key.reload(running, wanted);
+  }
+}
+
+template <typename Owner>
+[[nodiscard]] bool has_shared_key(const Keys<Owner>& keys) {
+  return std::ranges::any_of(keys, [](const Key<Owner>& key) { return key.share != nullptr; });
+}
+
+/// Copies the values on which the hosts of one store must agree.
+template <typename Owner>
+void share_keys(const Keys<Owner>& keys, Owner& shared, const Owner& own) {
+  for (const Key<Owner>& key : keys) {
+    if (key.share) key.share(shared, own);
   }
 }
 
@@ -155,6 +188,10 @@ template <typename Owner, typename Part>
   key.reload = [part, keys](Owner& to, const Owner& from) {
     reload_keys(keys, to.*part, from.*part);
   };
+  if (!has_shared_key(keys)) return key;
+  key.share = [part, keys](Owner& to, const Owner& from) {
+    share_keys(keys, to.*part, from.*part);
+  };
   return key;
 }
 
@@ -171,6 +208,8 @@ template <typename Owner>
   };
   if (keys.size() == 1) key.copy = keys.front().copy;
   key.reload = [keys](Owner& to, const Owner& from) { reload_keys(keys, to, from); };
+  if (!has_shared_key(keys)) return key;
+  key.share = [keys](Owner& to, const Owner& from) { share_keys(keys, to, from); };
   return key;
 }
 
@@ -187,6 +226,7 @@ using TableDefaults = Part (*)(TomlReader& at, const std::string& name);
 
 /// The tables that the user names, as in `[secret.NAME]`. `parts` is a map by that name, or a list
 /// of structs whose `defaults` set their `name`. A reload applies all of their keys or none.
+/// If one of their keys is shared, so are their names.
 template <typename Owner, typename Parts, typename Part>
 [[nodiscard]] Key<Owner> named_tables(Parts Owner::*parts, const Keys<Part>& keys,
                                       std::type_identity_t<TableDefaults<Part>> defaults = {}) {
@@ -216,16 +256,17 @@ template <typename Owner, typename Parts, typename Part>
     return tables;
   };
   key.copy = Key<Owner>::copy_of(parts);
-  return key;
-}
-
-/// The keys of a table that is kept as JSON for a plugin. `read` checks them itself.
-[[nodiscard]] inline Key<boost::json::object> keys_as_json(
-    boost::json::object (*read)(TomlReader& at)) {
-  Key<boost::json::object> key;
-  key.names = {{"*"}};
-  key.read = [read](TomlReader& at, boost::json::object& table) { table = read(at); };
-  key.show = quoted_settings;
+  if (!has_shared_key(keys)) return key;
+  key.share = [parts, keys](Owner& to, const Owner& from) {
+    for (const auto& each : from.*parts) {
+      if constexpr (is_list) {
+        (to.*parts).emplace_back().name = each.name;
+        share_keys(keys, (to.*parts).back(), each);
+      } else {
+        share_keys(keys, (to.*parts)[each.first], each.second);
+      }
+    }
+  };
   return key;
 }
 

@@ -9,7 +9,6 @@
 #include "host/config/config_variables.hpp"
 #include "host/features/access/secret_text.hpp"
 #include "host/features/config_keys.hpp"
-#include "host/features/hosts/store_config.hpp"
 #include "host/features/plugins/plugin_config.hpp"
 
 namespace stepd::daemon {
@@ -154,7 +153,9 @@ Config with_reloadable_keys(Config running, const Config& wanted) {
 }
 
 std::string shared_settings_hash(const Config& config) {
-  return access::hash_of(to_toml(shared_settings(config)));
+  Config shared;
+  share_keys(keys_of_features(), shared, config);
+  return access::hash_of(to_toml(shared));
 }
 
 std::vector<KeyName> config_key_names() { return names_of(keys_of_features()); }

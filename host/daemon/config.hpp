@@ -35,7 +35,8 @@ struct Surroundings {
 /// Returns `running` with the values that `wanted` has for the keys that need no restart.
 [[nodiscard]] Config with_reloadable_keys(Config running, const Config& wanted);
 
-/// Hosts of one version compare this hash of their `shared_settings`.
+/// The hosts of one store compare this hash of the keys that are marked `shared`. Paths, addresses
+/// and passwords may differ.
 [[nodiscard]] std::string shared_settings_hash(const Config& config);
 
 [[nodiscard]] std::vector<KeyName> config_key_names();

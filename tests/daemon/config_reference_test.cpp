@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 #include <fstream>
+#include <iterator>
 #include <regex>
 #include <set>
 
@@ -81,6 +82,20 @@ TEST_CASE("the reference shows every configuration key and no other") {
 
   CAPTURE(without(declared, shown), without(shown, declared));
   CHECK(declared == shown);
+}
+
+TEST_CASE("the page of connections shows every key of a connection") {
+  std::ifstream file(STEPD_SOURCE_FOLDER "/docs/reference/steps/connections.md");
+  const std::string page(std::istreambuf_iterator<char>(file), {});
+  Names shown;
+  add_matches(page, std::regex(R"(`(\w+)[`?. ])"), "connection.*.", shown);
+  Names declared;
+  for (const KeyName& name : config_key_names()) {
+    if (name.path.starts_with("connection.")) declared.insert(name.path);
+  }
+
+  CHECK(declared.contains("connection.*.url"));
+  CHECK(without(declared, shown) == Names{});
 }
 
 TEST_CASE("the reference says which keys a reload applies") {

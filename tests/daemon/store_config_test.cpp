@@ -105,5 +105,21 @@ TEST_CASE("hosts agree on their settings whatever their paths and workers") {
   CHECK(hash("") != hash("[limits]\nsteps_max = 5\n"));
 }
 
+TEST_CASE("hosts agree on the names and grants of tables but not on their addresses") {
+  const auto hash = [](const std::string& text) {
+    return shared_settings_hash(Files().load(text).config);
+  };
+  const auto [table, grant] = GENERATE(Catch::Generators::table<std::string, std::string>(
+      {{"[connection.crm]\nurl = 'http://", "tenants = ['acme']"},
+       {"[database.shop]\ndriver = 'postgres'\nurl = 'postgres://", "sql_steps = true"},
+       {"[broker.bus]\ndriver = 'redis'\nurl = 'redis://", "receive.orders = 'shop.ordered'"},
+       {"[secret.key]\nfile = '", "steps = ['mail.send']"}}));
+  CAPTURE(table);
+
+  CHECK(hash(table + "here'\n") == hash(table + "there'\n"));
+  CHECK(hash(table + "here'\n") != hash(""));
+  CHECK(hash(table + "here'\n") != hash(table + "here'\n" + grant));
+}
+
 }  // namespace
 }  // namespace stepd::daemon

@@ -74,10 +74,11 @@ Keys<Config> door_keys() {
                     {{"certificate", &http::CertificateFiles::certificate, literal_path()},
                      {"key", &http::CertificateFiles::key, literal_path()}})
               .shown_if([](const Config& config) { return !config.tls.key.empty(); }),
-          key_table<Config>("audit",
-                            {retention_period("kept", "audit"),
-                             keys_within(&Config::audit,
-                                         {{"submits", &AuditConfig::submits, true_or_false()}})})};
+          key_table<Config>(
+              "audit",
+              {retention_period("kept", "audit"),
+               keys_within(&Config::audit, {{"submits", &AuditConfig::submits, true_or_false()}})
+                   .shared()})};
 }
 
 void check_doors(LoadedConfig& loaded) {

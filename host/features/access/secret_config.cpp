@@ -67,7 +67,8 @@ Keys<Config> secret_keys() {
       {"credential", read_credential},
       keys_within(&SecretPlace::grant,
                   {{"steps", &SecretGrant::steps, list_of_texts(fault_of_granted_name)},
-                   {"tenants", &SecretGrant::tenants, list_of_texts(fault_of_granted_name)}}),
+                   {"tenants", &SecretGrant::tenants, list_of_texts(fault_of_granted_name)}})
+          .shared(),
       {"webhooks", &SecretPlace::is_for_webhooks, if_set(true_or_false())}};
   return {key_table<Config>("secret", {named_tables(&Config::secrets, secret)}).reloadable()};
 }

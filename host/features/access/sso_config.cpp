@@ -83,8 +83,8 @@ Keys<Config> sso_keys() {
       header_key("user_header", &SignOnSettings::user_header),
       header_key("groups_header", &SignOnSettings::groups_header),
       {"sign_out_url", &SignOnSettings::sign_out_url, a_text(fault_of_sign_out_url)},
-      mapping_tables("groups", &SignOnSettings::groups),
-      mapping_tables("users", &SignOnSettings::users)};
+      mapping_tables("groups", &SignOnSettings::groups).shared(),
+      mapping_tables("users", &SignOnSettings::users).shared()};
   return {key_table("sso", &Config::sso, sso).reloadable()};
 }
 

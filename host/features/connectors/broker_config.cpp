@@ -144,6 +144,12 @@ void show_sources(const BrokerConfig& broker, Setting& key) {
   }
 }
 
+void copy_sources(BrokerConfig& to, const BrokerConfig& from) {
+  to.receive = from.receive;
+  to.routes = from.routes;
+  to.options = from.options;
+}
+
 /// The plugin gets several addresses as lines of one text.
 std::optional<std::string> read_addresses(TomlReader& at, std::string_view key) {
   if (!at.source()[key].is_array()) return at.text(key);
@@ -172,13 +178,13 @@ void check_broker_table(TomlReader& at, const BrokerConfig& broker) {
 }
 
 Keys<BrokerConfig> keys_of_broker() {
-  return {{"driver", &BrokerConfig::driver, a_text()},
+  return {Key{"driver", &BrokerConfig::driver, a_text()}.shared(),
           {"url", &BrokerConfig::url, Form<std::string>{read_addresses, show_addresses}},
           {"password_file", &BrokerConfig::password_file, file_path()},
           {"password_env", &BrokerConfig::password_env, a_text()},
-          {"client", &BrokerConfig::client, a_text()},
-          {"tenants", &BrokerConfig::tenants, list_of_texts()},
-          {"receive", read_sources, show_sources},
+          Key{"client", &BrokerConfig::client, a_text()}.shared(),
+          Key{"tenants", &BrokerConfig::tenants, list_of_texts()}.shared(),
+          Key<BrokerConfig>{"receive", read_sources, show_sources}.shared(copy_sources),
           table_check(check_broker_table)};
 }
 

@@ -15,6 +15,9 @@ namespace {
 
 namespace json = boost::json;
 
+/// A table is kept as the JSON that the http plugin reads.
+using ConnectionKey = Key<json::object>;
+
 bool is_plain_name(std::string_view name) {
   constexpr std::string_view allowed =
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.";
@@ -52,181 +55,215 @@ bool is_response_pattern(const json::value& value) {
          std::ranges::all_of(value.get_object(), is_part);
 }
 
-/// Checks one table, and copies it into the form that the http plugin reads. The keys that it may
-/// have depend on its `login`.
-class ConnectionReader {
- public:
-  explicit ConnectionReader(TomlReader& at) : at_(at) {}
-
-  json::object read() {
-    if (url("url").find('?') != std::string::npos) {
-      at_.note("url", "must not have a query; give it in the step's query");
-    }
-    table_["tenants"] =
-        json::value_from(at_.texts("tenants").value_or(std::vector<std::string>{"default"}));
-    strings("headers");
-    if (const auto statuses = at_.numbers("retry_statuses", {400, 599})) {
-      table_["retry_statuses"] = json::value_from(*statuses);
-    }
-    retry_patterns();
-    header_name("idempotency_header");
-    if (const auto length = at_.number("idempotency_length_max", {16, 1000})) {
-      table_["idempotency_length_max"] = *length;
-    }
-    path("ca_file");
-    const bool has_certificate = path("certificate_file");
-    if (path("key_file") != has_certificate)
-      at_.note("key_file", "give both certificate_file and key_file");
-    if (const auto kind = at_.text("login")) {
-      table_["login"] = *kind;
-      login(*kind);
-      if (kind != "command" && !has_aws_command()) secret();
-    }
-    return table_;
-  }
-
- private:
-  void login(const std::string& kind) {
-    if (kind == "bearer") {
-      header_name("token_header");
-    } else if (kind == "basic") {
-      if (required("user").find(':') != std::string::npos) {
-        at_.note("user", "must not have a colon, which separates it from the password");
-      }
-    } else if (kind == "oauth2") {
-      url("token_url");
-      required("client_id");
-      token_request();
-    } else if (kind == "jwt") {
-      if (at_.source().contains("token_url")) url("token_url");
-      token_request();
-    } else if (kind == "command") {
-      command();
-      header_name("token_header");
-    } else if (kind == "aws") {
-      required("region");
-      required("service");
-      if (has_aws_command()) return aws_command();
-      copy("access_key_id");
-    } else {
-      at_.note("login", "must be bearer, basic, oauth2, jwt, command or aws");
-    }
-  }
-
-  [[nodiscard]] bool has_aws_command() const {
-    return at_.source()["login"] == "aws" && at_.source().contains("command");
-  }
-
-  void aws_command() {
-    command();
-    for (const char* key : {"access_key_id", "secret", "secret_env", "secret_file"}) {
-      if (at_.any(key)) at_.note(key, "is not used, because command prints the keys: remove one");
-    }
-  }
-
-  void token_request() {
-    for (const char* key : {"token_parameters", "jwt_claims", "jwt_header"}) strings(key);
-    header_name("token_header");
-  }
-
-  void command() {
-    auto words = at_.any("command").value_or(nullptr);
-    auto* list = words.if_array();
-    if (list == nullptr || list->empty() || !list->front().is_string() ||
-        !std::ranges::all_of(*list, is_text_or_secret)) {
-      return at_.note("command", R"(must list a program and its arguments, as in ["az", "x"])");
-    }
-    const std::string program(list->front().get_string());
-    if (program.find('/') != std::string::npos) {
-      list->front() = (at_.base() / program).lexically_normal().string();
-    }
-    table_["command"] = std::move(words);
-  }
-
-  void retry_patterns() {
-    const auto given = at_.any("retry_if");
-    if (!given) return;
-    const json::array patterns = given->is_array() ? given->get_array() : json::array(1, *given);
-    table_["retry_if"] = patterns;
-    if (std::ranges::all_of(patterns, is_response_pattern)) return;
-    at_.note("retry_if",
-             "must be a table, or a list of tables, with values for status, headers, json or "
-             R"(body, as in {json.error = "ratelimited"})");
-  }
-
-  void secret() {
-    const std::string variable = at_.text("secret_env").value_or("");
-    if (!variable.empty()) table_["secret_env"] = variable;
-    const auto named = at_.any("secret");
-    if (named) table_["secret"] = *named;
-    const int places = int{path("secret_file")} + int{!variable.empty()} + int{named.has_value()};
-    // Some services take an API key as the user, with an empty password.
-    const bool is_key_user = table_.contains("user") && is_secret(table_.at("user"));
-    if (named && !is_secret(*named)) {
-      at_.note("secret", R"(must name a secret, as in {"$secret" = "crm"})");
-    } else if (places > 1 || (places == 0 && !is_key_user)) {
-      at_.note("secret_file",
-               "say where the secret is, with one of secret_file, secret_env and secret");
-    } else if (!variable.empty() && std::ranges::count(at_.config().environment, variable) == 0) {
-      at_.note("secret_env", "no plugin sees the variable " + variable +
-                                 ": add it to environment, or use secret_file");
-    }
-  }
-
-  /// Returns a string or a reference to a secret, or null.
-  static json::value text_or_secret(TomlReader& at, std::string_view key) {
-    if (auto value = at.any(key); value && is_secret(*value)) return *std::move(value);
-    const auto text = at.text(key);
-    return text ? json::value(*text) : json::value();
-  }
-
-  /// Returns the text for further checks. The plugin checks the value of a secret.
-  std::string copy(std::string_view key) {
-    const json::value value = text_or_secret(at_, key);
-    if (!value.is_null()) table_[key] = value;
-    return value.is_string() ? std::string(value.get_string()) : std::string{};
-  }
-
-  std::string required(std::string_view key) {
-    if (!at_.source().contains(key)) at_.note(key, "is missing; add it to this connection");
-    return copy(key);
-  }
-
-  std::string url(std::string_view key) {
-    std::string value = required(key);
-    if (!value.empty() && !is_service_url(value)) {
-      at_.note(key, "must be an address such as \"https://api.example/v1\", without a password");
-    }
-    return value;
-  }
-
-  bool path(std::string_view key) {
-    const auto file = at_.path(key);
-    if (file) table_[key] = file->string();
-    return file.has_value();
-  }
-
-  void header_name(std::string_view key) {
-    const std::string name = copy(key);
-    if (!name.empty() && !is_plain_name(name)) at_.note(key, "must be the name of a header");
-  }
-
-  void strings(std::string_view key) {
-    at_.table(key, [&](TomlReader& within) {
-      json::object& values = table_[key].emplace_object();
-      for (const auto& entry : within.source()) {
-        values[entry.first.str()] = text_or_secret(within, entry.first.str());
-      }
-    });
-  }
-
-  TomlReader& at_;
-  json::object table_;
-};
-
 std::string connection_field(const json::object& table, std::string_view key) {
   if (!table.contains(key)) return {};
   return is_secret(table.at(key)) ? "[secret]" : std::string(table.at(key).as_string());
+}
+
+/// The key sets the table's field of the same name.
+template <typename Value>
+ConnectionKey field(const std::string& name, const Form<Value>& form) {
+  ConnectionKey field(
+      name,
+      [form](TomlReader& at, std::string_view key, json::object& table) {
+        if (const auto value = form.read(at, key)) table[key] = form.show(*value);
+      },
+      [name](const json::object& table, Setting& key) {
+        if (table.contains(name)) key.value = table.at(name);
+        key.is_quoted = true;
+      });
+  field.copy = [name](json::object& to, const json::object& from) {
+    if (from.contains(name)) to[name] = from.at(name);
+  };
+  return field;
+}
+
+/// Only a text is checked here. The plugin checks the value of a secret.
+Form<json::value> text_or_secret(const TextFault& fault = {}) {
+  return {[fault](TomlReader& at, std::string_view key) {
+    if (auto value = at.any(key); value && is_secret(*value)) return value;
+    return a_text(fault).read(at, key).transform(as_stated<std::string>);
+  }};
+}
+
+Form<json::value> required_text(const TextFault& fault = {}) {
+  return {[fault](TomlReader& at, std::string_view key) {
+    if (!at.source().contains(key)) at.note(key, "is missing; add it to this connection");
+    return text_or_secret(fault).read(at, key);
+  }};
+}
+
+Form<json::object> table_of_texts() {
+  return {[](TomlReader& at, std::string_view key) {
+    std::optional<json::object> texts;
+    at.table(key, [&texts](TomlReader& within) {
+      json::object& values = texts.emplace();
+      for (const auto& [name, node] : within.source()) {
+        values[name.str()] = text_or_secret().read(within, name.str()).value_or(nullptr);
+      }
+    });
+    return texts;
+  }};
+}
+
+std::string fault_of_service_url(const std::string& url) {
+  if (is_service_url(url)) return {};
+  return "must be an address such as \"https://api.example/v1\", without a password";
+}
+
+std::string fault_of_header_name(const std::string& name) {
+  return is_plain_name(name) ? "" : "must be the name of a header";
+}
+
+std::string fault_of_user(const std::string& user) {
+  return user.contains(':') ? "must not have a colon, which separates it from the password" : "";
+}
+
+std::optional<json::value> read_tenants(TomlReader& at, std::string_view key) {
+  return json::value_from(at.texts(key).value_or(std::vector<std::string>{"default"}));
+}
+
+std::optional<json::value> read_retry_statuses(TomlReader& at, std::string_view key) {
+  return at.numbers(key, {400, 599}).transform(as_stated<std::vector<std::int64_t>>);
+}
+
+std::optional<json::value> read_retry_patterns(TomlReader& at, std::string_view key) {
+  auto patterns = at.any(key);
+  if (!patterns) return patterns;
+  if (!patterns->is_array()) *patterns = json::array(1, *patterns);
+  if (!std::ranges::all_of(patterns->get_array(), is_response_pattern)) {
+    at.note(key,
+            "must be a table, or a list of tables, with values for status, headers, json or "
+            R"(body, as in {json.error = "ratelimited"})");
+  }
+  return patterns;
+}
+
+/// Google's key file for the login `jwt` has the address in it.
+std::optional<json::value> read_token_url(TomlReader& at, std::string_view key) {
+  const auto form = at.source()["login"] == "jwt" ? text_or_secret : required_text;
+  return form(fault_of_service_url).read(at, key);
+}
+
+std::optional<json::value> read_command(TomlReader& at, std::string_view key) {
+  auto words = at.any(key);
+  auto* list = words ? words->if_array() : nullptr;
+  if (list == nullptr || list->empty() || !list->front().is_string() ||
+      !std::ranges::all_of(*list, is_text_or_secret)) {
+    at.note(key, R"(must list a program and its arguments, as in ["az", "x"])");
+    return std::nullopt;
+  }
+  const std::string program(list->front().get_string());
+  if (program.contains('/')) list->front() = (at.base() / program).lexically_normal().string();
+  return words;
+}
+
+ConnectionKey::Applies login_is(const std::vector<std::string>& logins) {
+  return [logins](const TomlReader&, const json::object& table) {
+    return std::ranges::contains(logins, connection_field(table, "login"));
+  };
+}
+
+bool has_aws_command(const TomlReader& at, const json::object& /*table*/) {
+  return at.source()["login"] == "aws" && at.source().contains("command");
+}
+
+bool has_aws_secret(const TomlReader& at, const json::object& table) {
+  return at.source()["login"] == "aws" && !has_aws_command(at, table);
+}
+
+bool needs_command(const TomlReader& at, const json::object& table) {
+  return at.source()["login"] == "command" || has_aws_command(at, table);
+}
+
+bool needs_secret(const TomlReader& at, const json::object& table) {
+  return table.contains("login") && !needs_command(at, table);
+}
+
+void check_query(TomlReader& at, const json::object& table) {
+  if (!connection_field(table, "url").contains('?')) return;
+  at.note("url", "must not have a query; give it in the step's query");
+}
+
+void check_key_pair(TomlReader& at, const json::object& table) {
+  if (table.contains("key_file") == table.contains("certificate_file")) return;
+  at.note("key_file", "give both certificate_file and key_file");
+}
+
+void check_aws_command(TomlReader& at, const json::object& /*table*/) {
+  for (const char* key : {"access_key_id", "secret", "secret_env", "secret_file"}) {
+    if (at.any(key)) at.note(key, "is not used, because command prints the keys: remove one");
+  }
+}
+
+void check_secret_place(TomlReader& at, const json::object& table) {
+  const auto places =
+      table.count("secret_file") + table.count("secret_env") + table.count("secret");
+  const std::string variable = connection_field(table, "secret_env");
+  // Some services take an API key as the user, with an empty password.
+  const bool is_key_user = table.contains("user") && is_secret(table.at("user"));
+  if (table.contains("secret") && !is_secret(table.at("secret"))) {
+    at.note("secret", R"(must name a secret, as in {"$secret" = "crm"})");
+  } else if (places > 1 || (places == 0 && !is_key_user)) {
+    at.note("secret_file",
+            "say where the secret is, with one of secret_file, secret_env and secret");
+  } else if (!variable.empty() && !std::ranges::contains(at.config().environment, variable)) {
+    at.note("secret_env", "no plugin sees the variable " + variable +
+                              ": add it to environment, or use secret_file");
+  }
+}
+
+/// The key's text often is a further credential, so it is compared but not printed.
+void leave_out_text(const json::object& /*table*/, Setting& key) {
+  if (key.value.is_string()) key.lines = in_quotes(key.name) + " = \"[left out]\"\n";
+}
+
+/// Like `leave_out_text`, for the texts in a table.
+void leave_out_texts(const json::object& /*table*/, Setting& key) {
+  if (!key.value.is_object()) return;
+  Settings printed{key};
+  for (auto& each : printed.front().value.get_object()) {
+    if (each.value().is_string()) each.value() = "[left out]";
+  }
+  key.lines = to_toml(printed);
+}
+
+Keys<json::object> keys_of_connection() {
+  using AnyForm = Form<json::value>;
+  const auto requests_token = login_is({"oauth2", "jwt"});
+  const auto sends_token = login_is({"bearer", "oauth2", "jwt", "command"});
+  return {
+      field("url", required_text(fault_of_service_url)),
+      table_check(check_query),
+      field("tenants", AnyForm{read_tenants}).shared(),
+      field("headers", table_of_texts()).shown(leave_out_texts),
+      field("retry_statuses", AnyForm{read_retry_statuses}),
+      field("retry_if", AnyForm{read_retry_patterns}),
+      field("idempotency_header", text_or_secret(fault_of_header_name)),
+      field("idempotency_length_max", between(16, 1000)),
+      field("ca_file", file_path()),
+      field("certificate_file", file_path()),
+      field("key_file", file_path()),
+      table_check(check_key_pair),
+      field("login", one_of({"bearer", "basic", "oauth2", "jwt", "command", "aws"})),
+      field("user", required_text(fault_of_user))
+          .read_if(login_is({"basic"}))
+          .shown(leave_out_text),
+      field("token_url", AnyForm{read_token_url}).read_if(requests_token),
+      field("client_id", required_text()).read_if(login_is({"oauth2"})),
+      field("token_parameters", table_of_texts()).read_if(requests_token).shown(leave_out_texts),
+      field("jwt_claims", table_of_texts()).read_if(requests_token),
+      field("jwt_header", table_of_texts()).read_if(requests_token),
+      field("region", required_text()).read_if(login_is({"aws"})),
+      field("service", required_text()).read_if(login_is({"aws"})),
+      field("command", AnyForm{read_command}).read_if(needs_command),
+      table_check(check_aws_command).read_if(has_aws_command),
+      field("token_header", text_or_secret(fault_of_header_name)).read_if(sends_token),
+      field("access_key_id", text_or_secret()).read_if(has_aws_secret),
+      field("secret_env", a_text()).read_if(needs_secret),
+      field("secret", AnyForm{&TomlReader::any}).read_if(needs_secret),
+      field("secret_file", file_path()).read_if(needs_secret),
+      table_check(check_secret_place).read_if(needs_secret)};
 }
 
 void collect_secrets(const json::value& value, json::array& found) {
@@ -239,20 +276,6 @@ void collect_secrets(const json::value& value, json::array& found) {
   }
 }
 
-/// These values often are further credentials.
-void hide_connection_key(const json::object& /*table*/, Setting& key) {
-  const auto leave_out = [](json::value& value) {
-    if (value.is_string()) value = "[left out]";
-  };
-  Settings printed{key};
-  json::value& value = printed.front().value;
-  if (key.name == "user") leave_out(value);
-  if (key.name == "headers" || key.name == "token_parameters") {
-    for (auto& field : value.as_object()) leave_out(field.value());
-  }
-  key.lines = to_toml(printed);
-}
-
 json::object empty_connection(TomlReader& at, const std::string& name) {
   if (!is_plain_name(name)) at.note(name, "must be named with letters, digits, _, - and .");
   return {};
@@ -261,9 +284,8 @@ json::object empty_connection(TomlReader& at, const std::string& name) {
 }  // namespace
 
 Keys<Config> connection_keys() {
-  const auto read = [](TomlReader& at) { return ConnectionReader(at).read(); };
-  const Keys<json::object> keys{keys_as_json(read).shown(hide_connection_key)};
-  const auto connections = named_tables(&Config::connections, keys, empty_connection);
+  const auto connections =
+      named_tables(&Config::connections, keys_of_connection(), empty_connection);
   return {key_table<Config>("connection", {connections}).reloadable()};
 }
 

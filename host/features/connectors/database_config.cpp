@@ -53,17 +53,17 @@ void check_database_table(TomlReader& at, const DatabaseConfig& database) {
 }
 
 Keys<DatabaseConfig> keys_of_database() {
-  return {{"driver", &DatabaseConfig::driver, a_text()},
+  return {Key{"driver", &DatabaseConfig::driver, a_text()}.shared(),
           {"file", &DatabaseConfig::file, file_path()},
           Key{"url", &DatabaseConfig::url, a_text()}.shown(
               [](const DatabaseConfig&, Setting& url) { leave_out_password(url); }),
           {"password_file", &DatabaseConfig::password_file, file_path()},
           {"password_env", &DatabaseConfig::password_env, a_text()},
-          {"tenants", &DatabaseConfig::tenants, if_set(list_of_texts())},
-          {"sql_steps", &DatabaseConfig::sql_steps, true_or_false()},
-          {"outbox", &DatabaseConfig::outbox, true_or_false()},
+          Key{"tenants", &DatabaseConfig::tenants, if_set(list_of_texts())}.shared(),
+          Key{"sql_steps", &DatabaseConfig::sql_steps, true_or_false()}.shared(),
+          Key{"outbox", &DatabaseConfig::outbox, true_or_false()}.shared(),
           // Plugins of releases up to 1.1 do not know this key.
-          {"read_only", &DatabaseConfig::read_only, if_set(true_or_false())},
+          Key{"read_only", &DatabaseConfig::read_only, if_set(true_or_false())}.shared(),
           table_check(check_database_table)};
 }
 

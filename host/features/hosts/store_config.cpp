@@ -225,35 +225,4 @@ void leave_out_password(Setting& url) {
   url.lines = url.name + " = " + in_quotes(shown) + "  # password left out\n";
 }
 
-Config shared_settings(const Config& config) {
-  Config shared;
-  shared.limits = config.limits;
-  shared.retry = config.retry;
-  shared.worker_lease = config.worker_lease;
-  shared.audit = config.audit;
-  for (const DatabaseConfig& each : config.databases) {
-    shared.databases.push_back({.name = each.name,
-                                .driver = each.driver,
-                                .tenants = each.tenants,
-                                .sql_steps = each.sql_steps,
-                                .outbox = each.outbox,
-                                .read_only = each.read_only});
-  }
-  for (const BrokerConfig& each : config.brokers) {
-    shared.brokers.push_back({.name = each.name,
-                              .driver = each.driver,
-                              .client = each.client,
-                              .tenants = each.tenants,
-                              .receive = each.receive,
-                              .routes = each.routes,
-                              .options = each.options});
-  }
-  shared.sso = {.groups = config.sso.groups, .users = config.sso.users};
-  for (const auto& [name, place] : config.secrets) shared.secrets[name].grant = place.grant;
-  for (const auto& [name, table] : config.connections) {
-    shared.connections[name]["tenants"] = table.at("tenants");
-  }
-  return shared;
-}
-
 }  // namespace stepd::daemon

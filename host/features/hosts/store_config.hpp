@@ -16,9 +16,4 @@ namespace stepd::daemon {
 /// Of a URL that has no fault.
 [[nodiscard]] std::string without_password(std::string_view url);
 
-/// Returns only the settings on which the hosts of one store must agree: limits, retry policies,
-/// audit, and the names and grants of databases, brokers and secrets. Paths, addresses and
-/// passwords may differ.
-[[nodiscard]] Config shared_settings(const Config& config);
-
 }  // namespace stepd::daemon

@@ -60,6 +60,8 @@ Key<Config> budget_tables() {
 
 }  // namespace
 
-Keys<Config> job_keys() { return {limits_table(), retry_tables(), budget_tables()}; }
+Keys<Config> job_keys() {
+  return {limits_table().shared(), retry_tables().shared(), budget_tables()};
+}
 
 }  // namespace stepd::daemon

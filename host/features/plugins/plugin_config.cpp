@@ -64,20 +64,29 @@ void show_public_keys(const TrustSettings& trust, Setting& key) {
   for (const plugin::PublicKey& each : trust.keys) files.emplace_back(each.file.string());
 }
 
+/// A plugin checks the keys of its table itself.
+Keys<boost::json::object> keys_of_plugin() {
+  Key<boost::json::object> key;
+  key.names = {{"*"}};
+  key.read = [](TomlReader& at, boost::json::object& table) { table = at.whole(); };
+  key.show = quoted_settings;
+  return {key};
+}
+
 }  // namespace
 
 Keys<Config> plugin_keys() {
-  const Keys<boost::json::object> own{keys_as_json([](TomlReader& at) { return at.whole(); })};
-  return {{"plugins", &Config::plugins, plugin_folders()},
-          keys_within(&Config::trust, {{"plugins_lock", &TrustSettings::lock, file_path()}}),
-          {"plugins_auto_rollback", &Config::plugins_auto_rollback, true_or_false()},
-          {"kill_after", &Config::kill_after, at_least(0s)},
-          {"in_process", read_in_process, show_in_process},
-          {"environment", &Config::environment, list_of_texts()},
-          key_table(
-              "signatures", &Config::trust,
-              {{"policy", read_policy, show_policy}, {"keys", read_public_keys, show_public_keys}}),
-          key_table<Config>("plugin", {named_tables(&Config::plugin, own)}).reloadable()};
+  return {
+      {"plugins", &Config::plugins, plugin_folders()},
+      keys_within(&Config::trust, {{"plugins_lock", &TrustSettings::lock, file_path()}}),
+      {"plugins_auto_rollback", &Config::plugins_auto_rollback, true_or_false()},
+      {"kill_after", &Config::kill_after, at_least(0s)},
+      {"in_process", read_in_process, show_in_process},
+      {"environment", &Config::environment, list_of_texts()},
+      key_table(
+          "signatures", &Config::trust,
+          {{"policy", read_policy, show_policy}, {"keys", read_public_keys, show_public_keys}}),
+      key_table<Config>("plugin", {named_tables(&Config::plugin, keys_of_plugin())}).reloadable()};
 }
 
 void take_in_process(Config& config, const std::vector<std::string>& ids) {
