@@ -8,6 +8,8 @@
 namespace stepd::engine {
 
 inline constexpr std::string_view output_left_out_code = "output_left_out";
+/// A call has succeeded with an output beyond the limit, so its step has parked (A10).
+inline constexpr std::string_view output_too_large_code = "output_too_large";
 
 /// A successful step with bodies reports this if its output, or a part of it, is not kept (F4).
 [[nodiscard]] inline Error output_left_out() {

@@ -18,7 +18,7 @@ namespace http {
 struct Settings {
   std::string ca_file;  // PEM; empty: the system's certificate authorities
   std::chrono::milliseconds timeout = std::chrono::seconds{30};
-  std::int64_t body_bytes_max = 512 * 1024;
+  std::int64_t body_bytes_max = std::int64_t{64} << 20U;
   std::map<std::string, std::string> secrets;  // by the names that requests have for them
   // By the same names: further secrets of Standard Webhooks, while one is rotated.
   std::map<std::string, std::vector<std::string>> additional_secrets;

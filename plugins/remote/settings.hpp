@@ -51,8 +51,8 @@ BOOST_DESCRIBE_STRUCT(ServerSettings, (), (url, token))
 struct Settings {
   std::map<std::string, StepSettings> steps;      // by type: "shop.charge"
   std::map<std::string, ServerSettings> servers;  // by the first word of their types: "shop"
-  std::string ca_file;                       // PEM; empty: the system's certificate authorities
-  std::int64_t body_bytes_max = 512 * 1024;  // of an answer
+  std::string ca_file;  // PEM; empty: the system's certificate authorities
+  std::int64_t body_bytes_max = std::int64_t{64} << 20U;  // of an answer
 };
 BOOST_DESCRIBE_STRUCT(Settings, (), (steps, servers, ca_file, body_bytes_max))
 

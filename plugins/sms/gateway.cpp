@@ -116,7 +116,10 @@ void judge(const std::string& name, const GatewaySettings& gateway) {
 
 Gateways::Gateways(const Settings& settings) : gateways_{settings.gateways} {
   for (const auto& [name, gateway] : gateways_) judge(name, gateway);
-  client_->emplace(http::Settings{.ca_file = settings.ca_file, .timeout = settings.timeout});
+  constexpr std::int64_t answer_bytes_max = 524'288;
+  client_->emplace(http::Settings{.ca_file = settings.ca_file,
+                                  .timeout = settings.timeout,
+                                  .body_bytes_max = answer_bytes_max});
 }
 
 const GatewaySettings& Gateways::named(const std::optional<std::string>& name) const {

@@ -268,7 +268,7 @@ func (c *Call) Stream(chunk any) {
 
 func (c *Call) limits() link.Limits {
 	if c.link == nil {
-		return link.Limits{Output: 1 << 20, Checkpoint: 1 << 20}
+		return link.Limits{Output: 64 << 20, Checkpoint: 1 << 20}
 	}
 	return c.link.Limits
 }

@@ -63,6 +63,10 @@ class KeptPorts : public CallPorts {
     return ChildNow{.key = wish.key, .job = {9}, .number = 0, .outcome = {}};
   }
   JobFolder operator()(const TellFiles& wish) { return EmptyHost()(wish); }
+  WholeOutput operator()(const TellOutput& wish) {
+    heard.push_back("output of " + wish.step);
+    return {.json = whole_output};
+  }
 
   void heartbeat() override { hear("heartbeat"); }
   void progress(std::uint32_t permille, std::string note) override {
@@ -80,6 +84,7 @@ class KeptPorts : public CallPorts {
   std::vector<engine::StepBlob> kept{};
   std::vector<ChildNow> children{};
   std::map<std::string, CheckedUndo> undos{};
+  text::JsonText whole_output{};
   std::vector<SendEvent> sent{};
   SendStatus send_status = SendStatus::stored;
   std::vector<std::string> heard{};

@@ -9,6 +9,7 @@
 
 #include "host/core/call/borrowed.hpp"
 #include "host/core/call/current_call.hpp"
+#include "model/large_value.hpp"
 #include "tests/call/rehearsal.hpp"
 
 using namespace stepd;
@@ -128,7 +129,7 @@ TEST_CASE("A10: an output that cannot be recorded turns success into a bad answe
       {R"({"order":98765432109876543210})", STEPD_INVALID, "bad_output"},
       {"\"\xFF\"", STEPD_INVALID, "bad_output"},
       {std::string(50, '[') + std::string(50, ']'), STEPD_INVALID, "bad_output"},
-      {"\"" + std::string(200, 'x') + "\"", STEPD_TOO_BIG, "output_too_big"},
+      {"\"" + std::string(200, 'x') + "\"", STEPD_TOO_BIG, "output_too_large"},
   };
 
   for (const Row& row : rows) {
@@ -278,6 +279,45 @@ TEST_CASE("A6: the key of a phase and the key of execute are told") {
   });
 
   CHECK(outcome.kind == OutcomeKind::succeeded);
+}
+
+TEST_CASE("Z5: a call asks once for an earlier output that has parts") {
+  Rehearsal rehearsal;
+  const std::string part = engine::to_json({.digest = std::string(engine::digest_bytes, 'd')});
+  rehearsal.request.earlier_outputs = {{"large", text::JsonText('[' + part + ']')},
+                                       {"small", text::JsonText("1")}};
+  rehearsal.ports.whole_output = text::JsonText(R"(["whole"])");
+
+  static_cast<void>(rehearsal.run([](stepd_context* context) {
+    stepd_str first{};
+    stepd_str other{};
+    CHECK(context->host->output_of(context, lend("large"), &first) == STEPD_OK);
+    CHECK(context->host->output_of(context, lend("large"), &other) == STEPD_OK);
+    CHECK(context->host->output_of(context, lend("small"), &other) == STEPD_OK);
+    CHECK(view(first) == R"(["whole"])");
+    CHECK(view(other) == "1");
+    return STEPD_SUCCEEDED;
+  }));
+
+  CHECK(rehearsal.ports.heard == std::vector<std::string>{"output of large"});
+}
+
+TEST_CASE("Z7: an output may be larger than a checkpoint or an event or an error's details") {
+  const std::string large = R"({"x":")" + std::string(1U << 20U, 'x') + R"("})";
+
+  const auto outcome = Rehearsal().run([&large](stepd_context* context) {
+    const stepd_host_calls& host = *context->host;
+    stepd_error error{};
+    error.struct_size = sizeof error;
+    error.details_json = lend(large);
+    CHECK(host.checkpoint_with_answer(context, lend(large)) == STEPD_TOO_BIG);
+    CHECK(host.send_event(context, lend("id"), lend("key"), lend(large)) == STEPD_TOO_BIG);
+    CHECK(host.set_error(context, &error) == STEPD_TOO_BIG);
+    CHECK(host.set_output(context, lend(large)) == STEPD_OK);
+    return STEPD_SUCCEEDED;
+  });
+
+  CHECK(outcome.output.view().size() == large.size());
 }
 
 TEST_CASE("A5: the time left is the nearer of time-out and deadline") {

@@ -30,11 +30,12 @@ async function checkKits() {
   assert.match((await kit.run(order)).error.message, /attempt 20/);
   for (const [sizes, setting] of [[{ sent: MIB }, "args_bytes_max"],
     [{ sent: 1, times: MIB }, "output_bytes_max"], [{ returned: MIB }, "output_bytes_max"]]) {
-    await assert.rejects(kit.run(grow, sizes), new RegExp(`${setting}.*job.files`));
-    const roomy = new WorkflowKit(worker, { limits: { [setting]: 2 * MIB } });
-    assert.ok((await roomy.run(grow, sizes)).succeeded);
+    const tight = new WorkflowKit(worker, { limits: { [setting]: MIB } });
+    await assert.rejects(tight.run(grow, sizes), new RegExp(`${setting}.*job.files`));
+    assert.ok((await kit.run(grow, sizes)).succeeded);
   }
-  const [tasks, large] = [new TaskKit(worker), { text: "x".repeat(MIB), times: 0 }];
+  const tasks = new TaskKit(worker, { limits: { args_bytes_max: MIB } });
+  const large = { text: "x".repeat(MIB), times: 0 };
   await assert.rejects(tasks.run(repeat, large), /args_bytes_max/);
   await assert.rejects(new Client().start(repeat, large), /args_bytes_max/);
   tasks.close();

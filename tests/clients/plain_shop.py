@@ -85,10 +85,10 @@ def check_kits() -> None:
     assert kit.run(order).error.message == "attempt 20"
     for sizes, setting in (((MIB, 0, 0), "args_bytes_max"), ((1, MIB, 0), "output_bytes_max"),
                            ((0, 0, MIB), "output_bytes_max")):
-        error = error_of(lambda: kit.run(grow, *sizes))
+        error = error_of(lambda: WorkflowKit(worker, limits={setting: MIB}).run(grow, *sizes))
         assert setting in error and "job.files" in error, error
-        assert WorkflowKit(worker, limits={setting: 2 * MIB}).run(grow, *sizes).succeeded
-    with TaskKit(worker) as tasks:
+        assert kit.run(grow, *sizes).succeeded
+    with TaskKit(worker, limits={"args_bytes_max": MIB}) as tasks:
         for action in (lambda: tasks.run(repeat, "x" * MIB, 0),
                        lambda: stepd.Client().start(repeat, "x" * MIB, 0)):
             assert "args_bytes_max" in error_of(action)

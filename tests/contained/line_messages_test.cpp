@@ -191,7 +191,7 @@ namespace {
 
 bool is_possible(engine::Outcome outcome, engine::Phase phase = engine::Phase::execute) {
   try {
-    require_possible(outcome, {.phase = phase}, {});
+    require_possible(outcome, {.phase = phase}, {.output_bytes_max = 1000});
     return true;
   } catch (const BadMessage&) {
     return false;
@@ -203,7 +203,7 @@ bool is_possible(engine::Outcome outcome, engine::Phase phase = engine::Phase::e
 TEST_CASE("an outcome that no call in this process could have had is refused") {
   using engine::OutcomeKind;
   const text::JsonText no_json("{");
-  const text::JsonText large("\"" + std::string(engine::Limits{}.output_bytes_max, 'x') + "\"");
+  const text::JsonText large("\"" + std::string(1000, 'x') + "\"");
   const auto due = [](engine::Duration at, engine::Duration span) {
     return engine::Outcome{.kind = OutcomeKind::suspended,
                            .wait = engine::Wait{.due = engine::Due{engine::TimePoint(at), span}}};

@@ -105,6 +105,20 @@ TEST_CASE("hosts agree on their settings whatever their paths and workers") {
   CHECK(hash("") != hash("[limits]\nsteps_max = 5\n"));
 }
 
+TEST_CASE("Z7: unstated sizes are shared as 1 MiB and a stated one bounds all values") {
+  const Config unstated = Files().load("").config;
+  const Config stated =
+      Files().load("[limits]\nargs_bytes_max = 1048576\noutput_bytes_max = 1048576\n").config;
+  const Config raised = Files().load("[limits]\noutput_bytes_max = 67108864\n").config;
+
+  CHECK(shared_settings_hash(unstated) == shared_settings_hash(stated));
+  CHECK(shared_settings_hash(unstated) != shared_settings_hash(raised));
+  CHECK(stated.limits.output_bytes_max == 1U << 20U);
+  CHECK(raised.limits.inline_output_max() == 64U << 20U);
+  CHECK(raised.limits.inline_args_max() == 1U << 20U);
+  CHECK(Files().load(to_toml(unstated)).config.limits.inline_output_max() == 1U << 20U);
+}
+
 TEST_CASE("hosts agree on the names and grants of tables but not on their addresses") {
   const auto hash = [](const std::string& text) {
     return shared_settings_hash(Files().load(text).config);

@@ -63,7 +63,7 @@ def _(daemon):
     with Browser() as browser:
         page = Page(browser)
         page.open(at(daemon, f"/jobs/{job}"))
-        page.wait_for_text("[data-id='reserve[12].label[1]/details']", "output_too_big")
+        page.wait_for_text("[data-id='reserve[12].label[1]/details']", "output_too_large")
         require_in("reserve[12].label[1]", page.text("#why"))
         require("stepd.flow" not in page.text("#steps") and count("#children") == 0, "bodies show")
         calls = [count(f"[data-id='{row}'] .call") for row in ("pay", "reserve", "reserve[3]/body")]

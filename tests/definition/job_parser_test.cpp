@@ -201,11 +201,22 @@ TEST_CASE("J6: hostile sizes are refused") {
 
   ParsedJob large = parsed(with_step("\"args\":{\"x\":\"" + repeated("y", 2U << 20U) + "\"}"));
   REQUIRE(large.problems.empty());
-  const Validated validated = validate(std::move(large.definition), {}, {}, {});
+  const Validated validated =
+      validate(std::move(large.definition), {}, {}, {.args_bytes_max = 1U << 20U});
   REQUIRE(validated.problems.size() == 1);
   CHECK(validated.problems[0].code == "too_large");
   CHECK(validated.problems[0].pointer == "/steps/0/args");
   CHECK(validated.problems[0].message.find("has 2097160 bytes; the limit is 1048576") == 0);
+}
+
+TEST_CASE("Z7: only a job that is stored in parts may have arguments of over 1 MiB") {
+  JobDefinition job =
+      parsed(with_step("\"args\":{\"x\":\"" + repeated("y", 2U << 20U) + "\"}")).definition;
+  CHECK(validate(job, {}, {}, {}).problems.empty());
+
+  job.admission.ensure().schedule = ScheduleLink{};
+
+  CHECK(validate(job, {}, {}, {}).problems.at(0).message.contains("the limit is 1048576"));
 }
 
 TEST_CASE("J3: the content of a job is what was sent however it was written") {

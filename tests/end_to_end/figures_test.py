@@ -163,7 +163,7 @@ def _(daemon):
     same([errors["long", "failed"][name] for name in ("message", "truncated")],
          ["é" * 250 + "…", True])
     parked, = (line for line in lines if line["state"] == "parked")
-    same((parked["park_reason"], parked["error"]["code"]), ("bad_answer", "output_too_big"))
+    same((parked["park_reason"], parked["error"]["code"]), ("bad_answer", "output_too_large"))
     require_in("pay: declined", daemon.stepctl("job", "list", "--state", "failed").stdout)
     daemon.stepctl("job", "delete", "--prefix", "cha", "--state", "failed", "--yes")
     ask(daemon, f"jobs/{failed}", status=404)

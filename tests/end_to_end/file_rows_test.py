@@ -242,7 +242,7 @@ def _(daemon: Daemon) -> None:
 
 @case("J21: a page stays in the tenant's folder and in the size of an output", ("file_rows",))
 def _(daemon: Daemon) -> None:
-    folder = Folder(daemon)
+    folder = Folder(daemon, "limits.output_bytes_max = 1048576")
     (folder.path.parent / "other").mkdir()
     (folder.path.parent / "other/a.csv").write_text("a\n1\n", encoding="utf-8")
     (folder.path / "link.csv").symlink_to("../other/a.csv")
@@ -262,7 +262,8 @@ def _(daemon: Daemon) -> None:
 @case("the guide's jobs load a download and loop over one through a crash",
       ("file_rows", "http", "sqlite"))
 def _(daemon: Daemon) -> None:
-    Folder(daemon, '[database.shop]\ndriver = "sqlite"\nfile = "shop.db"\nsql_steps = true')
+    Folder(daemon, '[database.shop]\ndriver = "sqlite"\nfile = "shop.db"\nsql_steps = true\n'
+                   '[plugin.http]\nbody_bytes_max = 524288')
     _, load, loop = (block.text for block in blocks_of(TREE / "docs/guides/files.md"))
     server = Recorder()
     events = [{"n": n, "text": "x" * 10_000} for n in range(120)]

@@ -221,7 +221,8 @@ def _(daemon):
 
 
 @case("H4 H5: a bug is retried without a rollback and a bound parks", PLUGINS,
-      config='[secret.bank]\nfile = "bank.key"\nsteps = ["shop.mail"]')
+      config='limits.args_bytes_max = 1048576\n'
+             '[secret.bank]\nfile = "bank.key"\nsteps = ["shop.mail"]')
 def _(daemon):
     (daemon.place / "bank.key").write_text("very secret value")
     (daemon.place / "bank.key").chmod(0o600)
@@ -342,6 +343,19 @@ def _(daemon):
     daemon.stepctl("job", "retry", shop.job)
     shop.flow.answer(shop.turn((0, "failed")))
     shop.ends("succeeded")
+
+
+@case("H4: a function gets a notice at 80 percent of its operations", PLUGINS)
+def _(daemon):
+    shop = Shop(daemon)
+    shop.job = submit(daemon, {"steps": [step("order", FUNCTION)]})
+    call = shop.turn()
+    for portion in range(8):
+        require(not shown(daemon, shop.job).get("notices"), "a notice below 80 %")
+        shop.go_on(call, *(operation(f"{portion}-{at}") for at in range(1000)), more=True)
+        call = shop.turn()
+
+    require_in("80 % of its 10000 operations", daemon.stepctl("job", "show", shop.job).stdout)
 
 
 if __name__ == "__main__":

@@ -27,7 +27,7 @@ def _(daemon):
     require(answer_of(daemon, "count", "--name", "reserve", *both)["total"] == 0, "by name")
     require(answer_of(daemon, "history", *both)["totals"]["failed"] == 1, "not one failure")
     codes = [group["error"] for group in answer_of(daemon, "failures", *both)["failures"]]
-    require(codes == ["no_stock", "output_too_big"], codes)  # The parked body's error rises (B2).
+    require(codes == ["no_stock", "output_too_large"], codes)  # A parked body's error rises (B2).
     require(answer_of(daemon, "failures") == answer_of(daemon, "failures", *both), "bodies count")
     require_in("declined", daemon.stepctl("job", "failures", "--only-bodies").stdout)
     require_in("declined", json.dumps(daemon.get("/v1/jobs:failures")))

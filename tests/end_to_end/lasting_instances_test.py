@@ -230,11 +230,9 @@ def _(daemon):
     long, short = Wallet(daemon, "long"), Wallet(daemon, "short")
     with serving(daemon, WALLET_VERSION="old"):
         short.buy("ab")
-        long.buy("abcdefghijklm", padding=PADDING)
+        long.buy("abcdefghijklmn", padding=PADDING)
         job = long.job()
         require(not shown(daemon, job).get("notices"), "a notice below 80 %")
-        long.buy("n", padding=PADDING)
-        require_in("80 % of its 16 MiB", daemon.stepctl("job", "show", job).stdout)
     with serving(daemon, WALLET_CACHE="0"):
         require(long.buy("op") == [15, 16] and long.job() != job, "it has not continued")
         short.declining("c-2")

@@ -133,9 +133,11 @@ def _(daemon):
     wait_for_state(daemon, job, "parked")
 
     hint = daemon.stepctl("job", "show", job).stderr
-    require_in([f"stepctl job {verb} {job} big" for verb in ("retry", "resolve", "skip")], hint)
+    require_in([f"stepctl job {verb} {job} big" for verb in ("resolve", "skip")], hint)
     why = daemon.stepctl("job", "why", job).stdout
-    require_in("needs an operator's decision: retry, skip or resolve", why)
+    require_in("needs an operator's decision: skip or resolve", why)
+    require_in(["has had its effect", "resolve it with a smaller output", "the limit is 64"], why)
+    require("retry" not in hint + why, f"a retry is advised: {hint}{why}")
     require("abandon" not in hint + why, f"abandon is advised: {hint}{why}")
     for verb in ("delete", "rerun", "undo"):
         said = refused(daemon, "job", verb, job)

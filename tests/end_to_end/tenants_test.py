@@ -34,7 +34,7 @@ def _(daemon):
     rows = [line.split()[:2] for line in daemon.stepctl(*command.split()).stdout.splitlines()[1:]]
     require(rows[::-1] == [[*pair] for pair in zip(jobs, owners)], f"{command} lists {rows}")
     require_in("--tenant acme", daemon.stepctl("job", "show", jobs[0], check=False).stderr)
-    require_in(f"stepctl --tenant acme job retry {jobs[0]}",
+    require_in(f"stepctl --tenant acme job resolve {jobs[0]}",
                daemon.stepctl("--tenant", "acme", "job", "show", jobs[0]).stderr)
     first = json_of(daemon, "tenant", "list", "--limit", "3")
     rest = json_of(daemon, "tenant", "list", "--after", first["next"])

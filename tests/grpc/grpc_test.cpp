@@ -382,7 +382,6 @@ TEST_CASE("a server hears that the step is to stop") {
 TEST_CASE("a message that is too large for the server is not retried") {
   const Shop shop;
   CallStep step{shop};
-  if (step.rehearsal) step.rehearsal->surroundings.args_bytes_max = 8U << 20U;
 
   const auto ending = step.order(std::string(5'000'000, 'x'));
 
@@ -393,6 +392,7 @@ TEST_CASE("a message that is too large for the server is not retried") {
 TEST_CASE("an answer that is too large is told to have been given") {
   const Shop shop;
   CallStep step{shop};
+  if (step.rehearsal) step.rehearsal->surroundings.text_max = 1U << 20U;
 
   const auto for_grpc = step.order("large:5000000");
   const auto for_stepd = step.order("large:2000000");

@@ -42,6 +42,20 @@ TEST_CASE("A5: a call over its budget of time has overrun and says what it was a
         R"({"budget":"time_max","allowed_ms":2000,"used_ms":2000})");
 }
 
+TEST_CASE("Z6: a wait for the host's memory counts for no time-out") {
+  CallSlot slot;
+  engine::CallRequest bounded = request();
+  bounded.timeout = 2s;
+  const auto stop = slot.begin(bounded, start, std::nullopt, nullptr);
+
+  slot.pause(start + 1s);
+  CHECK_FALSE(slot.look(start + 10s).overran);
+  slot.resume(start + 10s);
+
+  CHECK(slot.look(start + 10s).next == start + 11s);
+  CHECK(slot.look(start + 11s).overran);
+}
+
 TEST_CASE("A5: a budget of processor time is looked at when it could be used up and not before") {
   CallSlot slot;
   const CallBudget budget{.cpu = 1s, .time = {}};

@@ -70,8 +70,10 @@ TEST_CASE("A15: the kit refuses what is too large for stepd") {
                         Contains("job.files"));
   CHECK_THROWS_WITH(program.run(gets, small), Contains("shop.text has 2002 bytes"));
   CHECK_THROWS_WITH(program.run(returns, small), Contains("output_bytes_max is 1000"));
-  CHECK_THROWS_WITH(stepd::testing::Rehearsal(program.plugin, "shop.text").run(Size{1 << 20}),
-                    Contains("output_bytes_max is 1048576"));
+  stepd::testing::Rehearsal step(program.plugin, "shop.text");
+  CHECK(step.surroundings.text_max == 64U << 20U);
+  step.surroundings.text_max = 1U << 20U;
+  CHECK_THROWS_WITH(step.run(Size{1 << 20}), Contains("output_bytes_max is 1048576"));
 }
 
 TEST_CASE("A15: a plugin may state defaults and is described the same without them") {

@@ -11,7 +11,7 @@ import { isSettled, statesFor } from "./verbs.js";
 
 /**
  * @typedef {import("./tables.js").Filter} Filter
- * @typedef {{state: string, error?: unknown, attention?: boolean, rerun?: unknown}} Job
+ * @typedef {{state: string, error?: any, attention?: boolean, rerun?: unknown}} Job
  * @typedef {{jobs: Job[], isWhole: boolean, count: import("./job_filter.js").Count}} List
  */
 
@@ -56,7 +56,12 @@ function mainVerb(jobs, unseen, filter) {
   const fitsMost = (/** @type {(job: Job) => boolean} */ fits) =>
     troubled.filter(fits).length * 2 > troubled.length;
   if (fitsMost(FITS.resume)) return "resume";
-  if (fitsMost(isStuck) && [...jobs, ...unseen].filter(FITS.retry).every(isStuck)) return "retry";
+  // A step whose output was too large has had its effect, which a retry would repeat.
+  const needsRetry = (/** @type {Job} */ job) =>
+    isStuck(job) && job.error?.code !== "output_too_large";
+  if (fitsMost(isStuck) && [...jobs, ...unseen].filter(FITS.retry).every(needsRetry)) {
+    return "retry";
+  }
   if (fitsMost(isRetrying) && filter) return "retry_failing";
   const areChosen = !filter || filter.error || filter.state.length > 0;
   return areChosen && fitsMost(hasFailed) ? "rerun_failed" : null;

@@ -35,7 +35,10 @@ function sentence(reason, job, step) {
   const awaitsOperations = step?.workflow_function && reason.code === "waiting_for_body";
   const races = step?.flow?.[step.condition?.branch ?? 0].body.race;
   const code = races && reason.code === "waiting_for_body" ? "waiting_for_winner" : reason.code;
-  const key = awaitsOperations ? "why.waiting_for_operations" : `why.${code}`;
+  const isTooLarge = code === "parked" && step?.error?.code === "output_too_large" &&
+    !reason.next?.some((request) => request.endsWith(":retry"));
+  const own = isTooLarge ? "why.output_too_large" : `why.${code}`;
+  const key = awaitsOperations ? "why.waiting_for_operations" : own;
   const awaitsLease = reason.until && ["running", "stopping"].includes(reason.code);
   if (!knows(key) || reason.child || awaitsLease || (step?.flow && reason.code === "running")) {
     return make("span", { lang: "en" }, folded(withoutRequest(reason)));

@@ -10,6 +10,8 @@ export default {
   "entry.turned_back": "rollback started", "entry.letter_taken": "message received",
   "entry.letter_dropped": "message failed permanently",
   "why.parked": "is parked because {cause}. An operator must decide how it continues.",
+  "why.output_too_large": "is parked because its output is too large. It has had its effect, " +
+    "which a retry would repeat. Resolve it with a smaller output.",
   "park.bad_answer": "its result cannot be recorded", "park.crashes": "it crashed repeatedly",
   "park.effect_in_doubt": "it is unknown whether it took effect",
   "park.past_pivot": "it failed after the pivot, when the job can no longer roll back",

@@ -49,6 +49,7 @@ export default {
   "why.stopping": "已要求第 {call} 次调用停止，但它尚未返回；返回之前不会继续。",
   "why.retrying": "第 {attempt} 次尝试失败（{error}），到时再试。",
   "why.parked": "已搁置：{cause}。需要运维人员决定如何继续。",
+  "why.output_too_large": "已搁置：输出过大。该步骤已经生效，重试会再次生效。请用较小的输出认定结果。",
   "why.paused": "任务已暂停，恢复后继续。",
   "why.waiting_for_host": "等待装有步骤类型 {type} 所需构建的宿主。",
   "why.holder_silent": "持有该任务的宿主已失联；其租约到期后由其他宿主接手。",

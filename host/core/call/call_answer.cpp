@@ -11,6 +11,7 @@
 #include "host/core/call/call_limits.hpp"
 #include "host/core/call/json_object.hpp"
 #include "host/core/call/message_functions.hpp"
+#include "model/left_out.hpp"
 #include "model/submit_child.hpp"
 
 namespace stepd::plugin {
@@ -62,10 +63,9 @@ stepd_status CallAnswer::set_output(stepd_str json) {
   output_ = {};
   output_problem_ = {};
   if (json.len > limits_.output_bytes_max) {
-    output_problem_ = {"output_too_big",
+    output_problem_ = {std::string(engine::output_too_large_code),
                        "has an output of " + std::to_string(json.len) + " bytes and the limit is " +
-                           std::to_string(limits_.output_bytes_max) +
-                           "; return less, or raise output_bytes_max in [limits]",
+                           std::to_string(limits_.output_bytes_max) + " (output_bytes_max)",
                        {}};
     return STEPD_TOO_BIG;
   }
@@ -87,13 +87,13 @@ stepd_status CallAnswer::set_error(const stepd_error* error) {
   if (!is_sound(error->code) || !is_sound(error->message) || !is_sound(details)) {
     return STEPD_INVALID;
   }
-  const bool too_big = details.len > limits_.output_bytes_max;
+  const bool too_big = details.len > limits_.inline_output_max();
   if (too_big || (details.len != 0 && !is_json_object(view(details), limits_.json_depth_max))) {
     // Few plugins look at the status, and the failure would be recorded without any reason.
     stepd_error without_details{};
     std::memcpy(&without_details, error, std::min<std::size_t>(error->struct_size, sizeof *error));
     const std::string note = R"({"bytes_left_out":)" + std::to_string(details.len) + '}';
-    const bool has_note = too_big && note.size() <= limits_.output_bytes_max;
+    const bool has_note = too_big && note.size() <= limits_.inline_output_max();
     without_details.details_json = has_note ? lend(note) : stepd_str{};
     if (error_.code.empty()) static_cast<void>(set_error(&without_details));
     return too_big ? STEPD_TOO_BIG : STEPD_INVALID;
@@ -168,7 +168,7 @@ stepd_status CallAnswer::add(engine::Spawn spawn) {
 }
 
 bool CallAnswer::has_room_for_submit(std::size_t bytes) const {
-  return submitted_ < submits_max && submitted_bytes_ + bytes < published_bytes_max;
+  return submitted_ < submits_max && submitted_bytes_ + bytes < submitted_bytes_max;
 }
 
 stepd_status CallAnswer::add_submit(std::shared_ptr<const engine::JobDefinition> child,
@@ -198,7 +198,7 @@ void CallAnswer::note_saved_checkpoint() {
 
 stepd_status CallAnswer::set_checkpoint(stepd_str bytes) {
   if (bytes.ptr == nullptr && bytes.len != 0) return STEPD_INVALID;
-  if (bytes.len > limits_.output_bytes_max) return STEPD_TOO_BIG;
+  if (bytes.len > limits_.inline_output_max()) return STEPD_TOO_BIG;
   checkpoint_ = std::string(view(bytes));
   return STEPD_OK;
 }

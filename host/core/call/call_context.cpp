@@ -78,6 +78,17 @@ stepd_str CallContext::lend_text(std::string text) {
   return lend(lent_.emplace_back(std::move(text)));
 }
 
+text::JsonText CallContext::whole_output(const std::string& step_id) {
+  std::unique_lock lock(lent_mutex_);
+  if (const auto known = whole_outputs_.find(step_id); known != whole_outputs_.end()) {
+    return known->second;
+  }
+  lock.unlock();
+  WholeOutput told = ports.ask(TellOutput{step_id});
+  lock.lock();
+  return whole_outputs_.try_emplace(step_id, std::move(told.json)).first->second;
+}
+
 stepd_status CallContext::wait_result(std::string_view key, std::uint32_t index,
                                       stepd_str* json) const {
   for (std::size_t at = 0; at < events_.size(); ++at) {

@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <list>
+#include <map>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -49,6 +50,10 @@ class CallContext final {
   /// Stays as it is until the call ends. Any thread.
   [[nodiscard]] stepd_str lend_text(std::string text);
 
+  /// Asks the host for an earlier step's output that has parts, and keeps it for the call (Z5). Any
+  /// thread.
+  [[nodiscard]] text::JsonText whole_output(const std::string& step_id);
+
   /// Returns the path of the call's scratch folder. Any thread. Throws std::system_error.
   [[nodiscard]] stepd_str scratch();
 
@@ -68,8 +73,9 @@ class CallContext final {
   void tell_events();
 
   engine::SteadyPoint started_{};  // known when there is a time-out
-  std::mutex lent_mutex_;          // guards lent_ and scratch_
+  std::mutex lent_mutex_;          // guards lent_, scratch_ and whole_outputs_
   std::string scratch_;
+  std::map<std::string, text::JsonText> whole_outputs_;
   int scratch_owner_ = 0;            // This is a process id.
   std::list<std::string> lent_;      // unlike a deque, nothing to allocate while it is empty
   std::vector<std::string> events_;  // by ended wait; empty: its time was up

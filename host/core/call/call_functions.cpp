@@ -4,6 +4,7 @@
 #include "base/encoding/utf8.hpp"
 #include "base/json/json_check.hpp"
 #include "base/json/json_cursor.hpp"
+#include "base/json/stand_in.hpp"
 #include "host/core/call/call_frame.hpp"
 #include "host/core/call/call_limits.hpp"
 #include "host/core/call/child_json.hpp"
@@ -72,7 +73,9 @@ stepd_status output_of(stepd_context* context, stepd_str step_id, stepd_str* jso
     const auto found = std::find_if(outputs.begin(), outputs.end(), [step_id](const auto& output) {
       return output.step == view(step_id);
     });
-    return found == outputs.end() ? STEPD_NONE : lend_json(found->output, json);
+    if (found == outputs.end()) return STEPD_NONE;
+    if (!text::has_stand_in(found->output.view())) return lend_json(found->output, json);
+    return lend_json(call.whole_output(found->step), json);
   });
 }
 
@@ -210,7 +213,7 @@ stepd_status send_event(stepd_context* context, stepd_str id, stepd_str key, ste
   if (!id_fits || !is_key(key) || !is_sound(data_json)) return STEPD_INVALID;
   return in_call(context, [=](CallContext& call) -> stepd_status {
     const auto data = view(data_json);
-    if (data.size() > call.limits.output_bytes_max) return STEPD_TOO_BIG;
+    if (data.size() > call.limits.inline_output_max()) return STEPD_TOO_BIG;
     if (text::find_fault(data, call.limits.json_depth_max)) return STEPD_INVALID;
     switch (call.ports.ask(SendEvent{.id = std::string(view(id)),
                                      .key = std::string(view(key)),

@@ -26,7 +26,8 @@ inline constexpr std::int64_t span_ms_max =  // what a duration among arguments 
     std::chrono::floor<std::chrono::milliseconds>(text::span_max).count();
 
 /// These bound a workflow function's answer. Its operations are then checked as jobs are.
-inline constexpr std::size_t turn_bytes_max = 16U << 20U;
+/// An operation and its compensation may each have arguments of 64 MiB.
+inline constexpr std::size_t turn_bytes_max = std::size_t{144} << 20U;
 inline constexpr std::size_t turn_depth_max = 1000;
 
 /// An event's or a message's id may hold a job's id, a step's, a phase and a key.
@@ -34,6 +35,8 @@ inline constexpr std::size_t names_in_id = 3;
 
 /// All that the messages of one call say, beside `engine::message_limits`.
 inline constexpr std::size_t published_bytes_max = std::size_t{16} << 20U;
+/// All jobs that one call submits may have this size together.
+inline constexpr std::size_t submitted_bytes_max = std::size_t{80} << 20U;
 /// One call may cancel all time-outs of a saga's instance and set as many others.
 inline constexpr std::size_t timeout_wishes_max = 2 * engine::message_limits::timeouts_max;
 

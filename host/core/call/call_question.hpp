@@ -45,6 +45,13 @@ struct ChildNow {
   engine::JobId job;
   std::uint32_t number = 0;  // which of the step's to settle it was, from 1; 0: it has not
   std::optional<engine::ChildOutcome> outcome;
+  std::shared_ptr<void> memory{};  // This lease of a ByteBudget ends once the answer is sent (Z6).
+};
+
+/// An earlier step's output with its parts filled in.
+struct WholeOutput {
+  text::JsonText json{};
+  std::shared_ptr<void> memory{};  // See ChildNow.
 };
 
 /// A child job that `CheckJob` has passed, with the step's own key for it.
@@ -110,8 +117,14 @@ struct TellFiles {
   using Answer = JobFolder;
 };
 
+/// A call asks this for one of its `earlier_outputs` that has stand-ins (Z5).
+struct TellOutput {
+  using Answer = WholeOutput;
+  std::string step;
+};
+
 using CallQuestion = std::variant<SaveRecord, TellRecords, SendEvent, CheckJob, TellChild,
-                                  TellSettled, CheckUndo, TellUndo, TellFiles>;
+                                  TellSettled, CheckUndo, TellUndo, TellFiles, TellOutput>;
 
 template <class Question>
 using AnswerTo = typename Question::Answer;
@@ -131,6 +144,7 @@ struct EmptyHost {
   JobFolder operator()(const TellFiles&) const {
     return {.trouble = "a job has no files here; in a job test, give an output for this step"};
   }
+  WholeOutput operator()(const TellOutput&) const { return {}; }
 };
 
 /// Answers by the one of the host's functions that takes the question, which may keep what is in

@@ -1,7 +1,9 @@
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <stop_token>
 #include <string>
@@ -41,6 +43,12 @@ class CallPorts {
   virtual void log_process_output(std::string_view line) { log(STEPD_LOG_INFO, line, {}); }
   /// `chunk` satisfies `is_chunk`, or is empty in place of one that does not.
   virtual void stream(std::string_view chunk) { static_cast<void>(chunk); }
+  /// Waits until the host has room to receive so many bytes from the call, or the call is to stop.
+  /// The room is taken while the result lives. The wait does not count for time-outs (Z6).
+  [[nodiscard]] virtual std::shared_ptr<void> lease_memory(std::size_t bytes) {
+    static_cast<void>(bytes);
+    return {};
+  }
   [[nodiscard]] virtual engine::Now now() = 0;
 };
 

@@ -74,8 +74,8 @@ std::size_t received_depth_max(const Limits& limits) {
 
 std::size_t event_data_bytes_max(const Limits& limits) {
   // The output of `wait.event` holds the body and the event's id, which may be escaped.
-  const std::size_t reserve = std::min(limits.output_bytes_max / 2, 8 * limits.name_bytes_max);
-  return std::min(message_limits::body_bytes_max, limits.output_bytes_max - reserve);
+  const std::size_t reserve = std::min(limits.inline_output_max() / 2, 8 * limits.name_bytes_max);
+  return std::min(message_limits::body_bytes_max, limits.inline_output_max() - reserve);
 }
 
 }  // namespace stepd::engine

@@ -81,6 +81,6 @@ struct Chosen {
 /// unwrapped; every other byte stays as it was sent. Results are not searched again. A result of
 /// more than `bytes_max` bytes is an error, because references multiply.
 [[nodiscard]] Resolution resolve_template(std::string_view json, const Document& document,
-                                          std::size_t bytes_max = Limits{}.args_bytes_max);
+                                          std::size_t bytes_max = Limits{}.inline_args_bytes_max);
 
 }  // namespace stepd::engine

@@ -19,6 +19,7 @@
 #include "host/core/definition/ignored_settings.hpp"
 #include "host/core/definition/job_reader.hpp"
 #include "host/core/definition/step_fields.hpp"
+#include "model/large_value.hpp"
 #include "model/name_check.hpp"
 #include "model/names.hpp"
 #include "model/record.hpp"
@@ -449,7 +450,9 @@ ParsedJob parse(std::string_view text, const Limits& limits, const WorkflowLooku
   if (const auto fault = text::find_fault(text, limits.json_depth_max)) {
     return {.problems = {problem_of(*fault)}};
   }
-  Expansion expansion{.limits = limits, .lookup = lookup, .bytes = text.size()};
+  // Large arguments are stored in parts, and take no room from the sub-workflows.
+  Expansion expansion{
+      .limits = limits, .lookup = lookup, .bytes = std::min(text.size(), readable_bytes_max)};
   ParsedJob parsed = read(JobReader(expansion));
   for (const auto& [name, found] : expansion.found) {
     parsed.workflows.push_back({name.first, name.second});

@@ -209,7 +209,7 @@ void Judge::names() {
                std::to_string(limits_.name_bytes_max) + " of them");
   }
   size(job_.args, limits_.args_bytes_max, root.at("args"));
-  size(job_.output, limits_.args_bytes_max, root.at("output"));
+  size(job_.output, limits_.inline_args_max(), root.at("output"));
   span(job_.deadline, root.at("deadline"));
 }
 
@@ -444,7 +444,8 @@ void Judge::args(StepIndex index, ReferenceCheck& references, const text::Place&
   const text::Place here = place.at("args");
   if (step.args.empty()) step.args = text::JsonText("{}");
   const std::size_t before = findings_.problems.size();
-  size(step.args, limits_.args_bytes_max, here);
+  const bool is_wait = step.type.starts_with("wait.");
+  size(step.args, is_wait ? limits_.inline_args_max() : limits_.args_bytes_max, here);
   if (findings_.problems.size() != before) return;
   if (std::string refusal = connection_refusal(job_, step, catalogue_); !refusal.empty()) {
     add(text::Problem{std::string(unknown_connection_code), here.pointer() + "/connection",
@@ -509,8 +510,13 @@ void Judge::output(ReferenceCheck& references) {
 
 Validated validate(JobDefinition definition, const Catalogue& catalogue,
                    const PolicyDefaults& defaults, const Limits& limits, Sender sender) {
+  // These jobs are recorded without parts (Z7).
+  const bool is_whole = definition.is_own || definition.dtm != DtmType::none ||
+                        (definition.admission && definition.admission->schedule);
+  Limits own = limits;
+  if (is_whole) own.args_bytes_max = limits.inline_args_max();
   Validated validated =
-      Judge(std::move(definition), catalogue, defaults, limits, sender, {}).validated();
+      Judge(std::move(definition), catalogue, defaults, own, sender, {}).validated();
   validated.definition.has_stable_keys = may_run_functions(validated.definition);
   validated.definition.escapes_insertions = needs_escaping(validated.definition);
   return validated;

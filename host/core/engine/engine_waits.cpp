@@ -50,7 +50,7 @@ void Engine::State::give(ActiveJob& active, std::vector<GivenEvent> posts) {
   if (limit) {
     take(active, TimePassed{.steps = {0}, .time_out = limit});
   } else {
-    intake = take_events(job, events, host.settings.limits.output_bytes_max);
+    intake = take_events(job, events, host.settings.limits.inline_output_max());
     active.write(std::move(intake.entries), host.now.wall);
   }
   for (const TakenEvent& surplus : std::span(events).subspan(intake.count)) {

@@ -44,7 +44,8 @@ std::optional<Error> bind_message(JobDefinition& job, const SentMessage& message
   text::JsonText args = job.args;
   if (!job.args_template.empty()) {
     const Document document{.job = job, .output_of = [](StepIndex) { return std::string_view(); }};
-    Resolution made = resolve_template(job.args_template.view(), document, limits.args_bytes_max);
+    Resolution made =
+        resolve_template(job.args_template.view(), document, limits.inline_args_max());
     if (const auto* error = std::get_if<Error>(&made))
       return Error{"bad_arguments", error->message};
     args = std::get<text::JsonText>(std::move(made));

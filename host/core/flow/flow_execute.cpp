@@ -81,7 +81,8 @@ class Repetition {
       state_.index = continued->first_index;
       state_.previous = continued->previous;
     } else if (until_ && !until_->initial.empty()) {
-      auto initial = resolve_template(until_->initial.view(), iterations_.document());
+      auto initial = resolve_template(until_->initial.view(), iterations_.document(),
+                                      call_.limits.args_bytes_max);
       if (auto* error = std::get_if<Error>(&initial)) return failure(std::move(*error), true);
       state_.previous = std::get<text::JsonText>(std::move(initial));
     }

@@ -25,7 +25,9 @@ std::vector<engine::StepIndex> steps_read_by(const engine::JobState& job, engine
   const engine::Document document{
       .job = *job.definition, .id = job.id, .output_of = output_of, .now = job.last_at};
   const auto resolve = [&document](const text::JsonText& json) {
-    if (!json.empty()) static_cast<void>(engine::resolve_template(json.view(), document));
+    constexpr std::size_t bytes_max = engine::Limits{}.args_bytes_max;
+    if (!json.empty())
+      static_cast<void>(engine::resolve_template(json.view(), document, bytes_max));
   };
   const auto enter = [&](const engine::Body& body) {
     resolve(body.args);

@@ -22,6 +22,7 @@
 #include "host/core/rules/step_bodies.hpp"
 #include "model/flow.hpp"
 #include "model/function_instance.hpp"
+#include "model/left_out.hpp"
 #include "model/names.hpp"
 #include "model/no_process.hpp"
 #include "model/shared_catalogue.hpp"
@@ -271,6 +272,17 @@ class StepReason {
       hints.push_back({"resolve_step", job});
     }
     if (!undoes() && !job_.past_pivot) hints.push_back({"abandon_step", job});
+    // A function's retry repeats no effect, and a saga's instance cannot be resolved.
+    if (parked.error.code == output_too_large_code && !is_function(job_, index_) &&
+        !is_instance(job_) && !undoes()) {
+      hints.erase(hints.begin());
+      return reason("parked",
+                    "parked (" + std::string(name_of(parked.reason)) + ": " +
+                        in_words(parked.error) +
+                        "); the step has had its effect, which another call would repeat: resolve "
+                        "it with a smaller output; needs an operator's decision",
+                    std::nullopt, std::move(hints));
+    }
     const bool has_changed = awaits_untried_build(parked);
     const bool takes_fix = has_changed && !is_pinned_to_plugin(job_, index_);
     const char* fix = "a deploy of code that fits (and a retry, if only settings change), or ";

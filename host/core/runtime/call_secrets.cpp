@@ -69,6 +69,9 @@ class BlottingPorts final : public plugin::CallPorts {
   }
   void heartbeat() override { ports_.heartbeat(); }
   void begins(const std::function<plugin::CpuClock()>& clock) override { ports_.begins(clock); }
+  std::shared_ptr<void> lease_memory(std::size_t bytes) override {
+    return ports_.lease_memory(bytes);
+  }
   engine::Now now() override { return ports_.now(); }
 
   engine::Outcome to_record(engine::Outcome outcome) {

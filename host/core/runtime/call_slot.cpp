@@ -59,9 +59,22 @@ void CallSlot::sign_of_life(SteadyPoint now) {
   last_sign_.store(now.time_since_epoch().count(), std::memory_order_relaxed);
 }
 
+void CallSlot::pause(SteadyPoint now) {
+  const std::scoped_lock lock(mutex_);
+  if (pauses_++ == 0) paused_at_ = now;
+}
+
+void CallSlot::resume(SteadyPoint now) {
+  const std::scoped_lock lock(mutex_);
+  if (--pauses_ != 0) return;
+  const engine::Duration waited = std::max(now - paused_at_, engine::Duration::zero());
+  for (SteadyPoint* time : {&timeout_at_, &budget_ends_at_, &began_}) *time = later(*time, waited);
+  sign_of_life(now);
+}
+
 std::optional<std::string> CallSlot::type_if_silent_since(SteadyPoint time) {
   const std::scoped_lock lock(mutex_);
-  if (!call_ || request_->quick) return std::nullopt;
+  if (!call_ || request_->quick || pauses_ != 0) return std::nullopt;
   if (last_sign_.load(std::memory_order_relaxed) > time.time_since_epoch().count())
     return std::nullopt;
   return request_->type;
@@ -88,7 +101,7 @@ CallSlot::Look CallSlot::look(SteadyPoint now) {
     stuck_at_ = SteadyPoint::max();
   }
   look.next = stuck_at_;
-  if (seen_.overran) return look;
+  if (seen_.overran || pauses_ != 0) return look;
   look_at_budget(now);
   const SteadyPoint last{engine::Duration(last_sign_.load(std::memory_order_relaxed))};
   const engine::Duration patience = std::max(heartbeat_, silence_max_);

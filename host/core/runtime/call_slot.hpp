@@ -39,6 +39,10 @@ class CallSlot {
   /// Any thread: the call is alive.
   void sign_of_life(engine::SteadyPoint now);
 
+  /// Any thread: the call waits for the host until `resume`, which counts for none of its limits.
+  void pause(engine::SteadyPoint now);
+  void resume(engine::SteadyPoint now);
+
   /// Any thread: returns the type of the call, if it has a slow slot and has given no sign of life
   /// after that time.
   [[nodiscard]] std::optional<std::string> type_if_silent_since(engine::SteadyPoint time);
@@ -72,6 +76,8 @@ class CallSlot {
   engine::SteadyPoint budget_ends_at_ = engine::SteadyPoint::max();
   engine::SteadyPoint cpu_look_at_ = engine::SteadyPoint::max();
   plugin::CpuClock cpu_;
+  int pauses_ = 0;  // So many of the call's threads wait for the host.
+  engine::SteadyPoint paused_at_{};
   Seen seen_;
   std::atomic<Ticks> last_sign_{0};
 };

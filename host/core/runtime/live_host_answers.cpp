@@ -15,6 +15,7 @@
 #include "host/core/runtime/sent_event.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
 #include "host/core/runtime/verbs/permit_loan.hpp"
+#include "host/core/values/job_values.hpp"
 #include "model/damage.hpp"
 #include "model/flow.hpp"
 #include "model/submit_child.hpp"
@@ -73,7 +74,7 @@ plugin::ChildNow now_of(const storage::ChildLine& line) {
 
 }  // namespace
 
-/// What the daemon answers to one call, question by question.
+/// What the daemon answers to one call, question by question. The call's ports fill in the outputs.
 class LiveHost::Answers final {
  public:
   Answers(LiveHost& host, const engine::CallRequest& call)
@@ -92,6 +93,7 @@ class LiveHost::Answers final {
       offered.spawns.push_back(
           {.key = std::move(child.key), .definition = std::get<0>(std::move(checked))});
     }
+    offered.spawns = with_stored_parts(std::move(offered.spawns));
     return host_.save(std::move(offered));
   }
 
@@ -182,7 +184,7 @@ class LiveHost::Answers final {
         if (engine::is_name_of_undo(line.key)) continue;
         plugin::ChildNow& child = children.emplace_back(now_of(line));
         if (child.outcome) child.outcome->error.details = {};  // A plugin does not get them.
-        bytes += child.outcome ? child.outcome->output.view().size() : 0;
+        bytes += child.outcome ? engine::whole_size(child.outcome->output.view()) : 0;
         if (bytes >= plugin::TellSettled::bytes_max) return children;
       }
       left = lines.size() < count ? 0 : left - count;
@@ -208,7 +210,22 @@ class LiveHost::Answers final {
     return plugin::create_job_folder(plugin::job_folder_of(host_.settings_.files, call_));
   }
 
+  plugin::WholeOutput operator()(const plugin::TellOutput& wish) const {
+    const auto& outputs = call_.earlier_outputs;
+    const auto found = std::ranges::find(outputs, wish.step, &engine::EarlierOutput::step);
+    return {.json = found == outputs.end() ? text::JsonText() : found->output};
+  }
+
  private:
+  /// The jobs that a checkpoint starts are cut like those of an outcome (Z2).
+  [[nodiscard]] std::vector<engine::Spawn> with_stored_parts(
+      std::vector<engine::Spawn> jobs) const {
+    engine::Outcome started{.kind = engine::OutcomeKind::suspended, .spawns = std::move(jobs)};
+    values::attach_cutter(host_.large_values(), call_, started);
+    if (started.cutter) host_.store_pieces(started.cutter->cut(started));
+    return std::move(started.spawns);
+  }
+
   [[nodiscard]] engine::Sender sender() const {
     return engine::starts_outbox_jobs(call_.type) ? engine::Sender::knows_code
                                                   : engine::Sender::any;

@@ -23,8 +23,9 @@ constexpr engine::Duration worker_may_be_had_after = std::chrono::seconds(1);
 /// What a call may ask of the host, led on to the sink.
 class SinkPorts final : public plugin::CallPorts {
  public:
-  SinkPorts(WorkFloor& floor, const engine::CallRequest& request, CallSlot& slot)
-      : floor_(floor), request_(request), slot_(slot) {
+  SinkPorts(WorkFloor& floor, const engine::CallRequest& request, CallSlot& slot,
+            std::stop_token stop)
+      : floor_(floor), request_(request), slot_(slot), stop_(std::move(stop)) {
     seen_.has_begun_at_checkpoint = !request.checkpoint.empty();
   }
 
@@ -39,6 +40,7 @@ class SinkPorts final : public plugin::CallPorts {
           return blob.kind == engine::StepBlob::Kind::checkpoint && blob.phase == request_.phase;
         });
       }
+      if (floor_.large_values != nullptr) fill(told);
       return told;
     } catch (const engine::DamagedRecord& damage) {
       std::call_once(damage_met_,
@@ -80,12 +82,51 @@ class SinkPorts final : public plugin::CallPorts {
     if (floor_.stream) floor_.stream({request_, chunks_++, chunk});
   }
 
+  std::shared_ptr<void> lease_memory(std::size_t bytes) override {
+    return floor_.large_values == nullptr ? nullptr : lease(floor_.large_values->incoming(), bytes);
+  }
+
   engine::Now now() override { return floor_.clock.now(); }
 
  private:
+  /// A call that is to stop goes on without a lease, because its answer must not be lost.
+  plugin::ByteBudget::Lease lease(plugin::ByteBudget& budget, std::size_t bytes) {
+    if (bytes <= engine::readable_bytes_max) return nullptr;
+    slot_.pause(floor_.clock.steady());
+    plugin::ByteBudget::Lease taken = budget.lease(bytes, stop_);
+    slot_.resume(floor_.clock.steady());
+    floor_.watch.look_by(floor_.clock.steady());
+    return taken;
+  }
+
+  /// Fills in the outputs of earlier steps and of children (Z5).
+  void fill(plugin::HostAnswer& told) {
+    if (auto* own = std::get_if<plugin::WholeOutput>(&told)) own->memory = fill_all({&own->json});
+    std::span<plugin::ChildNow> children;
+    if (auto* list = std::get_if<std::vector<plugin::ChildNow>>(&told)) children = *list;
+    auto* one = std::get_if<std::optional<plugin::ChildNow>>(&told);
+    if (one != nullptr && one->has_value()) children = {&**one, 1};
+    std::vector<text::JsonText*> outputs;
+    for (plugin::ChildNow& child : children) {
+      if (child.outcome) outputs.push_back(&child.outcome->output);
+    }
+    if (!outputs.empty()) children.front().memory = fill_all(outputs);
+  }
+
+  /// A function's turn may hold a lease already, and must not wait for a second one (Z6).
+  plugin::ByteBudget::Lease fill_all(const std::vector<text::JsonText*>& outputs) {
+    std::size_t bytes = 0;
+    for (const text::JsonText* output : outputs) bytes += engine::whole_size(output->view());
+    auto taken = request_.is_function ? nullptr : lease(floor_.large_values->outgoing(), bytes);
+    values::PartReader parts(floor_.large_values->reader(), request_.tenant);
+    for (text::JsonText* output : outputs) *output = parts.filled(*output);
+    return taken;
+  }
+
   WorkFloor& floor_;
   const engine::CallRequest& request_;
   CallSlot& slot_;
+  const std::stop_token stop_;
   engine::SendsSeen seen_;     // A call reads and saves its records one at a time.
   std::once_flag damage_met_;  // A call may ask from several threads.
   std::optional<engine::Outcome> damage_;
@@ -200,7 +241,7 @@ StepCaller::Share WorkPlace::send_ahead(std::span<const engine::CallRequest* con
 
 engine::CallReported WorkPlace::run(const engine::CallRequest& request, plugin::CallsAhead* ahead) {
   counter_.begin(request.type);
-  SinkPorts ports(floor_, request, *slot_);
+  SinkPorts ports(floor_, request, *slot_, stop_);
   auto outcome = ahead ? ahead->next(request, ports, stop_) : std::nullopt;
   // It may have been over before its turn came.
   const auto told = outcome ? outcome->used.ran : std::nullopt;

@@ -125,7 +125,7 @@ class JobText {
                                     .variables = {{"scheduled_at", scheduled_at_},
                                                   {"previous_at", previous_at_},
                                                   {"previous_run_at", previous_run_at_}}};
-    engine::Resolution result = engine::resolve_template(json, document, limits_.args_bytes_max);
+    engine::Resolution result = engine::resolve_template(json, document, limits_.inline_args_max());
     if (const auto* value = std::get_if<text::JsonText>(&result)) return value->text();
     const engine::Error& error = std::get<engine::Error>(result);
     problems.push_back({error.code, pointer + failing_part(found, document),

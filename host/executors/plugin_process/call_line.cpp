@@ -60,9 +60,10 @@ void CallLine::serve() {
   while (true) {
     auto received =
         line_.receive_soon(awake ? awake_for_quick_calls : std::chrono::microseconds::zero());
-    const auto* message = std::get_if<PacketLine::Message>(&received);
+    auto* message = std::get_if<PacketLine::Message>(&received);
     if (message == nullptr) return;
     const ToCall decoded = to_call(message->bytes);
+    message->mapping.reset();
     const auto* calls = std::get_if<RunCalls>(&decoded);
     if (calls == nullptr || !run_all(*calls)) return;
     awake = calls->requests.size() == 1 && calls->requests.front().quick;

@@ -14,10 +14,12 @@
 namespace stepd::contained {
 namespace {
 
-/// A call may send its output, an error's details or an event, and messages; never much more at
-/// once.
-constexpr std::size_t call_bytes_beside =
-    (std::size_t{16} << 20U) + plugin::call_limits::published_bytes_max;
+/// A call may send its output, an error's details or an event, jobs or a function's operations, and
+/// messages; never much more at once.
+std::size_t message_bytes_max(const engine::Limits& limits) {
+  return (4 * std::max(limits.output_bytes_max, limits.args_bytes_max)) +
+         plugin::call_limits::turn_bytes_max + plugin::call_limits::published_bytes_max;
+}
 
 /// The standard streams, the control line, the shared page, and a few for the plugin as a whole.
 constexpr std::uint64_t files_of_process = 8;
@@ -116,8 +118,8 @@ LiveProcess::Line* LiveProcess::open_line() {
   const auto number = free_line_number();
   if (!number) return nullptr;
   auto [ours, theirs] = PacketLine::open();
-  auto line = std::make_unique<Line>(
-      *number, std::move(ours), floor_.settings.limits.output_bytes_max * 4 + call_bytes_beside);
+  auto line =
+      std::make_unique<Line>(*number, std::move(ours), message_bytes_max(floor_.settings.limits));
   // NOLINTNEXTLINE(bugprone-unchecked-optional-access): it is open while calls are admitted
   is_deaf_ = !control_->send_at_once(encode(ToModule(OpenLine{*number})), theirs.number());
   if (is_deaf_) return nullptr;

@@ -37,10 +37,15 @@ class Conversation final {
   [[nodiscard]] std::optional<engine::Outcome> listen() {
     while (true) {
       auto received = seat_.receive(request_.quick);
-      const auto* message = std::get_if<PacketLine::Message>(&received);
+      auto* message = std::get_if<PacketLine::Message>(&received);
       if (message == nullptr) return std::nullopt;
+      auto memory = message->mapping ? ports_.lease_memory(message->bytes.size()) : nullptr;
       FromCall said = from_call(message->bytes);
-      if (auto* ended = std::get_if<Ended>(&said)) return outcome_of(std::move(*ended));
+      message->mapping.reset();
+      if (auto* ended = std::get_if<Ended>(&said)) {
+        ended->outcome.memory = std::move(memory);
+        return outcome_of(std::move(*ended));
+      }
       if (!std::visit([this](auto& one) { return hear(one); }, said)) return std::nullopt;
     }
   }

@@ -68,8 +68,9 @@ inline void fields(Reader& reader, Epoch& epoch) {
   epoch.value = bits.count();
 }
 
-/// Another process has no use for this host's clock, and never runs stepd.flow.
-template <class A, OneOf<SteadyPoint, FlowOutcome> T>
+/// Another process has no use for this host's clock, store and memory, and never runs stepd.flow.
+template <class A,
+          OneOf<SteadyPoint, FlowOutcome, std::shared_ptr<OutcomeCutter>, std::shared_ptr<void>> T>
 void fields(A&, T&) {}
 
 /// What it stands for stays with the host that has checked it; so below.

@@ -36,8 +36,8 @@ bool is_name(std::string_view name, const engine::Limits& limits) {
          is_text(name, std::max(limits.name_bytes_max, engine::Limits{}.name_bytes_max));
 }
 
-bool is_json(std::string_view json, const engine::Limits& limits) {
-  return json.size() <= limits.output_bytes_max && !text::find_fault(json, limits.json_depth_max);
+bool is_json(std::string_view json, std::size_t bytes_max, const engine::Limits& limits) {
+  return json.size() <= bytes_max && !text::find_fault(json, limits.json_depth_max);
 }
 
 /// Those that the code of a step and what runs it can say; the others are the host's to find.
@@ -173,7 +173,7 @@ void require_possible(const plugin::SendEvent& wish, const engine::Limits& limit
   const std::size_t id_bytes_max = limit::names_in_id * engine::Limits{}.name_bytes_max;
   require(!wish.id.empty() && is_text(wish.id, id_bytes_max), "an event of no id");
   require(is_name(wish.key, limits), "an event of no key");
-  require(wish.data.empty() || is_json(wish.data.view(), limits),
+  require(wish.data.empty() || is_json(wish.data.view(), limits.inline_output_max(), limits),
           "an event with data that are none");
 }
 
@@ -195,15 +195,16 @@ void require_possible(const engine::Outcome& outcome, const engine::CallRequest&
   const OutcomeKind kind = outcome.kind;
   const bool goes_on = kind == OutcomeKind::succeeded || kind == OutcomeKind::suspended;
   require(may_be_said(kind), "an outcome that no call has");
-  require(outcome.output.empty() ||
-              (kind == OutcomeKind::succeeded && is_json(outcome.output.view(), limits)),
-          "an output that cannot be kept");
+  require(
+      outcome.output.empty() || (kind == OutcomeKind::succeeded &&
+                                 is_json(outcome.output.view(), limits.output_bytes_max, limits)),
+      "an output that cannot be kept");
   const engine::Error& error = outcome.error;
   require(is_text(error.code, 2 * limit::code_bytes_max) &&
               is_text(error.message, 2 * limit::message_bytes_max + words_around),
           "an error that nobody can read");
   require(error.details.empty() ||
-              (is_json(error.details.view(), limits) &&
+              (is_json(error.details.view(), limits.inline_output_max(), limits) &&
                plugin::is_json_object(error.details.view(), limits.json_depth_max)),
           "details of an error that cannot be kept");
   require(!outcome.no_effect || kind == OutcomeKind::retry, "no_effect with no retry");
@@ -224,7 +225,7 @@ void require_possible(const engine::Outcome& outcome, const engine::CallRequest&
   require_possible(outcome.messages, limits);
   require_possible(outcome.timeouts, request.timeouts, limits);
   request.handles_letters ? require_possible_of_saga(outcome) : require_possible_of_step(outcome);
-  require(!outcome.checkpoint || outcome.checkpoint->size() <= limits.output_bytes_max,
+  require(!outcome.checkpoint || outcome.checkpoint->size() <= limits.inline_output_max(),
           "a checkpoint that is too large");
   require(outcome.turn.empty() ||
               (request.is_function && outcome.turn.view().size() <= limit::turn_bytes_max &&

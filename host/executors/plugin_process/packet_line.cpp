@@ -25,8 +25,6 @@ constexpr char here = 'h';
 constexpr char in_file = 'f';
 
 constexpr std::size_t packet_bytes_max = std::size_t{64} << 10U;
-/// Room that is kept from one message to the next.
-constexpr std::size_t kept_bytes_max = std::size_t{1} << 20U;
 constexpr int seals = F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_SEAL;
 
 [[noreturn]] void fail(const char* what) {
@@ -199,11 +197,11 @@ PacketLine::Received PacketLine::received(Arrival& arrival) {
   const std::string_view rest(packet_.data() + 1, static_cast<std::size_t>(length) - 1);
   if (packet_[0] == here) return Message{rest, std::move(file)};
   if (packet_[0] != in_file || !rest.empty()) throw BadMessage("a packet is of no known kind");
-  return Message{read_file(file), {}};
+  return mapped(file);
 }
 
-/// Copied, so that nothing that happens to the file later can be felt here.
-std::string_view PacketLine::read_file(const FileDescriptor& file) {
+/// The seals keep the sender from changing or shortening the file.
+PacketLine::Message PacketLine::mapped(const FileDescriptor& file) const {
   struct stat facts {};
   const int sealed_as = file.is_open() ? ::fcntl(file.number(), F_GET_SEALS) : 0;
   const bool sealed = sealed_as >= 0 && (sealed_as & seals) == seals;
@@ -214,17 +212,12 @@ std::string_view PacketLine::read_file(const FileDescriptor& file) {
   if (size > bytes_max_) {
     throw BadMessage("a message of " + std::to_string(size) + " bytes is too large");
   }
-  if (large_.capacity() > kept_bytes_max) large_ = {};
-  large_.resize(size);
-  std::size_t read = 0;
-  while (read < size) {
-    const ssize_t length =
-        ::pread(file.number(), large_.data() + read, size - read, static_cast<off_t>(read));
-    if (length < 0 && errno == EINTR) continue;
-    if (length <= 0) throw BadMessage("a message cannot be read");
-    read += static_cast<std::size_t>(length);
-  }
-  return large_;
+  if (size == 0) throw BadMessage("a message cannot be read");
+  void* const begin = ::mmap(nullptr, size, PROT_READ, MAP_PRIVATE, file.number(), 0);
+  if (begin == MAP_FAILED) fail("cannot map a memory file");
+  return {.bytes = {static_cast<const char*>(begin), size},
+          .file = {},
+          .mapping = {begin, [size](void* pages) { ::munmap(pages, size); }}};
 }
 
 }  // namespace stepd::contained

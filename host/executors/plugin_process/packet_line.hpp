@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <limits>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -41,8 +42,9 @@ class PacketLine final {
   void set_bytes_max(std::size_t bytes_max) { bytes_max_ = bytes_max; }
 
   struct Message {
-    std::string_view bytes;  // until the next one is received
+    std::string_view bytes;  // while this lives, and until the next one is received
     plugin::FileDescriptor file;
+    std::shared_ptr<void> mapping{};  // A memory file is mapped, and not read before it is used.
   };
   enum class Silence : std::uint8_t { closed, timed_out };
   using Received = std::variant<Message, Silence>;
@@ -61,12 +63,11 @@ class PacketLine final {
  private:
   class Arrival;
   [[nodiscard]] Received received(Arrival& arrival);
-  [[nodiscard]] std::string_view read_file(const plugin::FileDescriptor& file);
+  [[nodiscard]] Message mapped(const plugin::FileDescriptor& file) const;
 
   plugin::FileDescriptor socket_;
   std::size_t bytes_max_;
   std::vector<char> packet_;  // made when something is first received
-  std::string large_;
 };
 
 }  // namespace stepd::contained

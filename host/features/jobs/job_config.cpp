@@ -3,18 +3,46 @@
 namespace stepd::daemon {
 namespace {
 
+using engine::Limits;
 using engine::PolicyDefaults;
 using engine::RetryPolicy;
 
+/// A stated size also holds for what is never stored in parts (Z7). So the default is printed as a
+/// comment.
+Key<Limits> size_key(const std::string& name, std::size_t Limits::*size,
+                     std::size_t Limits::*inline_size) {
+  const auto read = [=](TomlReader& at, std::string_view key, Limits& limits) {
+    constexpr std::int64_t gibibyte = 1LL << 30U;
+    if (const auto bytes = at.number(key, {1, gibibyte})) {
+      limits.*size = limits.*inline_size = static_cast<std::size_t>(*bytes);
+    }
+  };
+  const auto show = [=](const Limits& limits, Setting& key) {
+    if (limits.*size == limits.*inline_size) {
+      key.value = limits.*size;
+    } else {
+      key.lines = "# " + name + " = " + std::to_string(limits.*size) + ", and " +
+                  std::to_string(limits.*inline_size) + " for values that are stored whole\n";
+    }
+  };
+  return {name, read, show};
+}
+
+/// The hosts compare an unstated size as 1 MiB, which is what their store has on record for it.
+void share_limits(Config& shared, const Config& own) {
+  shared.limits = own.limits;
+  shared.limits.args_bytes_max = own.limits.inline_args_bytes_max;
+  shared.limits.output_bytes_max = own.limits.inline_output_bytes_max;
+}
+
 Key<Config> limits_table() {
-  using engine::Limits;
-  constexpr std::int64_t gibibyte = 1LL << 30U;
-  return key_table("limits", &Config::limits,
-                   {{"args_bytes_max", &Limits::args_bytes_max, between(1, gibibyte)},
-                    {"output_bytes_max", &Limits::output_bytes_max, between(1, gibibyte)},
-                    {"steps_max", &Limits::steps_max, between(1, 1'000'000)},
-                    {"json_depth_max", &Limits::json_depth_max, between(1, 1000)},
-                    {"name_bytes_max", &Limits::name_bytes_max, between(1, 10'000)}});
+  return key_table(
+      "limits", &Config::limits,
+      {size_key("args_bytes_max", &Limits::args_bytes_max, &Limits::inline_args_bytes_max),
+       size_key("output_bytes_max", &Limits::output_bytes_max, &Limits::inline_output_bytes_max),
+       {"steps_max", &Limits::steps_max, between(1, 1'000'000)},
+       {"json_depth_max", &Limits::json_depth_max, between(1, 1000)},
+       {"name_bytes_max", &Limits::name_bytes_max, between(1, 10'000)}});
 }
 
 /// A stated number also holds for deliveries (A15).
@@ -61,7 +89,7 @@ Key<Config> budget_tables() {
 }  // namespace
 
 Keys<Config> job_keys() {
-  return {limits_table().shared(), retry_tables().shared(), budget_tables()};
+  return {limits_table().shared(share_limits), retry_tables().shared(), budget_tables()};
 }
 
 }  // namespace stepd::daemon

@@ -92,7 +92,8 @@ namespace {
 
 /// A credential plugin of kubectl learns from this variable that it cannot prompt.
 [[nodiscard]] program::Command command_of(const ConnectionSettings& settings) {
-  program::Command command{.run = settings.command};
+  constexpr std::int64_t answer_bytes_max = 524'288;
+  program::Command command{.run = settings.command, .output_bytes_max = answer_bytes_max};
   if (settings.login == Login::aws) return command;
   command.environment["KUBERNETES_EXEC_INFO"] =
       R"({"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential",)"

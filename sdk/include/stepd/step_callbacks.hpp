@@ -265,8 +265,8 @@ STEPD_INLINE void set_output(stepd_context& call, const std::string& text) {
   const auto status = call.host->set_output(&call, borrowed(text));
   if (status == STEPD_FENCED) throw CallOver{};
   if (status == STEPD_TOO_BIG) {
-    report(call, {"output_too_big", "the output of " + std::to_string(text.size()) +
-                                        " bytes is over the host's limit"});
+    report(call, {"output_too_large", "the output of " + std::to_string(text.size()) +
+                                          " bytes is over the host's limit"});
   }
 }
 

@@ -142,7 +142,7 @@ class WorkflowCall final {
     const auto names = replay_.new_names();
     throw Retry{"bad_operation",
                 "the host refuses the operations" + (names.empty() ? "" : " from " + names[0]) +
-                    "; keep their arguments under 16 MiB together, and their names in UTF-8"};
+                    "; keep their arguments under 64 MiB, and their names in UTF-8"};
   }
 
   /// Only the four errors below are permanent; anything else is a bug. Call it in a catch block.

@@ -35,7 +35,7 @@ export interface Daemon {
  */
 export function startDaemon(options?: DaemonOptions): Promise<Daemon>;
 
-/** The kits refuse values beyond these. Both default to 1 MiB. */
+/** The kits refuse values beyond these. Both default to 64 MiB. */
 export interface KitLimits {
   args_bytes_max?: number;
   output_bytes_max?: number;

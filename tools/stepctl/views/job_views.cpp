@@ -276,10 +276,13 @@ std::vector<std::string> commands_by_path(const std::string& id, const api::WhyR
   commands.push_back("job resolve " + place + " --reason TEXT " +
                      (undoes ? "--undone" : "[--output JSON | --none]"));
   commands.push_back("job skip " + place + " --reason TEXT");
-  const auto abandons = [](const std::string& request) { return request.ends_with(":abandon"); };
-  if (std::ranges::any_of(items_of(reason.next), abandons)) {
-    commands.push_back("job abandon " + place + " --reason TEXT");
-  }
+  const auto offers = [&reason](std::string_view verb) {
+    return std::ranges::any_of(items_of(reason.next), [verb](const std::string& request) {
+      return request.ends_with(verb);
+    });
+  };
+  if (offers(":abandon")) commands.push_back("job abandon " + place + " --reason TEXT");
+  if (offers(":resolve") && !offers(":retry")) commands.erase(commands.begin());
   return commands;
 }
 
@@ -296,7 +299,9 @@ std::string parked_hint(const Session& session, const api::Job& job) {
       // NOLINTNEXTLINE(performance-inefficient-string-concatenation): a few short lines
       text += "  " + session.command("job " + verb + " " + place + flags) + "\n";
     };
-    offer("retry", "");
+    // The step has had its effect, which a retry would repeat.
+    const bool is_too_large = step.error && step.error->code == "output_too_large";
+    if (!is_too_large || is_instance || undoes || is_function(step)) offer("retry", "");
     if (!is_instance) {
       const std::string truth = is_function(step) ? "[--output JSON]" : "[--output JSON | --none]";
       offer("resolve", " --reason TEXT " + (undoes ? "--undone" : truth));

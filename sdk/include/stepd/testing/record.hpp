@@ -93,13 +93,13 @@ struct Surroundings {
   std::map<std::string, std::string, std::less<>> configuration;    // strings bare, all else JSON
   std::map<std::string, std::string, std::less<>> earlier_outputs;  // JSON, by step
   std::optional<std::chrono::milliseconds> stop_after;  // how long a call runs undisturbed
-  std::size_t text_max = 1'048'576;                     // bytes of an output, checkpoint or memo
+  std::size_t text_max = 64U << 20U;  // bytes of an output, and up to 1 MiB of a checkpoint or memo
   std::string execute_key{};       // If it is empty, it is made from the job's and the step's id.
   std::string outermost_job_id{};  // If it is empty, the step does not run in a body.
   bool retries = true;  // If it is false, Rehearsal::run returns after each failed attempt.
-  std::size_t args_bytes_max = 1'048'576;  // Larger arguments throw std::length_error.
-  std::string first_job_id{};              // If it is empty, the job has not been resumed.
-  JobFiles files{};                        // All calls and runs of a test share this folder.
+  std::size_t args_bytes_max = 64U << 20U;  // Larger arguments throw std::length_error.
+  std::string first_job_id{};               // If it is empty, the job has not been resumed.
+  JobFiles files{};                         // All calls and runs of a test share this folder.
 };
 
 /// What the step logged at once.

@@ -217,16 +217,20 @@ class RehearsedCall final : public stepd_context {
     return &stage_.record.of(static_cast<Phase>(phase));
   }
 
+  /// Checkpoints, memos and messages have a lower limit than outputs.
+  [[nodiscard]] bool is_too_large_to_record(stepd_str bytes) const {
+    return bytes.len > std::min<std::size_t>(stage_.surroundings.text_max, 1U << 20U);
+  }
   [[nodiscard]] stepd_status save_memo(stepd_str key, stepd_str bytes) {
     if (mail_.is_saga()) return STEPD_INVALID;
-    if (bytes.len > stage_.surroundings.text_max) return STEPD_TOO_BIG;
+    if (is_too_large_to_record(bytes)) return STEPD_TOO_BIG;
     const auto [at, is_first] =
         stage_.record.of(phase_).memos.emplace(text_of(key), text_of(bytes));
     return is_first ? STEPD_OK : STEPD_NONE;
   }
   [[nodiscard]] stepd_status save_checkpoint(stepd_str bytes) {
     if (mail_.is_saga()) return STEPD_INVALID;
-    if (bytes.len > stage_.surroundings.text_max) return STEPD_TOO_BIG;
+    if (is_too_large_to_record(bytes)) return STEPD_TOO_BIG;
     stage_.record.of(phase_).checkpoint = text_of(bytes);
     checkpoint_.reset();
     commit_sends();
@@ -263,7 +267,7 @@ class RehearsedCall final : public stepd_context {
     return STEPD_OK;
   }
   [[nodiscard]] stepd_status take_workflow_answer(stepd_str json) {
-    constexpr std::size_t bytes_max = 16U << 20U;
+    constexpr std::size_t bytes_max = 144U << 20U;
     constexpr std::size_t depth_max = 1000;
     if (!stage_.record.turn) return STEPD_INVALID;
     if (json.len > bytes_max) return STEPD_TOO_BIG;
@@ -338,7 +342,7 @@ class RehearsedCall final : public stepd_context {
     return lend_if(mail_.told(stage_.record.now), json);
   }
   [[nodiscard]] stepd_status publish(const stepd_message& message, stepd_str* refusal) {
-    if (message.body_json.len > stage_.surroundings.text_max || mail_.is_full()) {
+    if (is_too_large_to_record(message.body_json) || mail_.is_full()) {
       return STEPD_TOO_BIG;
     }
     const std::string fault =

@@ -34,4 +34,11 @@ inline void check_output_size(std::size_t bytes, std::string_view owner,
                   around.text_max, "text_max");
 }
 
+/// Throws std::length_error if stepd would park a function whose results have this size.
+inline void check_history_size(std::size_t bytes, const std::string& function) {
+  if (bytes <= std::size_t{256} << 20U) return;
+  throw std::length_error("the results of the operations of " + function +
+                          " have more than 256 MiB: divide the function into sub-workflows");
+}
+
 }  // namespace stepd::detail

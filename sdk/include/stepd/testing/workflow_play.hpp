@@ -102,6 +102,7 @@ class WorkflowPlay final {
     std::vector<Body*> settled;
     std::vector<AskedOperation> deferred;
     std::vector<std::size_t> unread;
+    std::size_t results_bytes = 0;
     bool is_ordered = true;  // No result has arrived while several operations were open.
     bool is_long = false;    // It has more than 1,000 operations.
 
@@ -480,6 +481,8 @@ class WorkflowPlay final {
     for (const Body* other : parent.operations) parent.is_ordered &= other->stage == Stage::settled;
     parent.has_doubtful_operation |= result.state == "in_doubt";
     parent.settled.push_back(&body);
+    if (body.ending.output) parent.results_bytes += body.ending.output->size();
+    check_history_size(parent.results_bytes, parent.turn.step_type);
     result.operation = body.path.back();
     result.at_ms = now_.time_since_epoch().count();
     parent.turn.workflow.results.push_back(std::move(result));

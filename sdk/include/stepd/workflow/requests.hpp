@@ -349,14 +349,15 @@ class FlowRequests final {
 
   void check_submit(const std::string& name, const OperationArguments& job,
                     const std::string& settings) {
-    constexpr std::size_t bytes_max = 1U << 20U;
+    constexpr std::size_t bytes_max = 64U << 20U;
     if (!settings.empty())
       refuse("operation " + name + " takes no option but id; set the others in the job");
     if (job.has_secrets()) {
       refuse("operation " + name + " contains flow.secret(); let the new job name its own secrets");
     }
     if (job.text().size() > bytes_max) {
-      refuse("the job of operation " + name + " has more than 1 MiB; pass a reference to its data");
+      refuse("the job of operation " + name +
+             " has more than 64 MiB; pass a reference to its data");
     }
   }
 

@@ -46,6 +46,7 @@ class FunctionRun {
   #hasEnded = false;
   #hasOverlaps = false;
   #open = 0;
+  #resultsBytes = 0;
   #world;
   #run;
   #execution;
@@ -136,6 +137,8 @@ class FunctionRun {
     if (this.#hasEnded) return;
     const { workflow } = this.exported;
     workflow.results = results;
+    this.#resultsBytes =
+      this.#world.limits.historyBytes(this.#resultsBytes, results, this.exported.step_type);
     if (workflow.operations >= (this.#world.setup.continueAfter ?? CONTINUE_AFTER)) {
       workflow.should_continue = true;
     }

@@ -6,7 +6,8 @@ const { checkOptions } = require("../options.js");
 const { encode } = require("../transport.js");
 const { WorkflowBug } = require("../workflow/errors.js");
 
-const DAEMON_LIMITS = { args_bytes_max: 1 << 20, output_bytes_max: 1 << 20 };
+const DAEMON_LIMITS = { args_bytes_max: 64 << 20, output_bytes_max: 64 << 20 };
+const HISTORY_BYTES_MAX = 256 << 20;
 
 class Limits {
   #bytes;
@@ -30,6 +31,17 @@ class Limits {
   checkOutput(output, owner) {
     const excess = this.#excess(output, "output_bytes_max");
     if (excess) throw new WorkflowBug(`the output of ${owner} has ${excess}`);
+  }
+
+  /**
+   * Returns the size of a function's results with these new ones, if stepd allows it.
+   * @type {(before: number, results: unknown[], owner: string) => number}
+   */
+  historyBytes(before, results, owner) {
+    const size = before + Buffer.byteLength(encode(results));
+    if (size <= HISTORY_BYTES_MAX) return size;
+    throw new WorkflowBug(`the results of the operations of ${owner} have more than 256 MiB: `
+      + "divide the work among sub-workflows");
   }
 
   /** @param {any} job It throws the error that a client gets from stepd. */

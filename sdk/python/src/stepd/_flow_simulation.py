@@ -18,6 +18,7 @@ from ._flow_operation import PERMANENT
 from ._flow_replay import Replay
 from ._flow_warnings import failure_text
 from ._flow_watch import watching
+from ._kit_limits import history_bytes
 from ._steps_call import Channel
 from ._steps_outcomes import Outcome, Refused
 from ._steps_registry import Registry
@@ -382,7 +383,7 @@ class Function:
         self.numbered: list[Body] = []
         self._succeeded: list[Body] = []
         self._results: list[Json] = []
-        self._seen = self._committed = 0
+        self._seen = self._committed = self._results_bytes = 0
         #: The last turn, as `stepctl job operations` would print it.
         self.history: Json = {}
         self.values: Json = {}
@@ -403,6 +404,8 @@ class Function:
             "instance": self._simulation.instance}
         if len(self.numbered) >= self._simulation.continue_after:
             turn["should_continue"] = True
+        self._results_bytes = history_bytes(self._results_bytes, turn["results"],
+                                            self._workflow._type)
         answer = take_turn(self.replay, turn, self._simulation.caller.registry)
         if (answer["outcome"] != "suspended" or self._seen < _REPLAYS_MAX
                 or self._seen.bit_count() == 1):

@@ -7,7 +7,16 @@ from . import errors
 from ._flow_errors import WorkflowBug
 from ._transport import encode
 
-_DAEMON_LIMITS = {"args_bytes_max": 1 << 20, "output_bytes_max": 1 << 20}
+_DAEMON_LIMITS = {"args_bytes_max": 64 << 20, "output_bytes_max": 64 << 20}
+_HISTORY_BYTES_MAX = 256 << 20
+
+
+def history_bytes(before: int, results: list[Any], owner: str) -> int:
+    """Returns the size of a function's results with these new ones, if stepd allows it."""
+    if (size := before + len(encode(results))) > _HISTORY_BYTES_MAX:
+        raise WorkflowBug(f"the results of the operations of {owner} have more than 256 MiB: "
+                          "divide the work among sub-workflows")
+    return size
 
 
 class Limits:
