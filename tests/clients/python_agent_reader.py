@@ -1,7 +1,7 @@
 """An agent whose mock model reads forty pages of 300 kB and looks at a photo."""
 
+import asyncio
 import random
-import time
 from pathlib import Path
 
 import stepd
@@ -31,11 +31,11 @@ agent = Agent(FunctionModel(respond), name="reader", capabilities=[StepdDurabili
 
 
 @agent.tool_plain
-def read(number: int) -> str:
+async def read(number: int) -> str:
     with open("effects", "a", encoding="utf-8") as file:
         print(number, file=file)
     while number == PAGES // 2 and not Path("released").exists():
-        time.sleep(0.05)
+        await asyncio.sleep(0.05)
     return page_text(number)
 
 

@@ -1,8 +1,8 @@
 """The worker of large_values_test.py."""
 
+import asyncio
 import os
 import random
-import time
 
 from stepd import Flow, Worker
 
@@ -16,14 +16,14 @@ def noise(seed, size):
 
 @worker.step("app.make")
 def make(size: int, rows: int = 0) -> dict:
-    return {"count": rows, "text": noise(size, size),
-            "rows": [{"id": row, "pad": noise(row, 60_000 if row % 2 else 30)} for row in range(rows)]}
+    listed = [{"id": row, "pad": noise(row, 60_000 if row % 2 else 30)} for row in range(rows)]
+    return {"count": rows, "text": noise(size, size), "rows": listed}
 
 
 @worker.step("app.echo")
-def echo(value: object) -> dict:
+async def echo(value: object) -> dict:
     while os.path.exists("hold"):
-        time.sleep(0.05)
+        await asyncio.sleep(0.05)
     return {"value": value}
 
 

@@ -74,7 +74,8 @@ def _(daemon):
 def _(daemon):
     with running(daemon):
         before = stored_bytes(daemon)
-        require(len(output_of(daemon, ("app.hasty", {"size": 2_000_000}))) == 2_000_000, "cut short")
+        text = output_of(daemon, ("app.hasty", {"size": 2_000_000}))
+        require(len(text) == 2_000_000, len(text))
         grown = stored_bytes(daemon) - before
         require(grown < 2_600_000, f"the store has grown by {grown} bytes")
 
@@ -107,6 +108,15 @@ def _(daemon):
                    wait_for_state(daemon, job, *ENDS)["error"]["message"])
 
 
+@case("Z4 Z7: a stated limit lets expressions read as much",
+      config="[limits]\nargs_bytes_max = 4000000\n")
+def _(daemon):
+    daemon.start()
+    job = {"args": {"text": "t" * 1_500_000}, "steps": [step("it", "demo.noop")],
+           "output": cel("size(args.text)")}
+    require(output_of(daemon, job) == 1_500_000, "the size is wrong")
+
+
 @case("Z4: the key of a queue and a tag read large arguments")
 def _(daemon):
     daemon.start()
@@ -120,13 +130,24 @@ def _(daemon):
     require(daemon.get(f"/v1/jobs/{job}")["tags"]["last"] == "s3999", "the tag is missing")
 
 
+@case("Z3: a repeated submit stores nothing")
+def _(daemon):
+    daemon.start()
+    job = {"key": "once", "args": {"text": os.urandom(500_000).hex()},
+           "steps": [step("it", "demo.noop")]}
+    first = wait_for_state(daemon, submit(daemon, job), "succeeded")["id"]
+    before = stored_bytes(daemon)
+    require(submit(daemon, job) == first, "the key names another job")
+    require(stored_bytes(daemon) - before < 200_000, "the arguments were stored again")
+
+
 @case("Z5 Z6: a plugin gets whole arguments that fit its schema")
 def _(daemon):
     daemon.start()
     name = "n" * 2_000_000
     greet = step("greet", "demo.greet", {"name": {"$ref": "/args/name"}})
-    require(output_of(daemon, {"args": {"name": name}, "steps": [greet]}) == {"text": f"hello {name}"},
-            "the name has changed")
+    greeting = output_of(daemon, {"args": {"name": name}, "steps": [greet]})
+    require(greeting == {"text": f"hello {name}"}, "the name has changed")
 
     job = submit(daemon, {"args": {"names": list(range(20_000))}, "steps": [
         {"id": "list", "output": {"$ref": "/args/names"}},

@@ -24,7 +24,8 @@ def start_with_relay(daemon: Daemon) -> None:
 
 
 def result_of(daemon: Daemon, *steps: object) -> Any:
-    ended = wait_for_state(daemon, submit(daemon, {"steps": steps}), "succeeded", "failed", "parked")
+    job = submit(daemon, {"steps": steps})
+    ended = wait_for_state(daemon, job, "succeeded", "failed", "parked")
     require(ended["state"] == "succeeded", [each["error"] for each in ended["steps"]])
     return ended["output"]
 

@@ -61,7 +61,8 @@ def stored_bytes(daemon):
     """Returns the size of the store's data, without a write-ahead log and free pages."""
     if on_postgres():
         return int(_server.sql("SELECT pg_database_size(current_database())"))
-    with contextlib.closing(sqlite3.connect(f"file:{daemon.state}/stepd.db?mode=ro", uri=True)) as db:
+    address = f"file:{daemon.state}/stepd.db?mode=ro"
+    with contextlib.closing(sqlite3.connect(address, uri=True)) as db:
         pages, free, size = (db.execute(f"PRAGMA {name}").fetchone()[0]
                              for name in ("page_count", "freelist_count", "page_size"))
     return (pages - free) * size

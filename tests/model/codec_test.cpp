@@ -45,7 +45,7 @@ TEST_CASE("every kind of journal entry reads back as it was written") {
   }
 }
 
-TEST_CASE("O4, D8, H3, H9: an entry without a tag is stored as the verb that 1.4.0 writes") {
+TEST_CASE("O4 D8 H3 H9: an entry without a tag is stored as the verb that 1.4.0 writes") {
   using namespace std::string_literals;
   // A row has its format, the count of its entries and the tag of a verb. The verb, request id,
   // actor, reason, optional step and content hash follow.

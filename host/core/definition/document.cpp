@@ -58,7 +58,9 @@ class Bindings {
         name == "steps" ? steps_ : document_.variable(name, name == "job" ? job_ : tenant_);
     if (document_.parts == nullptr || !text::has_stand_in(value)) return value;
     const auto [known, is_new] = opened_.try_emplace(std::string(name));
-    if (is_new) known->second = opened(value, reads_of_variable(name), *document_.parts);
+    if (is_new)
+      known->second =
+          opened(value, reads_of_variable(name), *document_.parts, expression::cost_max);
     return known->second;
   }
 

@@ -134,6 +134,13 @@ std::size_t large_bytes_of(const JobState& job, StepIndex step, const Entries& e
   return counts ? bytes : 0;
 }
 
+/// Returns the database that the step asks about its job's transaction, if it does (P4).
+std::string begin_check(const JobDefinition& job, StepIndex step, CheckPace& checks) {
+  if (!job.transaction || transaction_of(job) != step) return {};
+  checks.begun(job.transaction->database);
+  return job.transaction->database;
+}
+
 bool has_running_call(std::span<const CallTable::Call> calls, StepIndex step) {
   return std::ranges::any_of(calls, [step](const CallTable::Call& call) {
     return call.track.step == step && !call.track.is_over();
@@ -285,11 +292,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   if (tenants.quotas()) quotas.update(*active.tenant);
   if (lanes.taken() > host.settings.calls_max + lanes.slots_added())
     checks.give_way(host.now.steady);
-  std::string database;
-  if (definition.transaction && transaction_of(definition) == step) {
-    database = definition.transaction->database;
-    checks.begun(database);
-  }
+  std::string database = begin_check(definition, step, checks);
   const bool is_busy = workers.has_waiting() || (slot.type != nullptr && slot.type->is_behind) ||
                        jobs.touched().size() > early_turn_jobs_max;
   const bool is_early = !has_permit && !is_busy && may_start_early(active, *request, calls);

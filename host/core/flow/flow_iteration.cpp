@@ -62,8 +62,8 @@ bool may_read_now(const engine::Branch& branch) {
 }
 
 /// Gives a sub-workflow its arguments; absent if they fit.
-std::optional<Error> bind(const FlowCall& call, JobDefinition& workflow, Resolution args,
-                          engine::PartSource& parts) {
+std::optional<Error> bind_workflow(const FlowCall& call, JobDefinition& workflow, Resolution args,
+                                   engine::PartSource& parts) {
   if (auto* error = std::get_if<Error>(&args)) return std::move(*error);
   auto& json = std::get<text::JsonText>(args);
   const std::size_t bytes = engine::whole_size(json.view());
@@ -280,7 +280,7 @@ Iterations::Run Iterations::start(const Body& body, const std::string& key,
   }
   if (body.form == Body::Form::workflow) {
     Resolution args = resolve_template(body.args.view(), present, call_.limits.args_bytes_max);
-    if (auto error = bind(call_, *child, std::move(args), parts_))
+    if (auto error = bind_workflow(call_, *child, std::move(args), parts_))
       return {Iteration::Failed{*std::move(error), true}};
   } else {
     give_scope(*child, body, document);

@@ -229,6 +229,13 @@ std::optional<std::string> LiveHost::write_obstacle() const {
 
 std::optional<std::string> LiveHost::prepare_submits(std::span<JobOffer> offers) {
   if (const auto obstacle = write_obstacle()) return "not recorded: " + *obstacle;
+  const Retention kept = retention();
+  for (JobOffer& offer : offers) {
+    if (offer.key) {
+      offer.key->kept_after_success = std::max(kept.keys, kept.succeeded);
+      offer.key->kept_otherwise = std::max(kept.keys, kept.unsuccessful);
+    }
+  }
   try {
     if (log_ && std::ranges::any_of(offers, names_a_queue)) learn_queues();
     cut_large_values(offers);
@@ -241,14 +248,9 @@ std::optional<std::string> LiveHost::prepare_submits(std::span<JobOffer> offers)
 /// The ticket is opened before: whoever gives up on questions afterwards finds it.
 bool LiveHost::enqueue(std::span<JobOffer> offers, engine::ReplyToken first) {
   if (refusing_.load()) return false;
-  const Retention kept = retention();
   return inbox_.put_when_room([&](EngineMail& mail) {
     auto token = first;
     for (auto& offer : offers) {
-      if (offer.key) {
-        offer.key->kept_after_success = std::max(kept.keys, kept.succeeded);
-        offer.key->kept_otherwise = std::max(kept.keys, kept.unsuccessful);
-      }
       mail.events.emplace_back(engine::Submission{.reply = token++,
                                                   .definition = std::move(offer.definition),
                                                   .encoded = std::move(offer.encoded),

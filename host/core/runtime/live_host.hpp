@@ -312,7 +312,7 @@ class LiveHost final : public Host, public AttemptSink {
   std::unique_ptr<Committer> committer_;
   std::unique_ptr<EngineThread> engine_;
   std::atomic<bool> has_engine_{false};  // The committer starts first, and must wait for this.
-  values::LargeValues large_values_{at_.reader};
+  values::LargeValues large_values_{at_.reader, settings_.engine.limits};
   ValueWriter value_writer_{surroundings_of_value_writer()};
 };
 

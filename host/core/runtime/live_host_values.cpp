@@ -29,7 +29,10 @@ void LiveHost::cut_large_values(std::span<JobOffer> offers) {
     values::PartReader parts(at_.reader, job->tenant);
     values::JobCutter cutter(large_values_, parts, job->tenant);
     cutter.cut(*job);
-    std::ranges::move(cutter.take_pieces(), std::back_inserter(pieces));
+    // The store refuses a job whose pieces are missing, should its key be free after all.
+    const bool is_repeated =
+        offer.key && at_.reader.job_of_key(job->tenant, *offer.key, at_.clock.now().wall);
+    if (!is_repeated) std::ranges::move(cutter.take_pieces(), std::back_inserter(pieces));
     offer.encoded = engine::encode(*job);
     offer.definition = std::move(job);
   }

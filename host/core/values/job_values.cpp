@@ -78,7 +78,7 @@ void JobCutter::cut(JobDefinition& job) {
   if (!has_large_values(job)) return;
   const ValueReads reads = engine::reads_of(job, reads_of_arguments());
   if (!job.message) job.args = cut_value(job.args, {.reads = reads.find("args")});
-  if (!job.scope.empty()) job.scope = text::JsonText(opened(job.scope.view(), reads, parts_));
+  job.scope = text::JsonText(opened(job.scope.view(), reads, parts_, shared_.readable_bytes()));
   cut_steps(job);
   if (!job.origin || !job.origin->resumption || job.origin->resumption->entries.empty()) return;
   auto entries = engine::decode_entries(job.origin->resumption->entries);
@@ -124,9 +124,10 @@ text::JsonText JobCutter::cut_output(const text::JsonText& output, const JobDefi
   return cut_value(output, {.reads = reads_of_output(reads, job.steps[step])});
 }
 
-text::JsonText JobCutter::cut_value(text::JsonText json, const CutRules& rules) {
+text::JsonText JobCutter::cut_value(text::JsonText json, CutRules rules) {
+  rules.readable_bytes = shared_.readable_bytes();
   if (rules.reads != nullptr && text::has_stand_in(json.view())) {
-    json = text::JsonText(opened(json.view(), *rules.reads, parts_));
+    json = text::JsonText(opened(json.view(), *rules.reads, parts_, rules.readable_bytes));
   }
   return with_stand_ins(json, rules, std::bind_front(&JobCutter::keep, this));
 }

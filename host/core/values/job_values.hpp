@@ -43,7 +43,7 @@ class JobCutter {
 
  private:
   void cut_steps(engine::JobDefinition& job);
-  [[nodiscard]] text::JsonText cut_value(text::JsonText json, const CutRules& rules);
+  [[nodiscard]] text::JsonText cut_value(text::JsonText json, CutRules rules);
   [[nodiscard]] engine::StandIn keep(std::string part, engine::StandIn described);
   [[nodiscard]] const engine::ValueReads& reads_of_arguments();
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -15,9 +16,14 @@ namespace stepd::values {
 class LargeValues {
  public:
   /// The reader is borrowed.
-  explicit LargeValues(storage::Reader& reader) : reader_(reader) {}
+  explicit LargeValues(storage::Reader& reader, const engine::Limits& limits = {})
+      : reader_(reader),
+        readable_bytes_(std::max(
+            {engine::readable_bytes_max, limits.inline_args_max(), limits.inline_output_max()})) {}
 
   [[nodiscard]] storage::Reader& reader() const { return reader_; }
+  /// Expressions can look into values of this size, which a stated limit raises (Z4).
+  [[nodiscard]] std::size_t readable_bytes() const { return readable_bytes_; }
 
   /// A value of more than `readable_bytes_max` leases its size from this before it is received, and
   /// until it is stored (Z6).
@@ -33,6 +39,7 @@ class LargeValues {
   static constexpr std::size_t budget_bytes = std::size_t{64} << 20U;
 
   storage::Reader& reader_;
+  const std::size_t readable_bytes_;
   plugin::ByteBudget incoming_{budget_bytes};
   plugin::ByteBudget outgoing_{budget_bytes};
   std::mutex mutex_;  // It guards the reads and the revision of the definitions that they are from.

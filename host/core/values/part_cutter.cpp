@@ -44,7 +44,7 @@ class CutPass {
     using Kind = text::JsonCursor::Kind;
     const Kind kind = cursor_.kind();
     if (reads != nullptr && reads->is_whole &&
-        engine::whole_size(text::JsonCursor(cursor_).take()) <= engine::readable_bytes_max) {
+        engine::whole_size(text::JsonCursor(cursor_).take()) <= rules_.readable_bytes) {
       out_ += text::without_blanks(cursor_.take());
       return is_template;
     }
@@ -87,7 +87,7 @@ class CutPass {
     const bool is_record = is_object && count <= record_fields_max;
     const bool is_large = is_record ? is_fine_ && begin != 0 && size >= rules_.large_bytes
                                     : size >= (begin == 0 ? rules_.large_bytes : part_bytes_min_);
-    const bool is_read = reads != nullptr && (is_record || size <= engine::readable_bytes_max);
+    const bool is_read = reads != nullptr && (is_record || size <= rules_.readable_bytes);
     if (!is_large || is_read || has_template) return has_template;
     std::string part = begin == 0 ? std::move(out_) : out_.substr(begin);
     out_.resize(begin);

@@ -13,7 +13,8 @@ namespace stepd::values {
 
 struct CutRules {
   std::size_t large_bytes = engine::large_value_bytes();
-  const engine::ValueReads* reads = nullptr;  // What these look into stays.
+  const engine::ValueReads* reads = nullptr;  // What these look into stays, up to the next size.
+  std::size_t readable_bytes = engine::readable_bytes_max;
   bool is_template =
       false;  // References, expressions and secrets stay, and so does what holds them.
 };

@@ -104,6 +104,20 @@ std::optional<Answer> answer_if_replied(const ReplyWait& wait, const Scope& scop
   return reply_of(answer_with(reply));
 }
 
+[[noreturn]] void refuse_as_unread(storage::Reader& reader, const storage::LetterLine& letter,
+                                   const std::string& fact) {
+  // A replay would start the instance without its state, so the resume comes first (I4).
+  const std::string cause = letter.job ? cause_of_end(state_of(reader, *letter.job)) : "";
+  std::string resume;
+  if (letter.job && !cause.empty()) {
+    resume =
+        "job " + engine::to_text(*letter.job) + " has ended" + cause + "; resume that job, or ";
+  }
+  refuse(404, "no_such_value",
+         fact + ", because nobody has read it: " + resume + "replay or discard dead letter " +
+             std::to_string(letter.number.value) + " (see: GET /v1/dead-letters)");
+}
+
 /// The job `settled` is known to have settled. The delivery is read after that, so it names the
 /// successor if it has moved on (I3).
 Eventual<api::InstanceReply> await_reply(const Scope& scope, const ReplyWait& wait,
@@ -120,16 +134,7 @@ Eventual<api::InstanceReply> await_reply(const Scope& scope, const ReplyWait& wa
   }
   const std::string fact = "the message " + text::in_quotes(wait.message) + " has no reply";
   if (letter && letter->state == storage::LetterState::dead) {
-    // A replay would start the instance without its state, so the resume comes first (I4).
-    const std::string cause = letter->job ? cause_of_end(state_of(reader, *letter->job)) : "";
-    std::string resume;
-    if (letter->job && !cause.empty()) {
-      resume =
-          "job " + engine::to_text(*letter->job) + " has ended" + cause + "; resume that job, or ";
-    }
-    refuse(404, "no_such_value",
-           fact + ", because nobody has read it: " + resume + "replay or discard dead letter " +
-               std::to_string(letter->number.value) + " (see: GET /v1/dead-letters)");
+    refuse_as_unread(reader, *letter, fact);
   }
   if (!letter || !letter->job) {
     refuse(404, "no_such_value", fact + ", because it went to no instance, or has expired");
