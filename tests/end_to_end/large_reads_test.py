@@ -47,7 +47,8 @@ def _(daemon):
     each = step("each", "demo.greet", {"name": {"$cel": "item"}}, for_each="args.pages")
     names = [f"{number} " + "é" * 20_000 for number in range(3)]
     answer = json.loads(text_of(daemon, "/v1/jobs?wait=60s", "POST", json.dumps(
-        {"args": {"pages": names, "all": PAGES}, "steps": [each, GREET, AGAIN]})))
+        {"args": {"pages": names, "all": PAGES}, "expressions": True,
+         "steps": [each, GREET, AGAIN]})))
     job, path = answer["id"], f"/v1/jobs/{answer['id']}"
     greetings = [{"text": f"hello {name}"} for name in names]
 

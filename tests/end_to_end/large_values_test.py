@@ -47,10 +47,9 @@ def _(daemon):
         (daemon.place / "hold").touch()
         job = submit(daemon, {"steps": [
             step("make", "app.make", {"size": size}),
-            step("echo", "app.echo", {"value": {"$ref": "/steps/make/output/text"}},
-                 **{"if": "steps.make.output.count == 0"}),
+            step("echo", "app.echo", {"value": {"$ref": "/steps/make/output/text"}}),
             step("each", "app.measure", {"value": cel("steps.echo.output.value")},
-                 for_each=list(range(10)))]})
+                 for_each=list(range(10)), **{"if": "steps.make.output.count == 0"})]})
         wait_for("the value is passed on",
                  lambda: daemon.get(f"/v1/jobs/{job}")["steps"][1]["state"] == "running")
         daemon.kill()
