@@ -42,20 +42,21 @@ TEST_CASE("help and version are said and are no error") {
 }
 
 TEST_CASE("a wrong command line is refused with exit code 2") {
-  const auto words = GENERATE(values<std::vector<const char*>>({{"--nonsense"},
-                                                                {"--workers", "0"},
-                                                                {"--workers", "many"},
-                                                                {"--log-level", "loud"},
-                                                                {"--plugins"},
-                                                                {"stray"}}));
+  const auto words =
+      GENERATE(Catch::Generators::values<std::vector<const char*>>({{"--nonsense"},
+                                                                    {"--workers", "0"},
+                                                                    {"--workers", "many"},
+                                                                    {"--log-level", "loud"},
+                                                                    {"--plugins"},
+                                                                    {"stray"}}));
   const auto say = std::get<Say>(parse(words));
   CHECK(say.exit_code == exit_usage);
   CHECK(say.text.starts_with("stepd: "));
 }
 
 TEST_CASE("a misspelt flag is answered with the one that was meant") {
-  const auto words =
-      GENERATE(values<std::vector<const char*>>({{"--statedir", "x"}, {"--statedir=x"}}));
+  const auto words = GENERATE(
+      Catch::Generators::values<std::vector<const char*>>({{"--statedir", "x"}, {"--statedir=x"}}));
   CHECK(std::get<Say>(parse(words))
             .text.starts_with(
                 "stepd: --statedir is no argument of stepd (did you mean \"--state-dir\"?)\n"));

@@ -356,7 +356,7 @@ TEST_CASE("addresses are judged before anything starts") {
 }
 
 TEST_CASE("an address that is there twice is refused however it is written") {
-  const auto twice = GENERATE(values<std::vector<std::string>>(
+  const auto twice = GENERATE(Catch::Generators::values<std::vector<std::string>>(
       {{"unix:/x/a", "unix:/x/./a"}, {"tcp:localhost:7711", "tcp:127.0.0.1:7711"}}));
   const auto loaded = load_config({.state_dir = "/x", .listen = twice}, {});
   REQUIRE_FALSE(loaded.problems.empty());
