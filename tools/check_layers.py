@@ -63,7 +63,7 @@ MAY_INCLUDE = {
     "host/core/schedule": ENGINE,
     "host/core/call": ("sdk", *CALL),
     "host/core/values": ("base/system", "storage", *RULES),
-    "host/core/flow": ("host/core/call", "host/core/values", "storage", *ENGINE),
+    "host/core/flow": ("host/core/values", "storage", *CALL),
     "host/core/runtime": RUNTIME,
     "host/core/cluster": ("host/operations", *RUNTIME),
     "host/executors/plugin_loader": ("sdk", "host/core/runtime", *LOADER),

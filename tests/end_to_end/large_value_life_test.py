@@ -4,10 +4,10 @@
 import json
 import sys
 
-import stores
 from case import (case, main, require, require_in, require_sqlite, run_stepd, shown, step, submit,
                   wait_for, wait_for_state)
 from postgres import Cluster
+import stores
 
 PLUGINS = ("demo", "wait")
 HERS, HIS = "917355017", "828466018"

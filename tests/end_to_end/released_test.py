@@ -205,7 +205,15 @@ def check_logs(daemon, job):
     require(len(said) == 1 and said[0][0].startswith("it[") and said[0][1] == "did tea", said)
 
 
-def open_whole(daemon, version):
+def check_large_value(daemon):
+    """It also deletes the job, which bars the way back."""
+    (job,) = daemon.stepctl("-q", "job", "list", "--name", "large").stdout.split()
+    greeting = "hello " + "n" * 40_000
+    require(shown(daemon, job)["output"] == {"text": f"{greeting}, {greeting}"}, "it has changed")
+    daemon.stepctl("job", "delete", job)
+
+
+def open_whole(daemon, version, has_large_value=False):
     require_sqlite("a released SQLite file")
     if platform.machine() != "x86_64":
         raise Skip("the plugin that undoes what it did is built for x86_64")
@@ -247,6 +255,8 @@ def open_whole(daemon, version):
         check_limits(daemon, jobs)
     if version >= 21:
         check_logs(daemon, jobs["logged"])
+    if has_large_value:
+        check_large_value(daemon)
     require_way_back(daemon)
 
 
@@ -288,6 +298,11 @@ def _(daemon):
 @case("a state folder of schema version 27 opens whole and what was open goes on", **WITH)
 def _(daemon):
     open_whole(daemon, 27)
+
+
+@case("a state folder of schema version 28 opens whole and what was open goes on", **WITH)
+def _(daemon):
+    open_whole(daemon, 28, has_large_value=True)
 
 
 if __name__ == "__main__":
