@@ -215,7 +215,9 @@ func (c *Call) keep(checkpoint any, fields link.Fields, isForResult bool) error 
 }
 
 // Submit starts a detached job once, with this call's next checkpoint or with its success.
-func (c *Call) Submit(job Job) error { return c.gather(&c.effects.Jobs, "the job", job) }
+func (c *Call) Submit(job Job) error {
+	return c.gather(&c.effects.Jobs, "the job", job, max(c.limits().Line, jobsBytesMax))
+}
 
 // A Message is published to the subscribers of its type.
 type Message struct {
@@ -236,11 +238,11 @@ func (c *Call) Publish(message Message) error {
 	if message.To != "" {
 		return Fail("bad_output", "a step cannot publish a message with To: remove it")
 	}
-	return c.gather(&c.effects.Messages, "the message", message)
+	return c.gather(&c.effects.Messages, "the message", message, jobsBytesMax)
 }
 
-func (c *Call) gather(list *[]json.RawMessage, what string, value any) error {
-	text, err := encodeWithin(what, value, jobsBytesMax)
+func (c *Call) gather(list *[]json.RawMessage, what string, value any, bytesMax int) error {
+	text, err := encodeWithin(what, value, bytesMax)
 	if err != nil {
 		return err
 	}

@@ -67,11 +67,8 @@ ErasureProgress JobWriter::erase(std::span<const RecordId> records) {
   return erase_records(*this, *this, *this, records);
 }
 
-/// An erasure overwrites the pages of pieces, because a store with many is too large to be wiped.
 std::size_t JobWriter::sweep(std::size_t limit) {
-  database_.run("PRAGMA secure_delete = ON");
   const std::size_t removed = pieces_.sweep(limit);
-  database_.run("PRAGMA secure_delete = FAST");
   return removed != 0 ? removed : exchange_.sweep(limit);
 }
 

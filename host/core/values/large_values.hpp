@@ -25,11 +25,14 @@ class LargeValues {
   /// Expressions can look into values of this size, which a stated limit raises (Z4).
   [[nodiscard]] std::size_t readable_bytes() const { return readable_bytes_; }
 
-  /// A value of more than `readable_bytes_max` leases its size from this before it is received, and
-  /// until it is stored (Z6).
+  /// A result of more than `readable_bytes_max` leases its size from this before it is received,
+  /// and until it is stored (Z6).
   [[nodiscard]] plugin::ByteBudget& incoming() { return incoming_; }
-  /// It leases from this before it is read from the store, and until it has been sent.
+  /// A call's values lease from this before they are read, and until they have been sent.
   [[nodiscard]] plugin::ByteBudget& outgoing() { return outgoing_; }
+  /// Clients set the pace of their requests and downloads, so these two never hold up a call.
+  [[nodiscard]] plugin::ByteBudget& uploads() { return uploads_; }
+  [[nodiscard]] plugin::ByteBudget& downloads() { return downloads_; }
 
   /// Returns what the keys and conditions of all queues and limits read of `args`. The callers
   /// share the result. Throws StoreError.
@@ -42,6 +45,8 @@ class LargeValues {
   const std::size_t readable_bytes_;
   plugin::ByteBudget incoming_{budget_bytes};
   plugin::ByteBudget outgoing_{budget_bytes};
+  plugin::ByteBudget uploads_{budget_bytes};
+  plugin::ByteBudget downloads_{budget_bytes};
   std::mutex mutex_;  // It guards the reads and the revision of the definitions that they are from.
   std::shared_ptr<const engine::ValueReads> reads_;
   std::uint64_t revision_ = 0;

@@ -17,6 +17,7 @@
 #include "host/executors/workers/memo_json.hpp"
 #include "model/assertion.hpp"
 #include "model/call_silence.hpp"
+#include "model/left_out.hpp"
 #include "model/names.hpp"
 
 namespace stepd::workers {
@@ -30,7 +31,6 @@ constexpr std::size_t open_wakes_max = 1000;
 constexpr std::size_t answer_head_bytes_max = 100;
 constexpr std::size_t log_bytes_per_second = 1'000'000;
 constexpr std::size_t log_line_bytes_min = 1000;  // A shorter line counts as this long.
-constexpr const char* output_too_large_code = "output_too_large";
 constexpr double duration_us_max = 1e15;
 constexpr engine::Duration process_start_max = std::chrono::minutes(1);
 
@@ -50,8 +50,8 @@ void advise_on_size(engine::Outcome& outcome, const Hello& worker, const engine:
   const std::size_t told = worker.output_bytes_max(limits);
   const bool needs_fragments = !worker.has_fragments && told < limits.output_bytes_max &&
                                error.message.contains(std::to_string(told));
-  if (needs_fragments) error.code = output_too_large_code;
-  if (error.code != output_too_large_code) return;
+  if (needs_fragments) error.code = engine::output_too_large_code;
+  if (error.code != engine::output_too_large_code) return;
   error.message +=
       ". The step has had its effect, so do not retry it: resolve it with a smaller output";
   if (needs_fragments) error.message += ". For larger outputs, upgrade the worker's stepd package";
@@ -373,7 +373,8 @@ void CallTable::take_result(Call& call, const Message& message, bool is_whole) {
     const std::string fact = "the result has " + std::to_string(bytes) +
                              " bytes, and the limit is " + std::to_string(fragmented_bytes_max);
     return finish_with(call, message,
-                       {.kind = OutcomeKind::bad_answer, .error = {output_too_large_code, fact}});
+                       {.kind = OutcomeKind::bad_answer,
+                        .error = {std::string(engine::output_too_large_code), fact}});
   }
   call.large_result = std::make_unique<LargeResult>(
       LargeResult{.bytes = bytes, .text = std::string(is_whole ? message.line() : "")});

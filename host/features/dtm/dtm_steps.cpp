@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/json/json_value.hpp"
+#include "host/features/dtm/dtm_job.hpp"
 #include "host/features/dtm/dtm_text.hpp"
 #include "host/features/dtm/dtm_transaction.hpp"
 #include "host/features/job_wait.hpp"
@@ -69,6 +70,8 @@ class BranchJob {
     bool is_other = false;  // the key names a job that was sent with other content
   };
   [[nodiscard]] Offered offer(const Scope& scope, const std::string& step, json::value args) const {
+    check_dtm_size("the branch's data", json::serialize(args).size(),
+                   scope.settings.limits.inline_args_max());
     const std::string text = json::serialize(json::object{
         {"name", "dtm.participant"},
         {"key", key_},

@@ -18,6 +18,7 @@
 #include "host/features/jobs/reruns/repeated_effects.hpp"
 #include "host/features/jobs/verb_body.hpp"
 #include "host/features/jobs/verbs_of_jobs.hpp"
+#include "host/features/json_body.hpp"
 #include "host/features/posting.hpp"
 #include "host/features/quotas/quota_checks.hpp"
 #include "host/features/routes.hpp"
@@ -96,6 +97,10 @@ Verb with_output_cut(const Scope& scope, const engine::LoadedJob& loaded, Verb v
   values::JobCutter cutter(scope.host.large_values(), parts, loaded.tenant,
                            around ? around->outermost : loaded.id);
   verb.output = cutter.cut_output(verb.output, step->job, step->index);
+  if (!text::has_stand_in(verb.output.view())) {  // Such a step has no parts (Z7).
+    verb.output =
+        checked_json("output", verb.output.view(), scope.settings.limits.inline_output_max());
+  }
   scope.host.store_pieces(cutter.take_pieces());
   return verb;
 }

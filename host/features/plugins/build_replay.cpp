@@ -94,7 +94,7 @@ class FunctionReplays {
       return "this build does not take over version " + std::to_string(recorded->version);
     }
     engine::CallRequest request = request_for(job, step, std::move(state));
-    const auto memory = fill_call(host_, request);
+    fill_call(host_, request);
     const engine::Outcome outcome = run(without_secrets(std::move(request)));
     if (engine::is_workflow_changed(outcome.kind, outcome.error)) return outcome.error.message;
     if (flow::is_answer(outcome.kind)) return {};

@@ -6,14 +6,16 @@
 #include <utility>
 
 #include "host/core/values/large_values.hpp"
+#include "host/features/job_wait.hpp"
 #include "model/large_value.hpp"
 
 namespace stepd::http {
 namespace {
 
-/// A chunked body does not say its length.
+/// A chunked body does not say its length. One slow client gets at most half of the budget.
 std::size_t bytes_to_lease(const Head& head, std::uint64_t bytes_max) {
-  return head.chunked ? bytes_max : std::min(head.length, bytes_max);
+  constexpr std::uint64_t share_max = std::uint64_t{32} << 20U;
+  return std::min({head.chunked ? bytes_max : head.length, bytes_max, share_max});
 }
 
 /// After the last turn nothing more arrives, so the rest of the body needs no lease.
@@ -31,7 +33,7 @@ class AdmittedRequest final : public Pending {
         request_(std::move(request)),
         leased_bytes_(bytes_to_lease(request_.head, bytes_max)),
         route_(std::move(route)),
-        lease_(scope.host.large_values().incoming()) {}
+        lease_(scope.host.large_values().uploads()) {}
 
   std::optional<Answer> poll(const Turn& turn) override {
     if (pending_) return pending_->poll(turn);
@@ -39,6 +41,7 @@ class AdmittedRequest final : public Pending {
     const bool is_large =
         !request_.head.chunked || body.gathered_bytes() > engine::readable_bytes_max;
     if ((is_large && !may_read(body, lease_, leased_bytes_, turn)) || !body.gather()) return {};
+    require_access(*scope_);  // The token may have been revoked meanwhile (X7).
     Answer answer = route_(*scope_, request_);
     body.forget();
     const auto* later = std::get_if<Later>(&answer);
@@ -92,7 +95,7 @@ AdmittedLines::AdmittedLines(const Scope& scope, const Request& request, std::si
     : body_(request.body),
       lines_(request.body, line_bytes_max),
       leased_bytes_(bytes_to_lease(request.head, line_bytes_max)),
-      lease_(scope.host.large_values().incoming()) {}
+      lease_(scope.host.large_values().uploads()) {}
 
 /// One call takes in at most one read from the socket, so a line cannot outgrow this check.
 std::optional<BodyLines::Line> AdmittedLines::next(const Turn& turn) {

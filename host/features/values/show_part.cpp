@@ -18,7 +18,7 @@ class PartSearch final : public Pending {
  public:
   PartSearch(runtime::Host& host, const api::Job& job, const std::vector<std::string>& tokens)
       : parts_(host.reader(), job.tenant),
-        lease_(host.large_values().outgoing()),
+        lease_(host.large_values().downloads()),
         job_(job.id),
         value_(api::to_json(job)),
         tokens_(tokens.begin(), tokens.end()) {

@@ -126,16 +126,12 @@ std::shared_ptr<Source> WholeAnswers::operator()(std::shared_ptr<Source> source)
   return std::make_shared<WholeSource>(*this, std::move(source));
 }
 
-plugin::ByteBudget::Lease fill_call(runtime::Host& host, engine::CallRequest& call) {
-  if (!values::needs_filling(call)) return nullptr;
-  const std::size_t bytes = values::filled_size(call);
-  auto lease =
-      bytes > engine::readable_bytes_max ? host.large_values().outgoing().lease(bytes) : nullptr;
+void fill_call(runtime::Host& host, engine::CallRequest& call) {
+  if (!values::needs_filling(call)) return;
   values::PartReader parts(host.reader(), call.tenant);
   for (text::JsonText* json : {&call.args, &call.own_output, &call.turn}) {
     *json = parts.filled(*json);
   }
-  return lease;
 }
 
 }  // namespace stepd::http

@@ -4,7 +4,6 @@
 #include <string>
 
 #include "base/http/reply.hpp"
-#include "base/system/byte_budget.hpp"
 #include "host/core/runtime/host.hpp"
 #include "model/call_request.hpp"
 
@@ -24,8 +23,7 @@ struct WholeAnswers {
   [[nodiscard]] std::shared_ptr<Source> operator()(std::shared_ptr<Source> source) const;
 };
 
-/// Fills in a call that is made or shown outside the engine. It blocks until it has the lease that
-/// it returns, which is null for a small call (Z6). Throws StoreError and DamagedRecord.
-[[nodiscard]] plugin::ByteBudget::Lease fill_call(runtime::Host& host, engine::CallRequest& call);
+/// Fills in a call that is made or shown outside the engine. Throws as PartReader does.
+void fill_call(runtime::Host& host, engine::CallRequest& call);
 
 }  // namespace stepd::http

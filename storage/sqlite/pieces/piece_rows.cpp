@@ -89,7 +89,10 @@ std::size_t PieceRows::sweep(std::size_t limit) {
       if (!found.next()) break;
       owner = found.integer(0);
     }
+    // The pieces may be an erased job's, and a store with many is too large to be wiped (D15).
+    database_.run("PRAGMA secure_delete = ON");
     delete_pieces_.run(owner, row_limit(limit - removed()));
+    database_.run("PRAGMA secure_delete = FAST");
     if (removed() < limit) delete_owner_.run(owner);
   }
   return removed();

@@ -123,7 +123,7 @@ ExitCode run(const Session& session, const ExportJobs& command) {
   if (unreadable == 0) return ExitCode::done;
   session.output.say(
       error_line("left out " + counted(unreadable, "job") +
-                     " with a damaged record (see: stepctl doctor), or with over 768 MiB of values",
+                     " with a damaged record (see: stepctl doctor), or with over 600 MiB of values",
                  session.output.err()));
   return ExitCode::refused;
 }

@@ -166,7 +166,7 @@ std::optional<api::FailedCallPlugin> serving_plugin(const Scope& scope,
 api::FailedCall show_failed_call(const Scope& scope, const api::ShowFailedCallRequest& request) {
   CallToDebug failed = failed_call_of(scope, request);
   engine::CallRequest& call = failed.request;
-  const auto memory = fill_call(scope.host, call);
+  fill_call(scope.host, call);
   auto records = scope.host.reader().blobs(call.id.job, call.step_index);
   if (std::ranges::any_of(records, &engine::StepBlob::damaged)) {
     throw engine::UnreadableRecord("a checkpoint or memo of step " + call.step + " is damaged");

@@ -20,7 +20,7 @@ namespace stepd::http {
 namespace {
 
 /// A record has each use of a value whole, and is built in memory.
-constexpr std::size_t record_bytes_max = std::size_t{768} << 20U;
+constexpr std::size_t record_bytes_max = std::size_t{600} << 20U;
 
 /// A long line is not copied.
 void append_moved(std::string& text, std::string more) {
@@ -36,7 +36,7 @@ class JobExport final : public Source {
       : host_(host),
         query_(std::move(query)),
         limits_(limits),
-        lease_(host.large_values().outgoing()) {}
+        lease_(host.large_values().downloads()) {}
 
   /// Reads at most one page of ids.
   Next produce(std::string& out, const Turn& turn) override {
