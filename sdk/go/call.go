@@ -216,7 +216,7 @@ func (c *Call) keep(checkpoint any, fields link.Fields, isForResult bool) error 
 
 // Submit starts a detached job once, with this call's next checkpoint or with its success.
 func (c *Call) Submit(job Job) error {
-	return c.gather(&c.effects.Jobs, "the job", job, max(c.limits().Line, jobsBytesMax))
+	return c.gather(&c.effects.Jobs, "the job", job, max(c.limits().Output, jobsBytesMax))
 }
 
 // A Message is published to the subscribers of its type.
