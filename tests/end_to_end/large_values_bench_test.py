@@ -11,9 +11,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from case import case, main, require, step, wait_for
+from case import CASES, case, main, require, step, wait_for
 from large_values_test import running
 
+CASES.clear()  # The import has added those of large_values_test.
 JOBS, SIZE = 100, 20_000_000
 
 
@@ -67,7 +68,7 @@ def _(daemon):
 def _(daemon):
     text = os.urandom(5_000_000).hex()
     names = ["/args/text", "/steps/s0/output/value", "/steps/s1/output/value"]
-    job = json.dumps({"args": {"text": text}, "steps": [
+    job = json.dumps({"args": {"text": text}, "output": {}, "steps": [
         step(f"s{at}", "app.echo", {"value": {"$ref": name}}) for at, name in enumerate(names)]})
 
     def hash_and_write():
@@ -78,8 +79,8 @@ def _(daemon):
             os.fsync(file.fileno())
 
     def pass_through():
-        ended = post(daemon, job, "?wait=60s&summary=true")
-        require(ended["state"] == "succeeded", ended["state"])
+        path = f"/v1/jobs/{post(daemon, job)['id']}?summary=true"
+        wait_for("it succeeds", lambda: daemon.get(path)["state"] == "succeeded", interval=0.01)
 
     with running(daemon):
         for work in hash_and_write, pass_through:
