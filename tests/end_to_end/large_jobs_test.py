@@ -19,6 +19,11 @@ VISIT = step("visit", "witness.visit", {"stubborn": False})
 GREET = step("greet", "demo.greet", {"name": "n" * 990, "times": 1000})  # It returns 1 MB.
 
 
+def reading(value: str) -> dict[str, object]:
+    """A job with these fields keeps the value in its record, and so in memory (Z4)."""
+    return {"expressions": True, "output": {"$cel": f"size({value})"}}
+
+
 def post(daemon: Daemon, path: str, body: object, tenant: str | None = None) -> Any:
     status, text = daemon.ask("POST", path, json.dumps(body), timeout=120, tenant=tenant)
     require(status in (200, 201), f"{path} answered {status}: {text[:500]}")
@@ -40,7 +45,8 @@ def _(daemon: Daemon) -> None:
     witness = hold_visits(daemon)
     daemon.start()
     for _ in range(JOBS):
-        post(daemon, "/v1/jobs", {"name": "large", "args": {"text": MEGABYTE}, "steps": [VISIT]})
+        post(daemon, "/v1/jobs", {"name": "large", "args": {"text": MEGABYTE}, "steps": [VISIT],
+                                  **reading("args.text")})
     wait_for_memory(daemon, 50, 72)
 
     daemon.stop()
@@ -64,8 +70,8 @@ def _(daemon: Daemon) -> None:
     witness = hold_visits(daemon)
     daemon.start()
     worker = RawWorker(daemon.socket, {"shop.fetch": {"timeout_ms": 600_000}}, slots=JOBS).join()
-    jobs = [post(daemon, "/v1/jobs", {"steps": [step("fetch", "shop.fetch"), VISIT]})["id"]
-            for _ in range(JOBS)]
+    job = {"steps": [step("fetch", "shop.fetch"), VISIT], **reading("steps.fetch.output")}
+    jobs = [post(daemon, "/v1/jobs", job)["id"] for _ in range(JOBS)]
 
     for call in [worker.take("call") for _ in jobs]:
         worker.answer(call, output=MEGABYTE)
@@ -83,7 +89,8 @@ def _(daemon: Daemon) -> None:
     witness = hold_visits(daemon)
     daemon.start()
     for _ in range(40):
-        post(daemon, "/v1/jobs", {"args": {"text": MEGABYTE}, "steps": [VISIT]})
+        post(daemon, "/v1/jobs",
+             {"args": {"text": MEGABYTE}, "steps": [VISIT], **reading("args.text")})
 
     wait_for_memory(daemon, 21, 30)
 
