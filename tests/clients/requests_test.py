@@ -19,6 +19,7 @@ from go_programs import toolchain  # noqa: E402
 from relay import Relay  # noqa: E402
 
 PLUGINS = ("demo", "wait")
+STATED_LIMIT = "[limits]\nargs_bytes_max = 1048576\n"
 NOOP = {"steps": [step("it", "demo.noop")]}
 ECHO = {**NOOP, "args": EXACT, "output": made("ref", "/args")}
 
@@ -332,22 +333,26 @@ def scenarios(daemon, language):
         restart(daemon, app)
 
 
-@case("the C++ client runs jobs and acts on them and repeats lost requests", PLUGINS)
+@case("the C++ client runs jobs and acts on them and repeats lost requests", PLUGINS,
+      STATED_LIMIT)
 def _(daemon):
     scenarios(daemon, "c++")
 
 
-@case("the Python client runs jobs and acts on them and repeats lost requests", PLUGINS)
+@case("the Python client runs jobs and acts on them and repeats lost requests", PLUGINS,
+      STATED_LIMIT)
 def _(daemon):
     scenarios(daemon, "python")
 
 
-@case("the Node client runs jobs and acts on them and repeats lost requests", PLUGINS)
+@case("the Node client runs jobs and acts on them and repeats lost requests", PLUGINS,
+      STATED_LIMIT)
 def _(daemon):
     scenarios(daemon, "node")
 
 
-@case("the Go client runs jobs and acts on them and repeats lost requests", PLUGINS)
+@case("the Go client runs jobs and acts on them and repeats lost requests", PLUGINS,
+      STATED_LIMIT)
 def _(daemon):
     scenarios(daemon, "go")
 

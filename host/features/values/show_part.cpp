@@ -48,7 +48,8 @@ class PartSearch final : public Pending {
   [[noreturn]] void refuse_token() const {
     refuse(404, "no_such_part",
            "job " + job_ + " has nothing at that pointer, because there is no field or element " +
-               text::in_quotes(tokens_.front()) + " (see: GET /v1/jobs/" + job_ + ")");
+               text::in_quotes(tokens_.front()) +
+               "; an iteration or an operation is a child job (see: GET /v1/jobs/" + job_ + ")");
   }
 
   values::PartReader parts_;
