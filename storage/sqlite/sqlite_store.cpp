@@ -272,9 +272,9 @@ BatchResult SqliteStore::commit_with_logs(Epoch epoch, std::span<const LogChunk>
 /// The sync of a later commit covers the whole WAL. This one may be lost, so it is not counted
 /// (D10).
 void SqliteStore::keep_pieces(Epoch epoch, std::span<const Piece> pieces, TimePoint now) {
-  // A result of up to 1 MiB may use the reserve, as its record does (D4).
+  // A result of less than 1 MiB may use the reserve, as its record does (D4).
   const bool is_small_result =
-      pieces.size() <= engine::readable_bytes_max / engine::piece_bytes + 1 &&
+      pieces.size() < engine::readable_bytes_max / engine::piece_bytes &&
       std::ranges::all_of(pieces, [](const Piece& piece) { return piece.job.has_value(); });
   const Purpose purpose = is_small_result ? Purpose::progress : Purpose::new_work;
   const auto work = [&] {

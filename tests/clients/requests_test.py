@@ -19,7 +19,6 @@ from go_programs import toolchain  # noqa: E402
 from relay import Relay  # noqa: E402
 
 PLUGINS = ("demo", "wait")
-STATED_LIMIT = "[limits]\nargs_bytes_max = 1048576\n"
 NOOP = {"steps": [step("it", "demo.noop")]}
 ECHO = {**NOOP, "args": EXACT, "output": made("ref", "/args")}
 
@@ -321,6 +320,7 @@ def scenarios(daemon, language):
             '[tls]\ncertificate = "cert.pem"\nkey = "key.pem"\n', "utf-8")
     with (daemon.place / "stepd.toml").open("a", encoding="utf-8") as config:
         config.write("[quotas.tenants.small]\npriority_max = 0\nunsettled_jobs_max = 1\n")
+        config.write("[limits]\nargs_bytes_max = 1048576\n")
     port = listen_on_port(daemon, "tcp" if language == "c++" else "tls")
     with Application(daemon, language) as app:
         app.ask("connect")
@@ -333,26 +333,22 @@ def scenarios(daemon, language):
         restart(daemon, app)
 
 
-@case("the C++ client runs jobs and acts on them and repeats lost requests", PLUGINS,
-      STATED_LIMIT)
+@case("the C++ client runs jobs and acts on them and repeats lost requests", PLUGINS)
 def _(daemon):
     scenarios(daemon, "c++")
 
 
-@case("the Python client runs jobs and acts on them and repeats lost requests", PLUGINS,
-      STATED_LIMIT)
+@case("the Python client runs jobs and acts on them and repeats lost requests", PLUGINS)
 def _(daemon):
     scenarios(daemon, "python")
 
 
-@case("the Node client runs jobs and acts on them and repeats lost requests", PLUGINS,
-      STATED_LIMIT)
+@case("the Node client runs jobs and acts on them and repeats lost requests", PLUGINS)
 def _(daemon):
     scenarios(daemon, "node")
 
 
-@case("the Go client runs jobs and acts on them and repeats lost requests", PLUGINS,
-      STATED_LIMIT)
+@case("the Go client runs jobs and acts on them and repeats lost requests", PLUGINS)
 def _(daemon):
     scenarios(daemon, "go")
 

@@ -379,7 +379,7 @@ def _(daemon):
         page.wait_for_text("dialog .typed", "stepctl --tenant acme job pause --attention")
         page.click("dialog button[type=button]")
         page.click(f"a[href='/jobs/{job}?tenant=acme']")
-        page.wait_for_text("#why", "结果无法记录")
+        page.wait_for_text("#why", "输出过大")
 
         page.wait("document.querySelector('#tenant').length === 3")
         page.value("""(() => {

@@ -36,6 +36,7 @@ def ask(port, route, fields, tenant=None):
     """(status, the code of a refusal). No request is one that would change anything."""
     method, path = route
     needed = {"/v1/sagas/{saga}": "?correlation=1", "/v1/jobs/{id}/value": "?name=1",
+              "/v1/jobs/{id}/part": "?pointer=/args",
               "/v1/subscriptions/{message_type}": "?subscriber=1"}.get(path, "")
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
     try:

@@ -208,12 +208,13 @@ def _(daemon):
         require_in([" 413 ", "pass a reference"], client.makefile().read())
 
     with ThreadPoolExecutor() as pool:
-        with begin_upload(daemon, 64 << 20) as client:
-            require_in(" 100 ", client.recv(100).decode())
+        with begin_upload(daemon, 64 << 20) as one, begin_upload(daemon, 64 << 20) as other:
+            for client in one, other:
+                require_in(" 100 ", client.recv(100).decode())
             large = [pool.submit(text_of, daemon, path, "POST", job)
                      for path in ("/v1/jobs", "/v1/jobs:batch")]
             wait_for("both large submits are under way",
-                     lambda: "http_waiting_requests 3\n" in text_of(daemon, "/metrics"))
+                     lambda: "http_waiting_requests 4\n" in text_of(daemon, "/metrics"))
             wait_for_state(daemon, submit(daemon, ("demo.noop",)), "succeeded")
             require(len(daemon.get("/v1/jobs")["jobs"]) == 1, "a large submit has not waited")
         for each in large:

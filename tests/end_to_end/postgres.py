@@ -492,10 +492,11 @@ def bury(host, name):
 
 
 def submit_large_jobs(host, count):
-    """Submits jobs of 500 kB in one batch, and returns the name that they have in common."""
+    """Submits jobs with records of 500 kB in one batch, and returns their common name."""
     name = f"large-{os.urandom(4).hex()}"
     lines = "".join(json.dumps({"name": name, "key": f"{name}-{number}",
                                 "args": {"text": os.urandom(250_000).hex()},
+                                "expressions": True, "output": {"$cel": "size(args.text)"},
                                 "steps": [{"id": "it", "step": "demo.noop"}]}) + "\n"
                     for number in range(count))
     status, text = host.ask("POST", "/v1/jobs:batch", lines, "application/x-ndjson", timeout=60)

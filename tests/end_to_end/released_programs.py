@@ -24,6 +24,9 @@ RERUN_UPGRADE = {
         'again = daemon.stepctl("job", "rerun", "--again", job).stdout.strip()\n'
         '    require(wait_for_state',
     '{**NOOP, "name": do}': '{"name": do, "steps": [{**NOOP["steps"][0], "if": "false"}]}'}
+#: They also take its step to keep the limit of 1 MiB on arguments.
+LIMIT_UPGRADE = {
+    '"[quotas.tenants.small]': '"[limits]\\nargs_bytes_max = 1048576\\n[quotas.tenants.small]'}
 RECIPES_IN_CI = "order-fulfilment recipe .* YAML|trip-booking"
 
 
@@ -42,7 +45,7 @@ class ReleasedTests:
         examples.write_text(re.sub("stepd/openai(/openai)?", "stepd/python",
                                    examples.read_text("utf-8")), "utf-8")
         requests = self._tree / "tests/clients/requests_test.py"
-        for old, new in RERUN_UPGRADE.items():
+        for old, new in (RERUN_UPGRADE | LIMIT_UPGRADE).items():
             requests.write_text(requests.read_text("utf-8").replace(old, new), "utf-8")
         self._build = daemon.place / "build"
         (self._build / "tests/manual").mkdir(parents=True)

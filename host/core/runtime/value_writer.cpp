@@ -11,7 +11,7 @@
 namespace stepd::runtime {
 namespace {
 
-constexpr std::size_t transaction_bytes_max = std::size_t{2} << 20U;
+constexpr std::size_t transaction_bytes_max = std::size_t{1} << 20U;  // (N17)
 /// A small value then need not wait for one of 64 MiB.
 constexpr std::size_t threads_max = 3;
 constexpr std::chrono::milliseconds retry_pause{250};

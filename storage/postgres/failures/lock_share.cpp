@@ -45,10 +45,13 @@ void LockShare::before_write() {
     measure_link();
     measured_from_ = ended_at_;
   }
-  const int pauses_before = std::exchange(pauses_in_a_row_, 0);
+  // One short write does not end a row, because a record follows the pieces of a large value.
+  if (++writes_since_pause_ > 2) pauses_in_a_row_ = writes_since_pause_ = 0;
+  const int pauses_before = pauses_in_a_row_;
   while (may_have_delayed_others && Clock::now() < ended_at_ + pause()) {
     measure_link();
     if (pause() == Clock::duration{}) break;
+    writes_since_pause_ = 0;
     pauses_in_a_row_ = std::min(pauses_before + 1, pauses_until_warning);
     if (pauses_in_a_row_ == pauses_until_warning) {
       connection_.warn(

@@ -35,6 +35,7 @@ class LockShare {
   std::uint64_t bytes_before_ = 0;
   std::map<Epoch, std::int64_t> rows_of_others_;  // They were read since the last write.
   int pauses_in_a_row_ = 0;
+  int writes_since_pause_ = 0;
   Clock::time_point began_at_{};
   Clock::time_point open_since_{};  // Other hosts have been free to write since then.
   // These describe the last write, and the period from the `open_since_` before it to its end.
