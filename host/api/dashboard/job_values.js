@@ -21,21 +21,30 @@ function sizeOf(part) {
   return part.kind === "list" ? say("value.list", facts) : say("value.object", facts);
 }
 
-/** Returns the value with a text in place of each part, and adds the parts to `found`. */
+/** @typedef {{pointer: string, size: string}} Part */
+
+/**
+ * Returns the value with a text in place of each part, and adds the parts to `found`.
+ * @param {any} value @param {string} pointer @param {Part[]} found @returns {unknown}
+ */
 function withSizes(value, pointer, found) {
   if (Array.isArray(value)) {
     return value.map((each, index) => withSizes(each, `${pointer}/${index}`, found));
   }
   if (!value || Object.getPrototypeOf(value) !== Object.prototype) return value;
   if (typeof value.$stored?.bytes === "number") {
-    found.push({ pointer, size: sizeOf(value.$stored) });
-    return `<${found.at(-1).size}>`;
+    const size = sizeOf(value.$stored);
+    found.push({ pointer, size });
+    return `<${size}>`;
   }
   return Object.fromEntries(Object.entries(value)
     .map(([name, each]) => [name, withSizes(each, pointerTo(pointer, name), found)]));
 }
 
-/** The value goes to a file without being parsed or drawn, which would freeze the page. */
+/**
+ * The value goes to a file without being parsed or drawn, which would freeze the page.
+ * @param {string} job @param {string} pointer @param {HTMLButtonElement} button
+ */
 async function download(job, pointer, button) {
   button.disabled = true;
   try {
@@ -45,19 +54,25 @@ async function download(job, pointer, button) {
     link.click();
     setTimeout(() => URL.revokeObjectURL(link.href), SAVING_TIME);
   } catch (error) {
-    button.textContent = error.message;
+    button.textContent = /** @type {Error} */ (error).message;
   }
   button.disabled = false;
 }
 
-/** Shows the summary of the value at a pointer into a job, with a button for each large part. */
+/**
+ * Shows the summary of the value at a pointer into a job, with a button for each large part.
+ * @param {string} title @param {unknown} value @param {string} job @param {string} pointer
+ */
 export function jobValueBlock(title, value, job, pointer) {
+  /** @type {Part[]} */
   const parts = [];
   const block = valueBlock(title, withSizes(value, pointer, parts), true);
   const shown = parts.length > PARTS_MAX ? [{ pointer, size: "" }] : parts;
   block?.append(...shown.map((part) => make("p", { class: "part", "data-id": part.pointer },
-    make("button", { onclick: (event) => download(job, part.pointer, event.currentTarget) },
-      say("value.download")),
+    make("button", {
+      onclick: (/** @type {{currentTarget: HTMLButtonElement}} */ event) =>
+        download(job, part.pointer, event.currentTarget),
+    }, say("value.download")),
     " ", make("code", {}, part.pointer), " ", make("span", { class: "quiet" }, part.size))));
   return block;
 }
