@@ -5,6 +5,7 @@
 #include <cctype>
 
 #include "base/json/json_cursor.hpp"
+#include "model/large_value.hpp"
 
 namespace stepd::http {
 namespace {
@@ -77,7 +78,8 @@ bool is_short_scalar(std::string_view json) {
 }  // namespace
 
 text::JsonText summary_of(std::string_view object, const std::vector<std::string_view>& schemas) {
-  if (!object.starts_with('{') || object.size() > summarized_bytes_max) return text::JsonText("{}");
+  if (!object.starts_with('{') || engine::whole_size(object) > summarized_bytes_max)
+    return text::JsonText("{}");
   std::string summary = "{";
   std::size_t fields = 0;
   text::JsonCursor cursor(object);
