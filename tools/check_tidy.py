@@ -81,7 +81,9 @@ def units_for(files: set[Path], built: list[Unit], build: Path) -> list[Unit]:
             units.append(([file], [*SDK_FLAGS, f"-isystem{protoc_headers(build)}"]))
         elif file.parent != MUST_NOT_COMPILE and FROZEN not in file.parents:
             units.append(([file], SDK_FLAGS))
-    return units + [(own, by_folder.get(folder, SDK_FLAGS)) for folder, own in headers.items()]
+    # A folder with only headers has the flags of the one above it.
+    return units + [(own, by_folder.get(folder) or by_folder.get(folder.parent, SDK_FLAGS))
+                    for folder, own in headers.items()]
 
 
 def findings(unit: Unit, lines: dict[Path, list[int]]) -> str:

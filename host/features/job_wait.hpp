@@ -41,7 +41,8 @@ using AfterWait = std::function<Answer(const Scope& scope, std::optional<engine:
 
 /// The same for a typed operation, whose `then` returns the response or an Eventual one.
 template <class Response>
-[[nodiscard]] Eventual<Response> respond_after_job(const Scope& scope, JobWait wait, auto then) {
+[[nodiscard]] Eventual<Response> respond_after_job(const Scope& scope, JobWait wait,
+                                                   const auto& then) {
   const auto answer = [then](const Scope& kept, const std::optional<engine::JobState>& job) {
     return Eventual<Response>(then(kept, job)).answer;
   };

@@ -72,7 +72,7 @@ class HostWithoutDefinitions : public runtime::Host {
   }
   values::LargeValues& large_values() override {
     std::call_once(has_large_values_, [this] { large_values_.emplace(reader()); });
-    return large_values_.value();
+    return large_values_.value();  // NOLINT(bugprone-unchecked-optional-access): it is set above
   }
   void store_pieces(std::span<const engine::NewPieces> pieces) override {
     if (pieces.empty()) return;

@@ -95,7 +95,9 @@ TEST_CASE("the page of connections shows every key of a connection") {
   }
 
   CHECK(declared.contains("connection.*.url"));
-  CHECK(without(declared, shown) == Names{});
+  const Names missing = without(declared, shown);
+  CAPTURE(missing);
+  CHECK(missing.empty());
 }
 
 TEST_CASE("the reference says which keys a reload applies") {

@@ -45,7 +45,7 @@ TEST_CASE("a later chunk's line has the same limit as the first") {
 TEST_CASE("a chunk line or a trailer without end is refused") {
   const std::string start = GENERATE("2;", "2;a=\"\r\n", "0\r\nA: ");
 
-  CHECK_THROWS_AS(chunked_body_of({start, std::string(32 * 1024, 'x')}), Refusal);
+  CHECK_THROWS_AS(chunked_body_of({start, std::string(32UL * 1024, 'x')}), Refusal);
 }
 
 TEST_CASE("chunks may arrive byte by byte") {

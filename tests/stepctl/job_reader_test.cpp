@@ -174,7 +174,8 @@ TEST_CASE("a line without end is given up as soon as it is too long") {
   std::istream in(&buffer);
   JobReader reader(in);
 
-  CHECK(reader.next()->trouble.find("128 MiB") != std::string::npos);
+  const auto job = reader.next();
+  CHECK((job && job->trouble.contains("128 MiB")));
   CHECK(buffer.given <= (std::size_t{130} << 20U));
   CHECK_FALSE(reader.next());
 }

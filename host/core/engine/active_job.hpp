@@ -218,7 +218,8 @@ class ActiveJob {
     }
     const auto deadline = deadline_of(state_);
     if (deadline && !state_.backward && !state_.deadline_passed && !state_.settled) {
-      keep_or_set(Timer::OfJob::deadline, {*deadline, *state_.definition->deadline});
+      keep_or_set(Timer::OfJob::deadline,
+                  {*deadline, state_.definition->deadline.value_or(Duration{})});
     } else if (deadline && is_overtime_due(state_)) {
       keep_or_set(Timer::OfJob::deadline, {.at = std::min(*deadline, now.wall)});
     }

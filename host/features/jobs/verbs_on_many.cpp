@@ -48,6 +48,7 @@ Verb verb_of(const Scope& scope, const api::ActOnJobsRequest& request) {
     invalid("not_allowed", "/even_if_rerun",
             "cannot be combined with failed: a job is resumed once, so use failed on its rerun");
   }
+  // NOLINTNEXTLINE(bugprone-unchecked-optional-access): the schema lists the verbs
   return verb_in(scope, body, engine::parse_verb(body.verb).value());
 }
 

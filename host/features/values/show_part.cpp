@@ -69,7 +69,8 @@ Answer show_part(const Scope& scope, Request& request) {
            "the parameter pointer is " + text::in_quotes(pointer) +
                "; it must be a JSON pointer, such as /steps/fetch/output/pages/3");
   }
-  const api::Job job = show_job(scope, api::ShowJobRequest{request});
+  const api::Target& target = request;
+  const api::Job job = show_job(scope, api::ShowJobRequest{target});
   return Later{std::make_shared<PartSearch>(scope.host, job, *tokens)};
 }
 

@@ -200,7 +200,7 @@ void cut_replacement(const Scope& scope, JobId id, engine::PreparedRerun& rerun)
   values::JobCutter cutter(scope.host.large_values(), parts, old.tenant);
   cutter.cut(*job);
   scope.host.store_pieces(cutter.take_pieces());
-  if (job->origin) rerun.resumed = *std::exchange(job->origin, std::nullopt);
+  if (auto origin = std::exchange(job->origin, std::nullopt)) rerun.resumed = *std::move(origin);
   rerun.replacement = std::move(job);
 }
 
