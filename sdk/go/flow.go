@@ -24,7 +24,8 @@ import (
 // [time.Sleep] or a channel would hold one of the worker's slots, and not survive a restart.
 //
 // Only the function's own goroutine may use the flow. To run operations in parallel, start them
-// with [Step.Start], and wait with [Flow.All] or [Flow.First].
+// with [Step.Start], and wait with [Flow.All], [Flow.First] or [Flow.Next]. [Step.Map] runs a step
+// for many items.
 //
 // A misuse, such as an argument that has no JSON, ends the turn at once as a bug.
 type Flow struct {

@@ -18,12 +18,22 @@ type Event struct {
 	Data json.RawMessage `json:"data"`
 	// At is the time at which the wait has ended.
 	At time.Time `json:"at"`
+
+	run *execution
 }
 
 // Decode decodes the data into the value that target points to. A wrong type or a missing field is
 // an error. Pass it to [Flow.ReplyError] and go on, or return it to hold the job as after a bug.
+// If a deploy renames a field that the function has decoded before, the job parks.
 func (e Event) Decode(target any) error {
-	if err := decodeChecked(e.Data, target, openSchemaOf(target), "data"); err != nil {
+	schema := openSchemaOf(target)
+	if run := e.run; schema != nil && run != nil && run.coroutine.isCurrent() && !run.coroutine.isEnding {
+		// Keys are unbounded, and one event may be decoded into several types, so the type is the source.
+		if former := run.formerFields("event "+reflect.TypeOf(target).Elem().Name(), schema); former != nil {
+			run.requireSameFields(fmt.Sprintf("the event %q", e.Key), schema.Renamed(e.Data, "data", former))
+		}
+	}
+	if err := decodeChecked(e.Data, target, schema, "data"); err != nil {
 		return fmt.Errorf("the event %q does not fit its type: %w", e.Key, err)
 	}
 	return nil
@@ -51,8 +61,8 @@ func (f *Flow) Event(key string, options ...OperationOption) (Event, error) {
 // StartEvent is like [Flow.Event], but does not wait. If the function ends without having waited
 // for the future, its event becomes available again.
 func (f *Flow) StartEvent(key string, options ...OperationOption) *Future[Event] {
-	w := eventWait(eventType, map[string]any{"key": key, "on_timeout": "go_on"}, options)
-	return startOperation(f, w, func(op *operation) (Event, error) { return firstEvent(op, key) })
+	w := eventWait(eventType, []string{key}, map[string]any{"key": key, "on_timeout": "go_on"}, options)
+	return startOperation(f, w, func(op *operation) (Event, error) { return f.firstEvent(op, key) })
 }
 
 // AnyEvent is like [Flow.Event] for 1 to 100 keys. [Event.Key] tells which one has come.
@@ -62,9 +72,9 @@ func (f *Flow) AnyEvent(keys []string, options ...OperationOption) (Event, error
 
 // StartAnyEvent is like [Flow.AnyEvent], but does not wait.
 func (f *Flow) StartAnyEvent(keys []string, options ...OperationOption) *Future[Event] {
-	w := eventWait(eventsType, map[string]any{"keys": keys, "limit": 1}, options)
 	keys = slices.Clone(keys)
-	return startOperation(f, w, func(op *operation) (Event, error) { return firstEvent(op, keys...) })
+	w := eventWait(eventsType, keys, map[string]any{"keys": keys, "limit": 1}, options)
+	return startOperation(f, w, func(op *operation) (Event, error) { return f.firstEvent(op, keys...) })
 }
 
 // Events waits for a batch of events with these keys, oldest first. It ends with limit events (at
@@ -75,14 +85,15 @@ func (f *Flow) Events(keys []string, limit int, options ...OperationOption) ([]E
 
 // StartEvents is like [Flow.Events], but does not wait. In a race, it wins with its first event.
 func (f *Flow) StartEvents(keys []string, limit int, options ...OperationOption) *Future[[]Event] {
-	w := eventWait(eventsType, map[string]any{"keys": keys, "limit": limit}, options)
-	return startOperation(f, w, func(op *operation) ([]Event, error) { return eventsOf(op, ""), nil })
+	keys = slices.Clone(keys)
+	w := eventWait(eventsType, keys, map[string]any{"keys": keys, "limit": limit}, options)
+	return startOperation(f, w, func(op *operation) ([]Event, error) { return f.eventsOf(op, ""), nil })
 }
 
 // eventWait makes arguments of the options Timeout and Linger.
-func eventWait(stepType string, args map[string]any, options []OperationOption) wanted {
+func eventWait(stepType string, keys []string, args map[string]any, options []OperationOption) wanted {
 	w, settings := builtIn(stepType, args, options), settingsOf(options)
-	w.consumed = []string{"timeout_ms"}
+	w.keys, w.consumed = keys, []string{"timeout_ms"}
 	if ms, hasTimeout := settings["timeout_ms"].(int64); hasTimeout {
 		args["timeout"] = boundedDuration(time.Duration(min(ms, durationMax.Milliseconds())) * time.Millisecond)
 	}
@@ -103,7 +114,7 @@ func hasTimedOut(result turnResult) bool {
 }
 
 // eventsOf reads the output of either type of wait. That for one key does not repeat the key.
-func eventsOf(op *operation, key string) []Event {
+func (f *Flow) eventsOf(op *operation, key string) []Event {
 	var output struct {
 		ID     string
 		Data   json.RawMessage
@@ -117,12 +128,13 @@ func eventsOf(op *operation, key string) []Event {
 	}
 	for index := range output.Events {
 		output.Events[index].At = time.UnixMilli(op.result.AtMs).UTC()
+		output.Events[index].run = &f.run
 	}
 	return output.Events
 }
 
-func firstEvent(op *operation, keys ...string) (Event, error) {
-	if events := eventsOf(op, keys[0]); len(events) > 0 {
+func (f *Flow) firstEvent(op *operation, keys ...string) (Event, error) {
+	if events := f.eventsOf(op, keys[0]); len(events) > 0 {
 		return events[0], nil
 	}
 	return Event{}, fmt.Errorf("%w for %q", ErrNoEvent, keys)
@@ -187,7 +199,7 @@ func (f *Flow) ShouldContinue() bool {
 	if !run.admits() {
 		return false
 	}
-	if run.notes.longFrom == nil && run.turn.ShouldContinue && run.replay == nil {
+	if run.notes.longFrom == nil && run.turn.ShouldContinue && run.replay == nil && run.cancel == nil {
 		from := run.results
 		run.notes.longFrom = &from
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 )
 
@@ -49,18 +50,33 @@ func (e *execution) start(flow *Flow, code functionCode) {
 		defer func() {
 			if value := recover(); value != nil && !e.coroutine.isEnding {
 				e.end.err = bug("the function has panicked: %v", value)
+			} else if e.cancel != nil && !e.coroutine.isEnding {
+				e.awaitForgotten() // It notes a failure of the clean-up.
 			}
 		}()
 		output, err := code(flow)
-		if next, continues := errors.AsType[*continuation](err); continues {
-			output, err, e.notes.answer.Continue = next.args, nil, true
-			e.notes.commit(e.results)
+		next, continues := errors.AsType[*continuation](err)
+		if continues {
+			output, err = next.args, nil
 		}
 		if err == nil {
 			e.end.output = flow.encodeValue("the function's output", output)
+			err = e.awaitForgotten()
+		}
+		if err == nil && continues {
+			e.notes.answer.Continue = true
+			e.notes.commit(e.results)
 		}
 		e.end.err = err
 	})
+}
+
+// awaitForgotten keeps a function from ending without the steps that it has only started.
+func (e *execution) awaitForgotten() error {
+	if ops := e.forgotten(); len(ops) > 0 {
+		return e.failureOf(e.waitFor(ops, operationFailed))
+	}
+	return nil
 }
 
 // take runs one turn. Unless the function is suspended then, its goroutine has ended.
@@ -77,7 +93,7 @@ func (e *execution) take(next turn, source turnSource) turnEnd {
 			e.coroutine.unwind()
 			return turnEnd{err: errNoHistory}
 		}
-		e.replay = newReplay(*past)
+		e.replay = newReplay(*past, next.Cancel)
 	} else {
 		e.leaveHistory()
 	}
@@ -99,30 +115,10 @@ func (e *execution) take(next turn, source turnSource) turnEnd {
 	case e.replay != nil:
 		return turnEnd{err: e.faultOfReplay()}
 	case e.end.err == nil || isPermanent(e.end.err):
-		e.addLastAnswer()
+		e.end.answer = e.notes.takeAnswer(e.turn, e.end.err == nil)
+		e.addOpen(e.end.answer)
 	}
 	return e.end
-}
-
-func (e *execution) addLastAnswer() {
-	e.end.answer = e.notes.takeAnswer(e.turn, e.end.err == nil)
-	e.addOpen(e.end.answer)
-	if e.end.err != nil {
-		return
-	}
-	for _, op := range append(e.toStart, e.queue...) {
-		if op.kind == kindWork && !op.isDiscarded {
-			e.source.logger.Warn("the function has returned before " + op.name +
-				" was started, so it is dropped; call Get on its future")
-			break
-		}
-	}
-	for _, op := range e.unseen {
-		if !op.isAwaited {
-			e.source.logger.Error(op.name+" has failed, and nothing waits for it; call Get on its future",
-				"code", op.result.Error.Code)
-		}
-	}
 }
 
 // faultOfReplay explains why the function has ended within its history. Other operations are the
@@ -184,22 +180,20 @@ func (e *execution) require(fault error) {
 
 // takeResult starts the queued operations, and blocks until there is another result.
 func (e *execution) takeResult() *operation {
-	e.require(e.startQueued(e.turn.More))
+	e.require(e.startQueued(e.hasKeptBack()))
 	if e.replay != nil {
-		e.require(e.notes.checkDraws(e.turn.Memo, e.results))
-		if e.results == len(e.replay.Results) {
-			e.require(e.replay.finish())
-			e.require(e.replay.judgeArguments(e.source.history, e.turn.Accepted))
-			e.leaveHistory()
-		}
+		e.checkReplay()
+	}
+	for e.replay == nil && len(e.turn.Results) == 0 && !e.isCancelDue() {
+		e.coroutine.pause()
+	}
+	if e.isCancelDue() {
+		e.takeCancel()
 	}
 	var result turnResult
 	if e.replay != nil {
 		result = e.replay.Results[e.results]
 	} else {
-		for len(e.turn.Results) == 0 {
-			e.coroutine.pause()
-		}
 		result, e.turn.Results = e.turn.Results[0], e.turn.Results[1:]
 	}
 	op, err := e.handOver(result)
@@ -208,13 +202,39 @@ func (e *execution) takeResult() *operation {
 	return op
 }
 
-// waitFor returns the operation that has reached the state first. If all have ended in the other
-// state, it returns the one that has ended last.
+// checkReplay is called whenever a replay blocks, and ends it after the history's last result.
+func (e *execution) checkReplay() {
+	if recorded := len(e.replay.Operations); e.isCancelDue() && recorded > e.turn.Cancel.Operations {
+		// The draws are checked later, because their count may include those of the clean-up.
+		e.require(e.replay.finish())
+		e.replay.expect(e.turn.Cancel.Operations, recorded)
+		return
+	}
+	e.require(e.notes.checkDraws(e.turn.Memo, e.results))
+	if e.results == len(e.replay.Results) {
+		e.require(e.replay.finish())
+		e.require(e.replay.judgeArguments(e.source.history, e.turn.Accepted))
+		e.leaveHistory()
+	}
+}
+
+// waitFor is like watch, and counts the operations as awaited.
 func (e *execution) waitFor(ops []*operation, state operationState) *operation {
+	decisive := e.watch(ops, state)
+	for _, op := range ops {
+		op.isAwaited = true
+	}
+	return decisive
+}
+
+// watch returns the operation that has reached one of the states first. If all have ended in another
+// state, it returns the one that has ended last.
+func (e *execution) watch(ops []*operation, states ...operationState) *operation {
 	var first, last *operation
+	hasStopped := false
 	pending := map[*operation]bool{}
 	note := func(op *operation) {
-		if op.state == state && (first == nil || op.order < first.order) {
+		if slices.Contains(states, op.state) && (first == nil || op.order < first.order) {
 			first = op
 		}
 		if last == nil || op.order > last.order {
@@ -225,12 +245,17 @@ func (e *execution) waitFor(ops []*operation, state operationState) *operation {
 		if op.isDiscarded {
 			e.require(bug("%s was cancelled, or has lost in flow.First; start it again", op.name))
 		}
-		op.isAwaited = true
 		if op.order > 0 {
 			note(op)
 		} else {
-			pending[op] = true
+			pending[op], hasStopped = true, hasStopped || op.state == operationStopped
 		}
+	}
+	if first == nil && hasStopped {
+		raiseCancel()
+	}
+	if first == nil && len(pending) > 0 {
+		e.discardLostWaits(ops)
 	}
 	for first == nil && len(pending) > 0 {
 		if op := e.takeResult(); pending[op] && op.order > 0 {
@@ -243,13 +268,14 @@ func (e *execution) waitFor(ops []*operation, state operationState) *operation {
 
 // discardLosers cancels or undoes the other operations, and waits until they are over.
 func (e *execution) discardLosers(ops []*operation, winner *operation) {
-	for _, op := range ops {
-		if op != winner {
-			e.discard(op)
-		}
+	losers := slices.DeleteFunc(slices.Clone(ops), func(op *operation) bool {
+		return op == winner || e.isBeforeCleanup(op)
+	})
+	for _, op := range losers {
+		e.discard(op)
 	}
-	for _, op := range ops {
-		for op != winner && !op.isOver() {
+	for _, op := range losers {
+		for !op.isOver() {
 			e.takeResult()
 		}
 	}
@@ -257,8 +283,8 @@ func (e *execution) discardLosers(ops []*operation, winner *operation) {
 	if winner.hasTimedOut {
 		lost = &e.notes.answer.LostToTimer
 	}
-	for _, op := range ops {
-		if e.replay == nil && op != winner && op.number >= 0 && op.kind == kindWork {
+	for _, op := range losers {
+		if e.replay == nil && op.number >= 0 && op.kind == kindWork {
 			*lost = append(*lost, op.number)
 		}
 	}

@@ -20,12 +20,14 @@ type turnNotes struct {
 	falsePatches   []string
 	draws          drawCount
 	longFrom       *int
+	fields         map[string][]string // These are the fields of the types that the function reads, by source.
+	hasNewFields   bool
 }
 
 // restore takes what earlier turns have recorded.
 func (n *turnNotes) restore(first turn) {
 	n.patches, n.missedPatches = first.Patches, slices.Clone(first.Patches)
-	n.longFrom = first.Memo.LongFrom
+	n.longFrom, n.fields = first.Memo.LongFrom, maps.Clone(first.Memo.Fields)
 }
 
 func (n *turnNotes) leaveHistory() {
@@ -105,6 +107,9 @@ func (n *turnNotes) addMemo(answer *turnAnswer, recorded turnMemo) {
 	answer.Memo = map[string]any{}
 	if n.longFrom != nil && recorded.LongFrom == nil {
 		answer.Memo["should_continue"] = *n.longFrom
+	}
+	if n.hasNewFields {
+		answer.Memo["fields"], n.hasNewFields = maps.Clone(n.fields), false
 	}
 	if n.draws.Count > 0 && (recorded.Draws == nil || *recorded.Draws != n.draws) {
 		answer.Memo["draws"] = n.draws

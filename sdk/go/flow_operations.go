@@ -16,8 +16,11 @@ type Operation interface {
 	operation() *operation
 }
 
-// A Future is an operation of a workflow function. It starts when the function next waits. When the
-// function returns, its open operations are cancelled, and those that have not started are dropped.
+// A Future is an operation of a workflow function. It starts when the function next waits.
+//
+// When the function returns without an error, it first waits for each step and sub-workflow that it
+// has neither awaited, raced nor cancelled, and fails if one of them has failed. Its other open
+// operations are cancelled.
 type Future[R any] struct {
 	flow *Flow
 	op   *operation
@@ -25,7 +28,10 @@ type Future[R any] struct {
 }
 
 func startOperation[R any](flow *Flow, w wanted, read func(*operation) (R, error)) *Future[R] {
-	op := &operation{kind: kindOf(w.step.Type), number: -1}
+	op := &operation{kind: kindOf(w.target()), number: -1}
+	if op.kind == kindEventWait {
+		op.wait = new(w)
+	}
 	if flow.run.admits() {
 		op.request, op.tree = flow.named(w, &flow.operations)
 		op.name = op.request.Name
@@ -36,16 +42,31 @@ func startOperation[R any](flow *Flow, w wanted, read func(*operation) (R, error
 
 // startTyped starts an operation whose output must fit the schema, if there is one, and the type.
 func startTyped[R any](flow *Flow, w wanted, schema *values.Schema) *Future[R] {
-	return startOperation(flow, w, func(op *operation) (output R, _ error) {
+	future := startOperation[R](flow, w, nil)
+	read := outputReader[R](future.op, flow, w.step.Type, schema)
+	future.read = func(op *operation) (R, error) { return read(op.result.Output, "output"), nil }
+	return future
+}
+
+// outputReader returns the decoder for an output of an operation that has just been started.
+func outputReader[R any](op *operation, flow *Flow, stepType string, schema *values.Schema) func([]byte, string) R {
+	var former []string
+	if op.request != nil { // The flow has admitted the caller.
+		former = flow.run.formerFields(stepType, schema)
+	}
+	return func(text []byte, name string) (output R) {
 		if isNone[R]() {
-			return output, nil
+			return output
 		}
-		if err := decodeChecked(op.result.Output, &output, schema, "output"); err != nil {
+		if former != nil {
+			flow.run.requireSameFields("the result of "+op.name, schema.Renamed(text, name, former))
+		}
+		if err := decodeChecked(text, &output, schema, name); err != nil {
 			flow.run.require(bug("the result of %s does not fit its type: %v; correct the type, "+
 				"and tag a field omitzero if results may lack it", op.name, err))
 		}
-		return output, nil
-	})
+		return output
+	}
 }
 
 // decodeChecked also finds missing fields, for which the decoder would leave zeros.
@@ -64,10 +85,11 @@ func decodeChecked(text []byte, target any, schema *values.Schema, name string) 
 // Get waits for the operation, and returns its output. The error of an operation that has failed is
 // a [*StepFailedError] or a [*StepInDoubtError].
 func (f *Future[R]) Get() (output R, err error) {
-	if err := f.flow.run.admitWait(); err != nil {
+	run := &f.flow.run
+	if err := run.admitWait(); err != nil {
 		return output, err
 	}
-	if err := f.flow.run.waitFor([]*operation{f.op}, operationSucceeded).err(); err != nil {
+	if err := run.failureOf(run.waitFor([]*operation{f.operation()}, operationSucceeded)); err != nil {
 		return output, err
 	}
 	f.op.isRead = true
@@ -78,17 +100,29 @@ func (f *Future[R]) Get() (output R, err error) {
 // Do not wait for it afterwards. Cancel does nothing and returns false if the operation's result had
 // arrived by the function's last wait.
 func (f *Future[R]) Cancel() bool {
-	if !f.flow.run.admits() || f.op.order > 0 || f.op.isDiscarded {
+	if !f.flow.run.admits() {
 		return false
 	}
-	f.flow.run.discard(f.op)
-	return true
+	op := f.op
+	isOpen := op.isDisplaced || (op.order == 0 && !op.isDiscarded && !op.isOver())
+	if op.isAwaited, op.isDisplaced = true, false; isOpen {
+		f.flow.run.discard(op)
+	}
+	return isOpen
 }
 
 // Name returns the operation's id, or else a name such as "shop.charge#1".
 func (f *Future[R]) Name() string { return f.op.name }
 
-func (f *Future[R]) operation() *operation { return f.op }
+// operation returns what to wait for. A wait that has given way to another begins again, without its id.
+func (f *Future[R]) operation() *operation {
+	if f.op.isDisplaced {
+		w := *f.op.wait
+		w.options = append(slices.Clip(w.options), OperationID(""))
+		f.op = startOperation(f.flow, w, f.read).op
+	}
+	return f.op
+}
 
 func operationsOf[O Operation](futures []O) []*operation {
 	ops := make([]*operation, len(futures))
@@ -100,11 +134,11 @@ func operationsOf[O Operation](futures []O) []*operation {
 
 // All waits until all operations have succeeded; [Future.Get] then has their outputs. If one fails,
 // All returns its error at once, and the others keep running.
-func (f *Flow) All(operations ...Operation) error { return f.all(operationsOf(operations)) }
+func (f *Flow) All(operations ...Operation) error { return awaitAll(f, operations) }
 
 // AllOf is like [Flow.All] for a slice of futures, and returns their outputs in the same order.
 func AllOf[R any](flow *Flow, futures []*Future[R]) (outputs []R, err error) {
-	if err := flow.all(operationsOf(futures)); err != nil {
+	if err := awaitAll(flow, futures); err != nil {
 		return nil, err
 	}
 	outputs = make([]R, len(futures))
@@ -116,11 +150,12 @@ func AllOf[R any](flow *Flow, futures []*Future[R]) (outputs []R, err error) {
 	return outputs, nil
 }
 
-func (f *Flow) all(ops []*operation) error {
-	if err := f.run.admitWait(); err != nil || len(ops) == 0 {
+func awaitAll[O Operation](f *Flow, futures []O) error {
+	if err := f.run.admitWait(); err != nil || len(futures) == 0 {
 		return err
 	}
-	if err := f.run.waitFor(ops, operationFailed).err(); err != nil {
+	ops := operationsOf(futures)
+	if err := f.run.failureOf(f.run.waitFor(ops, operationFailed)); err != nil {
 		return err
 	}
 	for _, op := range ops {
@@ -146,12 +181,39 @@ func (f *Flow) First(operations ...Operation) (winner int, err error) {
 		}
 	}
 	first := f.run.waitFor(ops, operationSucceeded)
-	if err := first.err(); err != nil {
+	if err := f.run.failureOf(first); err != nil {
 		return -1, err
 	}
 	first.isRead = true
 	f.run.discardLosers(ops, first)
 	return slices.Index(ops, first), nil
+}
+
+// Next waits until one of the operations has succeeded or failed, and returns its index. Of several,
+// it takes the one that has ended first. It cancels nothing and reads no event: call [Future.Get] on
+// that operation, and leave it out of the next call.
+//
+// If you later wait for the same key with another future, a wait whose event you have not read
+// passes the event on to that one.
+func (f *Flow) Next(operations ...Operation) int { return awaitNext(f, operations) }
+
+// NextOf is like [Flow.Next] for a slice of futures.
+func NextOf[R any](flow *Flow, futures []*Future[R]) int { return awaitNext(flow, futures) }
+
+func awaitNext[O Operation](f *Flow, futures []O) int {
+	if f.run.admitWait() != nil {
+		return 0 // The turn ends as a bug, whereas an index out of range would end the process.
+	}
+	ops := operationsOf(futures)
+	if len(ops) == 0 {
+		f.run.require(bug("flow.Next has no operation; give it at least one"))
+	}
+	for _, op := range ops {
+		if op.wait != nil && !op.isRaced {
+			op.isRaced, f.run.raced = true, append(f.run.raced, op)
+		}
+	}
+	return slices.Index(ops, f.run.watch(ops, operationSucceeded, operationFailed))
 }
 
 // Run runs the step as an operation of a workflow function, and waits for it like [Future.Get]. The
@@ -222,8 +284,8 @@ func (f *Flow) create(w wanted) (id string, err error) {
 }
 
 // Defer has stepd run the step once when the function has ended, however it ends, and after its
-// compensations. The step that was deferred last runs first. Use it in place of Go's defer, because
-// the function is not called during a rollback.
+// compensations. The step that was deferred last runs first. Unlike Go's defer, it does not need
+// the function's code, so it also runs after a forced cancel, or that of a parked function.
 //
 // Its options are [OperationID], [Timeout], [Heartbeat], [Retries] and [RunsOn].
 func (f *Flow) Defer(step JobStep, options ...OperationOption) {

@@ -17,12 +17,23 @@ type turn struct {
 	Results        []turnResult `json:"results"`
 	Origins        []turnOrigin `json:"origins"`
 	Accepted       []string     `json:"accepted"`
+	Cancel         *turnCancel  `json:"cancel"`
+}
+
+// A turnCancel says where in its history the function was cancelled.
+type turnCancel struct {
+	After      int    `json:"after"` // This is a count of results.
+	Operations int    `json:"operations"`
+	More       bool   `json:"more"`
+	AtMs       int64  `json:"at_ms"`
+	Message    string `json:"message"`
 }
 
 // A turnMemo is what this package has recorded for its replays.
 type turnMemo struct {
-	Draws    *drawCount `json:"draws,omitempty"`
-	LongFrom *int       `json:"should_continue,omitempty"` // This is a count of results.
+	Draws    *drawCount          `json:"draws,omitempty"`
+	LongFrom *int                `json:"should_continue,omitempty"` // This is a count of results.
+	Fields   map[string][]string `json:"fields,omitempty"`
 }
 
 // A drawCount says that the function made its last random draw when it had had so many results.
@@ -52,13 +63,15 @@ type turnOrigin struct {
 
 // A history is what earlier turns have started and received.
 type history struct {
-	Operations []struct {
-		Name      string `json:"name"`
-		Digest    string `json:"digest"`
-		Discarded bool   `json:"discarded"`
-	} `json:"operations"`
-	Results   []turnResult        `json:"results"`
-	Arguments []recordedArguments `json:"arguments"`
+	Operations []recordedOperation `json:"operations"`
+	Results    []turnResult        `json:"results"`
+	Arguments  []recordedArguments `json:"arguments"`
+}
+
+type recordedOperation struct {
+	Name      string `json:"name"`
+	Digest    string `json:"digest"`
+	Discarded bool   `json:"discarded"`
 }
 
 type recordedArguments struct {
@@ -81,6 +94,7 @@ type operationRequest struct {
 	RunsOn     string            `json:"runs_on,omitempty"`
 	InRace     bool              `json:"in_race,omitempty"`
 	Compensate *operationRequest `json:"compensate,omitempty"`
+	Map        map[string]any    `json:"map,omitempty"`
 }
 
 // A turnAnswer is what a turn asks of stepd. For a list with omitzero, empty differs from absent.
@@ -88,6 +102,7 @@ type turnAnswer struct {
 	Start          []*operationRequest        `json:"start,omitempty"`
 	More           bool                       `json:"more,omitempty"`
 	Cache          string                     `json:"cache,omitempty"`
+	CleansUp       bool                       `json:"cleans_up,omitempty"`
 	Discard        []int                      `json:"discard"`
 	Cancelled      []int                      `json:"cancelled,omitempty"`
 	Failed         *int                       `json:"failed,omitempty"`

@@ -24,12 +24,23 @@ type mismatch struct {
 	recorded string
 }
 
-func newReplay(past history) *replay {
+// newReplay expects the operations up to the cancel, if there is one.
+func newReplay(past history, cancel *turnCancel) *replay {
 	r := &replay{history: past, missing: make(map[string]int, len(past.Operations))}
-	for number, recorded := range past.Operations {
-		r.missing[recorded.Name] = number
+	if cancel != nil {
+		r.expect(0, min(cancel.Operations, len(past.Operations)))
+	} else {
+		r.expect(0, len(past.Operations))
 	}
 	return r
+}
+
+// expect begins the part of the history that has the operations with these numbers.
+func (r *replay) expect(from, until int) {
+	r.matched = nil
+	for number := from; number < until; number++ {
+		r.missing[r.Operations[number].Name] = number
+	}
 }
 
 // match gives the operation its recorded number.

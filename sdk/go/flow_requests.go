@@ -58,6 +58,9 @@ var (
 	stepSettings     = append([]string{"within", "compensate"}, deferredSettings...)
 	workflowSettings = []string{"id", "within", "runs_on"}
 	builtInSettings  = []string{"id", "within"}
+
+	stepMapSettings     = append([]string{"parallel", "within"}, deferredSettings...)
+	workflowMapSettings = append([]string{"parallel"}, workflowSettings...)
 )
 
 func settingsOf(options []OperationOption) description {
@@ -72,9 +75,19 @@ func settingsOf(options []OperationOption) description {
 type wanted struct {
 	step       JobStep
 	isWorkflow bool // The step's type names a stored workflow.
+	isMap      bool
+	keys       []string // A wait takes the events with these keys.
 	options    []OperationOption
 	allowed    []string
 	consumed   []string // These settings have become arguments.
+}
+
+// target returns what the operation's name begins with.
+func (w wanted) target() string {
+	if w.isMap {
+		return "map " + w.step.Type
+	}
+	return w.step.Type
 }
 
 // operationNames gives each operation its id, or else its type and a count.
@@ -101,7 +114,7 @@ func (n *operationNames) next(stepType, id string) (string, error) {
 func (f *Flow) named(w wanted, names *operationNames) (*operationRequest, any) {
 	request, tree := f.requestOf(w)
 	id := request.Name
-	name, err := names.next(w.step.Type, id)
+	name, err := names.next(w.target(), id)
 	f.run.require(err)
 	tree = request.digested(tree)
 	request.Name, request.Digest = name, digestOf(request.subject(), tree)
@@ -157,6 +170,8 @@ func (f *Flow) applySetting(request *operationRequest, name string, value any) {
 		}
 	case "retry":
 		request.Retry = value.(RetryPolicy).fields()
+	case "parallel":
+		request.Map = map[string]any{name: value}
 	case "compensate":
 		request.Compensate, _ = f.requestOf(value.(wanted))
 		request.Compensate.Name = ""
@@ -185,7 +200,13 @@ func (f *Flow) setArguments(request *operationRequest, step JobStep) any {
 	return tree
 }
 
-func (r *operationRequest) subject() string { return "step " + r.Step + " workflow " + r.Workflow }
+func (r *operationRequest) subject() string {
+	subject := "step " + r.Step + " workflow " + r.Workflow
+	if r.Map != nil {
+		return "map " + subject
+	}
+	return subject
+}
 
 // digested removes the settings of a submitted job, which a deploy may change in its declaration.
 // The jobs that release 1.4.0 has recorded also have "defaults", which their digests do not cover.

@@ -35,7 +35,7 @@ const (
 	operationOpen
 	operationSucceeded
 	operationFailed
-	operationStopped // It was discarded, and has been dropped, cancelled or undone.
+	operationStopped // It has been dropped, cancelled or undone, after a discard or a cancel.
 )
 
 // An operation is a step, sub-workflow or wait, from the function's request to its end.
@@ -52,6 +52,9 @@ type operation struct {
 	isDiscarded bool
 	isAwaited   bool
 	isRead      bool
+	wait        *wanted // A wait for events keeps its request, so that it can begin again.
+	isRaced     bool    // It is a wait that has been given to Flow.Next.
+	isDisplaced bool    // It was discarded only because another wait wanted its key.
 }
 
 func (op *operation) isOver() bool {
@@ -61,20 +64,27 @@ func (op *operation) isOver() bool {
 // A schedule holds the operations of one run of a function, as "What an SDK does" in
 // docs/reference/workflow-protocol.md says.
 type schedule struct {
-	replay    *replay // It exists only while the history is handed over.
-	sent      int     // The answers have started so many operations.
-	results   int     // The function has had so many results.
-	bytes     int     // The arguments and the results have so many.
+	replay    *replay     // It exists only while the history is handed over.
+	cancel    *turnCancel // It exists during the clean-up.
+	sent      int         // The answers have started so many operations.
+	results   int         // The function has had so many results.
+	bytes     int         // The arguments and the results have so many.
 	queue     []*operation
 	open      map[int]*operation
 	undoing   map[int]*operation // These were discarded after they had succeeded.
 	toStart   []*operation
 	toDiscard []*operation
 	withEvent []*operation // These waits hold events that the function may not have read.
-	unseen    []*operation // These have failed while the function did not wait for them.
+	failed    []*operation
+	raced     []*operation // These waits have been given to Flow.Next, and may be lost.
 }
 
+// enqueue stops a timer or a wait of a clean-up at once.
 func (s *schedule) enqueue(op *operation) {
+	if s.cancel != nil && op.kind != kindWork {
+		op.state = operationStopped
+		return
+	}
 	s.queue = append(s.queue, op)
 	s.bytes += op.request.size()
 }
@@ -135,9 +145,7 @@ func (s *schedule) handOver(result turnResult) (*operation, error) {
 		s.succeed(op)
 	default:
 		op.state = operationFailed
-		if !op.isAwaited && !op.isDiscarded {
-			s.unseen = append(s.unseen, op)
-		}
+		s.failed = append(s.failed, op)
 	}
 	return op, nil
 }
@@ -168,6 +176,40 @@ func (s *schedule) discard(op *operation) {
 	}
 }
 
+// discardLostWaits frees the events that the awaited operations need. A wait is lost if its races
+// are over, and its event is unread.
+func (s *schedule) discardLostWaits(awaited []*operation) {
+	if len(s.raced) == 0 {
+		return
+	}
+	isAwaited, isWanted := map[*operation]bool{}, map[string]bool{}
+	for _, op := range awaited {
+		if isAwaited[op] = true; op.wait != nil && op.order == 0 {
+			for _, key := range op.wait.keys {
+				isWanted[key] = true
+			}
+		}
+	}
+	s.raced = slices.DeleteFunc(s.raced, func(op *operation) bool {
+		if op.isRead || op.isDiscarded || op.isOver() || op.hasTimedOut {
+			return true
+		}
+		if !isAwaited[op] && slices.ContainsFunc(op.wait.keys, func(key string) bool { return isWanted[key] }) {
+			s.discard(op)
+			op.isDisplaced = true
+		}
+		return op.isDisplaced
+	})
+}
+
+// forgotten returns the work that has not succeeded, and that the code has neither awaited nor cancelled.
+func (s *schedule) forgotten() []*operation {
+	ops := slices.AppendSeq(slices.Concat(s.failed, s.queue), maps.Values(s.open))
+	return slices.DeleteFunc(ops, func(op *operation) bool {
+		return op.kind != kindWork || op.isAwaited || op.isDiscarded
+	})
+}
+
 // addPortion completes the answer of a function that is blocked.
 func (s *schedule) addPortion(answer *turnAnswer) {
 	for bytes := 0; len(s.toStart) > 0; s.sent++ {
@@ -178,7 +220,7 @@ func (s *schedule) addPortion(answer *turnAnswer) {
 		answer.Start = append(answer.Start, op.request)
 		op.request, s.toStart = nil, s.toStart[1:]
 	}
-	answer.More = len(s.toStart) > 0
+	answer.More, answer.CleansUp = len(s.toStart) > 0, true
 	s.addEvents(answer)
 	s.toDiscard = slices.DeleteFunc(s.toDiscard, func(op *operation) bool {
 		if op.number < s.sent && op.state != operationFailed {

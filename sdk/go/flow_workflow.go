@@ -59,8 +59,13 @@ func (wf Workflow[A, R]) Start(flow *Flow, args A, options ...OperationOption) *
 // compensates its completed operations, the last one first. Any other error, and a panic, is a bug:
 // nothing is rolled back, the job asks for attention, and stepd retries until you deploy a fix.
 //
-// The function's deferred calls also run when it leaves the worker's cache while it waits. The flow
-// ignores them then, and ends one that tries to wait. Clean up with [Flow.Defer] instead.
+// If the job is cancelled or passes its deadline, stepd stops the open operations, and the function
+// unwinds from where it waits. Only its deferred calls run, and recover cannot stop that. They may
+// run steps, which are never compensated; if one fails, the job asks for attention. A sleep, a wait
+// for an event or a wait for a stopped operation ends the deferred call. The compensations follow.
+//
+// The deferred calls also run when the function leaves the worker's cache while it waits. The flow
+// ignores them then, and ends one that tries to wait. So they too must act only through the flow.
 //
 // Middleware does not surround functions. Handle panics like [Step.Handle].
 func (wf Workflow[A, R]) Handle(w *Worker, function func(*Flow, A) (R, error), options ...StepOption) {

@@ -1,6 +1,7 @@
 package stepd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,6 +95,7 @@ func readArgs[A any](d declaration, text []byte) (args A, unreadable *result) {
 		err = values.Decode(text, &args)
 	}
 	if err != nil {
+		err = cmp.Or(d.args.Renamed(text, "args", nil), err)
 		unreadable = unavailable("this worker cannot read the arguments of %s: %v", d.name, err)
 		unreadable.BadInput = hasShape
 	}
@@ -187,7 +189,8 @@ func (h *Handler[A, R]) serve(ctx context.Context, call *Call) *result {
 		phase = func(ctx context.Context) (err error) { output, tookEffect, err = h.probe(ctx, args); return }
 	case call.Phase == PhaseCompensate && h.undo != nil:
 		var known *R
-		if err := values.Decode(call.link.Output, &known); err != nil && !isNone[R]() {
+		err := cmp.Or(h.output.Renamed(call.link.Output, "output", nil), values.Decode(call.link.Output, &known))
+		if err != nil && !isNone[R]() {
 			return unavailable("this worker cannot read the output of %s: %v", h.name, err)
 		}
 		phase = func(ctx context.Context) error { return h.undo(ctx, args, known) }

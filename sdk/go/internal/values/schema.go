@@ -23,6 +23,10 @@ type Schema struct {
 	Additional any                `json:"additionalProperties,omitempty"` // false or a *Schema
 	Items      *Schema            `json:"items,omitempty"`
 
+	// Fields has the paths of all fields in the type, such as ".items.sku". Only the root has them.
+	Fields []string `json:"-"`
+	path   string
+
 	// A type that contains itself is any value for stepd, but Check follows this.
 	outer    *Schema
 	nullable bool
@@ -30,12 +34,19 @@ type Schema struct {
 
 // SchemaOf fails for a type that has no JSON. In a closed schema, structs allow no unknown fields.
 func SchemaOf(t reflect.Type, closed bool) (*Schema, error) {
-	return (&deriver{closed, map[reflect.Type]*Schema{}}).schema(t, t.String())
+	d := &deriver{closed: closed, open: map[reflect.Type]*Schema{}}
+	s, err := d.schema(t, t.String())
+	if err == nil {
+		s.Fields = d.fields
+	}
+	return s, err
 }
 
 type deriver struct {
 	closed bool
 	open   map[reflect.Type]*Schema // These types enclose the current one.
+	field  string                   // This is the path of the current field in the JSON.
+	fields []string
 }
 
 func implements[I any](t reflect.Type) bool {
@@ -58,7 +69,7 @@ func (d *deriver) schema(t reflect.Type, path string) (s *Schema, err error) {
 	if outer := d.open[t]; outer != nil {
 		return &Schema{outer: outer}, nil
 	}
-	s = &Schema{}
+	s = &Schema{path: d.field}
 	d.open[t] = s
 	defer delete(d.open, t)
 	switch kind := t.Kind(); {
@@ -115,6 +126,8 @@ func (d *deriver) object(s *Schema, t reflect.Type, path string) (err error) {
 		if slices.ContainsFunc(fields[:at], isRival) || slices.ContainsFunc(fields[at+1:], isRival) {
 			continue
 		}
+		d.field = s.path + "." + f.name
+		d.fields = append(d.fields, d.field)
 		own, err := d.schema(f.Type, path+"."+f.Name)
 		if err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -111,6 +112,23 @@ func TestAnIntegerAcceptsAWholeNumberInAnyNotation(t *testing.T) {
 	for _, inexact := range []string{"2.5", "9007199254740993.0"} {
 		if Decode([]byte(inexact), &got.ID) == nil {
 			t.Errorf("%s has become %d", inexact, got.ID)
+		}
+	}
+}
+
+func TestRenamedNamesBothFieldsAlsoInARecursiveType(t *testing.T) {
+	schema, _ := SchemaOf(reflect.TypeFor[node](), false)
+	former := []string{".Next", ".Children", ".Mass"}
+
+	err := schema.Renamed([]byte(`{"Weight": 1, "Children": [{"Mass": 1}]}`), "output", former)
+
+	if err == nil || !strings.Contains(err.Error(), "output.Children[0].Mass, which its type no longer has, "+
+		"and lacks output.Children[0].Weight") {
+		t.Error(err)
+	}
+	for _, harmless := range []string{`{"Extra": 1}`, `{"Mass": null}`, `{"Mass": 1, "weight": 1}`} {
+		if err := schema.Renamed([]byte(harmless), "output", former); err != nil {
+			t.Error(err)
 		}
 	}
 }
