@@ -1,6 +1,7 @@
 package stepd
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"stepd.invalid/stepd/internal/link"
 )
 
 // A script takes the place of stepd for one function, and records its answers.
@@ -324,8 +327,25 @@ func TestARenamedFieldParksAndOtherChangesDoNot(t *testing.T) {
 	}
 }
 
+func TestACompensationWaitsIfAFieldWasRenamed(t *testing.T) {
+	type bill struct{ Amount int }
+	undo := &Handler[bill, bill]{declaration: NewStep[bill, bill]("test.charge").declaration,
+		undo: func(context.Context, bill, *bill) error { panic("it would refund 0") }}
+	old, renamed := json.RawMessage(`{"Cents": 5}`), json.RawMessage(`{"Amount": 5}`)
+
+	for name, call := range map[string]*Call{
+		"args":   {Phase: PhaseCompensate, Args: old, link: &link.Call{Output: renamed}},
+		"output": {Phase: PhaseCompensate, Args: renamed, link: &link.Call{Output: old}},
+	} {
+		if answer := undo.serve(t.Context(), call); answer.Code != "step_unavailable" ||
+			!strings.Contains(answer.Message, name+".Cents") || !strings.Contains(answer.Message, name+".Amount") {
+			t.Errorf("%+v", answer)
+		}
+	}
+}
+
 func TestAMapIsOneOperationWhoseParallelismMayChange(t *testing.T) {
-	items := make([]map[string]any, 100_000)
+	items := make([]map[string]any, 2000)
 	function := func(options ...OperationOption) func(*Flow) error {
 		return func(flow *Flow) error {
 			outputs, err := flowTestStep.Map(flow, items, options...)

@@ -100,9 +100,8 @@ def _(daemon):
         wait_for("its step has failed",
                  lambda: (shown(daemon, job)["children"] or {}).get("settled"))
         daemon.stepctl("event", "send", "go")
-        wait_for_state(daemon, job, "succeeded")
-        require_in(["before shop.write#1 was started", "shop.stall#1 has failed"],
-                   logs(daemon, job))
+        ended = wait_for_state(daemon, job, *SETTLED)
+        require(ended["error"]["code"] == "timed_out", ended)
 
 
 @case("H3 H6: a Go function's replay check foretells what a deploy does", ("wait",))

@@ -80,7 +80,6 @@ var tasks = map[string]func(*stepd.Flow) (any, error){
 	"forgetful": func(flow *stepd.Flow) (any, error) {
 		stall.Start(flow, stepd.None{}, stepd.Within(0))
 		_, err := flow.Event("go")
-		write.Start(flow, note{"dropped"})
 		return nil, err
 	},
 
