@@ -88,6 +88,7 @@ struct CallRequest {
   bool precedes_cleanup = false;    // A `finally` or a deferred step is still to come (U5).
   // The call runs a workflow function. It has a `flow_job` too, but does not run in the host.
   bool is_function = false;
+  bool cancels_function = false;  // This call of stepd.flow begins a function's clean-up (H17).
   bool may_yield = false;     // Another build can take the turn if this one misses a patch (H3).
   bool may_linger = false;    // The turn can wait instead, because such a build may soon connect.
   text::JsonText accepted{};  // This list has the changes that an operator has accepted (H3).

@@ -50,6 +50,8 @@ struct BodyMarks {
   bool left = false;     // the undos of the bodies skip their remaining compensations
   bool is_idle = false;  // Its job holds a key's place, and waits for nothing but its bodies (Q19).
   bool has_one_open = false;  // Exactly one body is unsettled. The store keeps this current.
+  bool cleans_up = false;     // The bodies are a function's clean-up, and do not roll back (H17).
+  bool is_forced = false;     // The functions among the bodies skip their clean-up (H17).
   friend bool operator==(const BodyMarks&, const BodyMarks&) = default;
 
   /// Says whether a body may have anything to obey.

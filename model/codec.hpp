@@ -32,5 +32,7 @@ struct UnreadableRecord : std::runtime_error {
 [[nodiscard]] OperatorActed stored_verb(const HiddenEffect& entry);
 [[nodiscard]] OperatorActed stored_verb(const HiddenEffectResolved& entry);
 [[nodiscard]] OperatorActed stored_verb(const AcceptedOnce& entry);
+[[nodiscard]] OperatorActed stored_verb(const CleanupBegun& entry);
+[[nodiscard]] OperatorActed stored_verb(const CancelForced& entry);
 
 }  // namespace stepd::engine

@@ -261,11 +261,15 @@ constexpr const char* own_actor = "stepd";
 constexpr const char* quarantine_verb = "quarantine";
 constexpr const char* hidden_effect_verb = "hidden_effect";
 constexpr const char* accept_verb = "accept";
+constexpr const char* cleanup_verb = "clean_up";
+constexpr const char* force_verb = "force_cancel";
 
 /// Returns the entry for which the verb stands, or nothing if it is an operator's.
 std::optional<Entry> entry_stored_as(const OperatorActed& acted) {
   if (acted.verb == quarantine_verb) return Quarantined{acted.request_id, acted.reason};
+  if (acted.verb == force_verb) return CancelForced{};
   if (!acted.step) return std::nullopt;
+  if (acted.verb == cleanup_verb) return CleanupBegun{*acted.step};
   if (acted.verb == accept_verb) return AcceptedOnce{*acted.step, acted.reason, acted.actor};
   if (acted.verb == hidden_effect_verb) {
     if (acted.reason.empty()) return HiddenEffectResolved{*acted.step};
@@ -302,6 +306,14 @@ OperatorActed stored_verb(const HiddenEffectResolved& entry) {
 
 OperatorActed stored_verb(const AcceptedOnce& entry) {
   return {.verb = accept_verb, .actor = entry.actor, .reason = entry.subject, .step = entry.step};
+}
+
+OperatorActed stored_verb(const CleanupBegun& entry) {
+  return {.verb = cleanup_verb, .actor = own_actor, .step = entry.step};
+}
+
+OperatorActed stored_verb(const CancelForced& /*entry*/) {
+  return {.verb = force_verb, .actor = own_actor};
 }
 
 std::string encode(std::span<const Entry> entries) {

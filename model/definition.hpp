@@ -128,7 +128,7 @@ struct Enclosure {
   bool past_pivot = false;
   // Past the pivot, only these failures roll it back. A failed login that they take does not wait.
   std::vector<CatchFilter> catches{};
-  bool is_cleanup = false;        // It never rolls back (G1, G2).
+  bool is_cleanup = false;        // It is never undone (G1, G2, H17).
   bool is_in_cleanup = false;     // A job around it is a cleanup body.
   bool times_out = false;         // Its deadline is the `timeout` of its step (G4).
   bool precedes_finally = false;  // The `finally` of a job around it is still to come (C8).

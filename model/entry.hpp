@@ -249,8 +249,8 @@ struct Quarantined {
   friend bool operator==(const Quarantined&, const Quarantined&) = default;
 };
 
-/// An operation of this step, or of a body below it, has lost to a timer and may have left an
-/// effect (H9). The job is flagged for the last such entry.
+/// This step, or a body below it, may have left an effect: an operation has lost to a timer (H9),
+/// or a function's clean-up is unfinished (H17). The job is flagged for the last such entry.
 struct HiddenEffect {
   StepIndex step = 0;
   std::string fact{};  // It is never empty.
@@ -272,14 +272,26 @@ struct AcceptedOnce {
   friend bool operator==(const AcceptedOnce&, const AcceptedOnce&) = default;
 };
 
+/// The step's function gets turns again, although its job rolls back, to run its clean-up (H17).
+struct CleanupBegun {
+  StepIndex step = 0;
+  friend bool operator==(const CleanupBegun&, const CleanupBegun&) = default;
+};
+
+/// No function of the job or of its bodies runs its clean-up any more (H17).
+struct CancelForced {
+  friend bool operator==(const CancelForced&, const CancelForced&) = default;
+};
+
 /// The order is part of the journal's format: append only.
-using Entry = std::variant<Submitted, SnapshotCompleted, ArgumentsResolved, CallStarted, CallEnded,
-                           StepMoved, AttentionRaised, TurnedBack, CancelNoted, DeadlinePassed,
-                           Paused, Resumed, OperatorActed, Settled, WaitEnded, ChildrenSpawned,
-                           ChildrenSettled, PriorityChanged, BuildBound, LetterTaken, LetterDropped,
-                           TimeoutsSet, ConditionEvaluated, Admitted, Rescheduled, StepDeferred,
-                           DeferredStarted, LabelResolved, AvoidanceEnded, Notice, Quarantined,
-                           HiddenEffect, HiddenEffectResolved, AcceptedOnce>;
+using Entry =
+    std::variant<Submitted, SnapshotCompleted, ArgumentsResolved, CallStarted, CallEnded, StepMoved,
+                 AttentionRaised, TurnedBack, CancelNoted, DeadlinePassed, Paused, Resumed,
+                 OperatorActed, Settled, WaitEnded, ChildrenSpawned, ChildrenSettled,
+                 PriorityChanged, BuildBound, LetterTaken, LetterDropped, TimeoutsSet,
+                 ConditionEvaluated, Admitted, Rescheduled, StepDeferred, DeferredStarted,
+                 LabelResolved, AvoidanceEnded, Notice, Quarantined, HiddenEffect,
+                 HiddenEffectResolved, AcceptedOnce, CleanupBegun, CancelForced>;
 
 /// What one commit adds to a job's journal. `number` counts rows of the job from 1; numbers of
 /// dropped rows are not used again (D6). Recorded time never decreases within a job.

@@ -98,6 +98,8 @@ struct FlowOutcome {
   std::vector<DeferredStep> deferred{};  // These are recorded however the turn ends.
   std::uint32_t operations = 0;  // If there are any, earlier turns have started so many operations.
   std::vector<Notice> notices{};
+  bool interrupts = false;    // The function fails without having seen the error (H17).
+  bool ends_cleanup = false;  // The function's clean-up is over, or it has none (H17).
   friend bool operator==(const FlowOutcome&, const FlowOutcome&) = default;
 };
 

@@ -167,6 +167,13 @@ enum class Overtime : std::uint8_t {
   turn    // The host has found one.
 };
 
+/// A function that a rollback has stopped stays in its phase `execute` for its clean-up (H17).
+enum class CleanupStage : std::uint8_t {
+  none,
+  check,  // Once its operations have stopped, the host finds out whether its SDK can clean up.
+  turns   // The function has been cancelled, and gets turns.
+};
+
 /// Counted durably per step and phase (A4).
 struct PhaseCounts {
   std::uint32_t calls = 0;
@@ -243,6 +250,7 @@ struct StepState {
   bool is_output_left_out = false;  // Its output, or a part of it, was too large to keep (F4).
   bool has_unseen_event = false;    // No code has had the event of its last wait (E12).
   Overtime overtime = Overtime::none;
+  CleanupStage cleanup = CleanupStage::none;
   TimePoint wait_ended_at{};  // A bundled wait was due or woken then (E13).
   WorkerCall worker{};
   Rare<std::vector<ModuleHash>> yielded_by{};  // These builds have missed a patch (H3).

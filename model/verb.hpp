@@ -67,6 +67,7 @@ struct Verb {
   bool asks_database = false;   // submit: the job starts only if a check-back finds its row (P3)
   bool force_stops = false;     // DTM's forceStop leaves the branches as they are (Y2)
   bool keeps_attempts = false;  // retry: the next attempt is due now, and the count goes on (Y3)
+  bool skips_cleanup = false;   // The cancel is forced, and waits for no function (H17).
   /// A retry may also accept the arguments over which a function has parked (H3). Or it only gives
   /// a waiting function a turn, in which its worker reports a bug (H4).
   enum class RetryMode : std::uint8_t { plain, accept_arguments, wake };

@@ -18,10 +18,12 @@ using engine::BodyMarks;
 
 constexpr std::array marks_by_bit{
     &BodyMarks::is_nested, &BodyMarks::passes_on, &BodyMarks::paused,  &BodyMarks::turned_back,
-    &BodyMarks::skipped,   &BodyMarks::left,      &BodyMarks::is_idle, &BodyMarks::has_one_open};
+    &BodyMarks::skipped,   &BodyMarks::left,      &BodyMarks::is_idle, &BodyMarks::has_one_open,
+    &BodyMarks::cleans_up, &BodyMarks::is_forced};
 
 bool begins_to_skip(const BodyMarks& before, const BodyMarks& after) {
-  return (after.skipped && !before.skipped) || (after.left && !before.left);
+  return (after.skipped && !before.skipped) || (after.left && !before.left) ||
+         (after.is_forced && !before.is_forced);
 }
 
 bool is_paused(const Ancestor& step) { return step.marks.paused; }
@@ -47,6 +49,7 @@ BodyMarks marks_in(std::int64_t bits) {
 /// `turn_back` wakes the bodies for a rollback.
 void Exchange::mark(JobId parent, Brood& brood, const BodyMarks& marks, TimePoint now) {
   const BodyMarks before = std::exchange(brood.marks, marks);
+  if (marks.cleans_up) brood.turned_back = false;  // The bodies that it was for have settled.
   if (brood.counts.all_settled()) return;
   const bool wakes = begins_to_skip(before, marks) || (before.paused && !marks.paused);
   const bool stops = (marks.paused && !before.paused) || (marks.turned_back && !before.turned_back);

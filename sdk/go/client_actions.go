@@ -20,6 +20,8 @@ type Action struct {
 	Step string
 	// Output is what later steps see of a step that is skipped or resolved.
 	Output any
+	// Force lets a cancel skip the clean-up of workflow functions.
+	Force bool
 	// AcceptArguments lets a retry go on with changed arguments of a function's operation.
 	AcceptArguments bool
 	// From is the step at which a rerun starts, such as "ship" or "order[7]".
@@ -35,7 +37,7 @@ func (c *Client) act(ctx context.Context, id, verb string, a Action, more map[st
 	a.RequestID = cmp.Or(a.RequestID, newID())
 	body := stated(more, map[string]any{"reason": a.Reason, "actor": a.Actor, "request_id": a.RequestID,
 		"step": a.Step, "accept_arguments": a.AcceptArguments, "from": a.From, "failed": a.Failed,
-		"repeat_cleanups": a.RepeatCleanups, "latest": a.Latest, "again": a.Again})
+		"repeat_cleanups": a.RepeatCleanups, "latest": a.Latest, "again": a.Again, "force": a.Force})
 	if a.Output != nil {
 		body["output"] = a.Output
 	}

@@ -53,6 +53,8 @@ TEST_CASE("O4 D8 H3 H9: an entry without a tag is stored as the verb that 1.4.0 
       {Notice{NoticeCode::event_kept, 3, "paid"}, "\12event_kept\0\5stepd\4paid\1\3\0"s},
       {Quarantined{.failure_id = "f1", .assertion = "bug"}, "\12quarantine\2f1\5stepd\3bug\0\0"s},
       {HiddenEffect{3, "sent"}, "\15hidden_effect\0\5stepd\4sent\1\3\0"s},
+      {CleanupBegun{3}, "\10clean_up\0\5stepd\0\1\3\0"s},
+      {CancelForced{}, "\14force_cancel\0\5stepd\0\0\0"s},
       {HiddenEffectResolved{3}, "\15hidden_effect\0\5stepd\0\1\3\0"s},
       {AcceptedOnce{.step = 3, .subject = "pay", .actor = "ann"}, "\6accept\0\3ann\3pay\1\3\0"s}};
 
@@ -65,7 +67,7 @@ TEST_CASE("O4 D8 H3 H9: an entry without a tag is stored as the verb that 1.4.0 
 }
 
 TEST_CASE("a row with the tag of an entry that is stored as a verb is unreadable") {
-  for (auto tag = Entry(Notice{}).index(); tag <= Entry(AcceptedOnce{}).index(); ++tag) {
+  for (auto tag = Entry(Notice{}).index(); tag <= Entry(CancelForced{}).index(); ++tag) {
     INFO("tag " << tag);
     CHECK_FALSE(are_entries(std::string{20, 1, static_cast<char>(tag)}));
   }

@@ -74,6 +74,10 @@ struct Told {
   std::string operator()(const AcceptedOnce& entry) const {
     return step(entry.step) + " accepts once: " + entry.subject;
   }
+  std::string operator()(const CleanupBegun& entry) const {
+    return step(entry.step) + " cleans up";
+  }
+  std::string operator()(const CancelForced&) const { return "forced"; }
   std::string operator()(const PriorityChanged& entry) const {
     return "priority " + std::to_string(entry.priority);
   }

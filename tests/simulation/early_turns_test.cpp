@@ -23,7 +23,8 @@ void disturb(FunctionWorld& world, tests::Chance& chance) {
   } else if (const std::vector<JobId> jobs = world.unsettled(); !jobs.empty()) {
     const Verb::Kind verb = verbs.at(chance.below(verbs.size()));
     // The list has the newest job first, so the last one is no body.
-    world.ask(verb == Verb::Kind::cancel ? jobs.back() : jobs[chance.below(jobs.size())], verb);
+    if (verb == Verb::Kind::cancel) return world.ask(jobs.back(), verb, chance.below(4) == 0);
+    world.ask(jobs[chance.below(jobs.size())], verb);
   }
 }
 
@@ -73,6 +74,39 @@ TEST_CASE("H16: no story of chance lets an early turn use a result that is lost"
     INFO(situation);
     CHECK(seen[situation] >= 10);
   }
+}
+
+TEST_CASE("H17: a cancel at any moment runs the clean-up once unless it is forced") {
+  std::map<std::string, int> seen;
+  for (std::uint64_t seed = 0; seed < 300; ++seed) {
+    INFO("seed " << seed);
+    storage::testing::InMemory backend;
+    FunctionWorld world(backend.store(), backend.reader());
+    tests::Chance chance(seed);
+    world.submit(chance.coin() ? static_cast<int>(chance.below(3)) : -1, chance.coin());
+    const auto move = [&](std::uint64_t count) {
+      for (; count != 0; --count) {
+        world.run_engine();
+        if (chance.coin()) world.run_call(chance.below(8));
+        if (chance.coin()) world.commit();
+        world.clock.pass(2ms);
+      }
+    };
+    for (const bool is_forced : {false, chance.coin()}) {
+      move(chance.below(30));
+      if (const auto jobs = world.unsettled(); !jobs.empty()) {
+        world.ask(jobs.back(), Verb::Kind::cancel, is_forced);
+      }
+      world.crashes[world.commits + 1 + chance.below(12)] =
+          chance.coin() ? Fault::dies_before : Fault::dies_after;
+    }
+
+    REQUIRE_NOTHROW(world.finish());
+    for (const auto& [situation, times] : world.seen) seen[situation] += times;
+  }
+
+  CHECK(seen["clean-up runs"] >= 50);
+  CHECK(seen["clean-up is cut short"] >= 5);
 }
 
 TEST_CASE("H16: no turn starts early while steps wait for a worker") {

@@ -27,7 +27,8 @@ namespace stepd::testing {
 /// A host whose engine, committer and worker each move only when the test says so. Its function
 /// runs three operations, and passes each the output of the one before. No two calls have the same
 /// output, so a result that a turn has used but the store has lost shows in the records (H16).
-/// A broken promise throws std::logic_error.
+/// After a cancel it runs one more operation as its clean-up (H17). A broken promise throws
+/// std::logic_error.
 class FunctionWorld {
  public:
   static constexpr int operations = 3;
@@ -52,9 +53,9 @@ class FunctionWorld {
     offer(token_);
   }
 
-  void ask(JobId job, Verb::Kind kind) {
-    events_.emplace_back(
-        VerbRequested{++token_, job, {.kind = kind, .request_id = std::to_string(token_)}});
+  void ask(JobId job, Verb::Kind kind, bool is_forced = false) {
+    Verb verb{.kind = kind, .request_id = std::to_string(++token_), .skips_cleanup = is_forced};
+    events_.emplace_back(VerbRequested{token_, job, std::move(verb)});
   }
 
   /// Does what the engine's thread does when it wakes.
@@ -307,7 +308,10 @@ class FunctionWorld {
     const JobState job = on_disk(request.id.job);
     require(job.calls >= request.id.number, "A1: a step runs before its record");
     if (request.phase != Phase::execute) return ok();
-    if (const auto& parent = job.definition->parent) {
+    if (const auto& parent = job.definition->parent; is_cleanup(*job.definition)) {
+      require(on_disk(parent->job).steps[0].phase == Phase::execute,
+              "H17: a clean-up runs after the compensations have begun");
+    } else if (parent) {
       require(
           child(request.args.view(), "after") == output_before(parent->job, std::stoi(parent->key)),
           "H16: an operation is given a result that is not on disk");
@@ -333,6 +337,9 @@ class FunctionWorld {
     }
     append_elements(cached.results, child(json, "results"));
     cached.name = std::to_string(++outputs_);
+    if (const std::string_view cancel = child(json, "cancel"); !cancel.empty()) {
+      return answer_after_cancel(cancel, started, cached);
+    }
     const std::string discards(child(request.args.view(), "discards"));
     std::string last = "0";
     std::string fields;
@@ -350,14 +357,50 @@ class FunctionWorld {
       fields += R"(,"start":[{"name":"step#)" + std::to_string(over + 1) + R"(","digest":"d)" +
                 last + R"(","step":"type.step","args":{"after":)" + last + "}}]";
     }
-    Outcome answer{.kind = OutcomeKind::suspended};
-    answer.turn = JsonText(R"({"cache":)" + in_quotes(cached.name) + fields + '}');
-    return answer;
+    return suspended(cached, fields);
+  }
+
+  static Outcome suspended(const Cached& cached, const std::string& fields) {
+    return {
+        .kind = OutcomeKind::suspended,
+        .turn = JsonText(R"({"cleans_up":true,"cache":)" + in_quotes(cached.name) + fields + '}')};
+  }
+
+  static Outcome answer_after_cancel(std::string_view cancel, int started, const Cached& cached) {
+    const std::size_t after = std::stoul(std::string(child(cancel, "after")));
+    const std::string_view unlock = child(cancel, "operations");
+    if (std::to_string(started) == unlock) {
+      require(cached.results.size() == after, "H17: a stopped operation has a result");
+      return suspended(cached, R"(,"start":[{"name":"unlock","digest":"u","step":"type.step"}])");
+    }
+    require(
+        cached.results.size() == after + 1 && child(cached.results.back(), "operation") == unlock,
+        "H17: a clean-up gets another result than its own");
+    return {.kind = OutcomeKind::failed, .error = {.code = "cancelled"}};
+  }
+
+  void judge_cancelled(const JobState& job) {
+    const auto state = flow::stored_state<flow::FunctionState>(reader_, {job.id, 0});
+    if (!state) return;
+    require(!job.hidden_effect, "H17: a clean-up that has not failed is flagged");
+    const std::uint32_t before = state->cancel ? state->cancel->operations : state->operations;
+    bool has_cleaned_up = false;
+    for (std::uint32_t operation = 0; operation < state->operations; ++operation) {
+      const std::string key = std::to_string(operation);
+      const auto line = reader_.child(job.id, {0, key});
+      if (!line || line->outcome.value().word != JobWord::succeeded) continue;
+      require(reader_.undo_of(line->job).has_value() == (operation < before),
+              "H17: the rollback undoes other operations than those before the cancel");
+      has_cleaned_up = operation == before;
+    }
+    const bool has_returned = !job.steps[0].output.empty() || state->end;
+    require(has_cleaned_up || job.is_forced || has_returned, "H17: a cancel skips the clean-up");
+    if (state->cancel) ++seen[has_cleaned_up ? "clean-up runs" : "clean-up is cut short"];
   }
 
   void judge(JobId id) {
     const JobState job = on_disk(id);
-    if (job.cause && job.cause->kind == Cause::Kind::cancel) return;
+    if (job.cause && job.cause->kind == Cause::Kind::cancel) return judge_cancelled(job);
     require(job.settled == SettledState::succeeded, "a job fails although no call has");
     require(job.steps[0].output.text() == output_before(id, operations),
             "H16: a function returns a result that is not on disk");

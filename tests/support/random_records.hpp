@@ -174,6 +174,8 @@ class RandomRecords {
   void fill(engine::AcceptedOnce& to) {
     to = {.step = small(), .subject = text(), .actor = text()};
   }
+  void fill(engine::CleanupBegun& to) { to.step = small(); }
+  void fill(engine::CancelForced& /*to*/) {}
   void fill(engine::ChildrenSpawned& to) { to = {.step = small(), .count = small()}; }
   void fill(engine::ChildrenSettled& to) {
     to = {.step = small(), .spawned = small(), .settled = small(), .unsuccessful = small()};

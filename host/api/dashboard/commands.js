@@ -46,18 +46,22 @@ function bodyOf(values, id) {
 function flagsOf({ reason, output, truth, latest, ...more }) {
   return { "--latest": latest, "--reason": reason, "--output": output, "--none": truth === "none",
     "--undone": truth === "undone", "--accept-arguments": more.accept_arguments,
-    "--failed": more.failed, "--again": more.again, "--yes": more.repeat_cleanups };
+    "--failed": more.failed, "--again": more.again, "--yes": more.repeat_cleanups,
+    "--force": more.force };
+}
+
+/** Returns the command with these fields stated in each request. */
+function stating(command, fields) {
+  return { ...command, line: (values) => command.line({ ...values, ...fields }),
+    send: (values, ...rest) => command.send({ ...values, ...fields }, ...rest) };
 }
 
 /** A resume is a rerun with `failed`. */
-function resuming(command) {
-  const failed = (values) => ({ ...values, failed: true });
-  return { ...command, line: (values) => command.line(failed(values)),
-    send: (values, ...rest) => command.send(failed(values), ...rest) };
-}
+const resuming = (command) => stating(command, { failed: true });
 
 export function jobCommand(verb, job) {
   if (verb === "rerun_failed") return resuming(jobCommand("rerun", job));
+  if (verb === "force_cancel") return stating(jobCommand("cancel", job), { force: true });
   const path = `/v1/jobs/${job.id}`;
   const typed = (words, flags) => line(["job", ...words], flags, job.tenant);
   const post = (body) => change("POST", `${path}:${verb}`, body, job.tenant);

@@ -54,6 +54,10 @@ export const JOB_VERBS = {
     fields: ["reason"],
     applies: (job) => !isSettled(job) && mayRollBack(job) && job.state !== "compensating",
   },
+  force_cancel: {
+    fields: ["reason"],
+    applies: (job) => Boolean(job.reasons?.some(({ code }) => code === "cleaning_up")),
+  },
   priority: { fields: ["priority!", "reason"], applies: (job) => !isSettled(job) },
   reschedule: {
     fields: ["run_at!", "reason"],

@@ -106,6 +106,9 @@ export default {
   "does.pause": "Running calls may finish, and no new ones start. Deadlines and timers continue.",
   "does.resume": "The job continues where it was paused.",
   "does.cancel": "The job rolls back: its steps are compensated in reverse order.",
+  "verb.force_cancel": "Skip the clean-up",
+  "does.force_cancel": "The job's functions stop their clean-up, so a lock may stay held. " +
+    "Compensations and deferred steps still run.",
   "does.priority": "-100 to 100. A point counts as 10 s of waiting; no call is interrupted.",
   "verb.reschedule": "Reschedule", "field.run_at": "New start time, in your time zone",
   "does.reschedule": "The job starts at the new time, and its deadline counts from then.",

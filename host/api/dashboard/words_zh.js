@@ -83,6 +83,8 @@ export default {
   "does.reschedule": "任务在新的时间开始，其截止时限也从那时算起。",
   "does.rerun": "由一个新任务重新运行，原任务保持不变。如果已有效果仍然存在，则从原任务失败之处继续。",
   "field.again": "从头运行所有步骤，并重复已有的效果",
+  "verb.force_cancel": "跳过清理",
+  "does.force_cancel": "任务中的函数停止清理，因此锁可能不会释放。补偿和延后步骤仍会运行。",
   "verb.rerun_failed": "从失败处继续",
   "does.rerun_failed": "由一个新任务从原任务失败之处继续。已成功且未撤销的工作不会再次运行。",
   "resume.kept": "保留：{steps}。", "resume.same_key": "沿用原幂等键运行：{steps}。",

@@ -95,7 +95,8 @@ export default {
   "why.period_open": "定时计划的下一个任务不会覆盖此任务的时段。请排除原因后重新运行，或删除该任务。",
   "waits.period_open": "此任务的时段尚未处理",
   "why.failed_after_commit": "应用的事务已提交，但任务未成功。请排除原因后重新运行，或删除该任务。",
-  "why.hidden_effect": "一个操作在 flow.first 中输给了定时器，但可能已生效且没有补偿。请查看任务日志并核实其效果。",
+  "why.hidden_effect": "可能留有未撤销的效果：一个操作在 flow.first 中输给了定时器，或函数的清理未完成。请查看任务日志并核实。",
+  "why.cleaning_up": "函数正在补偿之前执行清理。如需跳过清理，请强制取消任务。",
   "why.quarantined": "任务因 stepd 的断言失败而被隔离。请报告此缺陷，然后用修复后的 stepd 重试，或取消该任务。",
   "why.settled": "任务已结束：{state}{reason}。", "why.no_error": "没有错误信息",
 
@@ -120,7 +121,7 @@ export default {
   "waits.waiting_for_login": "连接无法登录",
   "waits.waiting_for_secret": "无法读取所需的密钥",
   "waits.failed_after_commit": "事务已提交，但任务未成功", "waits.parked": "已搁置，需要人工处理",
-  "waits.hidden_effect": "超时的操作可能已生效",
+  "waits.hidden_effect": "可能留有未撤销的效果",
   "waits.retrying": "等待重试", "waits.quarantined": "因 stepd 的断言失败而被隔离",
   "state.active": "进行中", "state.ok": "正常", "state.warning": "警告", "state.fault": "故障",
   "check_name.store": "存储", "check_name.hosts": "宿主", "check_name.audit": "审计日志",

@@ -15,7 +15,7 @@ namespace {
 using engine::codec::Reader;
 using engine::codec::Writer;
 
-constexpr std::uint64_t message_version = 3;
+constexpr std::uint64_t message_version = 4;
 
 const engine::PreparedRerun* prepared_for(const engine::VerbRequested& asked) {
   const auto& all = asked.verb.prepared;
@@ -35,6 +35,7 @@ void plain_fields(Archive& archive, Asked& asked) {
   archive(verb.priority, verb.content.bytes);
   archive.flags_and(verb.newest_rerun_seen, verb.latest, verb.reaches_bodies, verb.from_ancestor,
                     verb.lends_permit, verb.asks_database, verb.force_stops, verb.keeps_attempts);
+  archive.since(4, verb.skips_cleanup);
   if (verb.kind == engine::Verb::Kind::reschedule) {
     archive.optionals(verb.start.run_at, verb.start.delay);
   }

@@ -332,9 +332,15 @@ class ActiveJob {
     if (state_.progress.broods_open == 0) return;
     if (const auto* moved = std::get_if<StepMoved>(&entry)) {
       const bool has_ended = !state_.progress.active.contains(moved->step);
-      if (has_ended && has_open_bodies(moved->step)) draft_.waits.insert(moved->step);
+      if (!has_ended || !has_open_bodies(moved->step)) return;
+      draft_.waits.insert(moved->step);
+      if (state_.steps[moved->step].cleanup == CleanupStage::turns &&
+          moved->phase == Phase::execute) {
+        draft_.cancelled_children.push_back(moved->step);
+      }
     } else if (std::holds_alternative<TurnedBack>(entry) || std::holds_alternative<Paused>(entry) ||
-               std::holds_alternative<Resumed>(entry)) {
+               std::holds_alternative<Resumed>(entry) ||
+               std::holds_alternative<CancelForced>(entry)) {
       restate_marks();
     }
   }

@@ -47,6 +47,16 @@ void renew_keys_in_replay(JobDefinition& body, const StepDefinition& step) {
   body.key_root = cause_digest({"replay", body.key_root, to_text(enclosure.outermost)});
 }
 
+/// A service may still work on an operation's unanswered request, which a function's clean-up and
+/// its deferred steps must not overtake (C8).
+void wait_out_requests(JobDefinition& body, const JobState& job, StepIndex step) {
+  const Rare<Due>& due = job.steps[step].children.requests_due;
+  if (due && due->at > job.last_at && is_cleanup(body) && is_function(job, step) &&
+      !runs_cleanup(job, step)) {
+    body.admission.ensure().run_at = due->at;
+  }
+}
+
 ChildOutcome outcome_for_parent(const JobState& job, const Limits& limits) {
   ChildOutcome outcome{.word = word_of(job), .settled_at = job.last_at};
   const bool undid = outcome.word == JobWord::compensated && undone_job(*job.definition);
@@ -90,6 +100,7 @@ JobDefinition ChildJobs::define(const JobState& job, StepIndex step, const Spawn
     }
     definition.has_stable_keys = job.definition->has_stable_keys && may_run_functions(definition);
     renew_keys_in_replay(definition, job.definition->steps[step]);
+    wait_out_requests(definition, job, step);
     if (definition.origin) definition.origin->resumption.ensure().entries.clear();
   }
   if (const auto trace = trace_of(job, host_))

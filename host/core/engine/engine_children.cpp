@@ -43,8 +43,8 @@ void Engine::State::spawn(ActiveJob& active, StepIndex step, const std::vector<S
                               : children.undo_of(active.state(), step, spawn);
     // The undo of a body belongs to the tree that undoes it, which may be another than its own.
     // So do the cleanup bodies of an undo, and all bodies inside them.
-    if (child.outermost &&
-        (spawn.undo || is_cleanup(*spawn.definition) || cleans_up(*active.state().definition))) {
+    if (child.outermost && (spawn.undo || is_cleanup_body(*spawn.definition) ||
+                            cleans_up(*active.state().definition))) {
       child.outermost = active.ancestors.empty() ? active.state().id : active.ancestors.back().job;
     }
     // A deferred step may start after the bodies of this turn have been admitted.

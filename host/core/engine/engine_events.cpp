@@ -370,7 +370,8 @@ void Engine::State::take_report(ActiveJob& active, const CallReported& reported)
       // A function's commit and replies outlast its permanent failure, but not a rollback that has
       // begun before its return (H15).
       const bool has_failed = is_last_turn && (outcome.kind == OutcomeKind::failed ||
-                                               outcome.kind == OutcomeKind::refused);
+                                               outcome.kind == OutcomeKind::refused ||
+                                               (outcome.flow && outcome.flow->ends_cleanup));
       if ((goes_on || has_failed) && !outcome.messages.empty())
         messages.publish(active, ended->step, outcome);
       if (has_failed && outcome.checkpoint) {

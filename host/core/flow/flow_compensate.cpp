@@ -9,7 +9,7 @@
 #include "host/core/flow/child_undo.hpp"
 #include "host/core/flow/flow_residue.hpp"
 #include "host/core/flow/flow_step.hpp"
-#include "host/core/flow/functions/committed_results.hpp"
+#include "host/core/flow/functions/function_record.hpp"
 #include "host/core/flow/spawn_size.hpp"
 #include "host/core/flow/states.hpp"
 #include "host/core/rules/derived_job.hpp"
@@ -62,24 +62,40 @@ bool has_compensated_child(storage::Reader& reader, storage::StepOfJob step) {
   }
 }
 
+/// Returns how many of the first settled children the function had seen when it started this one.
+/// Release 1.0 has not recorded that, so its operations count as consecutive.
+std::uint32_t results_before(storage::Reader& reader, const FunctionState& function,
+                             const storage::ChildLine& child) {
+  const auto loaded = reader.find(child.job);
+  const auto body = loaded ? engine::fold(*loaded).definition : nullptr;
+  if (!body || !body->enclosure || !body->enclosure->turn) return child.number - 1;
+  const std::uint32_t places = body->enclosure->turn->results_after - function.kept_results;
+  std::uint32_t count = places;
+  for (const MovedResult& moved : function.moved) {
+    if (moved.place <= places) count = std::max(count, moved.number);
+  }
+  return count;
+}
+
 /// Undoes the children that have succeeded, the last iteration first, `parallel` at a time (F7,
-/// B6). A function's go one at a time, the last settled first (H4). All children have settled
-/// before it begins (W3). What a function has committed stays (H15).
+/// B6). A function's operation waits for the undos of those that were started after its result
+/// (H4). All children have settled before it begins (W3). What a function has committed stays
+/// (H15).
 class Rollback {
  public:
-  explicit Rollback(const FlowCall& call) : call_(call), parallel_(call.numbers().parallel) {}
+  explicit Rollback(const FlowCall& call)
+      : call_(call),
+        parallel_(is_function() ? engine::flow_limits::parallel_max : call.numbers().parallel) {}
 
   Outcome outcome() && {
-    const auto turn =
-        call_.step().flow ? std::nullopt : load_checkpoint(call_, engine::Phase::execute);
-    if (turn) committed_ = CommittedResults::from(turn->committed);
+    if (is_function()) function_ = load_state<FunctionState>(call_).value_or(FunctionState{});
     auto saved = load_state<RollbackState>(call_);
     if (saved && saved->job == call_.request.id.job) {
       state_ = *std::move(saved);
     } else {
       state_.job = call_.request.id.job;
       const auto executed = load_state<Progress>(call_).value_or(Progress{});
-      state_.remaining = call_.step().flow ? executed.index + 1 : settled_beyond(executed.seen);
+      state_.remaining = is_function() ? settled_beyond(executed.seen) : executed.index + 1;
       if (!call_.request.executed_in) state_.seen = executed.seen;
     }
     if (auto unfinished = sweep()) return *std::move(unfinished);
@@ -100,6 +116,8 @@ class Rollback {
  private:
   enum class Undo : std::uint8_t { done, under_way, foreign, impossible };
 
+  [[nodiscard]] bool is_function() const { return !call_.step().flow; }
+
   /// Returns how many children of the executed step have settled, which are at least `count`.
   [[nodiscard]] std::uint32_t settled_beyond(std::uint32_t count) const {
     constexpr std::size_t page = 32;  // Each child comes with its output.
@@ -113,7 +131,7 @@ class Rollback {
 
   /// Whether a function is a saga shows only now: no operation of this one was compensated (C6).
   [[nodiscard]] bool is_function_without_effect() const {
-    if (call_.step().flow || call_.request.executed_in) return false;
+    if (!is_function() || call_.request.executed_in) return false;
     return !has_compensated_child(call_.reader,
                                   {.job = call_.parent(), .step = call_.request.step_index});
   }
@@ -130,9 +148,12 @@ class Rollback {
       if (auto outcome = advance(index)) return outcome;
     }
     std::size_t bytes = 0;
-    while (next != 0 && bytes <= started_bytes_max && state_.open.size() < parallel_) {
+    std::uint32_t held = 0;  // So many of the first children wait for an open undo.
+    for (const auto& open : state_.open) held = std::max(held, held_by(open.first));
+    while (next > held && bytes <= started_bytes_max && state_.open.size() < parallel_) {
       const std::size_t started = spawns_.size();
       if (auto outcome = advance(--next)) return outcome;
+      held = std::max(held, held_by(next));
       if (parallel_ > 1 && spawns_.size() != started) bytes += spawn_bytes(spawns_.back());
     }
     if (state_.open.empty()) return std::nullopt;
@@ -143,25 +164,40 @@ class Rollback {
     return suspend_flow(call_, state_.stored(), wait, std::move(spawns_));
   }
 
+  [[nodiscard]] std::uint32_t held_by(std::uint32_t index) const {
+    if (!is_function() || !state_.open.contains(index)) return 0;
+    const auto known = state_.depends_on.find(index);
+    return known == state_.depends_on.end() ? index : known->second;
+  }
+
+  [[nodiscard]] std::optional<storage::ChildLine> executed_child(std::string key) const {
+    return call_.reader.child(call_.parent(), {call_.request.step_index, std::move(key)});
+  }
+
+  /// Returns the iteration to which the undo with this key belongs.
+  [[nodiscard]] std::uint32_t index_of(std::string_view undo) const {
+    if (!is_function()) return call_.branch().is_loop() ? operation_of(undo) : 0;
+    const auto child = executed_child(std::to_string(operation_of(undo)));
+    return child ? child->number - 1 : 0;
+  }
+
   /// The open iterations whose undo may have settled, the last one first. The settled children are
   /// counted before any undo is read, so one that settles in between still ends the next wait.
   std::vector<std::uint32_t> open_with_news() {
     constexpr std::size_t page = storage::lines_per_read;
-    std::set<std::string> settled;
+    std::set<std::uint32_t> settled;
     for (std::size_t count = page; count == page;) {
       const auto children = call_.reader.settled_children(
           call_.request.id.job, call_.request.step_index, state_.seen, page);
       count = children.size();
       for (const storage::ChildLine& child : children) {
         state_.seen = child.number;
-        if (engine::is_name_of_undo(child.key)) settled.insert(child.key);
+        if (engine::is_name_of_undo(child.key)) settled.insert(index_of(child.key));
       }
     }
     std::vector<std::uint32_t> indexes;
     for (const auto& [index, undo] : state_.open) {
-      if (undo == OpenUndo::foreign || !call_.request.children_open ||
-          settled.contains(engine::name_of_undo(key_of(index))) ||
-          settled.contains(engine::name_of_undo(handler_key(call_.branch(), index)))) {
+      if (undo == OpenUndo::foreign || !call_.request.children_open || settled.contains(index)) {
         indexes.push_back(index);
       }
     }
@@ -174,8 +210,9 @@ class Rollback {
     if (call_.stop.stop_requested()) return Outcome{.kind = OutcomeKind::cancelled};
     const engine::Branch& branch = call_.branch();
     const std::size_t left_before = left_.size();
+    const std::string key = key_of(index);
     Undo undo = branch.handlers.empty() ? Undo::done : undo_of(handler_key(branch, index));
-    if (undo == Undo::done) undo = undo_of(key_of(index));
+    if (undo == Undo::done) undo = undo_of(key);
     if (undo == Undo::impossible) {
       return Outcome{.kind = OutcomeKind::failed, .error = {"undo_refused", obstacle_}};
     }
@@ -184,8 +221,13 @@ class Rollback {
     }
     if (undo == Undo::done) {
       state_.open.erase(index);
-    } else {
-      state_.open[index] = undo == Undo::foreign ? OpenUndo::foreign : OpenUndo::own;
+      state_.depends_on.erase(index);
+      return std::nullopt;
+    }
+    state_.open[index] = undo == Undo::foreign ? OpenUndo::foreign : OpenUndo::own;
+    if (is_function() && !state_.depends_on.contains(index)) {
+      const auto child = executed_child(key);
+      state_.depends_on[index] = child ? results_before(call_.reader, function_, *child) : index;
     }
     return std::nullopt;
   }
@@ -206,8 +248,8 @@ class Rollback {
 
   Undo undo_of(const std::string& key) {
     const storage::ChildPlace place{call_.request.step_index, key};
-    const auto child = call_.reader.child(call_.parent(), place);
-    if (!child || !child->outcome || committed_.covers(*child)) return Undo::done;
+    const auto child = executed_child(key);
+    if (!child || !child->outcome || function_.committed.covers(*child)) return Undo::done;
     if (child->outcome->word == engine::JobWord::failed) {
       if (residue_of(call_.reader, child->job).has_left) left_.push_back(child->job);
       return Undo::done;
@@ -259,7 +301,7 @@ class Rollback {
   const FlowCall& call_;
   const std::uint32_t parallel_;
   RollbackState state_;
-  CommittedResults committed_;
+  FunctionState function_;  // It stays empty for a loop or a race.
   std::vector<engine::Spawn> spawns_;
   std::vector<engine::JobId> left_;  // the jobs that have left an effect
   std::string obstacle_;

@@ -110,7 +110,8 @@ void mark_result_as_used(JobDefinition& job) {
 }
 
 void Iterations::note_hidden_effect(const storage::ChildLine& child) {
-  if (std::string fact = hidden_effect_in(child); !fact.empty()) hidden_effect_ = std::move(fact);
+  if (std::string fact = hidden_effect_in(call_.reader, child); !fact.empty())
+    hidden_effect_ = std::move(fact);
 }
 
 engine::Outcome Iterations::completed(engine::Outcome outcome) const {
@@ -251,6 +252,7 @@ Iterations::Run Iterations::ended(const storage::ChildLine& child,
     }
     return {Iteration::Failed{.error = outcome.error, .has_succeeded = true}, false};
   }
+  if (!branch_.for_each) note_hidden_effect(child);
   if (outcome.error.code == engine::timed_out_code) unseen_events_.add_body(child.job);
   const Residue residue = residue_of(call_.reader, child.job);
   const bool is_clean =
@@ -289,6 +291,8 @@ Iterations::Run Iterations::start(const Body& body, const std::string& key,
   for (const engine::Handler& handler : branch_.handlers) {
     if (&body == &branch_.body) enclosure.catches.push_back(handler.filter);
   }
+  // The function that maps a step reads each item's output as it would read the step's (H18).
+  if (branch_.for_each && call_.request.is_typed) enclosure.turn.ensure().is_typed = true;
   child->enclosure = std::move(enclosure);
   if (!body.timeout.empty()) {
     auto error = set_timeout(*child, resolve_template(body.timeout.view(), present));

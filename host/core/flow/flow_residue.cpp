@@ -1,5 +1,6 @@
 #include "host/core/flow/flow_residue.hpp"
 
+#include "host/core/flow/functions/function_record.hpp"
 #include "host/core/flow/functions/timeouts.hpp"
 #include "host/core/flow/states.hpp"
 #include "host/core/rules/rules.hpp"
@@ -69,7 +70,13 @@ std::optional<std::uint32_t> failed_iteration(storage::Reader& reader, const eng
   // An imported job has no checkpoint.
   const auto progress = stored_state<Progress>(reader, {job.id, step});
   if (progress && branch.until) return progress->index;
-  const std::uint32_t seen = progress ? progress->seen : 0;
+  std::uint32_t seen = progress ? progress->seen : 0;
+  if (job.steps[step].cleanup == engine::CleanupStage::turns) {
+    seen = stored_state<FunctionState>(reader, {job.id, step})
+               .value_or(FunctionState{})
+               .before_cancel()
+               .seen;
+  }
   for (std::uint32_t after = seen; after - seen < children_max;) {
     const auto children = reader.settled_children(job.id, step, after, page);
     for (const storage::ChildLine& child : children) {

@@ -2,7 +2,10 @@
 
 #include <utility>
 
+#include "host/core/flow/functions/cancellation.hpp"
+#include "host/core/flow/functions/timeouts.hpp"
 #include "host/core/flow/result_order.hpp"
+#include "host/core/flow/states.hpp"
 #include "host/core/flow/unseen_events.hpp"
 #include "host/core/rules/abandoned_race.hpp"
 #include "host/core/rules/wait_rules.hpp"
@@ -24,13 +27,20 @@ bool only_returns_events(const FlowCall& call) {
 engine::Outcome run_phase(const FlowCall& call) try {
   if (call.step().compensation) return compensate_by_body(call);
   if (call.request.phase != engine::Phase::compensate) {
-    return call.step().flow ? within_timeout(call, execute_flow(call)) : check_overtime(call);
+    if (call.step().flow) return within_timeout(call, execute_flow(call));
+    return call.request.cancels_function ? cancel_function(call) : check_overtime(call);
   }
   engine::Outcome outcome = only_returns_events(call) ? engine::Outcome{} : compensate_flow(call);
   UnseenEvents unseen(call.reader);
   const bool takes_results =
       !call.step().flow || (!call.branch().racers.empty() && engine::contains_wait(call.step()));
   if (takes_results && !outcome.wait) unseen.add_untaken(call);
+  if (!outcome.wait && !call.request.executed_in) {
+    // A body that the rollback has stopped passes on its flag (H17).
+    std::string fact =
+        hidden_effect_after(call, load_state<Progress>(call).value_or(Progress{}).seen);
+    if (!fact.empty()) outcome.flow.ensure().hidden_effect = std::move(fact);
+  }
   return unseen.returned_with(std::move(outcome));
 } catch (const engine::FailedAssertion& failed) {
   return outcome_of_assertion(failed);

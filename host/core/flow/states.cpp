@@ -1,6 +1,9 @@
 #include "host/core/flow/states.hpp"
 
+#include <ranges>
 #include <utility>
+
+#include "host/core/flow/functions/function_record.hpp"
 
 namespace stepd::flow {
 namespace {
@@ -72,6 +75,8 @@ RollbackState RollbackState::from(const Checkpoint& checkpoint) {
                       .seen = checkpoint.seen,
                       .left_below = checkpoint.left_below};
   for (const auto& [index, undo] : checkpoint.open) state.open[index] = static_cast<OpenUndo>(undo);
+  const std::vector<std::uint32_t> counts = stored_numbers(checkpoint.json.view());
+  state.depends_on.insert_range(std::views::zip(std::views::keys(state.open), counts));
   return state;
 }
 
@@ -82,6 +87,9 @@ Checkpoint RollbackState::stored() const {
                         .left_below = left_below,
                         .saved_by = static_cast<std::uint64_t>(job.value)};
   for (const auto& [index, undo] : open) checkpoint.open[index] = static_cast<std::uint64_t>(undo);
+  if (!depends_on.empty()) {
+    checkpoint.json = text::JsonText(json_of_numbers(std::views::values(depends_on)));
+  }
   return checkpoint;
 }
 

@@ -66,6 +66,9 @@ struct RollbackState {
   std::uint32_t seen = 0;
   std::map<std::uint32_t, OpenUndo> open{};
   std::uint32_t left_below = 0;  // No iteration from here on has left an effect.
+  /// An open operation of a function may depend on so many of the first results, whose undos
+  /// therefore wait for its own (H4). Without an entry, it may depend on all before it.
+  std::map<std::uint32_t, std::uint32_t> depends_on{};
 
   static constexpr engine::Phase phase = engine::Phase::compensate;
   [[nodiscard]] static RollbackState from(const Checkpoint& checkpoint);

@@ -209,7 +209,7 @@ void UnseenEvents::add_untaken(const FlowCall& call) {
 /// An event on which a function has thrown may be malformed, and would make the next job throw too.
 void UnseenEvents::add_untaken_operations(const FlowCall& call, storage::StepOfJob step) {
   const auto state = stored_state<FunctionState>(reader_, step);
-  if (!state) return;
+  if (!state || state->cancel) return;  // The cancel has returned them (H17).
   const LastTurns last = last_turns(reader_, step);
   const std::vector<std::uint32_t> singles = state->single_results();
   const bool knows_cause =
@@ -263,7 +263,7 @@ std::optional<storage::EventLine> stored_event(storage::Reader& reader, const st
 std::vector<std::string> open_operations_with_events(storage::Reader& reader,
                                                      storage::StepOfJob step) {
   const auto state = stored_state<FunctionState>(reader, step);
-  if (!state) return {};
+  if (!state || state->cancel) return {};
   const LastTurns last = last_turns(reader, step);
   if (last.is_rolled_back) return {};
   std::vector<std::string> names;

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "host/core/rules/abandoned_race.hpp"
+#include "host/core/rules/function_cleanup.hpp"
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/step_bodies.hpp"
 
@@ -67,14 +68,18 @@ BodyMarks marks_of(const JobState& job, StepIndex step) {
   const bool is_done = std::holds_alternative<Skipped>(state.condition) ||
                        std::holds_alternative<Succeeded>(state.condition);
   const bool is_finally = definition.steps[step].is_finally;
+  const bool cleans_up = runs_function_cleanup(job, step);
+  const bool is_turned_back = job.backward && state.phase == Phase::execute && !cleans_up;
   return {.is_nested = is_nested,
-          .passes_on = is_nested && !is_cleanup(definition) && !is_finally &&
+          .passes_on = is_nested && !is_cleanup_body(definition) && !is_finally && !cleans_up &&
                        std::ranges::none_of(definition.steps, &StepDefinition::pivot),
           .paused = job.paused,
-          .turned_back = job.backward && state.phase == Phase::execute,
+          .turned_back = is_turned_back,
           .skipped = !job.backward && is_done,
           .left = std::holds_alternative<Left>(state.condition) || (is_finally && is_done),
-          .is_idle = only_waits_for_bodies(job, step)};
+          .is_idle = only_waits_for_bodies(job, step),
+          .cleans_up = cleans_up,
+          .is_forced = is_turned_back && job.is_forced};
 }
 
 Entries obey(const JobState& job, std::span<const Ancestor> ancestors, const Rulebook& rules) {
@@ -83,11 +88,13 @@ Entries obey(const JobState& job, std::span<const Ancestor> ancestors, const Rul
   if (marks.turned_back && may_follow_parent_back(job)) {
     return std::get<Entries>(decide(job, ParentTurnedBack{}, rules));
   }
+  const bool is_forced = !ancestors.empty() && ancestors.front().marks.is_forced;
+  if (is_forced && job.backward && !job.is_forced && has_any_bodies(job)) return {CancelForced{}};
   if (marks.paused && !job.paused) return {Paused{}};
   if (!marks.paused && is_paused_from_above(job)) return {Resumed{}};
   // A deferred step also follows a compensation that was skipped (H11).
   if (job.definition->enclosure && job.definition->enclosure->is_deferred) return {};
-  const bool skips = job.backward || is_cleanup(*job.definition) ? marks.left : marks.skipped;
+  const bool skips = job.backward || is_cleanup_body(*job.definition) ? marks.left : marks.skipped;
   return skips && !job.ending ? skip_idle_steps(job) : Entries();
 }
 

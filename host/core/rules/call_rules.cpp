@@ -5,6 +5,7 @@
 #include "host/core/rules/abandoned_race.hpp"
 #include "host/core/rules/deferred_steps.hpp"
 #include "host/core/rules/failed_login.hpp"
+#include "host/core/rules/function_cleanup.hpp"
 #include "host/core/rules/function_rules.hpp"
 #include "host/core/rules/late_compensation.hpp"
 #include "host/core/rules/lost_process.hpp"
@@ -110,7 +111,9 @@ class CallEnd {
           ChildrenSpawned{index_, static_cast<std::uint32_t>(outcome_.spawns.size())});
     }
     if (type_.is_function) record_deferred(entries_, job_, index_, outcome_);
-    if (outcome_.kind == OutcomeKind::succeeded) {
+    if (awaits_cleanup(job_, index_) && is_cleanup_over()) {
+      entries_.emplace_back(after_cleanup(job_, after(Ready{})));
+    } else if (outcome_.kind == OutcomeKind::succeeded) {
       succeed();
     } else if (step_.phase == Phase::probe && outcome_.kind == OutcomeKind::no_effect) {
       probed_none();
@@ -125,6 +128,18 @@ class CallEnd {
  private:
   [[nodiscard]] bool is_flow() const { return has_bodies(job_, index_); }
   [[nodiscard]] bool is_turn() const { return type_.is_function && step_.phase == Phase::execute; }
+
+  [[nodiscard]] bool is_cleanup_over() const {
+    return job_.is_forced || (outcome_.flow && outcome_.flow->ends_cleanup);
+  }
+
+  /// A clean-up that cannot go on neither parks nor holds up the compensations (H17).
+  void fail_cleanup(StepMoved entry, const Error& error) {
+    if (step_.cleanup == CleanupStage::turns) {
+      entries_.emplace_back(failed_cleanup(job_, index_, error));
+    }
+    entries_.emplace_back(after_cleanup(job_, std::move(entry)));
+  }
 
   void add_notice(const Notice& notice) {
     if (!has_notice(job_.notices, notice)) entries_.emplace_back(notice);
@@ -346,6 +361,9 @@ class CallEnd {
     if (step_.resuming && wait.due && wait.due->at <= rules_.now && !is_flow()) {
       wait.due = {rules_.now + suspension_min, suspension_min};
     }
+    if (step_.cleanup == CleanupStage::check && step_.phase == Phase::execute) {
+      entries_.emplace_back(CleanupBegun{index_});
+    }
     if (wait.children && !is_turn() && is_over_already(*wait.children)) {
       wait.children.reset();
       wait.due = {rules_.now + suspension_min, suspension_min};
@@ -405,8 +423,9 @@ class CallEnd {
   void push_watched(StepMoved entry) {
     const std::string& code = outcome_.error.code;
     const std::uint32_t bug_after = code == "exception" || code == "workflow_bug" ? 1 : 3;
-    const bool raise =
-        !step_.attention && ((is_turn() && entry.attempts >= bug_after) || keeps_failing(entry));
+    const bool has_bug = is_turn() && entry.attempts >= bug_after;
+    if (has_bug && awaits_cleanup(job_, index_)) return fail_cleanup(std::move(entry), error());
+    const bool raise = !step_.attention && (has_bug || keeps_failing(entry));
     entries_.push_back(std::move(entry));
     if (raise) entries_.push_back(AttentionRaised{index_});
   }
@@ -459,13 +478,20 @@ class CallEnd {
       if (is_lost) return park_as(std::move(entry), ParkReason::time_out_failed);
       return drop_letter(entries_, job_, std::move(entry), error());
     }
-    give_up(entries_, job_, {index_, std::move(entry), reason, error()});
+    if (awaits_cleanup(job_, index_) && reason != AbandonReason::operator_verb) {
+      return fail_cleanup(std::move(entry), error());
+    }
+    const bool is_stopped_turn = cause_ && !is_final(outcome_.kind);
+    const bool interrupts = reason != AbandonReason::operator_verb &&
+                            (is_stopped_turn || (outcome_.flow && outcome_.flow->interrupts));
+    give_up(entries_, job_, {index_, std::move(entry), reason, error(), interrupts});
   }
 
   void park(ParkReason reason) { park_as(after(Ready{}), reason); }
 
   void park_as(StepMoved entry, ParkReason reason) { park_as(std::move(entry), reason, error()); }
   void park_as(StepMoved entry, ParkReason reason, Error error) {
+    if (awaits_cleanup(job_, index_)) return fail_cleanup(std::move(entry), error);
     entry.to = Parked{reason, std::move(error)};
     push_watched(std::move(entry));
   }
@@ -516,7 +542,8 @@ bool goes_on_with(const JobState& job, StepIndex step, const Outcome& outcome) {
   const bool goes_on = outcome.kind == OutcomeKind::succeeded ||
                        (outcome.kind == OutcomeKind::suspended && !is_stopping);
   if (!goes_on) return false;
-  return state.phase == Phase::compensate || (state.phase == Phase::execute && !job.backward);
+  return state.phase == Phase::compensate ||
+         (state.phase == Phase::execute && (!job.backward || awaits_cleanup(job, step)));
 }
 
 Entries call_over(const JobState& job, StepIndex step, const Outcome& outcome,

@@ -72,10 +72,6 @@ Spawn next_deferred(const JobState& job, StepIndex step) {
   const DeferredStep& next = deferrals.waiting.back();
   auto body = std::make_shared<JobDefinition>(decode_definition(next.definition));
   body->key_root = next.key_name;
-  // A service may still work on an operation's unanswered request (C8).
-  if (const Rare<Due>& due = job.steps[step].children.requests_due; due && due->at > job.last_at) {
-    body->admission.ensure().run_at = due->at;
-  }
   return {.key = std::to_string(deferrals.next_number),
           .definition = std::move(body),
           .operation = next.operation};

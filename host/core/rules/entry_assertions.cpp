@@ -4,6 +4,7 @@
 #include <variant>
 
 #include "host/core/rules/body_rules.hpp"
+#include "host/core/rules/function_cleanup.hpp"
 #include "model/assertion.hpp"
 
 namespace stepd::engine {
@@ -15,7 +16,10 @@ bool is_one_of(const StepCondition& condition) {
 }
 
 void assert_may_execute(const JobState& job, StepIndex step) {
-  assert_that(!job.backward, job.id, "nothing is executed while a job rolls back");
+  assert_that(!job.backward || awaits_cleanup(job, step), job.id,
+              "only a function's clean-up is executed while a job rolls back");
+  assert_that(job.steps[step].cleanup != CleanupStage::check || !job.steps[step].children.open,
+              job.id, "a function cleans up only after its operations have stopped");
   const auto is_done = [&job](StepIndex before) {
     return is_one_of<Succeeded, Skipped>(job.steps[before].condition);
   };

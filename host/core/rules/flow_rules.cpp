@@ -4,6 +4,7 @@
 #include "host/core/rules/deferred_steps.hpp"
 #include "host/core/rules/resolution.hpp"
 #include "host/core/rules/rules.hpp"
+#include "host/core/rules/step_bodies.hpp"
 #include "model/flow.hpp"
 
 namespace stepd::engine {
@@ -102,10 +103,10 @@ Enclosure enclosure_for(const JobState& job, StepIndex step, Enclosure own) {
   if (const auto letter = letter_of(job, step); letter && own.message) {
     own.message->chain = letter->chain;
   }
-  own.is_in_cleanup = outer && (outer->is_cleanup || outer->is_in_cleanup);
+  own.is_in_cleanup = cleans_up(*job.definition);
   own.precedes_finally = (outer && outer->precedes_finally) || has_deferred(job, step) ||
                          (finally_of(*job.definition) && !job.definition->steps[step].is_finally);
-  if (own.is_cleanup) {
+  if (own.is_cleanup && !own.turn) {
     own.past_pivot = true;
     own.catches.clear();
   } else if (outer && !has_passed_own_pivot(job)) {

@@ -9,6 +9,7 @@
 #include "host/core/rules/call_timeouts.hpp"
 #include "host/core/rules/deferred_steps.hpp"
 #include "host/core/rules/dtm_verbs.hpp"
+#include "host/core/rules/function_cleanup.hpp"
 #include "host/core/rules/function_rules.hpp"
 #include "host/core/rules/label_choice.hpp"
 #include "host/core/rules/label_rules.hpp"
@@ -357,7 +358,8 @@ std::optional<text::Problem> late_grant_refusal(const JobState& job, StepIndex s
 }
 
 bool is_turn_next(const StepState& step, const StepTypeSnapshot& type) {
-  return type.is_function && step.phase != Phase::compensate && step.overtime != Overtime::check;
+  return type.is_function && step.phase != Phase::compensate && step.overtime != Overtime::check &&
+         step.cleanup != CleanupStage::check;
 }
 
 /// A build that takes a step over may write where the recorded one only read (B7).
@@ -379,6 +381,7 @@ Entries follow(const JobState& job, const Rulebook& rules, ConditionBudget& budg
   }
   Entries entries = evaluate_conditions(job, rules.now, budget);
   if (job.backward) adopt_compensations_of_bodies(entries, job, rules);
+  if (job.is_forced) skip_cleanups(entries, job);
   if (entries.empty()) await_requests(entries, job, rules);
   if (entries.empty()) resolve_labels(entries, job, rules);
   if (!entries.empty()) return entries;
@@ -564,6 +567,7 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
     request.timeout = request.heartbeat = {};
     request.flow_job = job.definition;
     request.flow_branch = branch_of(job, step);
+    request.cancels_function = awaits_cleanup(job, step);
     return request;
   }
   for (const Timeout& each : state.timeouts) request.timeouts.push_back(each.name);

@@ -4,6 +4,7 @@
 
 #include "base/time/span.hpp"
 #include "host/core/definition/step_snapshot.hpp"
+#include "host/core/rules/function_cleanup.hpp"
 #include "host/core/rules/lost_process.hpp"
 #include "host/core/rules/request_rules.hpp"
 #include "host/core/rules/rules.hpp"
@@ -268,7 +269,7 @@ bool may_turn_back(const JobState& job) {
 
 bool may_follow_parent_back(const JobState& job) {
   return !job.backward && !has_passed_own_pivot(job) && !job.cancel_wanted &&
-         !is_cleanup(*job.definition) && !submits_for_call(*job.definition);
+         !is_cleanup_body(*job.definition) && !submits_for_call(*job.definition);
 }
 
 bool pivot_is_undecided(const JobState& job) {
@@ -291,6 +292,7 @@ StepMoved turned(const JobState& job, StepIndex step, const Cause& cause) {
         job, step,
         stop_for_rollback(job, step, cancelled ? StopCause::cancel : StopCause::turned_back));
   }
+  if (may_clean_up(job, step)) return before_cleanup(job, moved(job, step, Ready{}));
   const bool never_called = state.last_call == 0;
   if (never_called && std::holds_alternative<Ready>(state.condition)) {
     return moved(job, step, Never{});
@@ -344,6 +346,12 @@ void give_up(Entries& entries, const JobState& job, Surrender surrender) {
     return;
   }
   surrender.as.to = Abandoned{surrender.reason, std::move(surrender.error)};
+  if (surrender.interrupts && may_clean_up(job, surrender.step)) {
+    // The fold takes the step's move for the start of a clean-up only in a job that rolls back.
+    if (!job.backward) turn_back(entries, job, job.cancel_wanted.value_or(cause), surrender.step);
+    entries.emplace_back(before_cleanup(job, std::move(surrender.as)));
+    return;
+  }
   entries.push_back(std::move(surrender.as));
   if (!job.backward) turn_back(entries, job, job.cancel_wanted.value_or(cause), surrender.step);
 }

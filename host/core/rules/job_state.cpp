@@ -155,6 +155,9 @@ class Fold {
     } else if (step.abandoned && !is_active(entry.to) && !job_.definition->steps[entry.step].flow) {
       step.abandoned = {};
     }
+    if (job_.backward && step.cleanup == CleanupStage::none && stays_for_cleanup(entry)) {
+      step.cleanup = CleanupStage::check;
+    }
     if (!entry.output.empty()) step.output = entry.output;
     // An instance waits again: it is done with the letter in its hand.
     if (is_any_of<Suspended>(entry.to)) step.letter.reset();
@@ -224,6 +227,11 @@ class Fold {
   void operator()(const AcceptedOnce& entry) const {
     job_.steps[entry.step].accepted_once = entry.subject;
   }
+
+  void operator()(const CleanupBegun& entry) const {
+    job_.steps[entry.step].cleanup = CleanupStage::turns;
+  }
+  void operator()(const CancelForced&) const { job_.is_forced = true; }
 
   void operator()(const OperatorActed& entry) const {
     if ((job_.definition->message || job_.definition->enclosure) && entry.verb == "retry")
@@ -327,6 +335,11 @@ class Fold {
   }
 
  private:
+  [[nodiscard]] bool stays_for_cleanup(const StepMoved& entry) const {
+    return entry.phase == Phase::execute && is_any_of<Ready, Suspended>(entry.to) &&
+           is_function(job_, entry.step) && !job_.steps[entry.step].abandoned;
+  }
+
   [[nodiscard]] bool recalls_race(const StepMoved& entry) const {
     return entry.phase == Phase::compensate && job_.definition->steps[entry.step].flow &&
            known_snapshot(job_, entry.step).kind != StepKind::saga;

@@ -77,6 +77,7 @@ struct JobState {
   bool paused = false;
   bool has_own_pause = false;  // an operator has paused this job, and not only one above it (B1)
   bool deadline_passed = false;
+  bool is_forced = false;          // Its functions skip their clean-up (H17).
   bool chain_restarted = false;    // an operator has retried the message in hand (M18)
   std::optional<Gate> gate{};      // the next one that it has to pass before any step runs
   Rare<std::string> queue_key{};   // of the queue's permit that it holds

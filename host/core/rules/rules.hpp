@@ -34,6 +34,7 @@ struct Surrender {
   StepMoved as;  // the step as the event leaves it; `to` is decided here
   AbandonReason reason = AbandonReason::refused;
   Error error;
+  bool interrupts = false;  // The step's code has not ended by itself, so a function cleans up.
 };
 /// Gives a step up: it parks where the job must not turn back, else it is abandoned and the job
 /// turns back.

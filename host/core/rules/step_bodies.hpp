@@ -38,9 +38,15 @@ inline const Branch& operations_branch() {
   return job.enclosure && job.enclosure->is_cleanup;
 }
 
+/// The job is a cleanup body that only goes forward. An operation of a function's clean-up is not
+/// undone either, but it can fail, time out and be cancelled as any operation can (H17).
+[[nodiscard]] inline bool is_cleanup_body(const JobDefinition& job) {
+  return job.enclosure && job.enclosure->is_cleanup && !job.enclosure->turn;
+}
+
 /// The job is a cleanup body, or runs inside one.
 [[nodiscard]] inline bool cleans_up(const JobDefinition& job) {
-  return job.enclosure && (job.enclosure->is_cleanup || job.enclosure->is_in_cleanup);
+  return job.enclosure && (is_cleanup_body(job) || job.enclosure->is_in_cleanup);
 }
 
 /// The job's deadline is the `timeout` of the step that runs it (G4).
@@ -68,6 +74,7 @@ inline const Branch& operations_branch() {
 [[nodiscard]] inline bool is_run_by_host(const JobState& job, StepIndex step) {
   if (job.definition->steps[step].flow || job.steps[step].has_returned) return true;
   if (job.steps[step].overtime == Overtime::check) return true;
+  if (job.steps[step].cleanup == CleanupStage::check) return true;
   return job.steps[step].phase == Phase::compensate && has_bodies(job, step);
 }
 

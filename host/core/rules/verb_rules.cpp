@@ -6,6 +6,7 @@
 #include "host/core/rules/admission_rules.hpp"
 #include "host/core/rules/body_rules.hpp"
 #include "host/core/rules/dtm_verbs.hpp"
+#include "host/core/rules/function_cleanup.hpp"
 #include "host/core/rules/function_rules.hpp"
 #include "host/core/rules/request_id.hpp"
 #include "host/core/rules/request_rules.hpp"
@@ -131,13 +132,20 @@ class VerbRules {
     act(std::nullopt);
     if (job_.paused) entries_.push_back(Resumed{});
     const bool is_noted = job_.cancel_wanted && pivot_is_undecided(job_);
-    if (job_.backward || is_noted) return std::move(entries_);
+    if (job_.backward || is_noted) return forced_if_asked();
     const Cause cause{Cause::Kind::cancel,
                       0,
                       {"cancelled",
                        verb_.reason.empty() ? std::string(cancelled_without_reason) : verb_.reason,
                        {}}};
     turn_back_once_decided(entries_, job_, cause);
+    return forced_if_asked();
+  }
+
+  Decision forced_if_asked() {
+    if (verb_.skips_cleanup && !job_.is_forced && has_any_bodies(job_)) {
+      entries_.emplace_back(CancelForced{});
+    }
     return std::move(entries_);
   }
 
@@ -428,7 +436,7 @@ class VerbRules {
       return;
     }
     // Parked on the way forward, though the job has turned back: its record was not taken (C3).
-    if (job_.backward && job_.steps[step].phase == Phase::execute) {
+    if (job_.backward && job_.steps[step].phase == Phase::execute && !awaits_cleanup(job_, step)) {
       entries_.push_back(moved(job_, step, Abandoned{AbandonReason::turned_back, {}}));
       return;
     }

@@ -11,6 +11,7 @@
 #include "host/core/rules/deadline_reason.hpp"
 #include "host/core/rules/dtm_verbs.hpp"
 #include "host/core/rules/failed_login.hpp"
+#include "host/core/rules/function_cleanup.hpp"
 #include "host/core/rules/function_rules.hpp"
 #include "host/core/rules/job_machine.hpp"
 #include "host/core/rules/label_choice.hpp"
@@ -212,7 +213,8 @@ class StepReason {
                         "retry sets it aside and waits for another",
                     retrying.due.at, {{"retry_job", to_text(job_.id)}});
     }
-    if (type.is_function && !is_run_by_host(job_, index_) && state_.lost_in_row == 0) {
+    if (type.is_function && !job_.backward && !is_run_by_host(job_, index_) &&
+        state_.lost_in_row == 0) {
       message += ". A bug in a function rolls nothing back: " + advice_on_bug(job_, index_);
     } else if (state_.attention && job_.past_pivot && !cleans_up(*job_.definition)) {
       message += ". After the pivot a step is retried without end: fix the cause, or skip the step";
@@ -457,6 +459,7 @@ class StepReason {
     if (branch.for_each) message = "waiting for its unfinished iterations";
     if (!branch.racers.empty()) message = "waiting for a winner, and then for the losers to end";
     if (is_function(job_, index_)) message = "waiting for its operations";
+    if (job_.steps[index_].cleanup == CleanupStage::check) message += " to stop";
     if (wait.children && until) message = "waiting for a wait that may have ended first";
     if (branch.until) {
       message =
@@ -501,6 +504,7 @@ void add_job_reasons(std::vector<Reason>& reasons, const JobState& job) {
     reasons.push_back(
         {"", "compensating", "the job is rolling back because " + in_words(job, *job.cause), {}});
   }
+  if (auto cleanup = reason_of_cleanup(job)) reasons.push_back(*std::move(cleanup));
   if (job.ending) {
     std::string message = "the job runs its ";
     message += finally_of(*job.definition) ? "finally" : "deferred steps";

@@ -12,7 +12,8 @@ namespace stepd::engine {
 [[nodiscard]] inline bool may_use_withdrawn_build(const JobState& job, StepIndex step) {
   if (job.steps[step].phase != Phase::execute) return !is_pool_build(job.steps[step].bound_to);
   const StepTypeSnapshot* recorded = snapshot(job, step);
-  return recorded != nullptr && recorded->build && cleans_up(*job.definition);
+  return recorded != nullptr && recorded->build &&
+         (cleans_up(*job.definition) || is_cleanup(*job.definition) || job.backward);
 }
 
 }  // namespace stepd::engine

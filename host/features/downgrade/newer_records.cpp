@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/json/json_cursor.hpp"
+#include "host/core/rules/function_cleanup.hpp"
 #include "host/core/rules/job_state.hpp"
 #include "host/core/rules/step_bodies.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
@@ -59,6 +60,7 @@ std::string newer_in_definition(std::string_view encoded) {
 std::string newer_in_checkpoints(storage::Reader& reader, const engine::JobState& job) {
   for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
     if (!engine::has_bodies(job, step)) continue;
+    if (engine::awaits_cleanup(job, step)) return "a function that is being cancelled";
     const bool executes_bodies = job.definition->steps[step].flow || engine::is_function(job, step);
     for (const engine::StepBlob& blob : reader.blobs(job.id, step)) {
       if (blob.damaged || blob.kind != engine::StepBlob::Kind::checkpoint) continue;

@@ -87,6 +87,7 @@ engine::ContentHash content_of(const Verb& verb) {
   }
   if (verb.latest) json.member("latest", true);
   if (verb.retry_mode == Verb::RetryMode::accept_arguments) json.member("accept_arguments", true);
+  if (verb.skips_cleanup) json.member("force", true);
   if (verb.from_failure) json.member("failed", true);
   if (verb.repeats_effects) json.member("again", true);
   if (verb.kind == Verb::Kind::resolve) json.member("truth", word_of(verb.truth));
@@ -104,6 +105,7 @@ Verb asked_in(const Scope& scope, const api::ActOnJobs& body, Verb::Kind kind) {
   verb.actor = checked_name(scope, "actor", body.actor);
   verb.reason = checked_text("reason", body.reason, reason_bytes_max);
   if (kind == Verb::Kind::retry) verb.step = checked_name(scope, "step", body.step);
+  if (kind == Verb::Kind::cancel) verb.skips_cleanup = body.force == true;
   if (kind == Verb::Kind::rerun) read_rerun(verb, scope, body);
   if (body.priority) verb.priority = static_cast<std::int32_t>(body.priority->value);
   if (body.accept_arguments == true) verb.retry_mode = Verb::RetryMode::accept_arguments;

@@ -16,8 +16,8 @@ const { isChecked, jobToStart, originOf } = require("./workflow/handles.js");
 const HOLD_MILLISECONDS = 1000; // short, because the job's warnings arrive only with the response
 const ACTION_OPTIONS = ["reason", "actor", "requestId"];
 /** @type {Record<string, string[]>} Some actions have further options. */
-const OWN_OPTIONS = { retry: ["step", "acceptArguments"], skip: ["output"], resolve: ["output"],
-  rerun: ["from", "latest", "failed", "again", "repeatCleanups"] };
+const OWN_OPTIONS = { cancel: ["force"], retry: ["step", "acceptArguments"], skip: ["output"],
+  resolve: ["output"], rerun: ["from", "latest", "failed", "again", "repeatCleanups"] };
 const SCHEDULE_OPTIONS = ["zone", "description", "start", "end", "overlap", "catch_up",
   "catch_up_window", "jitter"];
 

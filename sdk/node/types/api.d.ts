@@ -2466,13 +2466,14 @@ export type WhyReason = {
    * Such as `retrying`, `waiting_for_event` or `parked`. A settled job has `settled`, and also
    * `failed_after_commit` if its application's transaction was committed and the job did not
    * succeed, or `period_open` if it reads a schedule's `previous_run_at` and has failed.
-   * `hidden_effect` names an operation that has lost to a timer and may have left an effect.
-   * `condition_false` names a step that was skipped or took an `else`. `waiting_for_answer`,
-   * `request_in_doubt` and `compensated_in_doubt` concern a request that an undo must not overtake.
-   * Each notice is a reason with its own code. `delayed`, `waiting_for_predecessor`,
-   * `waiting_for_schedule`, `waiting_for_queue` and `waiting_for_limit` name what keeps a job or a
-   * call from starting. `holder_silent`, `waiting_for_host` and `all_hosts_draining` occur on a
-   * shared store.
+   * `hidden_effect` names an operation that has lost to a timer and may have left an effect, or a
+   * function's unfinished clean-up. `cleaning_up` names a cancelled function that runs its
+   * clean-up. `condition_false` names a step that was skipped or took an `else`.
+   * `waiting_for_answer`, `request_in_doubt` and `compensated_in_doubt` concern a request that an
+   * undo must not overtake. Each notice is a reason with its own code. `delayed`,
+   * `waiting_for_predecessor`, `waiting_for_schedule`, `waiting_for_queue` and `waiting_for_limit`
+   * name what keeps a job or a call from starting. `holder_silent`, `waiting_for_host` and
+   * `all_hosts_draining` occur on a shared store.
    */
   code: string;
   message: string;

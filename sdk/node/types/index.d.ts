@@ -199,8 +199,8 @@ export class Client {
     correlation?: string; to?: string; headers?: Record<string, string>; id?: string;
   }): Promise<MessagePublished>;
 
-  /** Stops the job and compensates what it did. */
-  cancel(id: string, options?: ActionOptions): Promise<ActionResult>;
+  /** Stops the job and compensates what it did. `force` skips its functions' clean-up. */
+  cancel(id: string, options?: ActionOptions & { force?: boolean }): Promise<ActionResult>;
   /** Starts no more steps of the job. */
   pause(id: string, options?: ActionOptions): Promise<ActionResult>;
   resume(id: string, options?: ActionOptions): Promise<ActionResult>;

@@ -307,6 +307,9 @@ void Timeline::operator_acted(Row& row, const api::Entry& entry) {
                    fact.empty() ? "no longer flagged" : "flagged for attention: " + fact,
                    Tone::warn);
   }
+  if (entry.verb == "clean_up")
+    return row.say(or_empty(entry.step), "runs its clean-up", Tone::warn);
+  if (entry.verb == "force_cancel") return row.say("", "functions skip their clean-up", Tone::warn);
   if (entry.verb == "quarantine") {
     return row.say("", "stepd quarantined the job: " + or_empty(entry.reason), Tone::bad);
   }

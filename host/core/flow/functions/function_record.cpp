@@ -21,6 +21,7 @@ namespace {
 
 constexpr std::uint32_t patch_check_mask = 3;
 constexpr std::uint32_t has_more_flag = 4;
+constexpr std::uint32_t cleans_up_flag = 8;
 /// A function should continue as new from here on, while its replay is still cheap (I7).
 constexpr std::uint32_t long_history_operations = 500;
 constexpr std::uint64_t long_history_bytes = std::uint64_t{2} << 20U;
@@ -53,6 +54,20 @@ std::string operation_json(std::string_view operation, bool is_discarded) {
   return R"({"name":)" + text::in_quotes(operation_name(operation)) + R"(,"digest":)" +
          text::in_quotes(operation_digest(operation)) +
          (is_discarded ? R"(,"discarded":true})" : R"(,"discarded":false})");
+}
+
+/// A rerun's history begins with what it has kept (H12).
+void add_kept_history(std::vector<std::string>& operations, std::vector<std::string>& results,
+                      const FunctionState& state) {
+  KeptHistory kept = KeptHistory::from(*state.kept);
+  for (std::size_t number = 0; number < kept.operations.size(); ++number) {
+    const KeptOperation& each = kept.operations[number];
+    if (!operations.at(number).empty()) continue;
+    operations[number] = operation_json(each.operation, each.is_discarded);
+  }
+  kept.results.resize(state.kept_results);
+  std::ranges::move(results, std::back_inserter(kept.results));
+  results = std::move(kept.results);
 }
 
 /// Returns the places of the moved results by their numbers.
@@ -93,6 +108,12 @@ text::JsonText stored_json(const FunctionState& state) {
     json.append(R"(,"after":)").append(report->after) += '}';
   }
   if (state.kept_results != 0) json.append(R"(,"kept":)") += std::to_string(state.kept_results);
+  if (const auto& cancel = state.cancel) {
+    json.append(R"(,"cancel":{"seen":)").append(std::to_string(cancel->seen));
+    json.append(R"(,"stopped_until":)").append(std::to_string(cancel->stopped_until));
+    json.append(R"(,"unread":)").append(json_of_numbers(cancel->unread));
+    json.append(R"(,"told":)").append(cancel->json.view()) += '}';
+  }
   if (const auto& end = state.end) {
     json.append(R"(,"end":{"seen":)").append(std::to_string(end->seen));
     json.append(R"(,"discarded":)").append(json_of_numbers(end->discarded));
@@ -100,6 +121,17 @@ text::JsonText stored_json(const FunctionState& state) {
     json += '}';
   }
   return text::JsonText(std::move(json) + '}');
+}
+
+Cancellation stored_cancellation(std::string_view json) {
+  const auto [seen, until, unread, told] =
+      text::fields_named(json, "seen", "stopped_until", "unread", "told");
+  const std::vector<std::uint32_t> numbers = stored_numbers(unread);
+  return {.operations = static_cast<std::uint32_t>(stored_number(text::child(told, "operations"))),
+          .seen = static_cast<std::uint32_t>(stored_number(seen)),
+          .stopped_until = static_cast<std::uint32_t>(stored_number(until)),
+          .unread = {numbers.begin(), numbers.end()},
+          .json = text::JsonText(std::string(told))};
 }
 
 }  // namespace
@@ -160,6 +192,7 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
                       .worker = checkpoint.saved_by,
                       .patch_check = static_cast<PatchCheck>(checkpoint.flags & patch_check_mask),
                       .has_more = (checkpoint.flags & has_more_flag) != 0,
+                      .cleans_up = (checkpoint.flags & cleans_up_flag) != 0,
                       .memo = text::JsonText(checkpoint.memo),
                       .held = HeldOperations::from(checkpoint.held),
                       .committed = CommittedResults::from(checkpoint.committed)};
@@ -178,8 +211,9 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
   // Most functions have none of the other fields, which are stored after the key.
   if (!key.empty() && key.data() + key.size() == &json.back()) return state;
   state.keys = OperationKeys::from(json);
-  const auto [patch_record, kept, singly, unread, event_keys] =
-      text::fields_named(json, "patch_record", "kept", "singly_until", "unread", "event_keys");
+  const auto [patch_record, kept, singly, unread, event_keys, cancel] = text::fields_named(
+      json, "patch_record", "kept", "singly_until", "unread", "event_keys", "cancel");
+  if (!cancel.empty()) state.cancel = stored_cancellation(cancel);
   state.event_keys = parse_patches(event_keys);
   if (!patch_record.empty()) {
     state.patch_report = {.missed = parse_patches(text::child(patch_record, "missed")),
@@ -199,21 +233,30 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
 }
 
 Checkpoint FunctionState::stored() const {
-  Checkpoint checkpoint{
-      .index = operations,
-      .offset = results_bytes,
-      .seen = seen,
-      .json = stored_json(*this),
-      .saved_by = worker,
-      .flags = static_cast<std::uint32_t>(patch_check) | (has_more ? has_more_flag : 0),
-      .memo = std::string(memo.view()),
-      .held = held.stored(),
-      .committed = committed.stored()};
+  Checkpoint checkpoint{.index = operations,
+                        .offset = results_bytes,
+                        .seen = seen,
+                        .json = stored_json(*this),
+                        .saved_by = worker,
+                        .flags = static_cast<std::uint32_t>(patch_check) |
+                                 (has_more ? has_more_flag : 0) | (cleans_up ? cleans_up_flag : 0),
+                        .memo = std::string(memo.view()),
+                        .held = held.stored(),
+                        .committed = committed.stored()};
   for (const auto& [operation, kind] : open) {
     checkpoint.open.emplace_hint(checkpoint.open.end(), operation,
                                  static_cast<std::uint64_t>(kind));
   }
   return checkpoint;
+}
+
+FunctionState FunctionState::before_cancel() && {
+  if (const auto stopped = std::exchange(cancel, {})) {
+    operations = stopped->operations;
+    seen = stopped->seen;
+    unread = stopped->unread;
+  }
+  return std::move(*this);
 }
 
 std::vector<std::uint32_t> FunctionState::single_results() const {
@@ -256,7 +299,7 @@ OperationResult result_of(storage::Reader& reader, const storage::ChildLine& chi
     result.json.append(R"(,"output":)");
     result.json.append(outcome.output.empty() ? "null" : outcome.output.view()) += '}';
     // The job's effects stand although its output cannot be computed.
-    if (!outcome.error.code.empty() && !is_discarded && hidden_effect_in(child).empty()) {
+    if (!outcome.error.code.empty() && !is_discarded && hidden_effect_in(reader, child).empty()) {
       result.fatal = outcome.error;
     }
     return result;
@@ -286,6 +329,8 @@ std::string history_json(storage::Reader& reader, storage::StepOfJob step,
   std::map<std::size_t, storage::ChildLine> moved;  // by number
   std::vector<std::string> operations(state.operations);
   std::vector<std::string> results(end.seen);
+  const std::uint32_t stopped_after = state.cancel ? state.cancel->seen : 0;
+  const std::uint32_t stopped_until = state.cancel ? state.cancel->stopped_until : 0;
   storage::ChildPlace after{.step = step.step, .key = ""};
   for (bool has_more = state.operations != 0; has_more;) {
     const auto children = reader.children(step.job, after, page);
@@ -295,7 +340,8 @@ std::string history_json(storage::Reader& reader, storage::StepOfJob step,
       after.key = child.key;
       if (places.contains(child.number)) {
         moved[child.number] = child;
-      } else if (child.number != 0 && child.number <= end.seen) {
+      } else if (child.number != 0 && child.number <= end.seen &&
+                 (child.number <= stopped_after || child.number > stopped_until)) {
         results[child.number - 1] = result_of(reader, child, true).json;
       }
       const std::uint32_t index = operation_of(child.key);
@@ -315,17 +361,8 @@ std::string history_json(storage::Reader& reader, storage::StepOfJob step,
     if (child.outcome && other) child.outcome->settled_at = other->settled_at;
     results[displaced->first - 1] = result_of(reader, child, true).json;
   }
-  if (state.kept != nullptr) {
-    KeptHistory kept = KeptHistory::from(*state.kept);
-    for (std::size_t number = 0; number < kept.operations.size(); ++number) {
-      const KeptOperation& each = kept.operations[number];
-      if (!operations.at(number).empty()) continue;
-      operations[number] = operation_json(each.operation, each.is_discarded);
-    }
-    kept.results.resize(state.kept_results);
-    std::ranges::move(results, std::back_inserter(kept.results));
-    results = std::move(kept.results);
-  }
+  results.erase(results.begin() + stopped_after, results.begin() + stopped_until);
+  if (state.kept != nullptr) add_kept_history(operations, results, state);
   if (std::ranges::any_of(operations, &std::string::empty) ||
       std::ranges::any_of(results, &std::string::empty)) {
     throw engine::UnreadableRecord("an operation is missing from the function's history");
@@ -345,6 +382,7 @@ text::JsonText turn_json(const engine::JobDefinition& job, const FunctionState& 
   if (!state.memo.empty()) json.append(R"(,"memo":)").append(state.memo.view());
   if (!state.accepted.empty()) json.append(R"(,"accepted":)").append(state.accepted.view());
   if (state.has_more) json += R"(,"more":true)";
+  if (state.cancel) json.append(R"(,"cancel":)").append(state.cancel->json.view());
   if (state.operations >= long_history_operations || state.results_bytes >= long_history_bytes) {
     json += R"(,"should_continue":true)";
   }

@@ -44,6 +44,15 @@ struct MovedResult {
   std::uint32_t number = 0;
 };
 
+/// A rollback has stopped the function, and its code has been told or is about to be (H17).
+struct Cancellation {
+  std::uint32_t operations = 0;      // The later operations belong to the clean-up.
+  std::uint32_t seen = 0;            // The function had had so many results.
+  std::uint32_t stopped_until = 0;   // It gets none of the further results up to this place.
+  std::set<std::uint32_t> unread{};  // `FunctionState::unread` had these, which a rerun needs.
+  text::JsonText json{};             // This is the field `cancel` of its turns.
+};
+
 /// What the host remembers of a function between its turns.
 struct FunctionState {
   std::uint32_t operations = 0;
@@ -52,8 +61,9 @@ struct FunctionState {
   std::map<std::uint32_t, OpenOperation> open{};
   std::uint64_t worker = 0;  // It has answered the last turn.
   PatchCheck patch_check = PatchCheck::unknown;
-  bool has_more = false;  // The last turn has sent only a portion of its operations (H5).
-  text::JsonText memo{};  // This is the SDK's own data for its replays. It may be empty.
+  bool has_more = false;   // The last turn has sent only a portion of its operations (H5).
+  bool cleans_up = false;  // The SDK that has answered the last turn can take a cancel (H17).
+  text::JsonText memo{};   // This is the SDK's own data for its replays. It may be empty.
   HeldOperations held{};
   CommittedResults committed{};
 
@@ -79,6 +89,7 @@ struct FunctionState {
   std::optional<PatchReport> patch_report{};  // Its `before` is not stored.
   std::vector<RerunOrigin> origins{};
   std::uint32_t kept_results = 0;  // It has had so many results before those that `seen` counts.
+  engine::Rare<Cancellation> cancel{};
 
   /// This is not stored. Whoever needs the history sets it to `kept_operations` of the job.
   const engine::KeptOperations* kept = nullptr;
@@ -87,6 +98,8 @@ struct FunctionState {
   static constexpr engine::Phase phase = engine::Phase::execute;
   [[nodiscard]] static FunctionState from(const Checkpoint& checkpoint);
   [[nodiscard]] Checkpoint stored() const;
+  /// Returns the state without the clean-up, for a rerun.
+  [[nodiscard]] FunctionState before_cancel() &&;
   /// Returns the numbers of the children at the places after `seen`, up to `singly_until`.
   [[nodiscard]] std::vector<std::uint32_t> single_results() const;
 };

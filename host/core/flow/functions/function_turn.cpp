@@ -9,6 +9,7 @@
 #include "host/core/call/call_limits.hpp"
 #include "host/core/flow/flow_residue.hpp"
 #include "host/core/flow/functions/function_values.hpp"
+#include "host/core/flow/functions/map_operation.hpp"
 #include "host/core/flow/functions/patch_record.hpp"
 #include "host/core/flow/functions/turn_deferrals.hpp"
 #include "host/core/rules/wait_rules.hpp"
@@ -90,7 +91,10 @@ std::optional<Outcome> FunctionTurn::begin() {
     json_ = turn_json(*call_.request.flow_job, recorded_, results,
                       call_.request.on_worker ? "" : history_json(call_.reader, step, recorded_));
   });
-  if (failure && is_answer(failure->kind)) failure->output = untaken_in(recorded_);
+  if (failure && is_answer(failure->kind)) {
+    failure->output = untaken_in(recorded_);
+    failure->flow.ensure().interrupts = !recorded_.end;
+  }
   return failure ? failure : ended;
 }
 
@@ -127,17 +131,21 @@ Outcome FunctionTurn::end(const Outcome& answer, std::uint64_t worker) {
     answer_ = parse_answer(answer, state_.operations);
     if (is_answer(answer.kind) && recorded_.kept != nullptr) check_answer_of_rerun(answer.kind);
     if (is_answer(answer.kind)) take_notes();
+    if (recorded_.cancel) take_cleanup_answer();
     take_commit(answer.kind);
     text::JsonText values = values_after(call_, answer_);
     std::vector<engine::Publish> replies = replies_in(answer_, call_.limits);
-    if (answer.kind == OutcomeKind::succeeded) {
+    if (recorded_.cancel && is_answer(answer.kind) &&
+        (answer.kind != OutcomeKind::suspended || !answer_.cleans_up)) {
+      outcome = end_cleanup(answer);
+    } else if (answer.kind == OutcomeKind::succeeded) {
       outcome = unseen_events_.returned_with(finish(answer));
     } else if (answer.kind == OutcomeKind::suspended) {
       outcome = unseen_events_.returned_with(go_on());
     } else {
       outcome = fail(answer);
     }
-    if (is_answer(outcome.kind) && outcome.kind != OutcomeKind::suspended) {
+    if (is_answer(outcome.kind) && outcome.kind != OutcomeKind::suspended && !recorded_.cancel) {
       note_unused_events(outcome);
       save_last_commit(outcome);
     }
@@ -149,7 +157,7 @@ Outcome FunctionTurn::end(const Outcome& answer, std::uint64_t worker) {
     outcome.output = untaken_in(state_, answer_);
   }
   // A function that has not discarded a late result may have acted on it.
-  const bool has_answered = is_answer(outcome.kind);
+  const bool has_answered = is_answer(outcome);
   const bool keeps_late_failure =
       has_late_failure_ && engine::is_workflow_changed(outcome.kind, outcome.error);
   if (keeps_late_failure || (has_answered && !late_.empty())) outcome = missed_timeout();
@@ -166,6 +174,7 @@ Outcome FunctionTurn::end(const Outcome& answer, std::uint64_t worker) {
 /// Handles the fields that every kind of answer may have.
 void FunctionTurn::take_notes() {
   state_.has_more = answer_.has_more;
+  state_.cleans_up = answer_.cleans_up;
   if (!answer_.memo.empty()) merge_memo();
   judge_losers(answer_.lost_to_timer, Winner::timer);
   judge_losers(answer_.lost, Winner::other);
@@ -215,8 +224,11 @@ Outcome FunctionTurn::go_on() {
   std::string_view replaced;
   const auto complete = [&](engine::JobDefinition& body, std::string_view operation) {
     if (!replaced.empty()) continue_wait(body.steps.front(), replaced);
-    if (body.enclosure) body.enclosure->turn = mark();
-    note_ignored_options(body, operation);
+    if (body.enclosure) {
+      body.enclosure->turn = mark();
+      body.enclosure->is_cleanup = static_cast<bool>(state_.cancel);
+    }
+    note_ignored_options(work_of(body), operation);
     if (std::ranges::all_of(body.steps, engine::only_waits)) return;
     if (call_.request.flow_job->has_stable_keys) {
       body.key_root = state_.keys.add_operation(operation);
@@ -226,8 +238,8 @@ Outcome FunctionTurn::go_on() {
     replaced = call_.request.accepted.empty() ? "" : text::child(operation, "replaces");
     spawns_.push_back(start_operation(call_, check_, state_.operations, operation, complete));
     const engine::JobDefinition& body = *spawns_.back().definition;
-    if (!body.workflow && !body.steps.front().snapshot) {
-      call_.notice(engine::NoticeCode::step_type_missing, text::in_quotes(body.steps.front().type));
+    if (const auto& work = work_of(body); !work.workflow && !work.steps.front().snapshot) {
+      call_.notice(engine::NoticeCode::step_type_missing, text::in_quotes(target_of(body)));
     }
     remember_event_key(body.steps.front());
     const bool waits = std::ranges::all_of(body.steps, engine::is_wait);
@@ -316,7 +328,8 @@ Outcome FunctionTurn::suspend() {
     wait.children =
         engine::ChildWait{.until = engine::ChildWait::Until::another_settled, .seen = state_.seen};
   }
-  spawns_ = hold_or_release(call_, state_, std::move(spawns_));
+  // What was held at a cancel stays in the history, and never starts.
+  if (!state_.cancel) spawns_ = hold_or_release(call_, state_, std::move(spawns_));
   Outcome outcome = suspend_flow(call_, state_.stored(), std::move(wait), std::move(spawns_));
   if (!discarded_.empty()) outcome.flow.ensure().discarded = std::move(discarded_);
   return outcome;

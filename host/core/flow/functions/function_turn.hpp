@@ -86,6 +86,11 @@ class FunctionTurn {
   /// The step ends with this outcome.
   void note_unused_events(const engine::Outcome& outcome);
 
+  // These are defined in cancellation.cpp.
+  /// Drops what the function may no longer do after its cancel, and flags what it has skipped.
+  void take_cleanup_answer();
+  [[nodiscard]] engine::Outcome end_cleanup(const engine::Outcome& answer) const;
+
   void take_notes();
   void judge_losers(std::span<const std::uint32_t> operations, Winner winner);
   [[nodiscard]] engine::Outcome go_on();

@@ -142,7 +142,7 @@ text::JsonText values_after(const FlowCall& call, const TurnAnswer& answer) {
 }
 
 void attach_values(engine::Outcome& outcome, text::JsonText values) {
-  if (values.empty() || !is_answer(outcome.kind)) return;
+  if (values.empty() || !is_answer(outcome)) return;
   engine::FlowOutcome& added = outcome.flow.ensure();
   added.values = std::move(values);
   added.has_last_values = outcome.kind != engine::OutcomeKind::suspended;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "host/core/flow/functions/function_record.hpp"
+#include "host/core/flow/functions/map_operation.hpp"
 #include "host/core/flow/functions/operation.hpp"
 #include "host/core/flow/spawn_size.hpp"
 #include "host/core/rules/job_state.hpp"
@@ -17,16 +18,12 @@ namespace {
 constexpr std::uint64_t held_format_version = 1;
 constexpr std::size_t held_bytes_max = std::size_t{32} << 20U;
 
-const std::string& type_of_operation(const engine::JobDefinition& body) {
-  return body.workflow ? body.workflow->name : body.steps.front().type;
-}
-
 /// An operation without a child is discarded before it has started, and has no type here.
 std::string recorded_type(const FlowCall& call, std::uint32_t number) {
   const auto child = call.reader.child(
       call.parent(), {.step = call.request.step_index, .key = std::to_string(number)});
   const auto loaded = child ? call.reader.find(child->job) : std::nullopt;
-  return loaded ? type_of_operation(*engine::fold(*loaded).definition) : std::string();
+  return loaded ? target_of(*engine::fold(*loaded).definition) : std::string();
 }
 
 void add_discarded(const FlowCall& call, FunctionState& state) {
@@ -50,7 +47,7 @@ bool must_be_held(const FunctionState& state, const engine::Spawn& spawn) {
   if (!is_wanted_work(state, spawn)) return false;
   const std::uint32_t number = operation_of(spawn.key);
   return std::ranges::any_of(state.held.discarded, [&](const HeldOperations::Discarded& each) {
-    return each.number < number && each.type == type_of_operation(*spawn.definition);
+    return each.number < number && each.type == target_of(*spawn.definition);
   });
 }
 

@@ -12,6 +12,7 @@
 #include "host/core/flow/flow_iteration.hpp"
 #include "host/core/flow/functions/built_in_operations.hpp"
 #include "host/core/flow/functions/function_record.hpp"
+#include "host/core/flow/functions/map_operation.hpp"
 #include "host/core/rules/function_rules.hpp"
 #include "model/name_check.hpp"
 
@@ -206,6 +207,18 @@ std::shared_ptr<JobDefinition> checked_body(const CheckJob& check, plugin::Check
   return body;
 }
 
+std::shared_ptr<JobDefinition> body_of_operation(const FlowCall& call, const CheckJob& check,
+                                                 std::string_view operation,
+                                                 const std::string& subject) {
+  if (operation.contains(R"("map")") && text::child(operation, "map").starts_with('{')) {
+    auto body = checked_body(check, {.json = job_of_map(call, operation, subject)}, subject);
+    body->args = arguments_of_map(call, operation, subject);
+    return body;
+  }
+  auto body = built_in_body(call, check, operation, subject);
+  return body ? body : checked_body(check, job_of_operation(call, operation, subject), subject);
+}
+
 std::optional<engine::Duration> within_of(std::string_view operation, const std::string& subject) {
   if (operation.find(R"("within")") == std::string_view::npos) return std::nullopt;
   const std::string_view json = text::child(operation, "within");
@@ -256,13 +269,13 @@ engine::Spawn start_operation(const FlowCall& call, const CheckJob& check, std::
                   " needs a digest, and a name of at most 220 bytes without control characters");
   }
   const std::string subject = "operation " + text::in_quotes(name);
-  auto body = built_in_body(call, check, json, subject);
-  if (!body) body = checked_body(check, job_of_operation(call, json, subject), subject);
+  const auto body = body_of_operation(call, check, json, subject);
   const auto within = within_of(json, subject);
   if (within) set_within(*body, *within);
   // A time limit must also run while the step's worker is away.
-  if (!body->workflow && (!within || body->steps.front().snapshot)) {
-    require_known_type(body->steps.front(), subject);
+  if (const JobDefinition& work = work_of(*body);
+      !work.workflow && (!within || work.steps.front().snapshot)) {
+    require_known_type(work.steps.front(), subject);
   }
   if (engine::pivot_of(body->steps)) {
     refuse_as_bug(subject + " contains a pivot, which a function cannot roll back; put the pivot " +
@@ -281,7 +294,7 @@ engine::Spawn start_operation(const FlowCall& call, const CheckJob& check, std::
     enclosure->turn->is_typed =
         json.find(R"("typed")") != std::string_view::npos && text::child(json, "typed") == "true";
   }
-  if (last_type != "wait.sleep" && last_type != "wait.until" && !is_cleanup(*body))
+  if (last_type != "wait.sleep" && last_type != "wait.until" && !is_cleanup_body(*body))
     mark_result_as_used(*body);
   return {.key = std::to_string(number), .definition = body, .operation = std::move(operation)};
 }

@@ -5,6 +5,7 @@
 
 #include "base/json/json_cursor.hpp"
 #include "base/json/without_fields.hpp"
+#include "host/core/flow/functions/map_operation.hpp"
 #include "host/core/rules/job_state.hpp"
 #include "host/core/rules/multi_wait.hpp"
 
@@ -52,13 +53,14 @@ std::shared_ptr<const engine::JobDefinition> recorded_body(storage::Reader& read
 
 void append_arguments(std::string& json, const engine::JobDefinition& body) {
   const engine::StepDefinition& step = body.steps.front();
-  const text::JsonText& args = body.workflow ? body.args : step.args;
+  const bool has_own_args = body.workflow || is_map(body);
+  const text::JsonText& args = has_own_args ? body.args : step.args;
   json += R"(,"args":)";
   if (engine::is_multi_wait(body)) {
     json += text::without_fields(args.view(), [](std::string_view name) {
       return text::stands_for(name, engine::MultiWait::race_field);
     });
-  } else if (body.workflow || !step.args_have_references) {
+  } else if (has_own_args || !step.args_have_references) {
     json += args.empty() ? "{}" : args.view();
   } else {
     append_unescaped(json, args.view());

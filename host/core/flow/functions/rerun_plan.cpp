@@ -183,7 +183,7 @@ class RerunPlan {
 
   void read_history() {
     const storage::StepOfJob step{.job = job_.id, .step = step_};
-    state_ = stored_state<FunctionState>(reader_, step).value_or(FunctionState{});
+    state_ = stored_state<FunctionState>(reader_, step).value_or(FunctionState{}).before_cancel();
     if (state_.operations == 0) return;
     state_.kept = kept_operations(*job_.definition, step_);
     if (state_.kept != nullptr) inherited_ = KeptHistory::from(*state_.kept).operations;

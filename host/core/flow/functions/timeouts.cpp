@@ -8,6 +8,7 @@
 #include "host/core/rules/function_rules.hpp"
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/wait_rules.hpp"
+#include "model/damage.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::flow {
@@ -97,10 +98,30 @@ std::optional<std::string> effect_of_loser(const FlowCall& call, std::uint32_t o
          ", but may have left an effect that nothing compensates";
 }
 
-std::string hidden_effect_in(const storage::ChildLine& child) {
-  const bool is_flagged = child.outcome && child.outcome->word == engine::JobWord::succeeded &&
-                          child.outcome->error.code == engine::hidden_effect_code;
-  return is_flagged ? child.outcome->error.message : std::string();
+/// The error of a body that has rolled back is its cause, so only its journal has its flag.
+std::string hidden_effect_in(storage::Reader& reader, const storage::ChildLine& child) {
+  if (!child.outcome || engine::is_name_of_undo(child.key)) return {};
+  if (child.outcome->word == engine::JobWord::succeeded) {
+    const engine::Error& error = child.outcome->error;
+    return error.code == engine::hidden_effect_code ? error.message : std::string();
+  }
+  const auto loaded = engine::unless_damaged(reader.find(child.job));
+  const auto flag =
+      loaded ? engine::fold(*loaded).hidden_effect : engine::Rare<engine::HiddenEffect>();
+  return flag ? flag->fact : std::string();
+}
+
+std::string hidden_effect_after(const FlowCall& call, std::uint32_t seen) {
+  constexpr std::size_t page = 32;  // Each child comes with its output.
+  while (true) {
+    const auto children =
+        call.reader.settled_children(call.parent(), call.request.step_index, seen, page);
+    for (const storage::ChildLine& child : children) {
+      if (std::string fact = hidden_effect_in(call.reader, child); !fact.empty()) return fact;
+      seen = child.number;
+    }
+    if (children.size() < page) return {};
+  }
 }
 
 }  // namespace stepd::flow

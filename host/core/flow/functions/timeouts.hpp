@@ -20,7 +20,10 @@ enum class Winner : std::uint8_t { timer, other };
 [[nodiscard]] std::optional<std::string> effect_of_loser(const FlowCall& call,
                                                          std::uint32_t operation, Winner winner);
 
-/// Returns the fact for which a body that has succeeded was flagged, or nothing.
-[[nodiscard]] std::string hidden_effect_in(const storage::ChildLine& child);
+/// Returns the fact for which a settled body was flagged, or nothing.
+[[nodiscard]] std::string hidden_effect_in(storage::Reader& reader,
+                                           const storage::ChildLine& child);
+/// Returns such a fact of a body that has settled after the first `seen`.
+[[nodiscard]] std::string hidden_effect_after(const FlowCall& call, std::uint32_t seen);
 
 }  // namespace stepd::flow

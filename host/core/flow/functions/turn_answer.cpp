@@ -85,31 +85,35 @@ bool is_answer(OutcomeKind kind) {
 TurnAnswer parse_answer(const engine::Outcome& outcome, std::uint32_t count) {
   const auto [start, discard, patches, cache, defer, deferred_before, read, unread, lost,
               lost_to_timer, failed, missed, checksums, memo, values, more, origins, unset,
-              cancelled, replies, error_replies, commit, continues, operations] =
+              cancelled, replies, error_replies, commit, continues, operations, cleans_up,
+              skipped] =
       text::fields_named(outcome.turn.view(), "start", "discard", "patches", "cache", "defer",
                          "deferred_before", "read", "unread", "lost", "lost_to_timer", "failed",
                          "missed_patches", "checksums", "memo", "values", "more", "origins",
                          "unset", "cancelled", "replies", "error_replies", "commit", "continue",
-                         "operations");
+                         "operations", "cleans_up", "skipped");
   if (!is_answer(outcome.kind)) return {.failed = operation_number(failed, count)};
-  TurnAnswer answer{.defer = elements_of_field(defer, "defer"),
-                    .cancelled = operation_numbers(cancelled, count),
-                    .read = operation_numbers(read, count),
-                    .unread = operation_numbers(unread, count),
-                    .lost = operation_numbers(lost, count),
-                    .lost_to_timer = operation_numbers(lost_to_timer, count),
-                    .failed = operation_number(failed, count),
-                    .commit = committed_count(commit),
-                    .patch_report = patch_report_of(missed, checksums),
-                    .memo = object_of_field(memo, "memo"),
-                    .values = object_of_field(values, "values"),
-                    .replies = object_of_field(replies, "replies"),
-                    .error_replies = object_of_field(error_replies, "error_replies"),
-                    .unset = elements_of_field(unset, "unset"),
-                    .operations = operation_number(operations, UINT32_MAX).value_or(0),
-                    .has_more = more == "true",
-                    .knows_origins = origins == "true",
-                    .continues = continues == "true"};
+  TurnAnswer answer{
+      .defer = elements_of_field(defer, "defer"),
+      .cancelled = operation_numbers(cancelled, count),
+      .read = operation_numbers(read, count),
+      .unread = operation_numbers(unread, count),
+      .lost = operation_numbers(lost, count),
+      .lost_to_timer = operation_numbers(lost_to_timer, count),
+      .failed = operation_number(failed, count),
+      .commit = committed_count(commit),
+      .patch_report = patch_report_of(missed, checksums),
+      .memo = object_of_field(memo, "memo"),
+      .values = object_of_field(values, "values"),
+      .replies = object_of_field(replies, "replies"),
+      .error_replies = object_of_field(error_replies, "error_replies"),
+      .unset = elements_of_field(unset, "unset"),
+      .skipped = skipped.starts_with('[') ? parse_patches(skipped) : std::vector<std::string>(),
+      .operations = operation_number(operations, UINT32_MAX).value_or(0),
+      .has_more = more == "true",
+      .knows_origins = origins == "true",
+      .continues = continues == "true",
+      .cleans_up = cleans_up == "true"};
   const auto deferred = static_cast<std::uint32_t>(answer.defer.size());
   answer.deferred_before = operation_number(deferred_before, deferred).value_or(deferred);
   if (outcome.kind == OutcomeKind::failed || outcome.kind == OutcomeKind::refused) {

@@ -41,15 +41,22 @@ struct TurnAnswer {
   std::string_view replies{};
   std::string_view error_replies{};
   std::vector<std::string_view> unset{};
+  std::vector<std::string> skipped{};  // These steps were refused after a cancel (H17).
   /// The function has so many, including the queued ones. Only C++ counts them, and beyond 1,000.
   std::uint32_t operations = 0;
   bool has_more = false;
   bool knows_origins = false;
   bool continues = false;
+  bool cleans_up = false;
 };
 
 /// Returns whether the function has run until it blocked or ended, and has no bug.
 [[nodiscard]] bool is_answer(engine::OutcomeKind kind);
+
+/// The host's outcome for such an answer may also end a clean-up (H17).
+[[nodiscard]] inline bool is_answer(const engine::Outcome& outcome) {
+  return is_answer(outcome.kind) || (outcome.flow && outcome.flow->ends_cleanup);
+}
 
 /// Earlier turns have started `count` operations. Throws TurnRefused.
 [[nodiscard]] TurnAnswer parse_answer(const engine::Outcome& outcome, std::uint32_t count);

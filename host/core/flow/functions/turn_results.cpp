@@ -143,7 +143,8 @@ void FunctionTurn::take(const storage::ChildLine& child, std::string& results) {
   if ((is_discarded || has_timed_out) && !engine::is_name_of_undo(child.key)) {
     unseen_events_.add_body(child.job);
   }
-  if (std::string fact = hidden_effect_in(child); !fact.empty()) hidden_effect_ = std::move(fact);
+  if (std::string fact = hidden_effect_in(call_.reader, child); !fact.empty())
+    hidden_effect_ = std::move(fact);
   if (!is_discarded && may_be_event(child)) state_.unread.insert(operation);
   if (open->second == OpenOperation::wanted_wait && recorded_.open.size() > 1 &&
       !may_be_event(child)) {

@@ -7,6 +7,7 @@
 
 #include "base/json/json_cursor.hpp"
 #include "host/core/definition/step_graph.hpp"
+#include "host/core/flow/functions/cancellation.hpp"
 #include "host/core/flow/functions/function_record.hpp"
 #include "host/core/flow/functions/rerun_plan.hpp"
 #include "host/core/flow/resume/changed_steps.hpp"
@@ -75,6 +76,8 @@ class JobResume {
     }
     if (!follows_repeat && effects.revoked.empty() && has_result(step)) return keep(step);
     if (last_deferred(job_, step)) report_.cleanups.add("the deferred steps of " + path);
+    if (has_cleanup_operations(context_.reader, job_, step))
+      report_.cleanups.add("the clean-up of " + path);
     if (follows_repeat) {
       require_nothing_after(repeated_[step], effects);
       return report_.new_key.add(path);

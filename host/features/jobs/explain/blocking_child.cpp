@@ -148,6 +148,9 @@ class BlockerSearch {
   /// Says whether a bound has ended a search since the last call.
   bool take_incomplete() { return std::exchange(is_incomplete_, false); }
 
+  /// Returns the reason of a body whose function runs its clean-up, if a search has met one.
+  [[nodiscard]] const std::optional<Reason>& cleanup() const { return cleanup_; }
+
  private:
   std::optional<Blocker> in_cleanup(const engine::JobState& job, engine::StepIndex step) {
     const std::string key = engine::name_of_undo(body_key(engine::branch_in(job, step), 0));
@@ -297,6 +300,7 @@ class BlockerSearch {
     std::optional<Reason> timeout;
     for (Reason& reason : why_on_any_host(job, catalogue_, mail)) {
       if (reason.code == "timeout") timeout = reason;
+      if (reason.code == "cleaning_up") cleanup_ = reason;
       if (reason.code == "condition_false" || engine::parse_notice_code(reason.code)) continue;
       if (reason.step.empty() && reason.code != "paused" && reason.code != "quarantined") continue;
       if (best && !waits_for_jobs(job, reason) && urgency_of(reason) == Urgency::normal) continue;
@@ -327,6 +331,7 @@ class BlockerSearch {
   const engine::Catalogue& catalogue_;
   WorkerReasons& worker_reasons_;
   const std::vector<BodyPlace> trouble_;
+  std::optional<Reason> cleanup_;
   std::size_t reads_ = 0;
   bool is_incomplete_ = false;
 };
@@ -392,6 +397,7 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
     found->timeout->step = reason.step;
     reasons.push_back(*std::move(found->timeout));
   }
+  if (const auto& cleanup = search.cleanup()) reasons.push_back(*cleanup);
   for (Reason& doubt : doubts_of_bodies(scope.host.reader(), job)) {
     reasons.push_back(std::move(doubt));
   }

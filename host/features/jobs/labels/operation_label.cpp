@@ -5,6 +5,7 @@
 #include "base/encoding/utf8.hpp"
 #include "base/json/json_cursor.hpp"
 #include "base/time/span.hpp"
+#include "host/core/flow/functions/map_operation.hpp"
 #include "host/core/rules/multi_wait.hpp"
 #include "host/features/jobs/labels/argument_summary.hpp"
 
@@ -36,7 +37,7 @@ std::string label_of_multi_wait(std::string_view args) {
 std::string operation_label(std::string_view name, const engine::JobDefinition& body) {
   constexpr std::size_t value_bytes_max = 80;
   const engine::StepDefinition& step = body.steps.front();
-  const std::string& target = body.workflow ? body.workflow->name : step.type;
+  std::string target = (flow::is_map(body) ? "map " : "") + flow::target_of(body);
   if (!name.starts_with(target + '#')) return std::string(name);
   if (engine::is_multi_wait(body)) {
     return text::readable(label_of_multi_wait(step.args.view()), 2 * value_bytes_max);

@@ -186,6 +186,10 @@ class Client {
   VerbAnswer cancel(const std::string& job, const Request& request = {}) {
     return act(job, "cancel", request);
   }
+  /// Cancels the job without waiting for the clean-up of its workflow functions.
+  VerbAnswer force_cancel(const std::string& job, const Request& request = {}) {
+    return act(job, "cancel", request, {{"force", true}});
+  }
   /// Starts nothing more of the job; what runs may end.
   VerbAnswer pause(const std::string& job, const Request& request = {}) {
     return act(job, "pause", request);

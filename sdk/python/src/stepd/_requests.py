@@ -145,9 +145,9 @@ class Requests(JobSearch[Summaries], Generic[Answer, Summaries]):
                              "every" if isinstance(when, timedelta) else "cron": when})
         return self._call("POST", "/v1/definitions:apply", {"documents": [document]}, name)
 
-    def cancel(self, job_id: str, **request: str) -> Answer:
-        """Stops the job and compensates what it did."""
-        return self._act(job_id, "cancel", request)
+    def cancel(self, job_id: str, *, force: bool = False, **request: str) -> Answer:
+        """Stops the job and compensates what it did. `force` skips its functions' clean-up."""
+        return self._act(job_id, "cancel", {"force": force or None, **request})
 
     def pause(self, job_id: str, **request: str) -> Answer:
         """Starts no more steps of the job."""
