@@ -80,6 +80,29 @@ def start_in_other_ways(daemon):
     return job
 
 
+def fan_out_and_clean_up(daemon, command):
+    def start(workflow, args):
+        return daemon.stepctl("--quiet", "job", "submit", "--workflow", workflow, "--args",
+                              args).stdout.strip()
+
+    (daemon.place / "more.py").write_text("import batch, locked\nworker = batch.worker\n", "utf-8")
+    with worker(daemon, command.replace("shop:", "more:")) as log:
+        wait_for("the functions are offered",
+                 lambda: daemon.ask("GET", "/v1/workflows/shop.edit")[0] == 200)
+        orders = list(range(4, 12))
+        shipped = wait_for_state(daemon, start("shop.ship_all", f'{{"orders": {orders}}}'),
+                                 "succeeded")
+        require(shipped["output"] == [f"parcel-{order}" for order in orders], shipped)
+        job = start("shop.ship_and_report", f'{{"orders": {orders}}}')
+        wait_for_state(daemon, job, "succeeded")
+        require_in("parcel-", daemon.stepctl("job", "value", job, "last_parcel").stdout)
+        job = start("shop.edit", '{"order": 1}')
+        wait_for("the lock is taken", lambda: "locked 1" in log.read_text("utf-8"))
+        daemon.stepctl("job", "cancel", job)
+        wait_for_state(daemon, job, "cancelled")
+        require_in("unlocked 1", log.read_text("utf-8"))
+
+
 def deploy(daemon, command, job):
     """The guide's change parks the waiting job without its patch, and continues it with it."""
     file = daemon.place / "shop.py"
@@ -112,6 +135,7 @@ def _(daemon):
         "Run it": ["sh", "text", "sh", "text", "toml", "sh"],
         "Other ways to start it": ["python", "yaml", "sh"],
         "Check before a deploy": ["sh", "sh"], "Workflow functions": ["python"],
+        "Fan-outs": ["python"], "Cleanup": ["python"],
         "Testing": ["python"], "Operating": ["sh", "text"]}, found)
 
 
@@ -133,6 +157,7 @@ def _(daemon):
         require_in("shop.ship#1 fails, which undoes ['shop.charge#1', 'shop.reserve#1']",
                    shell(daemon, "python3 check.py"))
         deploy(daemon, python, job)
+        fan_out_and_clean_up(daemon, python)
         with worker(daemon, *texts("TypeScript", "sh")) as log:
             run_orders(daemon, log)
         # The project's build has compiled the guide's block.
