@@ -17,11 +17,17 @@ def _(daemon):
     run_script(daemon, "node_kit.mjs")
 
     page = (TREE / "docs/reference/node-functions.md").read_text("utf-8")
-    shop, test = re.findall(r"```js\n(.*?)```", page, re.DOTALL)
+    *shop, test = re.findall(r"```js\n(.*?)```", page, re.DOTALL)
     shutil.copytree(TREE / "sdk/node", daemon.place / "node_modules/stepd")
-    (daemon.place / "shop.mjs").write_text(shop, "utf-8")
+    (daemon.place / "shop.mjs").write_text("".join(shop), "utf-8")
     (daemon.place / "test.mjs").write_text(test, "utf-8")
     run_script(daemon, daemon.place / "test.mjs")
+
+
+@case("H6: a Node function cleans up and forgets no step and loses no event", ())
+def _(daemon):
+    require_node_modules()
+    run_script(daemon, "node_plain_kit.mjs")
 
 
 @case("H1: a Node function runs and rolls back and survives deploys and bugs",

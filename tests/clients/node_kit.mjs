@@ -160,7 +160,7 @@ const tests = {
       await flow.publish("shop.seen", { random: flow.random() });
       const args = { "a/b": [flow.secret("key")], large: 2n ** 63n, $ref: "/args", id: 1 };
       const result = [flow.now(), flow.uuid(), flow.uuid(), await flow.run(echo, args)];
-      flow.run(ship);
+      void (async () => await flow.run(ship))();
       return result;
     }, { now: new Date(0), secrets: { key: "hush" } });
     assert.equal(output[0], "1970-01-01T00:00:01.500Z");
@@ -243,7 +243,7 @@ const tests = {
       [(flow) => [..."abcde"].map((name) => flow.set(name, "x".repeat(60_000))), /reuse names/],
       [(flow) => flow.defer(echo, {}, { within: 1 }), /flow.defer.*no option within/],
       [(flow) => flow.submit(order), /this is not a job/],
-      [(flow) => void flow.submit(order.job()), /await flow.submit/],
+      [(flow) => void (async () => await flow.submit(order.job()))(), /await flow.submit/],
       [twice, /has discarded wait.sleep#1/],
       [(flow) => ({ late: flow.run(echo) }), /output.late is a promise/],
     ]) {
@@ -384,8 +384,8 @@ const tests = {
       async (task) => {
         for await (const each of [task]) assert.fail(each);
       }]) await withTask(use);
-    const { logs } = await run((flow) => (flow.run(refuse), flow.sleep(1)));
-    assert.match(logs[0].message, /operation shop.refuse#1 has failed/);
+    const { error } = await run((flow) => (flow.run(refuse), flow.sleep(1)));
+    assert.equal(error.operation, "shop.refuse#1");
   },
 
   async "the kit asks for an id where a restore would change a key"() {

@@ -77,9 +77,9 @@ const tests = {
   async "timeouts, stale waits and lost errors are reported"() {
     const waits = await deploy("t.waits", async (flow) => {
       flow.run(say).then((nothing) => nothing.field);
-      for (const time of [0, 1]) {
-        await Promise.race([flow.event("approve"), flow.sleepUntil(new Date(time))]);
-      }
+      flow.event("approve");
+      await flow.event("approved");
+      flow.event("approve");
       const charge = flow.run("t.lost");
       await charge.catch(() => {});
       await flow.first(charge, flow.sleep(1));
@@ -90,7 +90,8 @@ const tests = {
     const { id } = await client.start(waits);
 
     await logged(id, /background task.*TypeError/);
-    await logged(id, /wait.event#2 waits for the event .?"approve.*flow.first/);
+    for (const key of ["approve", "approved"]) await client.sendEvent(key);
+    await logged(id, /wait.event#3 waits for the event .?"approve.*#1 holds one that is unread/);
     await client.sendEvent("logged");
     const { output, attention } = await settled(id);
     assert.deepEqual([output, attention], [["StepFailed", "timed_out", id], true]);

@@ -272,8 +272,8 @@ limitArguments(Registry, ["steps.step(type, definition, options)",
  * @param {import("./workflow/operations.js").Operation} operation
  * @param {(type: string) => Entry | undefined} find
  */
-function schemaOf({ type, handles }, find) {
-  const registry = Step.registryOf(handles[0]);
+function schemaOf({ handles: [target] }, find) {
+  const [type, registry] = [target.stepType ?? target, Step.registryOf(target)];
   return (registry ? Registry.entry(registry, type) : find(type))?.step.argsSchema;
 }
 

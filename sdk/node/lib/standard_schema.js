@@ -5,6 +5,8 @@ const { Retry } = require("./outcomes.js");
 
 /** @type {WeakMap<object, any>} The library's interface for each JSON Schema that it has made. */
 const libraries = new WeakMap();
+/** @type {WeakSet<object>} Only the library knows the defaults of these schemas. */
+const defaulted = new WeakSet();
 const OPTIONS = { target: "draft-2020-12", libraryOptions: { unrepresentable: "any" } };
 
 /** @param {any} schema The result of `z.toJSONSchema` has a hidden `~standard`, but is JSON. */
@@ -40,9 +42,15 @@ function forbidUnknownFields(schema, root) {
  */
 function removeDefaults(schema) {
   if (typeof schema !== "object" || !schema) return;
+  if ("default" in schema) defaulted.add(schema);
   delete schema.default;
   const { properties, $defs, ...rest } = schema;
   for (const parts of [properties, $defs, rest]) Object.values(parts ?? {}).forEach(removeDefaults);
+}
+
+/** @param {any} schema */
+function hasDefault(schema) {
+  return schema?.default !== undefined || defaulted.has(schema);
 }
 
 /**
@@ -94,4 +102,4 @@ function parsedArguments(args, schema) {
   return result ? result.value : args;
 }
 
-module.exports = { convertedSchemas, parsedArguments, validated };
+module.exports = { convertedSchemas, hasDefault, parsedArguments, validated };

@@ -299,10 +299,12 @@ export class Failed extends Outcome {}
 /** The call may or may not have taken effect. stepd asks the probe, if there is one. */
 export class EffectUnknown extends Outcome {}
 
-/** The call was asked to stop. Clean up, and let it propagate. */
+/** The call or the workflow function was asked to stop. Clean up, and let it propagate. */
 export class Cancelled extends Error {
   constructor(reason: StopReason);
   readonly reason: StopReason;
+  /** Only in a workflow function: the cause, such as "cancelled" or "deadline". */
+  readonly code?: string;
 }
 
 /** Not finished: call again after `afterMs` (1000), with this checkpoint. Uses no attempt. */

@@ -73,6 +73,8 @@ export interface WorkflowRun<Output = unknown> {
   succeeded: boolean;
   /** The function was still running at the time of `kit.stop`. */
   stopped?: boolean;
+  /** `kit.cancel` has ended the run. */
+  cancelled?: boolean;
   output?: Output;
   /** The permanent error that has caused the rollback. */
   error?: Error & { code: string };
@@ -125,6 +127,12 @@ export class WorkflowKit {
   event(key: string, data?: unknown, options?: { after?: Duration; id?: string }): this;
   /** Ends each run this long after its start, without a rollback. It suits endless loops. */
   stop(options: { after: Duration }): this;
+  /**
+   * Cancels each run this long after its start, or while a step or one operation such as
+   * "shop.ship#2" is open, which then does not run. The function's clean-up runs, and then its
+   * compensations and deferred steps. A skipped step or a failed clean-up is a warning.
+   */
+  cancel(options: { after: Duration } | { during: { stepType: string } | string }): this;
   /**
    * Runs the function, and replays it after every result. It rejects if the function has a bug or
    * is not deterministic, if a step throws anything but an `Outcome`, or if a compensation fails.

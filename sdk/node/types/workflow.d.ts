@@ -79,7 +79,10 @@ export type WithSecrets<Value> = Value extends string ? Value | Secret
 /** The compiler would expand this without end for an array that contains its own type. */
 type FieldsWithSecrets<Value> = { [Name in keyof Value]: WithSecrets<Value[Name]> };
 
-/** An operation starts when the function next blocks, whether or not it is awaited. */
+/**
+ * An operation starts when the function next blocks, whether or not it is awaited. The function's
+ * return waits for a step that nothing has awaited or raced, and fails if that step fails.
+ */
 export interface Operation<Output> extends Promise<Output> {
   /** Only the compiler uses this, to keep other promises out of `first`. */
   readonly "~operation": true;
@@ -116,6 +119,11 @@ export interface RunOptions<UndoArgs = object> extends BoundedOptions, CallOptio
   compensate?: CallOptions & { step: StepHandle<UndoArgs> | string; args?: Fixed<UndoArgs> };
 }
 
+export interface MapOptions extends BoundedOptions {
+  /** So many items run at a time, from 1 to 1,000. Default: 10. */
+  parallel?: number;
+}
+
 /** `WithSecrets`, from which the compiler infers nothing. */
 type Fixed<Args> = [Args] extends [infer Same] ? WithSecrets<Same | Sendable<Same>> : never;
 
@@ -137,7 +145,10 @@ export type Winner<Operations extends readonly unknown[]> = {
   };
 }[number];
 
-/** An operation that fails rejects with `StepFailed` or `StepInDoubt`. */
+/**
+ * An operation that fails rejects with `StepFailed` or `StepInDoubt`. When the job rolls back, as
+ * after a cancel or a deadline, the open operations and all later waits reject with `Cancelled`.
+ */
 export interface Flow {
   /** The job's id. */
   readonly job: string;
@@ -162,6 +173,17 @@ export interface Flow {
     ...rest: ArgsAnd<Args, BoundedOptions>): Operation<Received<Output>>;
   workflow<Output = unknown>(name: string, args?: object, options?: BoundedOptions):
     Operation<Received<Output>>;
+  /**
+   * Runs a step or function for each of at most 100,000 items, as one operation, and resolves to
+   * the outputs in their order. The first failure stops the rest, and undoes the finished items.
+   * `within` bounds the whole. Only a step takes `CallOptions`, which apply to each item.
+   */
+  map<Args, Output>(step: StepHandle<Args, Output>,
+    items: Iterable<NoInfer<Args | Sendable<Args>>>, options?: MapOptions & CallOptions):
+    Operation<Received<Output>[]>;
+  /** `{ workflow }` names a stored workflow. */
+  map<Output = unknown>(stepType: string | { workflow: string }, items: Iterable<object>,
+    options?: MapOptions & CallOptions): Operation<Received<Output>[]>;
   sleep(duration: Duration, options?: OperationOptions): Operation<void>;
   /** Ends at once if the time has passed. A string needs a zone, as in "2027-01-01T09:00:00Z". */
   sleepUntil(time: Date | string, options?: OperationOptions): Operation<void>;
@@ -200,6 +222,16 @@ export interface Flow {
    */
   first<Operations extends Operation<unknown>[]>(...operations: Operations):
     Promise<Winner<Operations>>;
+  /**
+   * Resolves to the index of the operation that ends first, or has ended first. It cancels nothing,
+   * and does not reject for a failure: await that operation for its result.
+   */
+  next(operations: readonly Operation<unknown>[]): Promise<number>;
+  /**
+   * Runs `work`. After a cancel, steps start only in here, and are never compensated. A sleep or
+   * another wait still rejects with `Cancelled`.
+   */
+  cleanup<Output>(work: () => Output): Promise<Awaited<Output>>;
 
   /** Stores a value of at most 64 KiB of JSON with the job, for `client.value`. */
   set(name: string, value: unknown): void;

@@ -3,10 +3,11 @@
 
 const { parse } = require("../json.js");
 const { textOfThrown } = require("../outcomes.js");
-const { WorkflowBug } = require("../workflow/errors.js");
+const { FunctionCancelled, WorkflowBug } = require("../workflow/errors.js");
 const { EVENT_WAITS, MULTI_WAIT } = require("../workflow/operations.js");
 const { millisecondsOf, pathOf, putAt } = require("../workflow/values.js");
 const { unstableOperation } = require("./keys.js");
+const { itemBody, mapFunction } = require("./maps.js");
 const { copyOf, executionOf, requireSameReplay, takeTurn } = require("./replays.js");
 const { StepRun, isReadOnly, recorded } = require("./step_run.js");
 
@@ -52,15 +53,17 @@ class FunctionRun {
   #execution;
   #prefix;
   #onEnd;
+  #map;
 
   /**
    * @param {import("./world.js").World} world
    * @param {import("../registry.js").WorkflowFunction} run
-   * @param {{ type: string, args: unknown, path: string[], isTyped?: boolean }} place
+   * @param {{ type: string, args: unknown, path: string[], isTyped?: boolean, map?: Body }} place
+   *   With `map`, the function stands for that operation, and its operations are the items.
    * @param {(ending: Ending, error?: Error) => unknown} onEnd
    */
-  constructor(world, run, { type, args, path, isTyped }, onEnd) {
-    if (path.length > LEVELS_MAX) {
+  constructor(world, run, { type, args, path, isTyped, map }, onEnd) {
+    if (path.length > LEVELS_MAX && !map) {
       throw new RangeError(`${path.join("/")} nests more than ${LEVELS_MAX} workflows`);
     }
     this.path = path;
@@ -68,6 +71,7 @@ class FunctionRun {
     this.#world = world;
     this.#run = run;
     this.#onEnd = onEnd;
+    this.#map = map;
     this.exported = {
       step_type: type, job: world.job, step: type, tenant: world.tenant, args,
       idempotency_key: `${world.job}/${this.#prefix}`,
@@ -78,9 +82,11 @@ class FunctionRun {
     world.schedule(0, () => this.#turn([]));
   }
 
-  /** Stops the function, and compensates its operations, the last settled first. */
-  async rollBack() {
+  /** Cancels the function if it waits, and compensates its operations, the last settled first. */
+  async rollBack(cause = { code: "cancelled", message: "the job was cancelled" }) {
+    const waits = !this.#hasEnded && this.exported.workflow.operations > 0;
     await this.#stop();
+    if (waits) await this.#cleanUp(cause);
     for (const child of [...this.#succeeded].reverse()) {
       if (!this.#committed.has(child.operation.number)) await this.#undo(child);
     }
@@ -106,6 +112,29 @@ class FunctionRun {
   /** @param {Child} child */
   static #isInDoubt(child) {
     return FunctionRun.#holdsWithin(child, ({ isInDoubt }) => isInDoubt);
+  }
+
+  /** @param {{ code: string, message: string }} cause */
+  async #cleanUp(cause) {
+    const [world, { workflow }] = [this.#world, this.exported];
+    workflow.cancel = { after: this.#history.results.length, operations: workflow.operations,
+      at_ms: world.time, ...cause };
+    this.#hasEnded = false;
+    await world.runApart(() => world.schedule(0, () => this.#turn([])), () => this.#hasEnded);
+    if (this.#hasEnded) return;
+    throw new Error(`the clean-up of ${this.exported.step_type} waits forever`);
+  }
+
+  /** @param {any} error It has ended the cancelled function. */
+  #endCleanup(error) {
+    const { step_type: type } = this.exported;
+    this.#hasEnded = true;
+    for (const name of this.#execution.cancellation?.skipped ?? []) {
+      this.#world.warn(`${type} has not run ${name} after its cancel, so the job would ask for `
+        + "attention: run it in flow.cleanup, or throw Cancelled on where you catch it");
+    }
+    if (error instanceof FunctionCancelled) return;
+    this.#world.warn(`the clean-up of ${type} has failed (${error.code}): ${error.message}`);
   }
 
   async #runDeferred() {
@@ -149,12 +178,13 @@ class FunctionRun {
       { log, onWarning: this.#world.warn });
     this.#hasOverlaps ||= this.#open > 1;
     this.#open -= results.length;
-    if (!("start" in end) || this.#history.results.length < REPLAYED_TURNS_MAX) {
+    if (!this.#map && (!("start" in end) || this.#history.results.length < REPLAYED_TURNS_MAX)) {
       await requireSameReplay(this.#run, this.exported, end);
     }
     const fields = parse(`{${this.#execution.takeFields().slice(1)}}`);
-    this.#note(fields);
-    if (fields.commit !== undefined) this.#commit(fields.commit);
+    this.#note(workflow.cancel ? { values: fields.values, unset: fields.unset } : fields);
+    if (workflow.cancel && "error" in end) return this.#endCleanup(end.error);
+    if (fields.commit !== undefined && !workflow.cancel) this.#commit(fields.commit);
     if (fields.continue && "output" in end) this.#continue(end.output);
     if (!("start" in end)) return this.#finish(end);
     if (fields.memo) workflow.memo = { ...workflow.memo, ...fields.memo };
@@ -162,7 +192,7 @@ class FunctionRun {
     this.#history.results.push(...results.splice(0));
     workflow.patches = end.patches;
     workflow.operations += end.start.length;
-    if (workflow.operations > OPERATIONS_MAX) {
+    if (workflow.operations > OPERATIONS_MAX && !this.#map) {
       throw new RangeError(`${this.exported.step_type} has more than ${OPERATIONS_MAX} operations: `
         + "divide it into sub-workflows");
     }
@@ -236,7 +266,8 @@ class FunctionRun {
 
   /** @param {{ output: unknown, open: number[] } | { error: any }} end */
   async #finish(end) {
-    if (this.#hasOverlaps) await this.#checkKeys();
+    this.#hasEnded = true;
+    if (this.#hasOverlaps && !this.#map) await this.#checkKeys();
     if ("error" in end) {
       const open = this.#execution.openNumbers();
       const untaken = [...this.#succeeded].filter((each) => open.includes(each.operation.number));
@@ -260,7 +291,7 @@ class FunctionRun {
   /** @type {(operation: Operation, name: string) => Child} */
   #childOf(operation, name) {
     const { type, text, handles } = operation;
-    const body = parse(text);
+    const body = this.#map ? itemBody(this.#map, Number(name)) : parse(text);
     for (const handle of handles) this.#world.learn(handle);
     return { operation, body,
       report: { name: this.#prefix + name, type, args: body.args, state: "running" } };
@@ -286,7 +317,11 @@ class FunctionRun {
     const withinMs = child.body.within ? millisecondsOf(child.body.within) : Infinity;
     this.#later(child, withinMs, () => this.#timeOut(child));
     if (withinMs === 0) return;
-    const { injected, delays } = setup;
+    const { injected, delays, cancel } = setup;
+    if ([child.report.name, type].includes(cancel?.during ?? "") && !operation.isCleanup) {
+      world.cancelAfter(0);
+      return;
+    }
     const delay = delays.get(child.report.name) ?? delays.get(type) ?? 0;
     // An event that has arrived already goes before the other operations of this turn.
     if (EVENT_WAITS.includes(type) && !delay && !world.entry(type)
@@ -318,7 +353,13 @@ class FunctionRun {
     const { body, report } = child;
     const world = this.#world;
     const entry = world.entry(report.type);
-    if (entry?.step.workflow) {
+    if (body.map) {
+      const place = { type: report.type, args: {}, path: [...this.path, name], isTyped: body.typed,
+        map: body };
+      world.limits.checkArguments(body.args, report.name);
+      child.run = new FunctionRun(world, mapFunction(body), place,
+        (ending) => this.#settle(child, ending));
+    } else if (entry?.step.workflow) {
       const place = { type: report.type, args: world.argsOf(entry, body, report.name),
         path: [...this.path, name], isTyped: body.typed };
       child.run = new FunctionRun(world, entry.step.workflow, place,
@@ -353,16 +394,16 @@ class FunctionRun {
   /** @param {Child} child */
   async #timeOut(child) {
     child.isInDoubt ||= child.isInCall;
-    await this.#interrupt(child);
-    const message = `${child.report.name} has not ended within ${child.body.within}`;
-    this.#settle(child, { state: FunctionRun.#isInDoubt(child) ? "in_doubt" : "failed",
-      error: { code: "timed_out", message } });
+    const error = { code: "timed_out",
+      message: `${child.report.name} has not ended within ${child.body.within}` };
+    await this.#interrupt(child, error);
+    this.#settle(child, { state: FunctionRun.#isInDoubt(child) ? "in_doubt" : "failed", error });
   }
 
-  /** @param {Child} child */
-  async #interrupt(child) {
+  /** @type {(child: Child, cause?: { code: string, message: string }) => Promise<void>} */
+  async #interrupt(child, cause) {
     this.#world.putBack(child);
-    if (child.run) await child.run.rollBack();
+    if (child.run) await child.run.rollBack(cause);
     else if (child.isInDoubt) await this.#compensate(child);
     // The step has not really run, so its compensation need not.
     else if (child.isInCall) child.isInDoubt = !this.#hasCompensation(child);
@@ -402,9 +443,9 @@ class FunctionRun {
    */
   #settle(child, ending) {
     Object.assign(child.report, ending);
-    const { number } = child.operation;
+    const { number, isCleanup } = child.operation;
     if (number < 0) return;
-    if (ending.state === "succeeded") this.#succeeded.add(child);
+    if (ending.state === "succeeded" && !isCleanup) this.#succeeded.add(child);
     const result = { operation: number, at_ms: this.#world.time, ...ending };
     this.#world.schedule(0, () => this.#turn([result]));
   }

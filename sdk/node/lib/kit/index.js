@@ -7,6 +7,8 @@ const { checkOptions, limitArguments, refuseExtra } = require("../options.js");
 const { toSend, warnProcess } = require("../inferred.js");
 const { Registry, STEP_FIELDS, schemaOf, withOptions } = require("../registry.js");
 const { whyUnreadable } = require("../worker/arguments.js");
+const { whyRenamed } = require("../worker/renamed_fields.js");
+const { WorkflowChanged } = require("../workflow/errors.js");
 const { Step } = require("../workflow/handles.js");
 const { EVENT_WAITS, SUBMIT, WAITS, eventKeys, typeOf } = require("../workflow/operations.js");
 const { millisecondsOf } = require("../workflow/values.js");
@@ -39,7 +41,7 @@ async function simulate(workflow, given, setup) {
   const world = new World(setup);
   const [type, startedAt] = [workflow.stepType, world.time];
   world.learn(workflow);
-  /** @type {Pick<Report, "succeeded" | "stopped" | "output" | "error"> | undefined} */
+  /** @type {Partial<Report> | undefined} */
   let end;
   const sent = toSend("arguments", type, given ?? {},
     { form: () => "numbers", log: (message) => world.log("warn", message) });
@@ -50,7 +52,13 @@ async function simulate(workflow, given, setup) {
   });
   const { operations } = world.report;
   const stopAt = startedAt + (setup.stopAfterMs ?? Infinity);
+  if (setup.cancel?.afterMs !== undefined) world.cancelAfter(setup.cancel.afterMs);
   while (!end) {
+    if (world.isCancelled) {
+      await root.rollBack();
+      end = { succeeded: false, cancelled: true };
+      break;
+    }
     if (await world.advance(stopAt)) continue;
     if (stopAt !== Infinity) {
       world.time = Math.max(world.time, stopAt);
@@ -140,6 +148,18 @@ class WorkflowKit {
     return this;
   }
 
+  /** @param {{ after?: unknown, during?: unknown }} options */
+  cancel(options) {
+    checkOptions("cancel", options, ["after", "during"]);
+    const { after, during } = options ?? {};
+    if ((after === undefined) === (during === undefined)) {
+      throw new TypeError('cancel takes one option, as in { after: "1h" } or { during: step }');
+    }
+    this.#setup.cancel = after === undefined ? { during: typeOf(during) }
+      : { afterMs: millisecondsOf(after) };
+    return this;
+  }
+
   /** @type {(workflow: unknown, args?: unknown) => Promise<Report>} */
   async run(workflow, args) {
     const { report, problem } = await simulate(workflow, args, this.#setup);
@@ -179,7 +199,11 @@ class WorkflowKit {
     const { workflow: turn } = exported;
     const defaults = { ...turn.memo?.defaults };
     // An export hides secrets, so the arguments only get their defaults, and are not checked.
-    if (argsSchema) whyUnreadable(exported.args, argsSchema, defaults);
+    /** @type {import("../worker/arguments.js").Gap[]} */
+    const gaps = [];
+    if (argsSchema) whyUnreadable(exported.args, argsSchema, { defaults, gaps });
+    const renamed = whyRenamed(exported.args, argsSchema, gaps, turn);
+    if (renamed) throw new WorkflowChanged(renamed);
     const execution = executionOf(run, exported,
       { defaults, schemaOf: (operation) => schemaOf(operation, find) });
     await takeTurn(execution, turn, SILENT);
@@ -192,6 +216,6 @@ class WorkflowKit {
 
 limitArguments(WorkflowKit, ["kit.stub(step, stub, options)", "kit.takes(step, duration)",
   "kit.event(key, data, options)", "kit.stop(options)", "kit.run(workflow, args)",
-  "kit.failEach(workflow, args)", "kit.replay(history)"]);
+  "kit.cancel(options)", "kit.failEach(workflow, args)", "kit.replay(history)"]);
 
 module.exports = { WorkflowKit };

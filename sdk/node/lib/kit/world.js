@@ -16,7 +16,7 @@ const { exactCopyOf } = require("./replays.js");
  *   injected?: string, limits: import("./limits.js").Limits,
  *   stubs: Map<string, Entry["step"]>, delays: Map<string, number>, plainNames?: string[],
  *   files: () => string,
- *   stopAfterMs?: number,
+ *   stopAfterMs?: number, cancel?: { afterMs?: number, during?: string },
  *   events: { key: string, data: unknown, afterMs: number, id?: string }[] }} Setup
  */
 /** @typedef {import("../../types/testing.js").WorkflowRun} Report */
@@ -27,7 +27,7 @@ const { exactCopyOf } = require("./replays.js");
  * An operation or a compensation, as the function's answer has it.
  * @typedef {{ step?: string, workflow?: string, args: any, secrets?: Record<string, string>,
  *   retry?: import("../../types/jobs.js").RetryPolicy, within?: string, compensate?: Body,
- *   typed?: boolean, in_race?: boolean }} Body
+ *   typed?: boolean, in_race?: boolean, map?: { parallel: number } }} Body
  */
 /**
  * @typedef {{ key: string, data: unknown, id: string, at: number, isTaken: boolean }} SentEvent
@@ -53,6 +53,7 @@ const failure = (code, message) => ({ state: "failed", error: { code, message } 
 class World {
   job = randomUUID();
   report = emptyReport();
+  isCancelled = false;
   /** @type {unknown[] | undefined} It gets those of the steps. */
   checkpoints;
   /** @type {{ at: number, action: () => unknown }[]} The next action is the last. */
@@ -86,6 +87,11 @@ class World {
     let place = this.#agenda.length;
     while (place > 0 && this.#agenda[place - 1].at <= at) place -= 1;
     this.#agenda.splice(place, 0, { at, action });
+  }
+
+  /** @param {number} delayMs */
+  cancelAfter(delayMs) {
+    this.schedule(delayMs, () => (this.isCancelled = true));
   }
 
   /** Skips to the next action and runs it. Resolves to false if there is none until that time. */

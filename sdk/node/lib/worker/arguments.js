@@ -4,6 +4,7 @@
 // that stepd cannot compile. A sender also checks the values.
 
 const { isDeepStrictEqual } = require("node:util");
+const { hasDefault } = require("../standard_schema.js");
 
 const DEPTH_MAX = 200;
 const UNMET = "does not meet its";
@@ -26,11 +27,22 @@ const BREAKS = {
 };
 
 /**
+ * @typedef {object} Gap An object in the arguments whose fields are not those of its schema.
+ * @property {any} object
+ * @property {any} schema
+ * @property {string} path
+ * @property {string} place
+ * @property {string[]} unknown The schema lacks these fields.
+ * @property {string[]} defaulted The object lacks these fields, and they have defaults.
+ * @property {boolean} isChoice The schema is one of several that the object may meet.
+ */
+/**
  * @typedef {object} Context
  * @property {any} root The whole schema.
  * @property {string} path
  * @property {string} place Like `path`, but the same for all items that share a schema.
- * @property {Record<string, unknown> | undefined} defaults
+ * @property {Record<string, unknown>} [defaults] These go before the schema's, and gain the used.
+ * @property {Gap[]} [gaps] It gets those that are found.
  * @property {number} depth
  * @property {boolean} fills Whether missing fields get their defaults.
  * @property {{ isComplete: boolean }} [sender] It learns whether a rule was skipped.
@@ -76,8 +88,20 @@ function brokenRule(value, schema, { sender }) {
     && BREAKS[name](value, schema[name]));
 }
 
+/** @type {(object: any, schema: any, context: Context) => void} */
+function noteGap(object, schema, { gaps, path, place, fills }) {
+  const { properties } = schema;
+  if (!gaps || !properties) return;
+  const unknown = Object.keys(object).filter((name) => !Object.hasOwn(properties, name));
+  if (unknown.length === 0 && fills) return;
+  const defaulted = Object.keys(properties)
+    .filter((name) => !Object.hasOwn(object, name) && hasDefault(properties[name]));
+  gaps.push({ object, schema, path, place, unknown, defaulted, isChoice: !fills });
+}
+
 /** @type {(value: any, schema: any, context: Context) => string | undefined} */
 function fieldMismatch(value, schema, context) {
+  noteGap(value, schema, context);
   const { properties = {}, required = [], additionalProperties } = schema;
   const patterned = Object.entries(schema.patternProperties ?? {});
   for (const name of context.fills ? Object.keys(properties) : []) {
@@ -138,7 +162,12 @@ function mismatch(value, schema, outer) {
     if (found) return found;
   }
   for (const choices of /** @type {unknown[][]} */ ([schema.anyOf, schema.oneOf])) {
-    const found = choices?.map((choice) => mismatch(value, choice, { ...context, fills: false }));
+    const found = choices?.map((choice) => {
+      const count = context.gaps?.length ?? 0;
+      const why = mismatch(value, choice, { ...context, fills: false });
+      if (why) context.gaps?.splice(count);
+      return why;
+    });
     if (found?.every(Boolean)) return found[0];
   }
   return undefined;
@@ -149,18 +178,17 @@ function mismatch(value, schema, outer) {
  * The reason quotes no value, because a value may be a secret.
  * @param {unknown} args
  * @param {object} schema
- * @param {Record<string, unknown>} [defaults] These go before the schema's, and gain those used.
- * @param {Context["sender"]} [sender]
+ * @param {Pick<Context, "defaults" | "gaps" | "sender">} [options]
  */
-function whyUnreadable(args, schema, defaults, sender) {
+function whyUnreadable(args, schema, { defaults, gaps, sender } = {}) {
   return mismatch(args, schema,
-    { root: schema, path: "args", place: "args", defaults, depth: 0, fills: true, sender });
+    { root: schema, path: "args", place: "args", defaults, gaps, depth: 0, fills: true, sender });
 }
 
 /** @type {(args: unknown, schema: object) => { why?: string, isComplete: boolean }} */
 function checkedFully(args, schema) {
   const sender = { isComplete: true };
-  return { why: whyUnreadable(args, schema, undefined, sender), ...sender };
+  return { why: whyUnreadable(args, schema, { sender }), ...sender };
 }
 
 module.exports = { UNMET, checkedFully, whyUnreadable };

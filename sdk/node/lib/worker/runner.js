@@ -10,12 +10,14 @@ const { validated } = require("../standard_schema.js");
 const { UNMET, whyUnreadable } = require("./arguments.js");
 const { parseCall } = require("./call_line.js");
 const { now } = require("./cells.js");
+const { whyRenamed } = require("./renamed_fields.js");
 const { RunningCall } = require("./running_call.js");
 const { notStarted } = require("./session.js");
 const { Turns } = require("./turns.js");
 
 /** @typedef {import("./cells.js").Place & { request: any, size: number }} Waiting */
 /** @typedef {import("../registry.js").Entry} Entry */
+/** @typedef {import("./arguments.js").Gap} Gap */
 /** @typedef {{ free: number, waiting: Waiting[], ahead: Waiting[] }} Lane */
 /**
  * `checkpoint` is JSON, and `more` has the fields that follow it. With `operations`, the history
@@ -74,17 +76,20 @@ const UNTRACKED = { track: (call, step) => calls.storage.run(call, step), ended:
 
 /**
  * @param {Entry | undefined} entry
- * @param {{ step_type: string, phase: "execute", args: unknown, workflow?: object }} request
- * @param {Record<string, unknown>} [defaults]
+ * @param {{ step_type: string, phase: "execute", args: unknown, workflow?: any }} request
+ * @param {Record<string, unknown> | undefined} defaults
+ * @param {Gap[]} gaps It gets those of the arguments.
  */
-function whyUnavailable(entry, { step_type: type, phase, args, workflow }, defaults) {
+function whyUnavailable(entry, { step_type: type, phase, args, workflow }, defaults, gaps) {
   if (!entry) return `this worker has no step ${type}`;
   if (!FUNCTIONS.includes(phase) || !entry.step[phase]) return `${type} has no ${phase} function`;
   if (Boolean(workflow) !== Boolean(entry.step.workflow)) {
     return `${type} is ${workflow ? "not " : ""}a workflow function on this worker, unlike when `
       + "the job was accepted";
   }
-  const why = entry.step.argsSchema && whyUnreadable(args, entry.step.argsSchema, defaults);
+  const { argsSchema } = entry.step;
+  const unreadable = argsSchema && whyUnreadable(args, argsSchema, { defaults, gaps });
+  const why = whyRenamed(args, argsSchema, gaps, workflow) ?? unreadable;
   return why && `this worker cannot read the arguments of ${type}: ${why}`;
 }
 
@@ -204,7 +209,9 @@ class Runner {
     const running = new RunningCall(this, waiting);
     const entry = this.#entries.get(request.step_type);
     const defaults = request.workflow && { ...request.workflow.memo?.defaults };
-    const message = whyUnavailable(entry, request, defaults);
+    /** @type {Gap[]} */
+    const gaps = [];
+    const message = whyUnavailable(entry, request, defaults, gaps);
     const invalid = validated(request.args, entry?.step.argsSchema)?.why;
     if (!entry || message || invalid) {
       const isBadInput = Boolean(invalid) || message?.endsWith(`${UNMET} pattern`) || undefined;
@@ -222,7 +229,7 @@ class Runner {
     let answer;
     try {
       const step = () => invoke(entry, request.args, call, request.typed);
-      answer = request.workflow ? await this.#turns.take(waiting, call, defaults)
+      answer = request.workflow ? await this.#turns.take(waiting, call, defaults, gaps)
         : returned(request.phase, await this.#programs.track(running,
           mayBeUndone ? () => running.trackRequests(step) : step));
     } catch (error) {

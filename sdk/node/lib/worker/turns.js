@@ -7,6 +7,7 @@ const { schemaOf } = require("../registry.js");
 const { answerTo, isPermanent } = require("../workflow/errors.js");
 const { Execution } = require("../workflow/execution.js");
 const { isolated } = require("../workflow/isolation.js");
+const { placesOf } = require("./renamed_fields.js");
 
 /** @typedef {import("../workflow/execution.js").Turn} Turn */
 /** @typedef {import("../registry.js").WorkflowFunction} WorkflowFunction */
@@ -78,9 +79,11 @@ class Turns {
    *   size: number }} waiting
    * @param {import("../call.js").Call} call
    * @param {Record<string, unknown>} defaults Those that the arguments have been given.
+   * @param {import("./arguments.js").Gap[]} gaps
    * @returns {Promise<Record<string, unknown>>}
    */
-  async take({ request: { call: number, args, workflow: turn, typed }, size }, call, defaults) {
+  async take({ request, size }, call, defaults, gaps) {
+    const { call: number, args, workflow: turn, typed } = request;
     const { stepType, job, outermostJob, firstJob, tenant, idempotencyKey } = call;
     let cached = this.#cache.get(idempotencyKey);
     if (cached?.name !== turn.cache || cached?.execution.sent !== turn.operations) {
@@ -95,7 +98,7 @@ class Turns {
     if (!cached) {
       const run = /** @type {WorkflowFunction} */ (this.#entries.get(stepType)?.step.workflow);
       const identity = { stepType, job, outermostJob, firstJob, tenant, idempotencyKey, defaults,
-        schemaOf: this.#schemaOf, isTyped: typed,
+        schemaOf: this.#schemaOf, isTyped: typed, gaps: placesOf(gaps),
         argsSchema: this.#entries.get(stepType)?.step.argsSchema };
       cached = { execution: new Execution(run, args, identity), size: 0 };
       cached.execution.onStray = this.#wake.bind(this, cached, call.step);
@@ -167,7 +170,7 @@ class Turns {
     const cache = `${this.#prefix}${(this.#answers++).toString(36)}`;
     const text = `"start":[${start.map((operation) => operation.text).join(",")}],`
       + `"discard":[${discard.join(",")}],"patches":${JSON.stringify(patches)},"cache":"${cache}"`
-      + execution.takeFields();
+      + `,"cleans_up":true${execution.takeFields()}`;
     cached.name = cache;
     this.forget(execution.identity.idempotencyKey);
     this.#cache.set(execution.identity.idempotencyKey, cached);

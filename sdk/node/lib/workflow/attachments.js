@@ -137,7 +137,9 @@ class Attachments {
    */
   lose(winner, losers) {
     const numbers = this.#losers[winner.isTimer ? "lost_to_timer" : "lost"];
-    for (const { number, isWait } of losers) if (number >= 0 && !isWait) numbers.push(number);
+    for (const { number, isWait, state } of losers) {
+      if (number >= 0 && !isWait && state !== "stopped") numbers.push(number);
+    }
   }
 
   /**

@@ -2,8 +2,9 @@
 // Keeps Promise.race and the other combinators from counting as readers of an event. ECMAScript has
 // each of them make its promise, read `Promise.resolve`, and call that for each value.
 
+const { replaced } = require("./awaiting.js");
 const { resolvePart } = require("./reading.js");
-const { newestPromise } = require("./rejections.js");
+const { expectFollower, newestPromise } = require("./rejections.js");
 
 const WRAPS = Symbol("wraps");
 
@@ -21,10 +22,13 @@ const OBSERVED = {
   get() {
     const [original, combined] = [usual.value, newestPromise()];
     /** @type {(this: unknown, value: unknown) => unknown} */
-    function resolve(value) {
+    function resolve(given) {
+      const value = replaced(given);
       const call = () => original.call(this, value);
-      if (!seesCombinators()) return call();
-      return value instanceof Promise ? resolvePart(value, call, combined) : call();
+      if (!seesCombinators() || !(value instanceof Promise)) return call();
+      const part = resolvePart(value, call, combined);
+      expectFollower(combined);
+      return part;
     }
     return Object.assign(resolve, { [WRAPS]: original });
   },

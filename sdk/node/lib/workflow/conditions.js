@@ -1,5 +1,5 @@
 "use strict";
-// The calls of `flow.condition` in which one run of a function waits.
+// The calls of `flow.condition` and `flow.next` in which one run of a function waits.
 
 class Conditions {
   /** @type {Set<{ test: () => unknown, resolve: Function, reject: Function }>} */
@@ -25,6 +25,12 @@ class Conditions {
       return this.#waiting.delete(each);
     }
     return false;
+  }
+
+  /** @param {unknown} error */
+  rejectAll(error) {
+    for (const { reject } of this.#waiting) reject(error);
+    this.#waiting.clear();
   }
 }
 

@@ -2,7 +2,7 @@
 // The errors of workflow functions, and the answer that stepd gets for each.
 // types/workflow.d.ts says what they mean.
 
-const { Failed, Refused, textOfThrown, thrown } = require("../outcomes.js");
+const { Cancelled, Failed, Refused, textOfThrown, thrown } = require("../outcomes.js");
 
 /** @typedef {{ code: string, message?: string, details?: Record<string, unknown> }} Recorded */
 
@@ -30,6 +30,15 @@ class StepInDoubt extends OperationError {
   name = /** @type {const} */ ("StepInDoubt");
 }
 
+class FunctionCancelled extends Cancelled {
+  /** @param {{ code: string, message: string }} cause */
+  constructor({ code, message }) {
+    super("turned_back");
+    this.code = code;
+    this.message = message || code;
+  }
+}
+
 class WorkflowBug extends Error {
   name = "WorkflowBug";
 }
@@ -55,10 +64,11 @@ function errorOf(name, { operation, state, error = { code: state } }) {
 
 /**
  * @param {unknown} error
- * @returns {error is OperationError | Refused | Failed}
+ * @returns {error is OperationError | Refused | Failed | FunctionCancelled}
  */
 function isPermanent(error) {
-  return error instanceof OperationError || error instanceof Refused || error instanceof Failed;
+  return error instanceof OperationError || error instanceof Refused || error instanceof Failed
+    || error instanceof FunctionCancelled;
 }
 
 /**
@@ -69,6 +79,7 @@ function isPermanent(error) {
 function gravestOf(error) {
   const errors = error instanceof AggregateError ? error.errors.map(gravestOf) : [];
   return errors.find((each) => !isPermanent(each))
+    ?? errors.find((each) => each instanceof FunctionCancelled)
     ?? errors.find((each) => each instanceof StepInDoubt) ?? errors.at(-1) ?? error;
 }
 
@@ -81,6 +92,9 @@ function answerTo(error, call) {
   if (error instanceof OperationError) {
     const { code, message, details } = error;
     return { outcome: "failed", code, message, details, failed: origins.get(error) };
+  }
+  if (error instanceof FunctionCancelled) {
+    return { outcome: "failed", code: "cancelled", message: error.message };
   }
   if (isPermanent(error)) return thrown(error);
   if (error instanceof WorkflowChanged) {
@@ -96,6 +110,6 @@ function answerTo(error, call) {
 }
 
 module.exports = {
-  Discarded, StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged, answerTo, errorOf, gravestOf,
-  isPermanent,
+  Discarded, FunctionCancelled, StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged, answerTo,
+  errorOf, gravestOf, isPermanent,
 };

@@ -5,12 +5,15 @@
 const { guardGetters, toSend } = require("../inferred.js");
 const { parse, stringify } = require("../json.js");
 const { Attachments } = require("./attachments.js");
+const { Cancellation } = require("./cancellation.js");
 const { Changes } = require("./changes.js");
 const { Conditions } = require("./conditions.js");
 const {
   Discarded, WorkflowBug, WorkflowChanged, errorOf, gravestOf, isPermanent,
 } = require("./errors.js");
 const { Flow } = require("./flow.js");
+const { ForgottenSteps } = require("./forgotten_steps.js");
+const { LostWaits } = require("./lost_waits.js");
 const { Memo } = require("./memo.js");
 const { OPERATION, SUBMIT } = require("./operations.js");
 const { Patches } = require("./patches.js");
@@ -33,6 +36,7 @@ const { Waits } = require("./waits.js");
  * @property {string} tenant
  * @property {string} idempotencyKey
  * @property {Record<string, unknown>} [defaults] Those that the arguments have been given.
+ * @property {string[]} [gaps] The other places at which the arguments and their schema differ.
  * @property {(operation: Operation) => object | undefined} [schemaOf]
  * @property {any} [argsSchema] That of the function itself.
  * @property {boolean} [isTyped] Another function has run this one by its handle.
@@ -63,10 +67,12 @@ const { Waits } = require("./waits.js");
  * @property {boolean} [should_continue]
  * @property {boolean} [more] The last answer has kept operations back.
  * @property {import("./memo.js").Recorded} [memo]
+ * @property {import("./cancellation.js").Cancel} [cancel]
  * @property {{ results: number, idempotency_key: string, job: string }[]} [origins]
  * @property {string[]} [accepted] An operator has accepted these changes of arguments.
  * @property {RecordedArguments[]} [arguments] Only an exported turn has them.
  */
+/** @typedef {{ output: unknown, continues?: true } | { error: unknown }} End */
 /** @typedef {{ start: Operation[], discard: number[], patches: string[] }} Blocked */
 /**
  * `text` is the output's JSON, and `open` has the operations that are not over.
@@ -86,6 +92,12 @@ class Execution {
   changes;
   /** @type {((bug: WorkflowBug) => void) | undefined} It learns that code ran between turns. */
   onStray;
+  /** @type {Cancellation | undefined} It exists once the cancel has been raised. */
+  cancellation;
+  /** @type {LostWaits | undefined} It exists once the function has waited for an event. */
+  lostWaits;
+  /** @type {ForgottenSteps | undefined} It exists once an operation has failed. */
+  #forgotten;
   /** @type {Conditions | undefined} */
   #conditions;
   #operationBytes = 0;
@@ -97,7 +109,7 @@ class Execution {
   /** @type {Set<unknown> | undefined} The errors and event keys that have been logged. */
   #reported;
   #memo;
-  /** @type {Pick<Turn, "more" | "memo" | "origins" | "instance" | "should_continue">} */
+  /** @type {Pick<Turn, "more" | "memo" | "origins" | "instance" | "should_continue" | "cancel">} */
   #turn = {};
   /** @type {(() => unknown) | undefined} It is gone once the function has been called. */
   #main;
@@ -105,7 +117,9 @@ class Execution {
   #call;
   /** @type {Replay | undefined} It exists only while the history is handed over. */
   #replay;
-  /** @type {{ output: unknown, continues?: true } | { error: unknown } | undefined} */
+  /** @type {End | undefined} The code has ended so, but the run may still wait for steps. */
+  #endOfCode;
+  /** @type {End | undefined} */
   #end;
   /** @type {WorkflowBug | undefined} */
   #bug;
@@ -129,7 +143,7 @@ class Execution {
    */
   constructor(run, args, identity) {
     this.identity = identity;
-    this.#memo = new Memo(identity.defaults ?? {});
+    this.#memo = new Memo(identity.defaults ?? {}, identity.gaps);
     guardGetters("arguments", identity.stepType, args);
     this.#main = () => run(new Flow(this), args);
   }
@@ -144,18 +158,20 @@ class Execution {
    */
   * take(turn, call) {
     if (this.#bug) throw this.#bug;
-    const { more, memo, origins, instance, should_continue } = turn;
-    this.#turn = { more, memo, origins, instance, should_continue };
+    const { more, memo, origins, instance, should_continue, cancel } = turn;
+    this.#turn = { more, memo, origins, instance, should_continue, cancel };
     this.#call = call;
     this.#rejections.beginTurn();
     try {
       if (this.#main) yield* this.#begin(this.#main, turn);
       if (turn.operations > 0) this.#attachments?.endHistory();
+      if (this.#isCancelDue) yield* this.#cancel();
       for (const result of turn.results ?? []) {
         if (this.#end) break;
         this.#handOver(result);
-        do yield; while (this.#endsCondition());
+        do yield; while (this.#goesOn());
         this.#blocked();
+        if (this.#isCancelDue) yield* this.#cancel();
       }
       return this.#answer();
     } finally {
@@ -194,6 +210,8 @@ class Execution {
     if (this.#attachments?.checksums.after && names.length > 0) {
       fields += `,"checksums":${JSON.stringify(this.#attachments.checksums)}`;
     }
+    const skipped = this.cancellation?.skipped;
+    if (skipped?.size) fields += `,"skipped":${JSON.stringify([...skipped])}`;
     if (this.#turn.origins) fields += ',"origins":true';
     const [unread, read] = [this.waits.unread(), this.waits.readLosers];
     fields += `,"unread":[${unread}]`;
@@ -248,14 +266,13 @@ class Execution {
 
   get shouldContinue() {
     const { memo, should_continue: isLong = false } = this.#turn;
-    return this.#memo.shouldContinue(memo, this.#results, isLong && !this.isReplaying);
+    return this.#memo.isSet("should_continue", memo, this.#results,
+      isLong && !this.isReplaying && !this.cancellation);
   }
 
   /** @param {unknown} args They are ready to be sent, and become the function's output. */
   continueAsNew(args) {
-    if (this.#end) return;
-    this.commit();
-    this.#end = { output: args, continues: true };
+    this.#endOfCode ??= { output: args, continues: true };
   }
 
   /**
@@ -312,6 +329,8 @@ class Execution {
   enqueue(operation) {
     if (!operation.name.includes("#")) this.attachments.addToChecksum(operation);
     if (operation.mayTakeEvents) watchReading(operation.promise);
+    if (operation.keys) (this.lostWaits ??= new LostWaits(this.enqueue.bind(this))).add(operation);
+    operation.isCleanup = this.cancellation !== undefined;
     this.#operationBytes += operation.text.length;
     this.#queue.push(operation);
   }
@@ -321,14 +340,20 @@ class Execution {
    * @param {Operation} operation
    */
   discard(operation) {
+    if (this.cancellation && !operation.isCleanup) return undefined;
     if (operation.over || operation.state === "failed") return operation.over;
     if (operation.mayTakeEvents && operation.state === "succeeded") {
       this.waits.noteLoser(operation, this.isReplaying);
     }
-    operation.over = new Promise((resolve) => (operation.markOver = resolve));
     operation.value = new Discarded(`flow.first has discarded ${operation.name}: use only the `
       + "result that flow.first returns");
     operation.reject(operation.value);
+    return this.#withdraw(operation);
+  }
+
+  /** @param {Operation} operation It is discarded, but its promise stays as it is. */
+  #withdraw(operation) {
+    operation.over = new Promise((resolve) => (operation.markOver = resolve));
     if (operation.state === "queued") {
       operation.state = "dropped";
       operation.markOver();
@@ -351,23 +376,28 @@ class Execution {
    * @param {Turn} turn
    */
   * #begin(main, turn) {
-    const { started_at_ms: time, operations, patches, history } = turn;
+    const { started_at_ms: time, operations, patches, history, cancel } = turn;
     this.#main = undefined;
     this.time = time;
     this.sent = operations;
     if (patches?.length) this.patches = new Patches(patches);
+    const recorded = history?.operations ?? [];
     if (history && operations > 0) {
-      this.#replay = new Replay(history.operations, this.#noteMismatch.bind(this));
+      const untilCancel = recorded.slice(0, cancel?.operations);
+      this.#replay = new Replay(untilCancel, this.#noteMismatch.bind(this), 0);
     }
+    const hasCleanup = cancel && recorded.length > cancel.operations;
     Promise.resolve().then(main).then((output) => this.#ended({ output }),
       (error) => this.#ended({ error: gravestOf(error) }));
     try {
-      do yield; while (this.#endsCondition());
+      do yield; while (this.#goesOn());
       this.#blocked();
+      if (hasCleanup && this.#isCancelDue) yield* this.#cancel(recorded);
       for (const result of history?.results ?? []) {
         this.#handOver(result);
-        do yield; while (this.#endsCondition());
+        do yield; while (this.#goesOn());
         this.#blocked();
+        if (hasCleanup && this.#isCancelDue) yield* this.#cancel(recorded);
         if (this.changes && this.changes.pendingBytes > PORTION_BYTES) yield* this.#compare(turn);
       }
       this.#replay?.finish();
@@ -390,14 +420,74 @@ class Execution {
     this.changes?.compare(turn.arguments ?? []);
   }
 
-  #endsCondition() {
-    return !this.#end && this.#conditions?.endOne();
+  get #isCancelDue() {
+    return this.#turn.cancel?.after === this.#results && !this.cancellation && !this.#end;
   }
 
-  /** @param {{ output: unknown } | { error: unknown }} end */
+  /**
+   * Raises the cancel wherever the function waits, and runs it until it blocks.
+   * @param {History["operations"]} [recorded] A replay goes on with the clean-up's operations.
+   */
+  * #cancel(recorded) {
+    const cancel = /** @type {import("./cancellation.js").Cancel} */ (this.#turn.cancel);
+    if (recorded) {
+      this.#replay?.finish();
+      this.#replay = new Replay(recorded, this.#noteMismatch.bind(this), cancel.operations);
+    }
+    this.time = cancel.at_ms;
+    this.lostWaits?.successors.forEach((wait) => this.lostWaits?.renew(wait));
+    this.cancellation = new Cancellation(cancel);
+    this.#forgotten = undefined;
+    for (const each of [...this.#unfinished(), ...this.#undoing.values()]) {
+      this.cancellation.stop(each);
+    }
+    for (const map of [this.#open, this.#undoing]) map.clear();
+    [this.#queue, this.#queueHead, this.#toStart, this.#toDiscard] = [[], 0, [], []];
+    this.#conditions?.rejectAll(this.cancellation.error);
+    do yield; while (this.#goesOn());
+    this.#blocked();
+  }
+
+  /** Yields the operations that are open or queued. */
+  * #unfinished() {
+    yield* this.#open.values();
+    for (let index = this.#queueHead; index < this.#queue.length; index += 1) {
+      if (this.#queue[index].state === "queued") yield this.#queue[index];
+    }
+  }
+
+  /** No microtask is left. This ends the run if it is over, and returns whether to run new ones. */
+  #goesOn() {
+    if (this.#end) return false;
+    if (this.cancellation?.isIgnored) this.#endOfCode ??= { error: this.cancellation.error };
+    if (this.#endOfCode) {
+      if (this.#forgotten?.examine()) return true;
+      this.#end = this.#endAfter(this.#endOfCode);
+      if (this.#end && "continues" in this.#end) this.commit();
+    }
+    return !this.#end && Boolean(this.#conditions?.endOne());
+  }
+
+  /**
+   * Returns how the run ends, or nothing while it waits for forgotten steps or for its clean-up.
+   * @type {(end: End) => End | undefined}
+   */
+  #endAfter(end) {
+    const [{ cancellation }, failure] = [this, this.#forgotten?.error];
+    if ("error" in end && !(cancellation && isPermanent(end.error))) return end;
+    if (cancellation) {
+      if (!this.#unfinished().next().done) return undefined;
+      const hasOwnError = "error" in end && end.error !== cancellation.error;
+      return hasOwnError ? end : { error: failure ?? cancellation.error };
+    }
+    if (failure) return { error: failure };
+    return this.#unfinished().some(ForgottenSteps.holdsReturn) ? undefined : end;
+  }
+
+  /** @param {End} end */
   #ended(end) {
     if (!this.#call) this.#stray("the function has ended");
-    this.#end ??= end;
+    this.#endOfCode ??= end;
   }
 
   /** @param {Result} result */
@@ -432,6 +522,7 @@ class Execution {
       operation.resolve(operation.value);
     } else {
       operation.value = errorOf(operation.name, result);
+      (this.#forgotten ??= new ForgottenSteps()).failed.push(operation);
       operation.reject(operation.value);
     }
   }
@@ -443,7 +534,9 @@ class Execution {
     if (end && "error" in end && !isPermanent(end.error)) throw end.error;
     if (end && this.#replay) throw this.#replay.endedEarly("error" in end ? "fails" : "returns");
     if (end) return;
-    if (this.#replay) this.#memo.checkDraws(this.#turn.memo, this.#results);
+    // The recorded draws after this result may include those of the clean-up.
+    if (this.#replay && !this.#isCancelDue) this.#memo.checkDraws(this.#turn.memo, this.#results);
+    this.#discardLostWaits();
     while (this.#queueHead < this.#queue.length && this.#open.size < OPEN_MAX) {
       const operation = this.#queue[this.#queueHead++];
       if (operation.state === "queued") this.#start(operation);
@@ -453,21 +546,34 @@ class Execution {
       this.#queueHead = 0;
     }
     if (this.#open.size + this.#undoing.size > 0) return;
+    if (this.cancellation) {
+      throw this.bug("the cancelled function waits for a promise that is not of its flow, so its "
+        + "clean-up cannot end: wait with flow.condition, and move I/O into a step");
+    }
     throw this.bug(`the function is blocked, but has no open operation; ${ONLY_THE_FLOW}`);
+  }
+
+  /** A replay does so only from the recorded result on, because older histories kept such waits. */
+  #discardLostWaits() {
+    const { lostWaits } = this;
+    if (!lostWaits) return;
+    for (const wait of lostWaits.find()) {
+      if (!this.#memo.isSet("lost_waits", this.#turn.memo, this.#results, !this.#replay)) return;
+      lostWaits.giveSuccessor(wait);
+      this.#withdraw(wait);
+    }
   }
 
   /** @param {Operation} operation */
   #start(operation) {
     operation.state = "open";
-    operation.startedAfter = this.#results;
-    if (this.#replay && !(this.#turn.more && this.#replay.isComplete)) {
+    const { more } = (!this.cancellation && this.#turn.cancel) || this.#turn;
+    if (this.#replay && !(more && this.#replay.isComplete)) {
       operation.number = this.#replay.match(operation);
     } else {
       operation.number = this.sent + this.#toStart.length;
       this.#toStart.push(operation);
-      if (operation.eventKey !== undefined && !this.#replay) {
-        this.waits.reportStale(operation, this.#open.values());
-      }
+      if (operation.eventKey !== undefined && !this.#replay) this.waits.reportStale(operation);
     }
     this.#open.set(operation.number, operation);
   }

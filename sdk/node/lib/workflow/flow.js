@@ -1,6 +1,7 @@
 "use strict";
 // The `flow` that a workflow function receives. types/workflow.d.ts documents it.
 
+const { AsyncLocalStorage } = require("node:async_hooks");
 const { createHash } = require("node:crypto");
 const { types } = require("node:util");
 const { formFor } = require("../inferred.js");
@@ -9,9 +10,9 @@ const { checkOptions, limitArguments, refuseExtra } = require("../options.js");
 const { escaped } = require("../references.js");
 const { Registry } = require("../registry.js");
 const { messageOf } = require("../transport.js");
-const { Step, origins, withoutSettings } = require("./handles.js");
+const { Step, Workflow, origins, withoutSettings } = require("./handles.js");
 const {
-  CALL_OPTIONS, MULTI_WAIT, OPERATION, Operation, SEND, SUBMIT, typeOf,
+  CALL_OPTIONS, MULTI_WAIT, OPERATION, Operation, SEND, SUBMIT, WAITS, typeOf, typeOfRequest,
 } = require("./operations.js");
 const { markRead, withoutReading } = require("./reading.js");
 const { Secret, argumentFields, durationText, timeText } = require("./values.js");
@@ -22,14 +23,21 @@ const { Secret, argumentFields, durationText, timeText } = require("./values.js"
 const NAME_BYTES_MAX = 220;
 const KEYS_MAX = 100;
 const EVENTS_MAX = 1000;
+const ITEMS_MAX = 100_000;
+const PARALLEL_MAX = 1000;
 const SIGNATURES = ["flow.run(step, args, options)", "flow.workflow(workflow, args, options)",
   "flow.sleep(duration, options)", "flow.sleepUntil(time, options)", "flow.event(key, options)",
   "flow.events(keys, options)", "flow.send(workflow, instance, key, data, options)",
   "flow.publish(type, body, options)", "flow.submit(job, options)", "flow.set(name, value)",
   "flow.unset(name)", "flow.reply(event, value)", "flow.replyError(event, error)",
   "flow.continueAsNew(args)", "flow.condition(test, timeout)", "flow.defer(step, args, options)",
-  "flow.patched(name)", "flow.secret(name)"];
+  "flow.patched(name)", "flow.secret(name)", "flow.map(step, items, options)",
+  "flow.next(operations)", "flow.cleanup(work)"];
 const RUN_OPTIONS = ["id", ...CALL_OPTIONS, "within", "compensate"];
+const WORKFLOW_OPTIONS = ["id", "within", "runsOn"];
+
+/** @type {AsyncLocalStorage<Flow>} It has the flow in whose `cleanup` the code runs. */
+const cleanups = new AsyncLocalStorage();
 
 /**
  * @param {string} what
@@ -49,6 +57,18 @@ function requireOptions(options, known) {
     throw new TypeError(`the options must be an object with some of ${known.join(", ")}`);
   }
   checkOptions("it", options, known);
+}
+
+/** @param {any} given */
+function itemsOf(given) {
+  if (!given?.[Symbol.iterator]) throw new TypeError("the items are not a list: pass an array");
+  const items = Iterator.from(given[Symbol.iterator]()).take(ITEMS_MAX + 1).toArray();
+  if (items.length > ITEMS_MAX) {
+    throw new RangeError(`it has more than ${ITEMS_MAX} items: divide them among several maps`);
+  }
+  const index = items.findIndex((item) => typeof item !== "object" || !item || Array.isArray(item));
+  if (index < 0) return items;
+  throw new TypeError(`item ${index} is not an object: write each as { name: value }`);
 }
 
 /** @param {{ timed_out: boolean, id: string, data?: unknown }} output */
@@ -136,8 +156,24 @@ class Flow {
   /** @type {(target: unknown, args?: unknown, options?: any) => Promise<any>} */
   workflow(target, args, options = {}) {
     return this.#start("workflow", target, () => {
-      requireOptions(options, ["id", "within", "runsOn"]);
+      requireOptions(options, WORKFLOW_OPTIONS);
       return { kind: typeof target === "string" ? "workflow" : "step", target, args, options };
+    });
+  }
+
+  /** @type {(step: any, given: any, options?: any) => Promise<any[]>} */
+  map(step, given, options = {}) {
+    const target = step?.workflow ?? step;
+    const kind = typeof step?.workflow === "string" ? "workflow" : "step";
+    return this.#start("map", target, () => {
+      const isStep = kind === "step" && !(target instanceof Workflow);
+      requireOptions(options,
+        ["parallel", ...new Set([...WORKFLOW_OPTIONS, ...isStep ? CALL_OPTIONS : []])]);
+      const { parallel = 10 } = options;
+      if (!Number.isInteger(parallel) || parallel < 1 || parallel > PARALLEL_MAX) {
+        throw new TypeError(`parallel is ${parallel}: pass an integer from 1 to ${PARALLEL_MAX}`);
+      }
+      return { kind, target, args: { items: itemsOf(given) }, options, parallel };
     });
   }
 
@@ -264,6 +300,7 @@ class Flow {
   /** @param {unknown} [args] */
   continueAsNew(args = {}) {
     if (this.#execution.admits("continueAsNew")) {
+      if (this.#execution.cancellation) return this.#execution.cancellation.raise();
       this.#checked("flow.continueAsNew: ", () => {
         const { stepType, argsSchema } = this.#execution.identity;
         const sent = this.#execution.toSend("arguments", stepType, args, () => formFor(argsSchema));
@@ -280,6 +317,7 @@ class Flow {
       throw this.#execution.bug("flow.condition takes a function that is not async: write "
         + "flow.condition(() => isPaid)");
     }
+    if (this.#execution.cancellation) return this.#execution.cancellation.raise();
     if (test()) return true;
     /** @type {Operation | undefined} */
     const timer = timeout === undefined ? undefined : Reflect.get(this.sleep(timeout), OPERATION);
@@ -309,17 +347,7 @@ class Flow {
   /** @param {any[]} promises */
   async first(...promises) {
     if (!this.#execution.admits("first")) return new Promise(() => {});
-    /** @type {Operation[]} */
-    const operations = promises.map((promise) => promise?.[OPERATION]);
-    if (operations.length === 0 || !operations.every(Boolean)) {
-      throw this.#execution.bug("flow.first takes one or more operations, as flow.run, workflow, "
-        + "sleep, event or publish return them: move other code into a workflow function");
-    }
-    const discarded = operations.find((operation) => operation.over);
-    if (discarded) {
-      throw this.#execution.bug(`an earlier flow.first has discarded ${discarded.name}: start a `
-        + "new operation, with flow.sleepUntil if it must keep its deadline");
-    }
+    const operations = this.#racers("flow.first takes", promises);
     for (const operation of operations) operation.enterRace();
     await withoutReading(() => Promise.any(promises)).catch(() => {});
     const byOrder = [...operations].sort((left, right) => left.order - right.order);
@@ -330,6 +358,30 @@ class Flow {
     await Promise.all(losers.map((loser) => this.#execution.discard(loser)));
     if (!this.#execution.isReplaying) this.#execution.attachments.lose(winner, losers);
     return { index: operations.indexOf(winner), value: winner.value };
+  }
+
+  /** @param {any} promises */
+  async next(promises) {
+    if (!this.#execution.admits("next")) return new Promise(() => {});
+    const operations = this.#racers("flow.next takes an array of", promises);
+    const hasEnded = () => operations.some(({ order, over }) => order >= 0 || over);
+    for (const operation of operations) operation.openRaces = (operation.openRaces ?? 0) + 1;
+    try {
+      if (!hasEnded()) await this.#execution.conditions.until(hasEnded);
+    } finally {
+      for (const operation of operations) operation.openRaces = (operation.openRaces ?? 1) - 1;
+    }
+    const ended = operations.filter(({ order, over }) => order >= 0 || over);
+    const first = ended.reduce((left, right) => (right.order < left.order ? right : left));
+    if (first.state === "stopped") return this.#execution.cancellation?.raise();
+    return operations.indexOf(first);
+  }
+
+  /** @param {unknown} work */
+  async cleanup(work) {
+    if (typeof work === "function") return cleanups.run(this, () => work());
+    throw this.#execution.bug("flow.cleanup takes a function: write "
+      + "flow.cleanup(() => flow.run(unlock))");
   }
 
   now() {
@@ -359,6 +411,23 @@ class Flow {
   secret(name) {
     if (typeof name === "string" && name) return new Secret(name);
     throw this.#execution.bug("flow.secret takes the name of a secret");
+  }
+
+  /** @type {(usage: string, promises: any) => Operation[]} */
+  #racers(usage, promises) {
+    if (!Array.isArray(promises) || !promises[0] || !promises.every((each) => each?.[OPERATION])) {
+      throw this.#execution.bug(`${usage} one or more operations, as flow.run, workflow, sleep, `
+        + "event or publish return them: move other code into a workflow function");
+    }
+    return promises.map(({ [OPERATION]: operation }) => {
+      while (operation.successor) operation = operation.successor;
+      if (operation.over) {
+        throw this.#execution.bug(`an earlier flow.first has discarded ${operation.name}: start a `
+          + "new operation, with flow.sleepUntil if it must keep its deadline");
+      }
+      this.#execution.lostWaits?.renew(operation);
+      return operation;
+    });
   }
 
   /** @type {(keys: unknown[], options: any) => Request} */
@@ -391,13 +460,16 @@ class Flow {
     if (!this.#execution.admits(method)) return new Promise(() => {});
     let label = `flow.${method}`;
     try {
-      const type = typeOf(target);
-      label += ` (${type})`;
+      label += ` (${typeOf(target)})`;
       const request = describe(target);
-      const name = this.#names.next(type, request.options.id);
+      const [type, { cancellation }] = [typeOfRequest(request), this.#execution];
+      const isRefused = cancellation && (cleanups.getStore() !== this || WAITS.includes(type));
+      const name = isRefused ? `${request.options.id ?? type}`
+        : this.#names.next(type, request.options.id);
       label = `the operation ${name}`;
       const operation = new Operation(name, request, this.#prepare, convert);
-      this.#execution.enqueue(operation);
+      if (isRefused) cancellation.refuse(operation);
+      else this.#execution.enqueue(operation);
       return Object.defineProperty(operation.promise, OPERATION, { value: operation });
     } catch (error) {
       throw this.#execution.bug(`${label}: ${messageOf(error)}`);

@@ -8,18 +8,24 @@ const { changed } = require("./replay.js");
 /** @typedef {{ uuid: number, random: number, results: number }} Draws */
 /**
  * @typedef {{ draws?: Draws | null, defaults?: Record<string, unknown>,
- *   should_continue?: number }} Recorded
+ *   should_continue?: number, lost_waits?: number, gaps?: string[] }} Recorded
  */
+/** @typedef {"should_continue" | "lost_waits"} Flag It is true from a count of results on. */
 
 class Memo {
   /** @type {Draws} The counts, and the number of results before the last draw. */
   #draws = { uuid: 0, random: 0, results: -1 };
-  /** @type {number | undefined} The count of results at which `shouldContinue` was first true. */
-  #longFrom;
+  /** @type {Map<Flag, number> | undefined} The count of results at which this run has set each. */
+  #flags;
+  #gaps;
 
-  /** @param {Record<string, unknown>} defaults These include the recorded ones. */
-  constructor(defaults) {
+  /**
+   * @param {Record<string, unknown>} defaults These include the recorded ones.
+   * @param {string[]} [gaps] The other places at which the arguments and their schema differ.
+   */
+  constructor(defaults, gaps) {
     this.defaults = defaults;
+    this.#gaps = gaps;
   }
 
   /**
@@ -33,14 +39,15 @@ class Memo {
   }
 
   /**
+   * @param {Flag} flag
    * @param {Recorded | undefined} recorded
    * @param {number} results
-   * @param {boolean} isLong The history is long, and the function is beyond it.
+   * @param {boolean} sets The flag is true from now on, unless it was so earlier.
    */
-  shouldContinue(recorded, results, isLong) {
-    if ((this.#longFrom ?? recorded?.should_continue ?? Infinity) <= results) return true;
-    if (isLong) this.#longFrom = results;
-    return isLong;
+  isSet(flag, recorded, results, sets) {
+    if ((this.#flags?.get(flag) ?? recorded?.[flag] ?? Infinity) <= results) return true;
+    if (sets) (this.#flags ??= new Map()).set(flag, results);
+    return sets;
   }
 
   /**
@@ -69,8 +76,11 @@ class Memo {
       && stringify(recorded.draws) !== stringify(this.#draws))) {
       changes = { draws: results < 0 ? null : this.#draws };
     }
-    if (this.#longFrom !== undefined && this.#longFrom !== recorded?.should_continue) {
-      (changes ??= {}).should_continue = this.#longFrom;
+    this.#flags?.forEach((from, flag) => {
+      if (from !== recorded?.[flag]) (changes ??= {})[flag] = from;
+    });
+    if (this.#gaps?.some((place) => !recorded?.gaps?.includes(place))) {
+      (changes ??= {}).gaps = this.#gaps;
     }
     for (const place in this.defaults) {
       if (recorded?.defaults?.[place] === undefined) (changes ??= {}).defaults = this.defaults;

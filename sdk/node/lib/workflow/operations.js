@@ -4,6 +4,7 @@
 const { hash } = require("node:crypto");
 const { checkOptions } = require("../options.js");
 const { RETRY_SETTINGS } = require("../registry.js");
+const { follow } = require("./awaiting.js");
 const { Step } = require("./handles.js");
 const { argumentFields, durationText } = require("./values.js");
 
@@ -15,12 +16,15 @@ const { argumentFields, durationText } = require("./values.js");
  * @property {unknown} args
  * @property {unknown} [digested] The digest covers this in place of `args`.
  * @property {RunOptions} options
+ * @property {number} [parallel] The target runs for each of `args.items`, so many at a time.
  */
 /** @typedef {(target: any, args: any) => unknown} Prepare Returns the arguments to write. */
 
 const CALL_OPTIONS = ["retry", "timeout", "heartbeat", "runsOn"];
 const SUBMIT = "stepd.submit";
 const SEND = "stepd.send";
+/** The type of a `flow.map` is that of its items after this. */
+const MAP = "map ";
 const MULTI_WAIT = "stepd.events";
 const EVENT_WAITS = ["wait.event", MULTI_WAIT];
 const WAITS = ["wait.sleep", "wait.until", ...EVENT_WAITS];
@@ -59,17 +63,18 @@ function policyOf(retry) {
  * @param {Prepare} prepare
  * @returns {string}
  */
-function fieldsOf({ kind, target, args, options }, prepare) {
+function fieldsOf({ kind, target, args, options, parallel }, prepare) {
   const { retry, timeout, heartbeat, within, runsOn = Step.runsOnOf(target), compensate } = options;
   const type = typeOf(target);
   let fields = `"${kind}":${JSON.stringify(type)},`;
+  if (parallel) fields += `"map":{"parallel":${parallel}},`;
   if (retry !== undefined) fields += `"retry":${JSON.stringify(retry && policyOf(retry))},`;
   if (timeout !== undefined) fields += `"timeout":"${durationText(timeout)}",`;
   if (heartbeat !== undefined) fields += `"heartbeat":"${durationText(heartbeat)}",`;
   if (within !== undefined) fields += `"within":"${durationText(within)}",`;
   if (runsOn !== undefined) fields += `"runs_on":${JSON.stringify(runsOn)},`;
   fields += argumentFields(prepare(target, args),
-    { allowsSecrets: kind === "step" && type !== SUBMIT });
+    { allowsSecrets: kind === "step" && type !== SUBMIT && !parallel });
   if (compensate === undefined) return fields;
   if (compensate?.step === undefined) throw new TypeError("write compensate as { step, args }");
   checkOptions("compensate", compensate, ["step", "args", ...CALL_OPTIONS]);
@@ -78,14 +83,20 @@ function fieldsOf({ kind, target, args, options }, prepare) {
   return `${fields},"compensate":{${undo}}`;
 }
 
+/** @param {Request} request */
+function typeOfRequest({ target, parallel }) {
+  return parallel ? MAP + typeOf(target) : typeOf(target);
+}
+
 /**
  * @param {Request} request
  * @param {(pointer: string) => unknown} [onSet]
  */
-function digestOfRequest({ kind, target, args, digested = args, options }, onSet) {
+function digestOfRequest(request, onSet) {
+  const { kind, args, digested = args, options } = request;
   const content = options.id === undefined
     ? argumentFields(digested, { sorts: true, allowsSecrets: true, onSet }) : "";
-  return digestOf(`${kind} ${typeOf(target)} ${content}`);
+  return digestOf(`${kind} ${typeOfRequest(request)} ${content}`);
 }
 
 /**
@@ -98,13 +109,17 @@ function eventKeys(args) {
 }
 
 class Operation {
-  /** @type {"queued" | "open" | "succeeded" | "failed" | "dropped"} */
+  /** @type {"queued" | "open" | "succeeded" | "failed" | "dropped" | "stopped"} */
   state = "queued";
   number = -1;
   /** Where its first result stands among those of the function. */
   order = -1;
-  /** How many results the function had had when it started. */
-  startedAfter = 0;
+  /** @type {number | undefined} How many calls of `flow.next` wait for it, once one has had it. */
+  openRaces;
+  /** @type {Operation | undefined} It takes the place of this lost wait. */
+  successor;
+  /** Whether it was requested after the cancel. */
+  isCleanup = false;
   /** Whether it has succeeded because its time had come. */
   isTimer = false;
   /** @type {string[] | undefined} The JSON pointers of the Sets in its arguments. */
@@ -113,6 +128,7 @@ class Operation {
   value;
   /** @type {Promise<void> | undefined} It exists once the operation is discarded. */
   over;
+  /** @type {(end?: Promise<never>) => void} */
   markOver = ignore;
   /** @type {(output: unknown) => void} */
   resolve = ignore;
@@ -123,6 +139,7 @@ class Operation {
     this.resolve = resolve;
     this.reject = reject;
   });
+  #request;
 
   /**
    * Encodes the request at once, because the function may go on to change its arguments.
@@ -135,9 +152,10 @@ class Operation {
     const { target, args, options } = request;
     const fields = fieldsOf(request, prepare) + (typeof target === "string" ? "" : ',"typed":true');
     this.name = name;
-    this.type = typeOf(target);
+    this.type = typeOfRequest(request);
     this.isWait = WAITS.includes(this.type);
-    this.eventKey = EVENT_WAITS.includes(this.type) ? eventKeys(args).join('" or "') : undefined;
+    this.keys = EVENT_WAITS.includes(this.type) ? eventKeys(args) : undefined;
+    this.eventKey = this.keys?.join('" or "');
     this.mayTakeEvents = this.eventKey !== undefined || request.kind === "workflow";
     this.digest = digestOfRequest(request, (pointer) => (this.sets ??= []).push(pointer));
     /** Unlike `digest`, this also covers the arguments of an operation with an id. */
@@ -146,6 +164,16 @@ class Operation {
     this.text = `{"name":${JSON.stringify(name)},"digest":"${this.digest}",${fields}}`;
     this.handles = [target, options.compensate?.step];
     this.convert = convert;
+    this.#request = this.keys && request;
+    if (!this.isWait) follow(this.promise);
+  }
+
+  /** @param {string} name That of the successor which this wait for events gets. */
+  repeatAs(name) {
+    const request = /** @type {Request} */ (this.#request);
+    const options = { ...request.options, id: undefined };
+    this.successor = new Operation(name, { ...request, options }, (_, args) => args, this.convert);
+    return this.successor;
   }
 
   /** Tells stepd that a multi-wait, unless it has been sent, competes in `flow.first`. */
@@ -155,6 +183,6 @@ class Operation {
 }
 
 module.exports = {
-  CALL_OPTIONS, EVENT_WAITS, MULTI_WAIT, OPERATION, Operation, SEND, SUBMIT, WAITS, digestOf,
-  digestOfRequest, eventKeys, typeOf,
+  CALL_OPTIONS, EVENT_WAITS, MAP, MULTI_WAIT, OPERATION, Operation, SEND, SUBMIT, WAITS, digestOf,
+  digestOfRequest, eventKeys, typeOf, typeOfRequest,
 };

@@ -4,6 +4,7 @@
 // promise, as in Promise.race. If that promise gets the event, the question passes on to it.
 
 const { isProxy } = require("node:util").types;
+const { FOLLOWED, followed, isResolver } = require("./awaiting.js");
 const { isWatched, settledBy, traceOf, unwatched } = require("./rejections.js");
 
 /**
@@ -50,12 +51,6 @@ function withoutReading(work) {
   }
 }
 
-/** @param {Function} handler A bound function has a name, and these built-in ones have none. */
-function isResolver(handler) {
-  return !isProxy(handler) && handler.name === "" && handler.length === 1
-    && Function.prototype.toString.call(handler) === "function () { [native code] }";
-}
-
 /** @type {(source: Source, carrier: Promise<unknown>) => void} */
 function carry(source, carrier) {
   source.carriers.push(carrier);
@@ -65,7 +60,7 @@ function carry(source, carrier) {
 /** @param {Promise<unknown>} promise It can be watched only from before its first handler. */
 function sourceFor(promise) {
   const isFresh = traceOf(promise)?.handlers === 0 && Object.isExtensible(promise)
-    && Object.getPrototypeOf(promise) === Promise.prototype;
+    && [Promise.prototype, FOLLOWED].includes(Object.getPrototypeOf(promise));
   if (isFresh) watchReading(promise);
   return sources.get(promise);
 }
@@ -92,35 +87,41 @@ const WATCHED = Object.setPrototypeOf({
   },
   /** @type {(this: Promise<unknown>, onValue: any, onError: any) => Promise<unknown>} */
   then(onValue, onError) {
-    const combined = announced?.part === this ? announced.combined : undefined;
-    if (announced && !sources.has(announced.part)) markRead(this); // Its `then` calls this one.
-    announced = undefined;
-    const source = sources.get(this);
-    const hasHandler = typeof onValue === "function";
-    if (!source || isPassingOn || !isWatched() || (hasHandler && !isResolver(onValue))) {
-      return Promise.prototype.then.call(this, onValue, onError);
-    }
-    if (combined) sourceFor(combined)?.parts.push(source);
-    /** @type {Promise<unknown>} */
-    const next = withoutReading(() => Promise.prototype.then.call(this, (value) => {
-      if (!hasHandler) {
-        carry(source, next);
-        return value;
-      }
-      source.carriers.push(next);
-      /** @type {unknown} */
-      let result;
-      const resolved = settledBy(() => (result = onValue(value)));
-      if (resolved) carry(source, resolved);
-      return result;
-    }, onError));
-    watchReading(next);
-    return next;
+    return followed(this, onValue, onError, watchedThen);
   },
-}, Promise.prototype);
+}, FOLLOWED);
+
+/** @type {(this: Promise<unknown>, onValue: any, onError: any) => Promise<unknown>} */
+function watchedThen(onValue, onError) {
+  const combined = announced?.part === this ? announced.combined : undefined;
+  if (announced && !sources.has(announced.part)) markRead(this); // Its `then` calls this one.
+  announced = undefined;
+  const source = sources.get(this);
+  const hasHandler = typeof onValue === "function";
+  if (!source || isPassingOn || !isWatched() || (hasHandler && !isResolver(onValue))) {
+    return Promise.prototype.then.call(this, onValue, onError);
+  }
+  if (combined) sourceFor(combined)?.parts.push(source);
+  /** @type {Promise<unknown>} */
+  const next = withoutReading(() => Promise.prototype.then.call(this, (value) => {
+    if (!hasHandler) {
+      carry(source, next);
+      return value;
+    }
+    source.carriers.push(next);
+    /** @type {unknown} */
+    let result;
+    const resolved = settledBy(() => (result = onValue(value)));
+    if (resolved) carry(source, resolved);
+    return result;
+  }, onError));
+  watchReading(next);
+  return next;
+}
 
 /** @param {Promise<unknown>} promise It has no handler yet, so this one runs before the others. */
 function watchReading(promise) {
+  if (sources.has(promise)) return;
   /** @type {Source} */
   const source = { isHandled: false, carriers: [], parts: [] };
   sources.set(promise, source);
@@ -134,17 +135,26 @@ function watchReading(promise) {
 }
 
 /**
- * @param {Promise<unknown>} promise
- * @returns {boolean}
+ * Returns whether `test` is true of the promise, or of one that has got its value.
+ * @type {(promise: Promise<unknown>, test: (carrier: Promise<unknown>) => boolean) => boolean}
  */
-function isRead(promise) {
+function someCarrier(promise, test) {
   const reached = new Set([promise]);
   for (const each of reached) {
-    const source = sources.get(each);
-    if (!source || source.isHandled) return true;
-    for (const carrier of source.carriers) reached.add(carrier);
+    if (test(each)) return true;
+    for (const carrier of sources.get(each)?.carriers ?? []) reached.add(carrier);
   }
   return false;
+}
+
+/** @param {Promise<unknown>} promise */
+function isRead(promise) {
+  return someCarrier(promise, (each) => sources.get(each)?.isHandled ?? true);
+}
+
+/** @type {(promise: Promise<unknown>, other: Promise<unknown>) => boolean} */
+function hasReached(promise, other) {
+  return someCarrier(promise, (each) => each === other);
 }
 
 /**
@@ -156,8 +166,11 @@ function isRead(promise) {
 function resolvePart(value, resolve, combined) {
   const part = sources.has(value) ? withoutReading(resolve) : resolve();
   if (part !== value) markRead(value);
-  announced = part.then === Promise.prototype.then ? undefined : { part, combined };
+  const isPlain = part.then === Promise.prototype.then || part.then === FOLLOWED.then;
+  announced = isPlain ? undefined : { part, combined };
   return part;
 }
 
-module.exports = { isRead, markRead, resolvePart, watchReading, whenRead, withoutReading };
+module.exports = {
+  hasReached, isRead, markRead, resolvePart, watchReading, whenRead, withoutReading,
+};

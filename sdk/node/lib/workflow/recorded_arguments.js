@@ -4,7 +4,7 @@
 
 const { parse } = require("../json.js");
 const { whyUnreadable } = require("../worker/arguments.js");
-const { digestOfRequest } = require("./operations.js");
+const { MAP, digestOfRequest } = require("./operations.js");
 const { Secret, canonical, pathOf, pointerOf, putAt } = require("./values.js");
 
 /**
@@ -76,7 +76,9 @@ function fitsRecord({ operation, text: request, digest, schema, defaults }, reco
     putAt(filled, pathOf(pointer), name);
     putAt(original, pathOf(pointer), new Secret(name));
   }
-  if (schema) whyUnreadable(filled, schema);
+  for (const each of operation.type.startsWith(MAP) ? filled.items : [filled]) {
+    if (schema) whyUnreadable(each, schema);
+  }
   const areDefaults = dropped.every(({ path, value }) => [
     path.reduce((inner, name) => inner?.[name], filled),
     ...Object.keys(defaults).filter((place) => place.endsWith(`.${path.at(-1)}`))

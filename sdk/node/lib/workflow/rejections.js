@@ -9,6 +9,8 @@ const { promiseHooks } = require("node:v8");
  * @property {Trace | undefined} parent
  * @property {number} handlers
  * @property {boolean} isSettled
+ * @property {Promise<unknown>[]} [followers] awaiting.js explains them.
+ * @property {() => void} [onHandler]
  */
 
 const TRACE = Symbol("trace");
@@ -17,6 +19,8 @@ const ignore = () => {};
 let settled;
 /** @type {Promise<unknown> | undefined} */
 let newest;
+/** @type {Promise<unknown> | undefined} The engine is about to pass its resolvers to a `then`. */
+let expected;
 
 /** @type {import("node:v8").HookCallbacks} */
 const HOOKS = {
@@ -28,7 +32,11 @@ const HOOKS = {
     if (parent) parent.handlers += 1;
     promise[TRACE] = { parent, handlers: 0, isSettled: false };
     newest = promise;
+    expected = undefined;
+    parent?.onHandler?.();
   },
+  // If a promise has been resolved with another, this job calls that one's `then`.
+  before: expectFollower,
   settled(/** @type {any} */ promise) {
     if (!settled) return;
     settled.push(promise);
@@ -65,6 +73,15 @@ function newestPromise() {
   return newest;
 }
 
+/** @param {Promise<unknown> | undefined} promise */
+function expectFollower(promise) {
+  expected = promise;
+}
+
+function expectedFollower() {
+  return expected;
+}
+
 /** @type {(promise: any) => Trace | undefined} */
 function traceOf(promise) {
   return promise?.[TRACE];
@@ -90,9 +107,9 @@ class Rejections {
   endTurn() {
     const promises = settled ?? [];
     settled = undefined;
-    newest = undefined;
+    newest = expected = undefined;
     for (const promise of promises) {
-      promise.then(ignore, (/** @type {unknown} */ error) => {
+      Promise.prototype.then.call(promise, ignore, (/** @type {unknown} */ error) => {
         (this.#promises ??= new Map()).set(error, promise);
       });
     }
@@ -111,5 +128,6 @@ class Rejections {
 }
 
 module.exports = {
-  Rejections, isWatched, newestPromise, settledBy, traceOf, unwatched, watchPromises,
+  Rejections, expectFollower, expectedFollower, isWatched, newestPromise, settledBy, traceOf,
+  unwatched, watchPromises,
 };

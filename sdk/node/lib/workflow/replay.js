@@ -23,11 +23,13 @@ class Replay {
    * @param {import("./execution.js").History["operations"]} recorded
    * @param {(operation: Operation, digest: string) => void} onMismatch It gets each operation whose
    *   arguments have another digest, and the recorded one.
+   * @param {number} from The function has requested the operations before this number.
    */
-  constructor(recorded, onMismatch) {
+  constructor(recorded, onMismatch, from) {
     this.#onMismatch = onMismatch;
     this.#recorded = recorded;
     this.#missing = new Map(recorded.map(({ name }, number) => [name, number]));
+    for (const { name } of recorded.slice(0, from)) this.#missing.delete(name);
   }
 
   /** Whether the function has requested all recorded operations. */

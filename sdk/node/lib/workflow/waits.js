@@ -1,6 +1,7 @@
 "use strict";
 // Keeps track of the events that one run of a function has been given (rule E12).
 
+const { hasHandler } = require("./awaiting.js");
 const { isRead, whenRead } = require("./reading.js");
 
 /** @typedef {import("./operations.js").Operation} Operation */
@@ -47,23 +48,13 @@ class Waits {
     }
   }
 
-  /**
-   * Warns if an older wait has taken the event of a new one, or will take it.
-   * @param {Operation} wait
-   * @param {Iterable<Operation>} open
-   */
-  reportStale({ name, eventKey, startedAfter }, open) {
-    /** @type {(older: Operation, rest: string) => void} */
-    const warn = (older, rest) => this.#warnOnce(eventKey,
-      `${name} waits for the event "${eventKey}", but ${older.name} ${rest}`);
-    const remedy = "use flow.first, which ends the waits that lose";
-    const holder = this.#withEvents.find((older) => older.eventKey === eventKey && isUnread(older));
-    if (holder) warn(holder, `holds one that is unread: ${remedy}, or await the older wait`);
-    for (const older of open) {
-      if (older.startedAfter === startedAfter) break;
-      if (older.eventKey !== eventKey || older.over) continue;
-      warn(older, `is still open and gets it first: ${remedy}, instead of Promise.race`);
-    }
+  /** @param {Operation} wait It is new. This warns if a wait that was never used has its event. */
+  reportStale({ name, eventKey }) {
+    const holder = this.#withEvents.find((older) => older.eventKey === eventKey && isUnread(older)
+      && !hasHandler(older.promise) && older.openRaces === undefined);
+    if (!holder) return;
+    this.#warnOnce(eventKey, `${name} waits for the event "${eventKey}", but ${holder.name} holds `
+      + "one that is unread: await the older wait");
   }
 }
 
