@@ -75,7 +75,7 @@ def pass_a_deadline(test: Stories) -> None:
     for seconds in (1, 4, 20):
         job = test.start("plain.locked", deadline=f"{seconds}s")
         wait_for_state(test.daemon, job, *SETTLED)
-        if "wait.event#1" in test.daemon.ask("GET", f"/v1/jobs/{job}/tree")[1]:
+        if test.has_begun(job, "wait.event#1"):
             ended = test.ends(job, "compensated", RELEASED)
             require(ended["error"]["code"] == "deadline", ended["error"])
             return
@@ -129,8 +129,7 @@ def race_in_a_loop(test: Stories) -> None:
         if held:
             test.service.wait_for_active(held)
         else:
-            wait_for("the third race has begun", lambda: "wait.sleep#3" in test.daemon.ask(
-                "GET", f"/v1/jobs/{job}/tree")[1])
+            wait_for("the third race has begun", lambda: test.has_begun(job, "wait.sleep#3"))
         test.send(job, "approve", "by Ada")
         test.service.release()
         ended = test.ends(job, "succeeded", calls)

@@ -34,12 +34,13 @@ class Stories:
     def refuse(self, *names: str) -> None:
         self.service.outcome = lambda name: "refused" if name in names else "succeeded"
 
-    def reasons(self, job: str) -> list[Any]:
-        return list(self.daemon.get(f"/v1/jobs/{job}/why")["reasons"])
+    def has_begun(self, job: str, operation: str) -> bool:
+        return operation in self.daemon.ask("GET", f"/v1/jobs/{job}/tree")[1]
 
     def why(self, job: str) -> str:
         """Returns the reasons as lines of `code: message`."""
-        return "\n".join(f"{each['code']}: {each['message']}" for each in self.reasons(job))
+        reasons = self.daemon.get(f"/v1/jobs/{job}/why")["reasons"]
+        return "\n".join(f"{each['code']}: {each['message']}" for each in reasons)
 
     def until(self, job: str, words: str = 'waiting for event "go"') -> str:
         """Waits until `why` has these words, and returns the job."""
