@@ -95,7 +95,9 @@ func readArgs[A any](d declaration, text []byte) (args A, unreadable *result) {
 		err = values.Decode(text, &args)
 	}
 	if err != nil {
-		err = cmp.Or(d.args.Renamed(text, "args", nil), err)
+		if renamed := d.args.Renamed(text, "args", nil); renamed != nil {
+			err = fmt.Errorf("%w; %w", err, renamed)
+		}
 		unreadable = unavailable("this worker cannot read the arguments of %s: %v", d.name, err)
 		unreadable.BadInput = hasShape
 	}

@@ -19,8 +19,8 @@ func (s *Schema) Renamed(text []byte, name string, former []string) error {
 		return nil
 	}
 	if lost, gained := s.renamed(value, former); lost != "" {
-		return fmt.Errorf("the stored value has the field %s, which its type no longer has, and lacks %s; "+
-			"keep the old field beside the new one until the running jobs have ended", name+lost, name+gained)
+		return fmt.Errorf("%s is not in the type, and %s is not in the stored value; if the field was "+
+			"renamed, keep the old one beside the new one until the running jobs have ended", name+lost, name+gained)
 	}
 	return nil
 }

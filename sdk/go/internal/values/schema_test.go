@@ -122,8 +122,8 @@ func TestRenamedNamesBothFieldsAlsoInARecursiveType(t *testing.T) {
 
 	err := schema.Renamed([]byte(`{"Weight": 1, "Children": [{"Mass": 1}]}`), "output", former)
 
-	if err == nil || !strings.Contains(err.Error(), "output.Children[0].Mass, which its type no longer has, "+
-		"and lacks output.Children[0].Weight") {
+	if err == nil || !strings.Contains(err.Error(), "output.Children[0].Mass is not in the type, "+
+		"and output.Children[0].Weight is not in the stored value") {
 		t.Error(err)
 	}
 	for _, harmless := range []string{`{"Extra": 1}`, `{"Mass": null}`, `{"Mass": 1, "weight": 1}`} {
