@@ -7,6 +7,7 @@
 #include <set>
 #include <stdexcept>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -379,6 +380,19 @@ class FunctionWorld {
     return {.kind = OutcomeKind::failed, .error = {.code = "cancelled"}};
   }
 
+  /// The store's refusal of a record parks the function, which then has no clean-up.
+  bool was_parked(JobId id) {
+    bool is_parked = false;
+    std::ignore = fold(reader_.find(id).value(), [&](const JobState&, const JournalRow& row) {
+      for (const Entry& entry : row.entries) {
+        const auto* move = std::get_if<StepMoved>(&entry);
+        if (move != nullptr && move->step == 0 && std::holds_alternative<Parked>(move->to))
+          is_parked = true;
+      }
+    });
+    return is_parked;
+  }
+
   void judge_cancelled(const JobState& job) {
     const auto state = flow::stored_state<flow::FunctionState>(reader_, {job.id, 0});
     if (!state) return;
@@ -394,7 +408,8 @@ class FunctionWorld {
       has_cleaned_up = operation == before;
     }
     const bool has_returned = !job.steps[0].output.empty() || state->end;
-    require(has_cleaned_up || job.is_forced || has_returned, "H17: a cancel skips the clean-up");
+    require(has_cleaned_up || job.is_forced || has_returned || was_parked(job.id),
+            "H17: a cancel skips the clean-up");
     if (state->cancel) ++seen[has_cleaned_up ? "clean-up runs" : "clean-up is cut short"];
   }
 
