@@ -65,6 +65,7 @@ def release_a_lock(test: Stories) -> None:
     job = test.start("plain.locked")
     test.service.wait_for_active("work")
     test.cancel(job)
+    test.release_once_stopped(job)
     test.ends(job, "cancelled", "lock work -work unlock -lock")
 
     test.cancel(job := test.until(test.start("plain.outer")))
@@ -89,6 +90,7 @@ def stop_carrying_on(test: Stories, language: str) -> None:
     job = test.start("plain.mails")
     test.service.wait_for_active("mail2")
     test.cancel(job)
+    test.release_once_stopped(job)
     # Only a `catch` of Node.js takes the cancel, and then reaches the next mail.
     test.ends(job, "cancelled", "mail0 mail1 mail2 -mail2 -mail1", attention=language == "node")
 
@@ -167,6 +169,7 @@ def fan_out(test: Stories) -> None:
         require(test.ends(job, "succeeded", None)["output"] == [0, 1, 4, 9, 16], function)
 
     job = slide(test, "plain.batch", "item3")
+    test.release_once_stopped(job)
     wait_for_state(test.daemon, job, *SETTLED)
     *undone, last = test.calls().split()[4:]
     require((sorted(undone), last) == (["-item0", "-item1", "-item2"], "caught"), test.calls())

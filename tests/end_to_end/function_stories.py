@@ -6,7 +6,7 @@ Stories run one after another. Each ends with `ends`, which resets the service.
 import json
 from typing import Any
 
-from case import SETTLED, Daemon, require, shown, step, wait_for, wait_for_state
+from case import SETTLED, Daemon, OutOfTime, require, shown, step, wait_for, wait_for_state
 from held_calls import Service
 
 PLUGINS = ("remote", "wait")
@@ -50,8 +50,16 @@ class Stories:
             require(words in why or not is_settled, f"the job has ended without {words}: {why}")
             return words in why
 
-        wait_for(f"why of job {job} says {words}", has_words)
+        try:
+            wait_for(f"why of job {job} says {words}", has_words)
+        except OutOfTime as trouble:
+            raise OutOfTime(f"{trouble}; it says:\n{self.why(job)}") from None
         return job
+
+    def release_once_stopped(self, job: str) -> None:
+        """A step server cannot be interrupted, so its held call has to return."""
+        self.until(job, "waiting_for_answer")
+        self.service.release()
 
     def calls(self) -> str:
         """Returns the calls so far as words, with -NAME for the compensation of NAME."""
