@@ -113,6 +113,28 @@ TEST_CASE_METHOD(Shop, "H3: a result may lose a field but not rename one") {
   CHECK(run(body).ending.output == "0");
 }
 
+TEST_CASE_METHOD(Shop, "H3: a renamed field of an event is noticed, and a foreign one is not") {
+  using Quotes = std::map<std::string, std::tuple<std::vector<Quote>>>;
+  kit.event("quotes", json::parse(R"({"a": [[{"cents": 1, "rebate": 2}]]})"));
+  const Body body = [](Flow& flow) {
+    flow.event<Quotes>("quotes");
+    flow.sleep(1s);
+    return json::value();
+  };
+  const std::string history = run(body).history;
+  const auto recorded_by = [&](const std::string& fields) {
+    const std::string present = R"(["cents","discount"])";
+    return std::string(history).replace(history.find(present), present.size(), fields);
+  };
+
+  CHECK(replay(history, body).outcome == Outcome::succeeded);
+  CHECK(replay(recorded_by(R"(["cents"])"), body).outcome == Outcome::succeeded);
+  CHECK(replay(recorded_by(R"(["cents","discount","rebate"])"), body).outcome ==
+        Outcome::succeeded);
+  CHECK_THROWS_WITH(replay(recorded_by(R"(["cents","rebate"])"), body),
+                    Contains("has /a/0/0/rebate and lacks /a/0/0/discount"));
+}
+
 TEST_CASE_METHOD(Shop, "H3: defaults and draws are recorded and a missed patch is reported") {
   const auto version = [](int draws, bool has_patch) {
     return [=](Flow& flow) {
@@ -197,13 +219,11 @@ TEST_CASE_METHOD(Shop, "H5: a turn asks for another if it has dropped requests b
   CHECK(portion.at("more") == true);
 }
 
-TEST_CASE_METHOD(Shop, "H6: the kit warns of stale waits and hidden failures and unstable keys") {
+TEST_CASE_METHOD(Shop, "H6: the kit warns of hidden effects and unstable keys") {
   kit.takes("shop.quote", 1h);
   const auto done = run([](Flow& flow) {
     const auto time = [&] { return Item{stepd::json_text(flow.now())}; };
     flow.run<ship>(time());
-    static_cast<void>(flow.start_event("approve"));
-    static_cast<void>(flow.start<Reserve>({.id = "none"}));
     const auto slow = flow.start<quote>();
     flow.first(slow, flow.start_sleep_until(flow.now() + 1min));
     flow.event("approve", 1min);
@@ -212,11 +232,9 @@ TEST_CASE_METHOD(Shop, "H6: the kit warns of stale waits and hidden failures and
     return json::value();
   });
 
-  REQUIRE(done.warnings.size() == 4);
-  CHECK_THAT(done.warnings[0], Contains(R"(event "approve")") && Contains("flow.first"));
-  CHECK_THAT(done.warnings[1], Contains("shop.quote#1 lost to a timer"));
-  CHECK_THAT(done.warnings[2], Contains("shop.reserve#1 has failed (sold_out"));
-  CHECK_THAT(done.warnings[3], Contains("shop.ship#2") && Contains("give it an id"));
+  REQUIRE(done.warnings.size() == 2);
+  CHECK_THAT(done.warnings[0], Contains("shop.quote#1 lost to a timer"));
+  CHECK_THAT(done.warnings[1], Contains("shop.ship#2") && Contains("give it an id"));
   CHECK(done.elapsed == 2min);
 }
 

@@ -147,7 +147,7 @@ TEST_CASE_METHOD(Shop, "H4: a sub-workflow is in doubt if one of its operations 
 TEST_CASE_METHOD(Shop, "H4: a function that returns names the results that it has not taken") {
   const json::value first = first_answer([](Flow& flow) {
     const auto a = flow.start<Reserve>({.id = "a"});
-    static_cast<void>(flow.start<Reserve>({.id = "b"}));
+    static_cast<void>(flow.start_sleep(1s));
     return json::value(a.get());
   });
   const auto result = [](int number) {
@@ -398,15 +398,6 @@ TEST_CASE_METHOD(Shop, "H4: bad input is a bug that names the operation and roll
   CHECK_THROWS_WITH(run([](Flow& flow) { return json::value(flow.secret("k")); }),
                     Contains("the output contains flow.secret()"));
   CHECK_THROWS_WITH(run([](Flow&) { return json::value("\xff"); }), Contains("bad_output"));
-}
-
-TEST_CASE_METHOD(Shop, "an operation that nothing waits for is dropped with a warning") {
-  const auto done =
-      run([](Flow& flow) { return json::value(flow.start<Reserve>({.id = "a"}).name()); });
-
-  CHECK(stock.empty());
-  REQUIRE(done.log.size() == 1);
-  CHECK(done.log[0].fields == R"({"operation":"shop.reserve#1"})");
 }
 
 }  // namespace workflow_test

@@ -43,9 +43,14 @@ class WorkflowCall final {
   [[nodiscard]] stepd_outcome run(const Function& function) {
     std::string output;
     try {
-      output = function(flow_);
+      try {
+        until_cancel([&] { output = function(flow_); });
+      } catch (...) {
+        if (!replay_.is_leaving()) throw;
+      }
+      finish();
     } catch (...) {
-      if (replay_.is_running() && replay_.unchecked().empty() && !replay_.refusal_of_changes()) {
+      if (!replay_.has_stopped() && replay_.unchecked().empty() && !replay_.refusal_of_changes()) {
         return answer_exception();
       }
     }
@@ -82,6 +87,29 @@ class WorkflowCall final {
     return JsonReader(rules_of_own_record).from_text<Turn>(text_of(text));
   }
 
+  /// Runs code that the cancel may end.
+  template <class Code>
+  void until_cancel(const Code& code) {
+    try {
+      code();
+    } catch (const Cancelled&) {
+      if (!replay_.cancellation().has_begun()) throw;
+    }
+  }
+
+  /// Waits for what the function has left open, and throws the error that fails it after all.
+  void finish() {
+    if (replay_.has_stopped()) return;
+    if (flow_.cleanup_error_) std::rethrow_exception(flow_.cleanup_error_);
+    until_cancel([this] {
+      if (const auto failed = replay_.wait_for_forgotten()) require_success(replay_, *failed);
+    });
+    if (const Cancellation& cancellation = replay_.cancellation(); cancellation.has_begun()) {
+      throw Failed{"cancelled", cancellation.cause().message};
+    }
+    if (replay_.successor()) flow_.requests_.commit_results();
+  }
+
   [[nodiscard]] stepd_outcome answer(const std::string& output) {
     if (const auto refusal = replay_.refusal_of_changes()) throw Retry(*refusal);
     if (const auto& numbers = replay_.unchecked(); !numbers.empty()) {
@@ -95,22 +123,8 @@ class WorkflowCall final {
       return STEPD_SUSPENDED;
     }
     replay_.require_end_of_history("returns");
-    warn_of_unawaited();
     complete_answer(flow_.requests_.with_replies(replay_.last_answer()));
     return succeed(context_->abi(), checked(replay_.successor().value_or(output)));
-  }
-
-  void warn_of_unawaited() {
-    for (const std::string& name : replay_.new_names()) {
-      context_->warning("operation dropped: the function returned without waiting for it",
-                        {{"operation", name}});
-    }
-    for (const std::size_t number : replay_.unseen_failures()) {
-      const TurnError error = replay_.result_of(number).error.value_or(TurnError{});
-      context_->error("operation " + replay_.name_of(number) + " has failed (" + error.code + ": " +
-                          error.message + "), but the function never waited for it; call get()",
-                      {{sdk_warning_field, "unseen_failure"}});
-    }
   }
 
   /// `json` is an object without its closing brace.

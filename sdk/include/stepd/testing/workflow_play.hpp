@@ -25,7 +25,7 @@ namespace stepd::detail {
 
 /// Plays the host for one job, in simulated time. Each turn of a function gets one result. Of those
 /// that are due together, events go first, and then operations in the order of their starts.
-/// Compensations and deferred steps take no time.
+/// Clean-ups, compensations and deferred steps take no time.
 class WorkflowPlay final {
  public:
   WorkflowPlay(WorkflowScript& script, testing::WorkflowRun& run, testing::Time now)
@@ -39,6 +39,8 @@ class WorkflowPlay final {
     root.asked.args = arguments;
     check_arguments_size(arguments.text().size(), text_of(function.type), script_->surroundings);
     root.started = now_;
+    cancel_during_ = script_->cancel_during;
+    if (script_->cancel_at) plan(root, *script_->cancel_at, [this] { cancel(); });
     begin_function(root, function);
     if (!run_to_end(script_->stop_at)) {
       if (!script_->stop_at) return false;
@@ -54,13 +56,18 @@ class WorkflowPlay final {
     return true;
   }
 
-  /// Rolls back a function that never ends.
-  void cancel() { roll_back(bodies_.front()); }
+  /// Cancels the job, if its function still waits.
+  void cancel() {
+    if (bodies_.front().stage != Stage::running) return;
+    end(bodies_.front(),
+        {.outcome = testing::Outcome::cancelled, .code = "cancelled", .message = cancel_message},
+        now_);
+  }
 
   [[nodiscard]] std::string why_endless() const {
     std::string waits;
     for (const Body& body : bodies_) {
-      if (body.stage != Stage::running || body.function != nullptr) continue;
+      if (body.stage != Stage::running || body.function != nullptr || body.asked.map) continue;
       if (body.step) {
         return "stepd would retry " + body.name + " forever (" + body.ending.sentence() +
                "); throw Refused or Failed, or set attempts_max or within";
@@ -72,6 +79,8 @@ class WorkflowPlay final {
   }
 
  private:
+  static constexpr const char* cancel_message = "the job was cancelled";
+
   using Ending = testing::Ending;
   using Due = std::pair<testing::Time, std::vector<std::size_t>>;
   /// A body that has ended or was stopped is settled when its function gets the result.
@@ -95,14 +104,17 @@ class WorkflowPlay final {
     std::optional<BundledArguments> awaited;  // It is set until a wait has had its first event.
     std::vector<ScriptedEvent*> events;
 
+    std::vector<JsonText> items;    // Only a map has them.
+    std::vector<Body*> operations;  // Those of a map run its items.
+    std::vector<Body*> settled;
+
     // Only a function has the remaining fields.
     const stepd_step* function = nullptr;
     ExportedTurn turn;
-    std::vector<Body*> operations;
-    std::vector<Body*> settled;
     std::vector<AskedOperation> deferred;
     std::vector<std::size_t> unread;
     std::size_t results_bytes = 0;
+    bool is_waiting = false;
     bool is_ordered = true;  // No result has arrived while several operations were open.
     bool is_long = false;    // It has more than 1,000 operations.
 
@@ -142,6 +154,7 @@ class WorkflowPlay final {
 
   [[nodiscard]] bool run_to_end(std::optional<testing::Time> stop_at = {}) {
     while (bodies_.front().stage != Stage::settled) {
+      if (std::exchange(is_cancel_due_, false)) cancel();
       if (deliver_event()) continue;
       if (agenda_.empty()) return false;
       if (stop_at && agenda_.begin()->first.first > std::max(now_, *stop_at)) return false;
@@ -156,15 +169,15 @@ class WorkflowPlay final {
   [[nodiscard]] bool deliver_event() {
     ScriptedEvent* oldest = nullptr;
     Body* wait = nullptr;
-    for (Body& body : bodies_) {
-      if (body.stage != Stage::running || !body.awaited) continue;
-      const auto& awaited = *body.awaited;
+    for (Body* const body : waits_) {
+      if (body->stage != Stage::running || !body->awaited) continue;
+      const auto& awaited = *body->awaited;
       for (ScriptedEvent& event : script_->events) {
         if (event.is_taken || event.at > now_ || !awaited.awaits(event.key)) continue;
         if (oldest != nullptr && std::pair(oldest->at, oldest) <= std::pair(event.at, &event))
           continue;
         oldest = &event;
-        wait = &body;
+        wait = body;
       }
     }
     if (wait == nullptr) return false;
@@ -223,12 +236,17 @@ class WorkflowPlay final {
     const AskedOperation& asked = body.asked;
     check_arguments(body);
     body.started = now_;
+    is_cancel_due_ |= body.name == cancel_during_;
     if (asked.within) {
       agenda_.emplace(Due(now_ + *asked.within, body.path), [this, &body] { time_out(body); });
       if (asked.within->count() == 0) return;
     }
     if (const auto code = script_->failures.find(body.name); code != script_->failures.end()) {
       return end(body, refusal(code->second, "the test makes " + body.name + " fail"), now_);
+    }
+    if (asked.map) {
+      body.items = read_leniently<BundledArguments>(asked.args.text()).items;
+      return advance_map(body);
     }
     if (!script_->stubs.contains(asked.type())) {
       if (const auto* function = script_->find_function(asked.type()))
@@ -239,6 +257,27 @@ class WorkflowPlay final {
     }
     body.step = std::make_unique<StepPlay>(*script_, asked, body.name);
     attempt(body);
+  }
+
+  /// Starts further items, or ends the map.
+  void advance_map(Body& map) {
+    if (!map.settled.empty() && !map.settled.back()->has_succeeded()) {
+      return end(map, map.settled.back()->ending, now_);
+    }
+    const std::size_t allowed = map.settled.size() + map.asked.map.value_or(AskedMap{}).parallel;
+    for (auto at = map.operations.size(); at < std::min(allowed, map.items.size()); ++at) {
+      begin(add_operation(map, {.name = std::to_string(at),
+                                .step = map.asked.step,
+                                .workflow = map.asked.workflow,
+                                .args = map.items[at],
+                                .retry = map.asked.retry}));
+    }
+    if (map.settled.size() < map.items.size()) return;
+    std::string outputs = "[";
+    for (const Body* item : map.operations) {
+      outputs.append(outputs.size() == 1 ? "" : ",") += item->ending.output.value_or("null");
+    }
+    end(map, success(outputs + ']'), now_);
   }
 
   void attempt(Body& body) {
@@ -253,6 +292,7 @@ class WorkflowPlay final {
     const auto given = read_leniently<BundledArguments>(body.asked.args.text());
     if (kind_of_operation(body.asked.step) == OperationKind::event) {
       body.awaited = given;
+      waits_.push_back(&body);
       if (!given.timeout) return;
       Ending late = given.on_timeout == "go_on"
                         ? success(json_text_of(EventOutput{.timed_out = true}))
@@ -313,15 +353,18 @@ class WorkflowPlay final {
     const TakenTurn taken = take_turn(*body.function, body.turn);
     const TurnAnswer answer = taken.answer();
     report(body, taken, answer);
-    if (answer.commit) commit(body, *answer.commit, answer.discard);
+    const bool is_cancelled = body.turn.workflow.cancel.has_value();
+    body.is_waiting = taken.ending.outcome == testing::Outcome::suspended;
+    if (answer.commit && !is_cancelled) commit(body, *answer.commit, answer.discard);
     body.deferred = answer.defer;
     body.unread = answer.unread;
     for (const std::size_t number : answer.read) body.operations.at(number)->events.clear();
-    if (taken.ending.outcome == testing::Outcome::suspended) {
+    if (body.is_waiting) {
       record(body, answer);
       if (answer.more) call(body);
       return;
     }
+    if (is_cancelled) return end_cleanup(body, taken.ending, answer.skipped);
     check_keys(body);
     if (taken.continues()) note_continuation(taken.ending);
     if (taken.ending.outcome == testing::Outcome::succeeded) {
@@ -329,6 +372,46 @@ class WorkflowPlay final {
       run_deferred(body);
     }
     end(body, taken.ending, now_);
+  }
+
+  /// Gives a function that waits its cancel, and runs its clean-up on a clock of its own. A copy of
+  /// the body takes the turns, so that the new operations are never compensated.
+  void run_cleanup(Body& body) {
+    WorkflowPlay aside(*script_, *run_, now_);
+    Body& copy = aside.bodies_.emplace_back();
+    copy.name = body.name;
+    copy.path = body.path;
+    copy.function = body.function;
+    copy.operations = body.operations;
+    copy.turn = std::move(body.turn);
+    Turn& turn = copy.turn.workflow;
+    turn.results.clear();
+    turn.cancel = TurnCancel{.after = turn.history.results.size(),
+                             .operations = turn.operations,
+                             .more = std::exchange(turn.more, false),
+                             .at_ms = now_.time_since_epoch().count(),
+                             .code = "cancelled",
+                             .message = cancel_message};
+    aside.call(copy);
+    if (!aside.run_to_end()) {
+      throw testing::WorkflowFault("the clean-up of " + copy.turn.step_type +
+                                   " never ends: " + aside.why_endless());
+    }
+    body.turn = std::move(copy.turn);
+    body.deferred = std::move(copy.deferred);
+  }
+
+  void end_cleanup(Body& body, const Ending& ending, const std::vector<std::string>& skipped) {
+    for (const std::string& step : skipped) {
+      run_->warnings.push_back(body.turn.step_type + " has not run " + step +
+                               " after its cancel; run it in a handler of the cancel or in a " +
+                               "destructor, or let the cancel pass");
+    }
+    if (ending.code != "cancelled") {
+      run_->warnings.push_back("the clean-up of " + body.turn.step_type + " " + ending.sentence());
+    }
+    body.stage = Stage::settled;
+    cancel_open(body);
   }
 
   static void commit(Body& body, std::size_t results, const std::vector<std::size_t>& discards) {
@@ -352,16 +435,13 @@ class WorkflowPlay final {
 
   void report(const Body& body, const TakenTurn& taken, const TurnAnswer& answer) {
     if (body.path.empty()) run_->values = answer.values;
+    run_->log.insert(run_->log.end(), taken.log.begin(), taken.log.end());
+    if (body.turn.workflow.cancel) return;
     for (const auto& [id, value] : answer.replies) {
       if (!run_->error_replies.contains(id)) run_->replies.emplace(id, value);
     }
     for (const auto& [id, error] : answer.error_replies) {
       if (!run_->replies.contains(id)) run_->error_replies.emplace(id, error);
-    }
-    for (const testing::LogLine& line : taken.log) {
-      run_->log.push_back(line);
-      if (line.fields.find(sdk_warning_field) != std::string::npos)
-        run_->warnings.push_back(line.message);
     }
     for (const std::size_t number : answer.lost_to_timer) {
       const Body& loser = *body.operations.at(number);
@@ -415,7 +495,7 @@ class WorkflowPlay final {
     }
   }
 
-  void add_operation(Body& parent, const AskedOperation& asked) {
+  Body& add_operation(Body& parent, const AskedOperation& asked) {
     Body& body = bodies_.emplace_back();
     body.asked = asked;
     body.name = parent.prefix() + asked.name;
@@ -429,6 +509,7 @@ class WorkflowPlay final {
     parent.operations.push_back(&body);
     parent.turn.workflow.history.operations.push_back({asked.name, asked.digest});
     fail_if_renamed(body);
+    return body;
   }
 
   /// An id that is made from an idempotency key differs in each run, so its place counts.
@@ -478,9 +559,10 @@ class WorkflowPlay final {
     run_->operations[body.row].state = result.state;
     Body& parent = *body.parent;
     if (parent.stage != Stage::running) return;
-    for (const Body* other : parent.operations) parent.is_ordered &= other->stage == Stage::settled;
     parent.has_doubtful_operation |= result.state == "in_doubt";
     parent.settled.push_back(&body);
+    if (parent.asked.map) return advance_map(parent);
+    for (const Body* other : parent.operations) parent.is_ordered &= other->stage == Stage::settled;
     if (body.ending.output) parent.results_bytes += body.ending.output->size();
     check_history_size(parent.results_bytes, parent.turn.step_type);
     result.operation = body.path.back();
@@ -521,6 +603,7 @@ class WorkflowPlay final {
   void roll_back(Body& body) {
     if (std::exchange(body.is_rolled_back, true)) return;
     cancel_open(body);
+    if (body.is_waiting) run_cleanup(body);
     for (auto one = body.settled.rbegin(); one != body.settled.rend(); ++one) {
       if (!(*one)->is_committed) roll_back(**one);
     }
@@ -568,6 +651,9 @@ class WorkflowPlay final {
   testing::WorkflowRun* run_;
   testing::Time now_;
   std::deque<Body> bodies_;  // The first one is the root.
+  std::vector<Body*> waits_;
+  std::string cancel_during_;  // It is empty in a play that runs aside.
+  bool is_cancel_due_ = false;
   std::multimap<Due, std::function<void()>> agenda_;
 };
 

@@ -69,6 +69,17 @@ class WorkflowRehearsal {
     script_.stop_at = start + after;
     return *this;
   }
+  /// Cancels the job this long after its start. The function's clean-up runs, then the
+  /// compensations and the deferred steps, and the run ends with the outcome `cancelled`.
+  WorkflowRehearsal& cancel(std::chrono::milliseconds after) {
+    script_.cancel_at = start + after;
+    return *this;
+  }
+  /// Cancels the job while the operation with this name, such as "shop.ship#1", is open.
+  WorkflowRehearsal& cancel_during(std::string operation) {
+    script_.cancel_during = std::move(operation);
+    return *this;
+  }
   /// Runs the function as the instance of this name. The kit starts no successor.
   WorkflowRehearsal& instance(std::string name) {
     script_.instance = std::move(name);

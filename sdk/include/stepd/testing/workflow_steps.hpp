@@ -32,13 +32,14 @@ struct BundledArguments {
   std::vector<std::string> keys{};
   std::size_t limit = 1;
   std::chrono::milliseconds linger{};
+  std::vector<JsonText> items{};
 
   [[nodiscard]] bool awaits(const std::string& event_key) const {
     return keys.empty() ? key == event_key : std::count(keys.begin(), keys.end(), event_key) != 0;
   }
 };
 BOOST_DESCRIBE_STRUCT(BundledArguments, (),
-                      (time, key, timeout, on_timeout, id, keys, limit, linger))
+                      (time, key, timeout, on_timeout, id, keys, limit, linger, items))
 
 struct StepStub {
   std::function<std::string(const JsonText& arguments)> execute;
@@ -66,6 +67,8 @@ struct WorkflowScript {
   std::vector<std::string> undisturbed_names{};  // The failing operation was chosen from these.
   std::size_t continue_after = 500;
   std::optional<testing::Time> stop_at{};
+  std::optional<testing::Time> cancel_at{};
+  std::string cancel_during{};  // This is the name of an operation.
 
   [[nodiscard]] const stepd_step* find(std::string_view type) const {
     for (std::uint32_t index = 0; index < plugin->step_count; ++index) {

@@ -45,6 +45,11 @@ struct AskedRetry {
 };
 BOOST_DESCRIBE_STRUCT(AskedRetry, (), (attempts_max, initial, max, multiplier))
 
+struct AskedMap {
+  std::size_t parallel = 0;
+};
+BOOST_DESCRIBE_STRUCT(AskedMap, (), (parallel))
+
 /// An operation, or its compensation, as the function asks for it.
 struct AskedOperation {
   std::string name{};
@@ -57,12 +62,13 @@ struct AskedOperation {
   std::optional<JsonText> compensate{};
   std::optional<std::chrono::milliseconds> within{};
   bool in_race = false;
+  std::optional<AskedMap> map{};
 
   [[nodiscard]] const std::string& type() const { return step.empty() ? workflow : step; }
 };
 BOOST_DESCRIBE_STRUCT(AskedOperation, (),
                       (name, digest, step, workflow, args, secrets, retry, compensate, within,
-                       in_race))
+                       in_race, map))
 
 struct TurnAnswer {
   std::vector<AskedOperation> start{};
@@ -80,10 +86,11 @@ struct TurnAnswer {
   std::size_t operations = 0;
   boost::json::object error_replies{};
   std::optional<std::size_t> commit{};
+  std::vector<std::string> skipped{};
 };
 BOOST_DESCRIBE_STRUCT(TurnAnswer, (),
                       (start, discard, patches, missed_patches, lost_to_timer, more, memo, values,
-                       defer, unread, read, replies, operations, error_replies, commit))
+                       defer, unread, read, replies, operations, error_replies, commit, skipped))
 
 inline void print_kit_warning(const std::string& warning) {
   std::fprintf(stderr, "stepd: warning: %s\n", warning.c_str());

@@ -8,14 +8,17 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <exception>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <source_location>
 #include <stepd/context.hpp>
 #include <stepd/event.hpp>
 #include <stepd/message.hpp>
 #include <stepd/step.hpp>
 #include <stepd/step_definition.hpp>
+#include <stepd/thrown.hpp>
 #include <stepd/workflow/digest.hpp>
 #include <stepd/workflow/multi_wait.hpp>
 #include <stepd/workflow/operation.hpp>
@@ -64,6 +67,8 @@ template <auto Function>
 using StepArguments = typename FunctionStep<Function>::Arguments;
 template <auto Function>
 using WorkflowArguments = typename WorkflowStep<Function>::Arguments;
+template <auto Function>
+using ClassOf = typename ClassOfFunction<Function, decltype(Function)>::Type;
 template <class T>
 concept NoStepClass = !StepClass<T>;
 
@@ -83,8 +88,9 @@ BOOST_DESCRIBE_STRUCT(WakeTime, (), (time))
 /// operation has settled, so it may depend only on its arguments and on what the flow returns.
 ///
 /// A method that waits returns the recorded result, or throws StepFailed or StepInDoubt. If there
-/// is no result yet, it throws Suspended. Only the function's own thread may call the flow, and a
-/// destructor must not start or wait for an operation.
+/// is no result yet, it throws Suspended, and if the job rolls back, FlowCancelled. Only the
+/// function's own thread may call the flow. A destructor starts and waits only in `run` or
+/// `cleanup`.
 class Flow {
  public:
   /// The SDK makes one for each call of the function.
@@ -93,27 +99,32 @@ class Flow {
   Flow(const Flow&) = delete;
   Flow& operator=(const Flow&) = delete;
 
-  /// Runs a step class that this plugin registers: `flow.run<Charge>({.order = 42})`.
+  /// Runs a step class that this plugin registers: `flow.run<Charge>({.order = 42})`. In a
+  /// destructor it behaves as if it stood in `cleanup`, and its output must not be used.
   template <detail::StepClass S>
   typename S::Output run(const typename S::Arguments& arguments = {},
-                         const OperationOptions& options = {}) {
-    return start<S>(arguments, options).get();
+                         const OperationOptions& options = {},
+                         const std::source_location& caller = std::source_location::current()) {
+    return run_from(caller, [&] { return start<S>(arguments, options).get(); });
   }
   /// Runs a step function that this plugin registers.
   template <auto Function>
   auto run(const detail::StepArguments<Function>& arguments = {},
-           const OperationOptions& options = {}) {
-    return start<Function>(arguments, options).get();
+           const OperationOptions& options = {},
+           const std::source_location& caller = std::source_location::current()) {
+    return run<detail::FunctionStep<Function>>(arguments, options, caller);
   }
   /// Runs any step type: `flow.run<Reply>("http.request", {{"url", url}})`. The arguments are a
   /// JSON object or a described struct.
   template <detail::NoStepClass Output = boost::json::value, class Arguments = boost::json::object>
   Output run(std::string_view type, const Arguments& arguments = {},
-             const OperationOptions& options = {}) {
-    return start<Output>(type, arguments, options).get();
+             const OperationOptions& options = {},
+             const std::source_location& caller = std::source_location::current()) {
+    return run_from(caller, [&] { return start<Output>(type, arguments, options).get(); });
   }
 
-  /// Like run, but returns at once. The step starts when the function next waits.
+  /// Like run, but returns at once. The step starts when the function next waits. A function that
+  /// returns first waits for each step that it has neither awaited nor cancelled.
   template <detail::StepClass S>
   [[nodiscard]] Operation<typename S::Output> start(const typename S::Arguments& arguments = {},
                                                     const OperationOptions& options = {}) {
@@ -157,6 +168,74 @@ class Flow {
                                                  const Arguments& arguments = {},
                                                  const OperationOptions& options = {}) {
     return {*replay_, add(Target::workflow, name, arguments, options), &detail::output_in<Output>};
+  }
+
+  /// Runs a step class of this plugin for each of at most 100,000 items, as one operation:
+  /// `flow.map<Ship>(orders, {.parallel = 20})`. The first failure undoes the others and is thrown.
+  template <detail::StepClass S>
+  auto map(const std::vector<typename S::Arguments>& items, const MapOptions& options = {}) {
+    return start_map<S>(items, options).get();
+  }
+  /// Maps a step function or a workflow function of this plugin.
+  template <auto Function>
+  auto map(const std::vector<typename detail::ClassOf<Function>::Arguments>& items,
+           const MapOptions& options = {}) {
+    return start_map<Function>(items, options).get();
+  }
+  /// Maps any step type. An item is a JSON object or a described struct.
+  template <detail::NoStepClass Output = boost::json::value, class Item = boost::json::object>
+  auto map(std::string_view type, const std::vector<Item>& items, const MapOptions& options = {}) {
+    return start_map<Output>(type, items, options).get();
+  }
+  /// Maps a stored workflow or any workflow function by name.
+  template <class Output = boost::json::value, class Item = boost::json::object>
+  auto map_workflow(std::string_view name, const std::vector<Item>& items,
+                    const MapOptions& options = {}) {
+    return start_map_workflow<Output>(name, items, options).get();
+  }
+  /// Starts a map of a step class.
+  template <detail::StepClass S>
+  [[nodiscard]] Operation<MapOutput<typename S::Output>> start_map(
+      const std::vector<typename S::Arguments>& items, const MapOptions& options = {}) {
+    return {*replay_, add_map(Target::step, type_of<S>(), items, options),
+            &detail::output_in<MapOutput<typename S::Output>, true>};
+  }
+  /// Starts a map of a step function or a workflow function.
+  template <auto Function>
+  [[nodiscard]] auto start_map(
+      const std::vector<typename detail::ClassOf<Function>::Arguments>& items,
+      const MapOptions& options = {}) {
+    return start_map<detail::ClassOf<Function>>(items, options);
+  }
+  /// Starts a map of any step type.
+  template <detail::NoStepClass Output = boost::json::value, class Item = boost::json::object>
+  [[nodiscard]] Operation<MapOutput<Output>> start_map(std::string_view type,
+                                                       const std::vector<Item>& items,
+                                                       const MapOptions& options = {}) {
+    return {*replay_, add_map(Target::step, type, items, options),
+            &detail::output_in<MapOutput<Output>>};
+  }
+  /// Starts a map of a workflow by name.
+  template <class Output = boost::json::value, class Item = boost::json::object>
+  [[nodiscard]] Operation<MapOutput<Output>> start_map_workflow(std::string_view name,
+                                                                const std::vector<Item>& items,
+                                                                const MapOptions& options = {}) {
+    return {*replay_, add_map(Target::workflow, name, items, options),
+            &detail::output_in<MapOutput<Output>>};
+  }
+
+  /// Runs `callback` in a destructor, or in code that one calls. Its steps run after a cancel too.
+  /// Nothing is thrown: a permanent error that leaves the callback fails the function at its end.
+  /// If the callback has to wait, it is left, and runs to its end in a later replay.
+  template <class Callback>
+  void cleanup(const Callback& callback) noexcept {
+    if (replay_->has_stopped()) return;
+    const detail::Cancellation::Scope scope(replay_->cancellation());
+    try {
+      callback();
+    } catch (...) {
+      keep_error_of_cleanup();
+    }
   }
 
   /// Waits without holding a thread. A negative duration counts as zero.
@@ -402,6 +481,18 @@ class Flow {
     return {winner, operations[winner].output()};
   }
 
+  /// Waits until one of the operations is over, and returns the index of the one that was first.
+  /// It cancels nothing, reads no event and throws no failure: call `get()` for the result.
+  template <class... Outputs>
+  [[nodiscard]] std::size_t next(const Operation<Outputs>&... operations) {
+    return index_of_next({operations.number_...});
+  }
+  /// The same for a list, which must not be empty.
+  template <class Output>
+  [[nodiscard]] std::size_t next(const std::vector<Operation<Output>>& operations) {
+    return index_of_next(numbers_of(operations));
+  }
+
   /// Makes the option `compensate` from a step class of this plugin. Its own options may be
   /// `retry`, `timeout` and `heartbeat`.
   template <detail::StepClass S>
@@ -511,6 +602,68 @@ class Flow {
     return requests_.start(target, type, detail::any_arguments(arguments), options);
   }
 
+  template <class Item>
+  [[nodiscard]] std::size_t add_map(Target target, std::string_view type,
+                                    const std::vector<Item>& items, const MapOptions& options) {
+    constexpr std::size_t items_max = 100'000;
+    if (items.size() > items_max) {
+      replay_->fail("bad_operation", "the map of " + std::string(type) + " has " +
+                                         std::to_string(items.size()) +
+                                         " items; divide them into maps of at most 100000");
+    }
+    return requests_.start(target, type, detail::any_arguments("items", items, {}),
+                           {.id = options.id,
+                            .retry = options.retry,
+                            .timeout = options.timeout,
+                            .heartbeat = options.heartbeat,
+                            .within = options.within,
+                            .runs_on = options.runs_on},
+                           options.parallel);
+  }
+
+  template <class Run, class Output = std::invoke_result_t<Run>>
+  Output run_from(const std::source_location& caller, const Run& run) {
+    if constexpr (std::is_default_constructible_v<Valued<Output>>) {
+      if (replay_->cancellation().is_in_destructor(caller)) {
+        if constexpr (std::is_void_v<Output>) {
+          return cleanup(run);
+        } else {
+          Output output{};
+          cleanup([&] { output = run(); });
+          return output;
+        }
+      }
+    }
+    return run();
+  }
+
+  /// Call it in a catch block. A bug stops the turn at once, so that nothing runs after it.
+  void keep_error_of_cleanup() noexcept {
+    const auto keep = [this] {
+      if (!cleanup_error_) cleanup_error_ = std::current_exception();
+    };
+    if (replay_->has_stopped()) return;
+    try {
+      throw;
+    } catch (const Cancelled&) {
+      return;  // The function's next operation raises it again.
+    } catch (const Suspended&) {
+      return;  // The callback has continued as new.
+    } catch (const StepFailed&) {
+      keep();
+    } catch (const StepInDoubt&) {
+      keep();
+    } catch (const Refused&) {
+      keep();
+    } catch (const Failed&) {
+      keep();
+    } catch (const std::exception& error) {
+      replay_->stop({"exception", detail::thrown_type() + ": " + error.what()});
+    } catch (...) {
+      replay_->stop({"exception", detail::thrown_type() + " has left flow.cleanup"});
+    }
+  }
+
   template <class T>
   [[nodiscard]] std::size_t add_wait(const boost::json::object& arguments,
                                      const OperationOptions& options) {
@@ -540,7 +693,7 @@ class Flow {
                                    const OperationOptions& options) {
     using Output = detail::CreatedId;
     const std::size_t number = requests_.start(Target::step, type, arguments, options);
-    return Operation<Output>(*replay_, number, &detail::output_in<Output>).get().id;
+    return Operation<Output>(*replay_, number, &detail::output_in<Output, true>).get().id;
   }
 
   [[nodiscard]] boost::json::object escaped(const boost::json::object& job) try {
@@ -549,7 +702,21 @@ class Flow {
     replay_->fail("bad_operation", std::string("flow.submit cannot send its job: ") + error.what());
   }
 
-  void wait_for_all(const std::vector<std::size_t>& numbers) {
+  void renew(std::vector<std::size_t>& numbers) {
+    for (std::size_t& number : numbers) number = replay_->renewed(number);
+  }
+
+  [[nodiscard]] std::size_t index_of_next(std::vector<std::size_t> numbers) {
+    if (numbers.empty()) {
+      replay_->fail("bad_operation", "next() has an empty list; give it at least one operation");
+    }
+    renew(numbers);
+    return static_cast<std::size_t>(std::ranges::find(numbers, replay_->wait_for_next(numbers)) -
+                                    numbers.begin());
+  }
+
+  void wait_for_all(std::vector<std::size_t> numbers) {
+    renew(numbers);
     if (!numbers.empty()) detail::require_success(*replay_, replay_->wait(numbers, false));
   }
 
@@ -558,14 +725,15 @@ class Flow {
     if (numbers.empty()) {
       replay_->fail("bad_operation", "first() has an empty list; give it at least one operation");
     }
+    renew(numbers);
     for (const std::size_t number : numbers) replay_->enter_race(number);
     std::size_t winner = 0;
     while (true) {
       winner = replay_->wait(numbers, true);
       detail::require_success(*replay_, winner);
-      const std::size_t next = replay_->replacement_of(winner);
-      if (next == winner) break;
-      std::replace(numbers.begin(), numbers.end(), winner, next);
+      const std::size_t replacement = replay_->replacement_of(winner);
+      if (replacement == winner) break;
+      std::replace(numbers.begin(), numbers.end(), winner, replacement);
     }
     replay_->discard_losers(numbers, winner);
     return static_cast<std::size_t>(std::find(numbers.begin(), numbers.end(), winner) -
@@ -582,6 +750,7 @@ class Flow {
   Context* context_;
   detail::Replay* replay_;
   detail::FlowRequests requests_;
+  std::exception_ptr cleanup_error_;
 };
 
 }  // namespace stepd

@@ -3,13 +3,18 @@
 #include <algorithm>
 #include <boost/mp11/algorithm.hpp>
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <set>
 #include <stepd/json_writer.hpp>
+#include <stepd/workflow/digest.hpp>
 #include <stepd/workflow/turn.hpp>
 #include <string>
+#include <tuple>
 #include <type_traits>
+#include <typeindex>
+#include <typeinfo>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -17,7 +22,8 @@
 /// Records what the SDK itself hands to a function, so that a deploy cannot change it unnoticed.
 namespace stepd::detail {
 
-/// The protocol's `memo`: the defaults that were filled in, and the count of random draws.
+/// The protocol's `memo`: the defaults that were filled in, the fields of the structs that have
+/// read other steps' results and events, and the count of random draws.
 class Memo final {
  public:
   explicit Memo(const JsonFields& recorded) : recorded_(&recorded) {
@@ -59,9 +65,26 @@ class Memo final {
     changed_.insert(field);
   }
 
+  [[nodiscard]] bool is_first_read(std::type_index type) { return read_.insert(type).second; }
+
+  /// Records a struct's fields, and returns those that it had in the last recorded turn.
+  template <DescribedStruct T>
+  [[nodiscard]] const std::set<std::string>& former_fields() {
+    const auto [former, is_first] = former_fields_.try_emplace(typeid(T));
+    if (!is_first) return former->second;
+    const std::string field = "fields/" + hex_of(hash_of(typeid(T).name()));
+    if (const auto known = recorded_->find(field); known != recorded_->end()) {
+      former->second = read_leniently<std::set<std::string>>(known->second.text());
+    }
+    std::set<std::string> names;
+    boost::mp11::mp_for_each<Members<T>>([&](auto member) { names.insert(member.name); });
+    if (names != former->second) new_fields_.emplace(field, JsonText(json_text_of(names)));
+    return former->second;
+  }
+
   /// Returns the fields that the host has to merge into its record.
   [[nodiscard]] JsonFields changes(const Draws& drawn) const {
-    JsonFields fields;
+    JsonFields fields = new_fields_;
     for (const std::string& field : changed_) {
       fields.emplace(field, JsonText(json_text_of(defaults_.at(field))));
     }
@@ -75,6 +98,9 @@ class Memo final {
   const JsonFields* recorded_;
   std::map<std::string, JsonFields> defaults_;
   std::set<std::string> changed_;
+  std::set<std::type_index> read_;
+  std::map<std::type_index, std::set<std::string>> former_fields_;
+  JsonFields new_fields_;
   std::size_t bytes_ = 0;
   Draws draws_;
   std::optional<std::size_t> long_from_;  // Flow::should_continue is true from this result on.
@@ -116,14 +142,28 @@ struct IsOnlyRead : std::bool_constant<Converted<T> && !HasConversion<T> && !Has
 /// Gives the fields that a JSON document lacks the values that they had when it was first read.
 class AbsentFields final {
  public:
-  AbsentFields(Memo& memo, std::string field) : memo_(&memo), field_(std::move(field)) {}
+  /// What a field of the document is that its struct does not know. A struct that reads an event,
+  /// or the result of a step by name, may select among the fields.
+  enum class Unknown : std::uint8_t { is_former, may_be_foreign };
+
+  AbsentFields(Memo& memo, std::string field, Unknown unknown = Unknown::is_former)
+      : memo_(&memo), field_(std::move(field)), unknown_(unknown) {}
 
   /// `value` has been read from `json`. Throws BadValue if a recorded value does not fit.
   template <class T>
   void restore([[maybe_unused]] T& value, [[maybe_unused]] const JsonView& json,
                [[maybe_unused]] const ValuePath& path) {
-    if constexpr (Converted<T> || !has_part<IsStruct, T>()) {
+    if constexpr (!has_part<IsStruct, T>()) {
       return;
+    } else if constexpr (Converted<T>) {
+      inspect<ConvertedTo<T>>(json, path);
+    } else if constexpr (is_set<T>) {
+      inspect<std::vector<typename T::value_type>>(json, path);
+    } else if constexpr (is_tuple<T>) {
+      std::vector<JsonView> given;
+      json.each_element([&](const JsonView& one) { given.push_back(one); });
+      boost::mp11::mp_for_each<boost::mp11::mp_iota_c<std::tuple_size_v<T>>>(
+          [&](auto at) { this->restore(std::get<at>(value), given[at], ValuePath(path, at())); });
     } else if constexpr (is_optional<T>) {
       if (value) restore(*value, json, path);
     } else if constexpr (is_variant<T>) {
@@ -145,12 +185,20 @@ class AbsentFields final {
     }
   }
 
-  /// Describes a struct that both lacked a field and had an unknown one. Is empty if none did.
+  /// Describes a struct that both lacked a new field and had a former one. Is empty if none did.
   [[nodiscard]] const std::string& renaming() const { return renaming_; }
 
  private:
+  /// Looks for a renaming in a value that cannot be changed in place.
+  template <class T>
+  void inspect(const JsonView& json, const ValuePath& path) {
+    auto copy = read_leniently<T>(json.text());
+    restore(copy, json, path);
+  }
+
   template <class T>
   void restore_struct(T& value, const JsonView& json, const ValuePath& path) {
+    const auto* former = unknown_ == Unknown::is_former ? nullptr : &memo_->former_fields<T>();
     auto given = fields_in(json);
     std::string absent;
     boost::mp11::mp_for_each<Members<T>>([&](auto member) {
@@ -159,14 +207,18 @@ class AbsentFields final {
         this->restore(value.*member.pointer, found.mapped(), here);
         return;
       }
-      absent = here.pointer();
-      if (const JsonText* recorded = memo_->find(field_, absent)) {
+      const std::string pointer = here.pointer();
+      if (former == nullptr || !former->contains(member.name)) absent = pointer;
+      if (const JsonText* recorded = memo_->find(field_, pointer)) {
         JsonReader(rules_of_own_record)
             .read(JsonView(recorded->text()), value.*member.pointer, here);
       } else if constexpr (!has_part<IsOnlyRead, ValueOf<decltype(member)>>()) {
-        this->keep(absent, value.*member.pointer);
+        this->keep(pointer, value.*member.pointer);
       }
     });
+    if (former != nullptr) {
+      std::erase_if(given, [&](const auto& field) { return !former->contains(field.first); });
+    }
     if (absent.empty() || given.empty()) return;
     renaming_ = "has " + ValuePath(path, given.begin()->first).pointer() + " and lacks " + absent;
   }
@@ -182,6 +234,7 @@ class AbsentFields final {
 
   Memo* memo_;
   std::string field_;
+  Unknown unknown_;
   std::string renaming_;
 };
 

@@ -13,6 +13,8 @@
 #include <stepd/workflow/turn.hpp>
 #include <string>
 #include <type_traits>
+#include <typeinfo>
+#include <vector>
 
 namespace stepd {
 namespace detail {
@@ -62,6 +64,21 @@ struct OperationOptions {
   std::string runs_on{};  // Only workers with this label run the operation and its compensation.
 };
 
+/// The options of Flow::map. The others than `parallel` mean what they do in OperationOptions.
+struct MapOptions {
+  std::size_t parallel = 10;              // So many items run at a time, from 1 to 1000.
+  std::string id{};                       // Replaces the name "map TYPE#COUNT".
+  RetryPolicy retry{};                    // How each item's step is retried.
+  std::chrono::milliseconds timeout{};    // The limit for one call of an item's step.
+  std::chrono::milliseconds heartbeat{};  // A call that is silent for longer times out.
+  std::optional<std::chrono::milliseconds> within{};  // Bounds the whole map.
+  std::string runs_on{};                              // Only workers with this label run the items.
+};
+
+/// What Flow::map returns: the outputs in the order of the items, or void for steps without one.
+template <class Output>
+using MapOutput = std::conditional_t<std::is_void_v<Output>, void, std::vector<Valued<Output>>>;
+
 /// The options of Flow::publish. Empty fields are not set.
 struct FlowPublishOptions {
   std::string id{};            // Messages with the same id are published once.
@@ -97,10 +114,15 @@ template <class T>
 [[nodiscard]] T read_result([[maybe_unused]] Replay& replay, [[maybe_unused]] std::size_t number,
                             const JsonText& json, [[maybe_unused]] bool is_whole) {
   T value = JsonReader(rules_of_earlier_output).from_text<T>(json.text());
-  if constexpr (has_part<IsOptional, T>()) {
-    AbsentFields absent(replay.memo(), "defaults/" + std::to_string(number));
+  if constexpr (has_part<IsStruct, T>()) {
+    if (!has_part<IsOptional, T>() && (is_whole || !replay.memo().is_first_read(typeid(T)))) {
+      return value;
+    }
+    AbsentFields absent(
+        replay.memo(), "defaults/" + std::to_string(number),
+        is_whole ? AbsentFields::Unknown::is_former : AbsentFields::Unknown::may_be_foreign);
     absent.restore(value, JsonView(json.text()), {});
-    if (is_whole && !absent.renaming().empty()) {
+    if (!absent.renaming().empty()) {
       replay.changed("has renamed a field in the result of " + replay.name_of(number) +
                      ", whose record " + absent.renaming());
     }
@@ -169,7 +191,7 @@ class Operation {
       : replay_(&replay), number_(number), read_(read) {}
 
   [[nodiscard]] Valued<Output> output() const {
-    std::size_t number = number_;
+    std::size_t number = replay_->latest(number_);
     for (std::size_t next = 0; (next = replay_->replacement_of(number)) != number; number = next) {
       detail::require_success(*replay_, replay_->wait_for_one(next));
     }

@@ -7,8 +7,10 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <stepd/json_writer.hpp>
 #include <stepd/outcome.hpp>
+#include <stepd/workflow/cancellation.hpp>
 #include <stepd/workflow/changed_arguments.hpp>
 #include <stepd/workflow/memo.hpp>
 #include <stepd/workflow/new_operations.hpp>
@@ -23,7 +25,8 @@ namespace stepd::detail {
 /// Runs one turn of a workflow function. Whenever the function waits, it takes the results one at a
 /// time: first those of the history, which the function must fit, and then the new ones. When none
 /// is left, or at a fault, the turn stops and Suspended is thrown. Nothing changes after that, so a
-/// function that swallows the exception cannot alter its answer.
+/// function that swallows the exception cannot alter its answer. A cancel takes its place among
+/// the results, and is raised by the wait that comes to it.
 ///
 /// Recorded operations are identified by the host's numbers, and new ones are numbered after them.
 /// Only the function's thread may call this class.
@@ -70,11 +73,19 @@ class Replay final {
     }
     operations_[number].is_started = true;
     operations_[number].kind = kind;
-    operations_[number].results_before = taken_;
     // The host parks the step when the answer counts an operation beyond the bound.
-    if (!known && operations_.size() > operations_max) suspend();
+    if (!known && operations_.size() - dropped_ > operations_max) suspend();
     return number;
   }
+
+  /// Throws unless the function may start an operation here. `name` is its id or its type.
+  void require_start(OperationKind kind, std::string_view name) {
+    require_running();
+    if (!cancellation_.has_begun()) return;
+    if (kind != OperationKind::work) cancellation_.raise();
+    if (!cancellation_.allows_step()) cancellation_.skip(name);
+  }
+  [[nodiscard]] Cancellation& cancellation() { return cancellation_; }
 
   /// Returns the recorded digest, or null for a new operation.
   [[nodiscard]] const std::string* digest_of(std::size_t number) const {
@@ -110,9 +121,26 @@ class Replay final {
 
   /// Waits until the operation has a result, and returns its number.
   [[nodiscard]] std::size_t wait_for_one(std::size_t number) {
+    number = renewed(number);
     note_awaited(number);
+    discard_lost_waits({&number, 1});
+    require_unstopped({&number, 1});
     while (operations_[number].result == nullptr) take_result();
     note_read(number);
+    return number;
+  }
+
+  /// Returns the number under which the function can wait for the operation. A lost wait that was
+  /// discarded starts again.
+  [[nodiscard]] std::size_t renewed(std::size_t number) {
+    number = latest(number);
+    if (!operations_[number].is_lost) return number;
+    require_start(OperationKind::event, {});
+    return renewals_[number] =
+               wait_again(number, "wait.event#again-" + std::to_string(renewals_.size() + 1), "");
+  }
+  [[nodiscard]] std::size_t latest(std::size_t number) const {
+    while (renewals_.contains(number)) number = renewals_.at(number);
     return number;
   }
 
@@ -127,17 +155,12 @@ class Replay final {
     if (known && operations_[*known].is_started) return *known;
     if (!known && (!is_live() || has_timed_out(number) || !is_set_aside(number))) return number;
     note_read(number);
-    const std::size_t next = start(name, OperationKind::event, [&] {
-      return R"({"name":")" + name + R"(","digest":"0","replaces":)" + std::to_string(number) +
-             ',' + wait->second.fields + '}';
-    });
-    event_waits_[next] = wait->second;
-    return next;
+    return wait_again(number, name, "\"replaces\":" + std::to_string(number) + ',');
   }
 
   /// Tells the host that a new multi-wait competes in `first`.
   void enter_race(std::size_t number) {
-    if (operations_[number].kind != OperationKind::event || event_waits_.contains(number)) return;
+    if (operations_[number].kind != OperationKind::event || !event_waits_[number].is_multi) return;
     if (number >= recorded_count()) new_.add_field(number, R"("in_race":true,)");
   }
 
@@ -158,7 +181,9 @@ class Replay final {
       note_awaited(number);
       if (operations_[number].result) position = std::min(position, operations_[number].position);
     }
+    discard_lost_waits(numbers);
     for (std::set<std::size_t> open(numbers.begin(), numbers.end());; ++position) {
+      if (position == settled_.size()) require_unstopped(numbers);
       while (position == settled_.size()) take_result();
       const std::size_t number = settled_[position];
       if (open.erase(number) == 0) continue;
@@ -166,9 +191,50 @@ class Replay final {
     }
   }
 
+  /// Waits until one of the operations has a result, and returns the first in settling order. They
+  /// do not count as awaited, so the waits among them are lost afterwards.
+  [[nodiscard]] std::size_t wait_for_next(const std::vector<std::size_t>& numbers) {
+    std::size_t position = settled_.size();
+    for (const std::size_t number : numbers) {
+      require_undiscarded(number);
+      if (operations_[number].result) position = std::min(position, operations_[number].position);
+    }
+    discard_lost_waits(numbers);
+    for (const std::size_t number : numbers) {
+      if (operations_[number].kind != OperationKind::event) continue;
+      for (const std::string& key : event_waits_[number].keys) raced_waits_[key].insert(number);
+    }
+    if (position == settled_.size()) require_unstopped(numbers);
+    for (;; ++position) {
+      while (position == settled_.size()) take_result();
+      if (std::ranges::count(numbers, settled_[position]) != 0) return settled_[position];
+    }
+  }
+
+  /// Call it when the function has ended without an error. It waits for the steps that the code
+  /// has never awaited or cancelled, and after a cancel for the whole clean-up. Returns a failed
+  /// one of the former, if there is one.
+  [[nodiscard]] std::optional<std::size_t> wait_for_forgotten() {
+    const Cancellation::Scope scope(cancellation_);
+    std::vector<std::size_t> numbers;
+    for (std::size_t number = 0; number < operations_.size(); ++number) {
+      const State& each = operations_[number];
+      if (each.is_started && each.kind == OperationKind::work && !each.is_awaited &&
+          !each.precedes_cancel) {
+        numbers.push_back(number);
+      }
+    }
+    if (!numbers.empty()) {
+      if (const std::size_t last = wait(numbers, false); !result_of(last).succeeded()) return last;
+    }
+    while (cancellation_.has_begun() && !open_numbers().empty()) take_result();
+    return std::nullopt;
+  }
+
   /// Cancels or undoes the operations other than the winner, and waits until they are over.
-  void discard_losers(const std::vector<std::size_t>& numbers, std::size_t winner) {
+  void discard_losers(std::vector<std::size_t> numbers, std::size_t winner) {
     note_read(winner);
+    std::erase_if(numbers, [this](std::size_t each) { return operations_[each].precedes_cancel; });
     for (const std::size_t number : numbers) {
       State& loser = operations_[number];
       if (number == winner || loser.is_over || loser.is_discarded) continue;
@@ -194,7 +260,9 @@ class Replay final {
   /// Discards an operation whose result the function has not had. It never throws Suspended, so a
   /// destructor may call it.
   bool cancel(std::size_t number) {
-    if (!is_running() || !is_pending(number)) return false;
+    number = latest(number);
+    if (!is_running() || operations_[number].precedes_cancel) return false;
+    if (!is_pending(number)) return std::exchange(operations_[number].is_lost, false);
     if (is_in_history_ && number < recorded_count() && !recorded(number).discarded) {
       fault_ = change("cancels " + name_of(number) + ", which the history does not");
       return false;
@@ -242,9 +310,10 @@ class Replay final {
   [[nodiscard]] bool should_continue() {
     return memo_.should_continue(taken_, turn_.should_continue && is_live());
   }
-  /// Stops the turn as if the function had returned these arguments of its successor.
+  /// Leaves the function as if it had returned these arguments of its successor.
   [[noreturn]] void continue_as_new(std::string arguments) {
     require_running();
+    if (cancellation_.has_begun()) cancellation_.raise();
     successor_ = std::move(arguments);
     throw Suspended{};
   }
@@ -263,7 +332,14 @@ class Replay final {
     fault_ = Retry{std::move(code), std::move(message)};
     throw Suspended{};
   }
-  [[nodiscard]] bool is_running() const { return !is_suspended_ && !fault_ && !successor_; }
+  /// Like fail, but for code that must not throw.
+  void stop(Retry fault) { fault_ = std::move(fault); }
+  [[nodiscard]] bool has_stopped() const { return is_suspended_ || fault_; }
+  /// True while Suspended ends the function for good. Only its clean-ups still run.
+  [[nodiscard]] bool is_leaving() const { return successor_ || cancellation_.is_ignored(); }
+  [[nodiscard]] bool is_running() const {
+    return !has_stopped() && (!is_leaving() || cancellation_.is_in_scope());
+  }
   void require_running() const {
     if (!is_running()) throw Suspended{};
   }
@@ -286,17 +362,6 @@ class Replay final {
   [[nodiscard]] bool is_pending(std::size_t number) const {
     return operations_[number].result == nullptr && !operations_[number].is_discarded;
   }
-  [[nodiscard]] bool precedes_latest_result(std::size_t number) const {
-    return operations_[number].results_before < taken_;
-  }
-  /// Returns the failed operations that the function has never waited for.
-  [[nodiscard]] std::vector<std::size_t> unseen_failures() const {
-    std::vector<std::size_t> numbers;
-    for (const std::size_t number : settled_) {
-      if (!operations_[number].is_awaited && operations_[number].is_over) numbers.push_back(number);
-    }
-    return numbers;
-  }
   [[nodiscard]] const std::string& name_of(std::size_t number) const {
     return operations_[number].name;
   }
@@ -308,7 +373,8 @@ class Replay final {
   [[nodiscard]] std::vector<std::string> new_names() const {
     std::vector<std::string> names;
     for (auto number = recorded_count(); number < operations_.size(); ++number) {
-      if (!operations_[number].is_discarded) names.push_back(name_of(number));
+      const State& operation = operations_[number];
+      if (!operation.is_discarded && !operation.precedes_cancel) names.push_back(name_of(number));
     }
     return names;
   }
@@ -332,9 +398,10 @@ class Replay final {
     answer += ']';
     append_field(answer, "discard", json_text_of(discards));
     append_field(answer, "patches", json_text_of(turn_.patches));
+    append_field(answer, "cleans_up", "true");
     if (sent < new_.started().size()) append_field(answer, "more", "true");
     if (operations_.size() > open_max) {
-      append_field(answer, "operations", std::to_string(operations_.size()));
+      append_field(answer, "operations", std::to_string(operations_.size() - dropped_));
     }
     return answer;
   }
@@ -345,6 +412,7 @@ class Replay final {
     if (!open.empty()) append_field(answer, "discard", json_text_of(open));
     std::erase_if(open, [this](std::size_t number) { return !operations_[number].is_discarded; });
     if (!open.empty()) append_field(answer, "cancelled", json_text_of(open));
+    if (successor_) append_field(answer, "continue", "true");
     return answer;
   }
   /// Adds what belongs into the answer whether the function waits, returns or fails.
@@ -370,7 +438,8 @@ class Replay final {
     if (!lost_to_timer_.empty())
       append_field(answer, "lost_to_timer", json_text_of(lost_to_timer_));
     if (!turn_.origins.empty()) append_field(answer, "origins", "true");
-    if (successor_) append_field(answer, "continue", "true");
+    if (!cancellation_.skipped().empty())
+      append_field(answer, "skipped", json_text_of(cancellation_.skipped()));
     const JsonFields changes = memo_.changes(is_suspended_ ? drawn_ : memo_.draws());
     if (!changes.empty()) append_field(answer, "memo", json_text_of(changes));
   }
@@ -380,7 +449,7 @@ class Replay final {
     for (std::size_t number = 0; number < operations_.size(); ++number) {
       const State& operation = operations_[number];
       const bool is_open = operation.is_discarded ? !operation.is_over : !operation.result;
-      if (operation.is_started && is_open) numbers.push_back(number);
+      if (operation.is_started && is_open && !operation.precedes_cancel) numbers.push_back(number);
     }
     return numbers;
   }
@@ -392,7 +461,10 @@ class Replay final {
   /// The queue keeps its order, so the same operations are left in it at the end of the history.
   void start_queued() {
     for (; open_ < open_max && new_.has_queued(); ++open_) {
-      const bool was_kept_back = turn_.more && recorded_started_ == recorded_count();
+      const bool was_kept_back =
+          turn_.cancel && !cancellation_.has_begun()
+              ? turn_.cancel->more && recorded_started_ == turn_.cancel->operations
+              : turn_.more && recorded_started_ == recorded_count();
       const std::size_t number = new_.start_next();
       if (is_in_history_ && !was_kept_back) {
         changed("starts " + name_of(number) + " where the history " + next_in_history());
@@ -412,14 +484,49 @@ class Replay final {
     }
   }
 
+  /// A lost wait would take the event of a wait that the function is about to block on. Only
+  /// Flow::next leaves lost waits, so no history is older than this rule.
+  void discard_lost_waits(std::span<const std::size_t> awaited) {
+    if (raced_waits_.empty() || cancellation_.has_begun()) return;
+    const auto is_rival = [&](std::size_t other) {
+      return std::ranges::count(awaited, other) == 0;
+    };
+    for (const std::size_t number : awaited) {
+      if (operations_[number].kind != OperationKind::event || !is_pending(number)) continue;
+      for (const std::string& key : event_waits_[number].keys) {
+        std::erase_if(raced_waits_[key], [&](std::size_t other) {
+          if (!is_rival(other)) return false;
+          if (!operations_[other].is_awaited && (is_pending(other) || is_unread(other))) {
+            operations_[other].is_lost = true;
+            discard(other);
+          }
+          return true;
+        });
+      }
+    }
+  }
+
+  /// Starts a copy of a wait. `field` is empty, or ends in a comma.
+  [[nodiscard]] std::size_t wait_again(std::size_t number, const std::string& name,
+                                       const std::string& field) {
+    require_start(OperationKind::event, {});
+    const EventWait& wait = event_waits_.at(number);
+    const std::size_t next = start(name, OperationKind::event, [&] {
+      return R"({"name":")" + name + R"(","digest":"0",)" + field + wait.fields + '}';
+    });
+    event_waits_[next] = wait;
+    return next;
+  }
+
   struct State {
     std::string name{};
     bool is_started = false;  // The function has reached it in this turn.
     OperationKind kind = OperationKind::work;
-    std::size_t results_before = 0;  // The function had taken so many when it started this one.
     bool is_awaited = false;
     bool is_read = false;
     bool is_discarded = false;
+    bool is_lost = false;                // The SDK has discarded this wait for another one.
+    bool precedes_cancel = false;        // The host has stopped it, unless it has a result.
     bool is_over = false;                // It has had a result other than a success.
     const TurnResult* result = nullptr;  // This is its first result, which `turn_` owns.
     std::size_t position = 0;            // This is the place of that result in `settled_`.
@@ -456,12 +563,24 @@ class Replay final {
   }
 
   void note_awaited(std::size_t number) {
+    require_undiscarded(number);
+    operations_[number].is_awaited = true;
+  }
+
+  void require_undiscarded(std::size_t number) {
     require_running();
     if (operations_[number].is_discarded) {
       fail("bad_operation", "operation " + name_of(number) +
                                 " was cancelled, or lost in first(); start it again to use it");
     }
-    operations_[number].is_awaited = true;
+  }
+
+  /// An operation that the cancel has stopped never gets a result.
+  void require_unstopped(std::span<const std::size_t> numbers) {
+    if (!cancellation_.has_begun()) return;
+    for (const std::size_t number : numbers) {
+      if (operations_[number].precedes_cancel && is_pending(number)) cancellation_.raise();
+    }
   }
 
   /// An added or removed draw shifts all later random values.
@@ -479,6 +598,9 @@ class Replay final {
 
   void take_result() {
     const std::vector<TurnResult>& old = turn_.history.results;
+    if (turn_.cancel && taken_ == turn_.cancel->after && !cancellation_.has_begun()) {
+      take_cancel(*turn_.cancel);
+    }
     if (is_in_history_) require_recorded_draws();
     if (is_in_history_ && taken_ == old.size()) leave_history();
     if (taken_ == old.size() + turn_.results.size()) suspend();
@@ -505,15 +627,40 @@ class Replay final {
     start_queued();
   }
 
-  void leave_history() {
-    if (!unchecked_.empty()) suspend();
+  /// The host has stopped the open operations, and never learns of the new ones.
+  [[noreturn]] void take_cancel(const TurnCancel& cancel) {
+    if (recorded_count() > cancel.operations) {
+      require_recorded_operations(cancel.operations);
+    } else if (is_in_history_) {
+      leave_history();
+    }
+    for (State& operation : operations_) operation.precedes_cancel = operation.is_started;
+    dropped_ = operations_.size() - recorded_count();
+    new_ = {};
+    discards_.clear();
+    open_ = 0;
+    now_ms_ = cancel.at_ms;
+    cancellation_.begin(cancel);
+    cancellation_.raise();
+  }
+
+  /// The function must have started and discarded what the first `count` records say.
+  void require_recorded_operations(std::size_t count) {
     for (std::size_t number = 0; number < recorded_count(); ++number) {
       const State& operation = operations_[number];
-      if (!operation.is_started) changed(waits() + " where the history has " + operation.name);
-      if (operation.is_discarded != recorded(number).discarded) {
+      if (number >= count) {
+        if (operation.is_started) changed("starts " + operation.name + " before its cancel");
+      } else if (!operation.is_started) {
+        changed(waits() + " where the history has " + operation.name);
+      } else if (operation.is_discarded != recorded(number).discarded) {
         changed(waits() + " where the history discards " + operation.name);
       }
     }
+  }
+
+  void leave_history() {
+    if (!unchecked_.empty()) suspend();
+    require_recorded_operations(recorded_count());
     if (refusal_of_changes()) suspend();
     is_in_history_ = false;
   }
@@ -542,13 +689,17 @@ class Replay final {
   std::vector<State> operations_;
   std::map<std::string, std::size_t> numbers_;
   std::map<std::size_t, EventWait> event_waits_;
+  std::map<std::string, std::set<std::size_t>> raced_waits_;  // Flow::next has had these, by key.
+  std::map<std::size_t, std::size_t> renewals_;  // A lost wait has started again as another.
+  Cancellation cancellation_;
   std::map<std::string, bool> patches_;
   std::vector<std::string> missed_patches_;
   std::uint32_t checksum_ = 0;
   std::uint32_t checksum_before_ = 0;
   std::vector<std::size_t> settled_;
   std::size_t recorded_started_ = 0;
-  std::size_t open_ = 0;  // These have started, and have had no result.
+  std::size_t open_ = 0;     // These have started, and have had no result.
+  std::size_t dropped_ = 0;  // The cancel has dropped so many new operations.
   std::size_t taken_ = 0;
   std::int64_t now_ms_;
   std::uint64_t draws_ = 0;

@@ -34,14 +34,14 @@ template <class T>
           [&value](ArgumentFit& fit) { fit.inspect(value, {}); }};
 }
 
-/// The arguments are the field `name` with this value, followed by `others`, which is not empty.
+/// The arguments are the field `name` with this value, followed by `others`.
 template <class T>
 [[nodiscard]] AnyArguments any_arguments(const char* name, const T& value,
                                          const boost::json::object& others) {
   return {[name, &value, &others] {
             std::string json = "{";
             append_field(json, name, json_text(value));
-            return json + ',' + text_of_value(others).substr(1);
+            return json + (others.empty() ? "" : ",") + text_of_value(others).substr(1);
           },
           [name, &value](ArgumentFit& fit) { fit.inspect(value, ValuePath(ValuePath(), name)); }};
 }
@@ -70,10 +70,16 @@ class FlowRequests final {
            "; add it in STEPD_PLUGIN, or run it by its type name");
   }
 
-  /// Starts an operation, or finds it in the history. Returns its number.
+  /// Starts an operation, or finds it in the history. Returns its number. With `parallel`, it is a
+  /// map over the `items` of its arguments.
   [[nodiscard]] std::size_t start(Target target, std::string_view type, const AnyArguments& given,
-                                  const OperationOptions& options) {
-    const std::string name = next_name(counts_, type, options.id);
+                                  const OperationOptions& options,
+                                  std::optional<std::size_t> parallel = {}) {
+    const std::string map_type = parallel ? "map " + std::string(type) : "";
+    const std::string_view title = parallel ? map_type : type;
+    const OperationKind kind = kind_of_operation(title);
+    replay_->require_start(kind, options.id.empty() ? title : options.id);
+    const std::string name = next_name(counts_, title, options.id);
     const OperationArguments arguments = written("operation ", name, given);
     std::string settings = policy_fields(options);
     if (const std::string& fields = options.compensate.fields_; !fields.empty()) {
@@ -88,24 +94,25 @@ class FlowRequests final {
     }
     settings += runs_on_field(options, target == Target::step ? type : "");
     if (type == submit_type) check_submit(name, arguments, settings);
-    const std::string subject = subject_of(target, type);
+    if (parallel) settings += map_field(name, arguments, *parallel);
+    const std::string subject = subject_of(target, title);
     const std::string digest = digest_of(subject, arguments, options.id);
     if (!options.id.empty())
       replay_->add_to_checksum(hash_of(arguments.canonical(), hash_of(name)));
-    const std::size_t number = replay_->start(name, kind_of_operation(type), [&] {
-      return request_of(name, digest, subject + arguments.fields() + settings);
+    const std::size_t number = replay_->start(name, kind, [&] {
+      return request_of(name, digest, subject_of(target, type) + arguments.fields() + settings);
     });
     if (const std::string* recorded = replay_->digest_of(number); recorded && *recorded != digest) {
       if (!options.id.empty()) replay_->refuse_arguments(number);
       const JsonText* const record = replay_->arguments_to_compare(number);
       if (record != nullptr && !fits(subject, given, *record, *recorded)) {
-        replay_->changes().add(name, kind_of_operation(type), {*recorded, JsonView(record->text())},
+        replay_->changes().add(name, kind, {*recorded, JsonView(record->text())},
                                {digest, JsonView(arguments.text())});
       }
     }
-    if (kind_of_operation(type) == OperationKind::event) note_wait(number, arguments);
-    if (type == "wait.event") {
-      replay_->event_wait(number).fields = subject + arguments.fields() + settings;
+    if (kind == OperationKind::event) {
+      replay_->event_wait(number) = {subject + arguments.fields() + settings, keys_in(arguments),
+                                     type == multi_wait_type};
     }
     return number;
   }
@@ -190,7 +197,9 @@ class FlowRequests final {
   }
 
   void commit() {
-    if (!replay_->is_running()) return;
+    if (replay_->is_running()) commit_results();
+  }
+  void commit_results() {
     committed_results_ = replay_->results_taken();
     committed_replies_.merge(replies_);
   }
@@ -200,7 +209,6 @@ class FlowRequests final {
     if (!arguments.starts_with('{')) {
       refuse("the arguments of flow.continue_as_new are no object; pass the function's struct");
     }
-    commit();
     replay_->continue_as_new(std::move(arguments));
   }
 
@@ -309,7 +317,6 @@ class FlowRequests final {
   [[nodiscard]] std::string next_name(Counts& counts, std::string_view type,
                                       const std::string& id) {
     constexpr std::size_t name_bytes_max = 220;
-    replay_->require_running();
     if (id.empty()) return std::string(type) + "#" + std::to_string(++counts[std::string(type)]);
     if (id.size() > name_bytes_max || id.find('#') != std::string::npos ||
         has_control_character(id)) {
@@ -347,6 +354,20 @@ class FlowRequests final {
     return "{\"name\":" + json_text(name) + ",\"digest\":\"" + digest + "\"," + fields + "}";
   }
 
+  [[nodiscard]] std::string map_field(const std::string& name, const OperationArguments& items,
+                                      std::size_t parallel) {
+    constexpr std::size_t parallel_max = 1000;
+    if (parallel == 0 || parallel > parallel_max) {
+      refuse("operation " + name + " has parallel = " + std::to_string(parallel) +
+             "; pass a number from 1 to 1000");
+    }
+    if (items.has_secrets()) {
+      refuse("an item of operation " + name + " contains flow.secret(); map a workflow function " +
+             "that passes the secret to the step");
+    }
+    return R"(,"map":{"parallel":)" + std::to_string(parallel) + '}';
+  }
+
   void check_submit(const std::string& name, const OperationArguments& job,
                     const std::string& settings) {
     constexpr std::size_t bytes_max = 64U << 20U;
@@ -371,26 +392,14 @@ class FlowRequests final {
            JsonText(json).value() == record.value();
   }
 
-  /// The oldest open wait gets an event, although the function has probably forgotten that wait.
-  void note_wait(std::size_t number, const OperationArguments& arguments) {
-    const auto fields = fields_in(JsonView(arguments.text()));
-    const auto field = fields.find(fields.contains("keys") ? "keys" : "key");
-    if (field == fields.end()) return;
-    const std::string key(field->second.text());
-    std::vector<std::size_t>& waits = waits_[key];
-    std::erase_if(waits, [&](std::size_t wait) {
-      return !replay_->is_pending(wait) && !replay_->is_unread(wait);
+  [[nodiscard]] static std::vector<std::string> keys_in(const OperationArguments& wait) {
+    std::vector<std::string> keys;
+    const auto add = [&](const JsonView& key) { keys.emplace_back(key.text()); };
+    JsonView(wait.text()).each_member([&](const std::string& name, const JsonView& value) {
+      if (name == "key") add(value);
+      if (name == "keys" && value.is_array()) value.each_element(add);
     });
-    waits.push_back(number);
-    if (!replay_->precedes_latest_result(waits.front())) return;
-    if (!reported_keys_.insert(key).second || !replay_->is_live()) return;
-    context_->warning(
-        replay_->name_of(number) + " waits for the event " + key + ", but the older " +
-            replay_->name_of(waits.front()) +
-            (replay_->is_unread(waits.front()) ? " holds one that is unread; "
-                                               : " is still open and gets it first; ") +
-            "reuse that wait, or use flow.first, which ends its losers",
-        {{sdk_warning_field, "stale_wait"}});
+    return keys;
   }
 
   Context* context_;
@@ -409,8 +418,6 @@ class FlowRequests final {
   std::optional<std::size_t> committed_results_;
   std::set<std::string> unset_;
   std::size_t values_bytes_ = 0;
-  std::map<std::string, std::vector<std::size_t>> waits_;
-  std::set<std::string> reported_keys_;
 };
 
 }  // namespace stepd::detail

@@ -39,8 +39,6 @@ inline void append_field(std::string& object, std::string_view name, std::string
 inline constexpr std::string_view submit_type = "stepd.submit";
 inline constexpr std::string_view send_type = "stepd.send";
 inline constexpr std::string_view multi_wait_type = "stepd.events";
-/// A log line with this field is the SDK's warning about the function, which the test kit reports.
-inline constexpr const char* sdk_warning_field = "sdk_warning";
 
 enum class OperationKind : std::uint8_t { work, timer, event };
 
@@ -57,9 +55,11 @@ struct EventOutput {
 };
 BOOST_DESCRIBE_STRUCT(EventOutput, (), (timed_out, id, data))
 
-/// What a wait needs to check its event, and to start again if an operator sets that event aside.
+/// What a wait needs to check its event, and to start again.
 struct EventWait {
   std::string fields{};  // These are the fields of its operation, after the name and the digest.
+  std::vector<std::string> keys{};  // Each is JSON.
+  bool is_multi = false;
   std::string (*misfit)(const JsonText& data) = nullptr;  // It returns an empty text for good data.
 };
 
@@ -118,6 +118,17 @@ struct Draws {
 };
 BOOST_DESCRIBE_STRUCT(Draws, (), (count, results))
 
+/// The cancel comes after so many results and recorded operations.
+struct TurnCancel {
+  std::size_t after = 0;
+  std::size_t operations = 0;
+  bool more = false;
+  std::int64_t at_ms = 0;
+  std::string code{};
+  std::string message{};
+};
+BOOST_DESCRIBE_STRUCT(TurnCancel, (), (after, operations, more, at_ms, code, message))
+
 struct Turn {
   std::int64_t started_at_ms = 0;
   std::size_t operations = 0;
@@ -131,9 +142,10 @@ struct Turn {
   std::vector<std::string> accepted{};
   std::string instance{};
   bool should_continue = false;
+  std::optional<TurnCancel> cancel{};
 };
 BOOST_DESCRIBE_STRUCT(Turn, (),
                       (started_at_ms, operations, patches, results, history, more, memo, arguments,
-                       origins, accepted, instance, should_continue))
+                       origins, accepted, instance, should_continue, cancel))
 
 }  // namespace stepd::detail
