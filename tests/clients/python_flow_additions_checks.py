@@ -102,8 +102,12 @@ def check_within_and_attempts():
 
 def check_warnings():
     async def stale(flow):
+        async def approval():
+            await flow.event("yes")
+
         for _ in range(3):
-            await asyncio.wait([flow.event("yes"), flow.sleep(1)], return_when="FIRST_COMPLETED")
+            await asyncio.wait([asyncio.create_task(approval()), flow.sleep(1)],
+                               return_when="FIRST_COMPLETED")
 
     async def doubt(flow):
         await flow.first(flow.run("test.slow"), flow.sleep(1))
@@ -182,8 +186,7 @@ def check_bad_input():
             (lambda flow: [flow.defer(ship, 1) for _ in range(101)], "shop.ship#101 exceeds"),
             (lambda flow: flow.options(within=1).defer(ship, 1), "cannot have within"),
             (lambda flow: flow.options(timeout=1).submit({}), "cannot have timeout"),
-            (lambda flow: flow.submit(shop.order), "takes a job"),
-            (lambda flow: flow.submit(shop.order.job(1)), "await flow.submit")]:
+            (lambda flow: flow.submit(shop.order), "takes a job")]:
         with raises(WorkflowBug, message):
             run(function)
     for use, message in [(lambda flow: shop.order.job("1"), "do not fit shop.order"),

@@ -389,10 +389,8 @@ def check_logs_and_dropped_functions():
     with logged() as lines:
         ran = run(function)
         gc.collect()
-    assert [line.split(" job=")[0] for line in lines] == [
-        "once", "finally",
-        "test.it has returned before message.publish#1 started, so that is dropped: await it"]
-    assert effects == ["note finally"] and not ran.messages
+    assert [line.split(" job=")[0] for line in lines] == ["once", "finally"]
+    assert effects == ["note finally"] and ran.messages == [{"type": "shop.forgotten"}]
 
 
 def check_definitions_and_jobs():

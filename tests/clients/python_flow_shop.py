@@ -93,6 +93,10 @@ async def types(flow: Flow) -> None:
     assert_type((await asyncio.wait([flow.run(ship, order=1)]))[0].pop().result(), str)
     flow.options(compensate=flow.compensation(charge, order=1))
     assert_type(await flow.submit(order.job(order=1)), str)
+    assert_type(await flow.map(charge, [{"order": 1}]), list[Receipt])
+    assert_type(await flow.map(ship, [{"order": 1}], parallel=2), list[str])
+    assert_type(await flow.map(order, [{"order": 1}]), list[str])
+    assert_type(await flow.next([flow.run(ship, order=1), flow.sleep(1)]), int)
     flow.defer(charge, order=1)
     flow.defer(reserve, 1)
 

@@ -26,6 +26,12 @@ def _(daemon):
         project.shell(f"python3 {HERE}/python_flow_additions_checks.py")
 
 
+@case("H17: the Python kit runs clean-ups and fan-outs and loses no step or event or value", ())
+def _(daemon):
+    with Project(daemon) as project:
+        project.shell(f"python3 {HERE}/python_flow_plain_checks.py")
+
+
 @case("H1: mypy checks the arguments and results of a function's operations", ())
 def _(daemon):
     with Project(daemon) as project:

@@ -286,7 +286,8 @@ def check_models_as_in_version_1_0():
     run = WorkflowKit(worker).run(function, user)
     assert run.output.password == ""
     assert run.history["workflow"]["arguments"][0]["args"] == {
-        "closed": {}, "ranked": {"tags": ["b", "a"]}}
+        "closed": {"__stepd__": {"omitted": ["cache", "password"]}},
+        "ranked": {"tags": ["b", "a"], "__stepd__": {"omitted": []}}}
 
 
 def check_a_wrong_annotation_of_a_compensation():

@@ -1,13 +1,12 @@
 """Worker, client and step server for stepd, a durable job orchestrator."""
 
-from ._flow import Compensation, Flow, Operations, Winner, Workflow, current_flow
+from ._flow import Compensation, Flow, Operations, Winner, Workflow, current_flow, from_json
 from ._flow_errors import StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged
 from ._flow_events import Event, KeyedEvent
 from ._flow_operation import Operation
 from ._references import cel, literal, ref, secret, text
 from ._steps_call import Call, Cancelled, current_call
 from ._steps_outcomes import CallRefused
-from ._steps_types import from_json
 from ._tables import table_statements
 from ._values import Reference
 from .async_client import AsyncClient, AsyncOutbox, AsyncPreparedJob

@@ -4,17 +4,20 @@ import asyncio
 import contextlib
 import hashlib
 import inspect
+import math
 import pickle
-from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+import sys
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar, cast, overload
 from uuid import UUID
 
 from ._flow_arguments import (
-    MULTI_WAIT, SEND, SUBMIT, Duration, canonical, digest_of, duration_text, instant_text,
-    retry_policy, with_secrets,
+    EVENT_WAITS, MULTI_WAIT, SEND, SUBMIT, Duration, canonical, digest_of, duration_text,
+    instant_text, retry_policy, with_secrets,
 )
+from ._flow_cancel import Stopped
 from ._flow_events import (
     Event, KeyedEvent, event_of, events_of, first_event_of, multi_wait_arguments,
 )
@@ -22,10 +25,11 @@ from ._flow_fit import sort_sets
 from ._flow_loop import FlowLoop
 from ._flow_operation import PERMANENT, EventWait, Operation
 from ._flow_replay import Replay
-from ._round_trip import check_untyped
+from ._round_trip import RoundTrip, check_untyped
 from ._step import Step
 from ._step_job import as_sent, default_fields
 from ._steps_call import Call, CallLog
+from ._steps_types import Forms
 from ._transport import Json
 from ._value_notes import without_notes
 from ._values import NotPlain, Secret, literal, plain_copy
@@ -37,6 +41,8 @@ _A = TypeVar("_A")
 _B = TypeVar("_B")
 _Value = TypeVar("_Value", covariant=True)
 _EPOCH = datetime.fromtimestamp(0, UTC)
+_ITEMS_MAX = 100_000
+_PARALLEL_MAX = 1000
 
 
 @dataclass(frozen=True)
@@ -96,12 +102,7 @@ class Operations:
         Awaiting it returns the output, or raises StepFailed or StepInDoubt. A type checker needs
         the step's Call parameter, if any, to be its first or to have a default.
         """
-        request, text, given = self._request(step, values, args)
-        if not isinstance(step, Step):
-            return self._replay.add(request, text, given, self._id, without_notes)
-        if step._output_trip.is_needed:
-            request["typed"] = True
-        return self._replay.add(request, text, given, self._id, step)
+        return self._add(step, *self._request(step, values, args))
 
     @overload
     def workflow(self, function: str, /, **args: Any) -> Operation[Any]: ...
@@ -115,11 +116,49 @@ class Operations:
         if not isinstance(function, str):
             return self.run(function, *values, **args)
         request, text, given = self._request(function, values, args)
-        if extra := request.keys() - {"step", "args", "within", "runs_on"}:
-            self._replay.refuse(f"{self._name(function)} is a workflow given by name, which cannot "
-                                f"have {min(extra)}: set that on its steps")
-        request["workflow"] = request.pop("step")
-        return self._replay.add(request, text, given, self._id, without_notes)
+        return self._add(function, self._of_workflow(request, function), text, given)
+
+    @overload
+    def map(self, step: str, items: Iterable[Mapping[str, Any]], /, *,
+            parallel: int = 10) -> Operation[list[Any]]: ...
+
+    @overload
+    def map(self, step: Callable[..., Coroutine[Any, Any, _R]], items: Iterable[Mapping[str, Any]],
+            /, *, parallel: int = 10) -> Operation[list[_R]]: ...
+
+    @overload
+    def map(self, step: Callable[..., _R], items: Iterable[Mapping[str, Any]], /, *,
+            parallel: int = 10) -> Operation[list[_R]]: ...
+
+    def map(self, step: Any, items: Iterable[Mapping[str, Any]], /, *,
+            parallel: int = 10) -> Operation[Any]:
+        """Runs a step or function for each of up to 100,000 items, `parallel` at a time.
+
+        An item is a dict of the step's arguments, and the outputs come in the same order. The first
+        failure undoes the other items, and is raised. A name without a dot is a stored workflow.
+        """
+        refuse, target = self._replay.refuse, self._target(step)
+        name = self._name(f"map {target}")
+        if type(parallel) is not int or not 0 < parallel <= _PARALLEL_MAX:
+            refuse(f"{name} has parallel={parallel!r}: pass a number from 1 to {_PARALLEL_MAX}")
+        given, data, texts = [], [], []
+        for index, item in enumerate(items):
+            if index == _ITEMS_MAX:
+                refuse(f"{name} has over {_ITEMS_MAX} items: map a function over batches of them")
+            if not isinstance(item, Mapping):
+                refuse(f"item {index} of {name} is no dict: pass the step's arguments by name")
+            one, text, values = Operations(self._replay, f"item {index} of {name}")._request(
+                step, (), dict(item))
+            if "secrets" in one or "compensate" in self._options:
+                refuse(f"{name} cannot have a secret or compensate: map a function that has them")
+            given.append(values)
+            data.append(one["args"])
+            texts.append(text)
+        request = self._with_options(step, target, {"items": data})
+        if "." not in target:
+            request = self._of_workflow(request, f"map {target}")
+        return self._add(step, request | {"map": {"parallel": parallel}},
+                         b'{"items":[%b]}' % b",".join(texts), {"items": given})
 
     def submit(self, job: Mapping[str, Any]) -> Operation[str]:
         """Submits an independent job, such as `function.job(...)`. The result is its id.
@@ -247,6 +286,36 @@ class Operations:
                                 "retry, timeout and heartbeat to flow.options")
         return Compensation(self._request(step, values, args)[0])
 
+    def _add(self, step: object, request: Json, text: bytes, given: Json) -> Operation[Any]:
+        if not isinstance(step, Step):
+            return self._replay.add(request, text, given, self._id, without_notes)
+        if step._output_trip.is_needed:
+            request["typed"] = True
+        if step._output_trip.keys_of_classes:
+            self._replay.memo.expect(step._output_trip)
+        return self._replay.add(request, text, given, self._id, step)
+
+    def _of_workflow(self, request: Json, target: str) -> Json:
+        if extra := request.keys() - {"step", "args", "within", "runs_on"}:
+            self._replay.refuse(f"{self._name(target)} is a workflow given by name, which cannot "
+                                f"have {min(extra)}: set that on its steps")
+        request["workflow"] = request.pop("step")
+        return request
+
+    def _target(self, step: object) -> str:
+        if isinstance(step, Step) and step._type:
+            return step._type
+        if isinstance(step, str) and step:
+            return step
+        self._replay.refuse(f"{getattr(step, '__name__', step)!r} is not a step: decorate it with "
+                            "@worker.step, or pass a step type such as \"mail.send\"")
+
+    def _with_options(self, step: object, target: str, args: Json) -> Json:
+        request = {"step": target, "args": args, **self._options}
+        if isinstance(step, Step) and "runs_on" in step._job_fields:
+            request.setdefault("runs_on", step._job_fields["runs_on"])
+        return request
+
     def _name(self, target: str) -> str:
         return self._id or self._replay.next_name(target)
 
@@ -273,14 +342,7 @@ class Operations:
     def _request(self, step: object, values: tuple[Any, ...], args: Json,
                  ) -> tuple[Json, bytes, Json]:
         """Returns the request, the canonical JSON of its arguments, and their values by name."""
-        refuse = self._replay.refuse
-        if isinstance(step, Step) and step._type:
-            target = step._type
-        elif isinstance(step, str) and step:
-            target = step
-        else:
-            self._replay.refuse(f"{getattr(step, '__name__', step)!r} is not a step: decorate it "
-                                "with @worker.step, or pass a step type such as \"mail.send\"")
+        refuse, target = self._replay.refuse, self._target(step)
         if values and not isinstance(step, Step):
             refuse(f"{self._name(target)} has positional arguments: pass them by name")
         secrets: dict[str, str] = {}
@@ -298,14 +360,14 @@ class Operations:
                    "dataclass or a model")
         if isinstance(step, Step):
             args = step._noted(given, args)
-        request = {"step": target, "args": args, **self._options}
-        if isinstance(step, Step) and "runs_on" in step._job_fields:
-            request.setdefault("runs_on", step._job_fields["runs_on"])
+        request = self._with_options(step, target, args)
         if secrets:
             request["secrets"] = secrets
         # A recorded operation may be older than the step's current parameters.
         if not self._replay.is_replaying:
             self._check_arguments(step, given, request)
+        if isinstance(step, Step) and step._takes_models:
+            request["args"] = step._marked_exact(args)
         return request, text, given
 
     def _check_arguments(self, step: object, given: Json, request: Json) -> None:
@@ -417,14 +479,15 @@ class Flow(Operations):
         """Commits, ends the instance's job, and starts its successor with these arguments.
 
         The successor gets all unread events. Await it: the function then goes no further, and a
-        `finally` block can start no operation.
+        `finally` block can start no operation. Like a return, it first awaits any forgotten steps.
         """
         request = self._request(self._function, (), args)[0]
         if "secrets" in request:
             self._replay.refuse("flow.continue_as_new has a flow.secret: pass the secret's name")
         additions = self._replay.additions
+        if self._replay.cancel:
+            return cast(Awaitable[NoReturn], self.sleep(0))  # This raises the cancel again.
         if self._replay.accepts("flow.continue_as_new") and additions.successor is None:
-            self._replay.commit()
             additions.successor = request["args"]
         return self._replay.loop.create_future()
 
@@ -439,6 +502,8 @@ class Flow(Operations):
         if test():
             return True
         loop = self._replay.loop
+        if self._replay.cancel:
+            await self.sleep(0)  # This raises the cancel again.
         timer = loop.create_future() if timeout is None else self.sleep(timeout)
         loop.conditions[ended := loop.create_future()] = lambda: timer.done() or test()
         try:
@@ -499,9 +564,10 @@ class Flow(Operations):
             self._replay.refuse("flow.first takes one or more operations, such as flow.run(...): "
                                 "make several steps one operation with flow.workflow")
         for each in operations:
-            if each._request.get("step") == MULTI_WAIT:
+            each._is_raced = True
+            if each._target == MULTI_WAIT:
                 each._request["in_race"] = True
-            if each._is_discarded:
+            if each._is_discarded and not isinstance(each, Stopped):
                 self._replay.warn_unless_replaying(
                     f"{each.name} cannot win, because an earlier flow.first or cancel() has "
                     "discarded it: start a new operation, with flow.sleep_until to keep a deadline")
@@ -521,6 +587,33 @@ class Flow(Operations):
             await self._replay.until_over(each)
         self._replay.report_losers(losers, winner._is_timer)
         return Winner(operations.index(winner), winner.result())
+
+    async def next(self, operations: Sequence[Operation[Any]], /) -> int:
+        """Waits until one of the operations is over, and returns its index. It cancels nothing.
+
+        Of several that are over, it takes the first to end. Await that operation for its result.
+        """
+        if not (isinstance(operations, Sequence) and operations
+                and all(isinstance(each, Operation) for each in operations)):
+            self._replay.refuse("flow.next takes a list of one or more operations, such as "
+                                "flow.run(...): make several steps one with flow.workflow")
+        indexes: dict[Operation[Any], int] = {
+            each: index for index, each in enumerate(operations) if not isinstance(each, Stopped)}
+        if not indexes:
+            await operations[0]  # This raises the cancel again.
+        if waits := [each for each in indexes if each._target in EVENT_WAITS]:
+            self._replay.loop.mark_raced(waits)
+        if not any(each.done() for each in indexes):
+            ended: asyncio.Queue[Any] = asyncio.Queue()
+            for each in indexes:
+                each.add_done_callback(ended.put_nowait)
+            try:
+                await ended.get()
+            finally:
+                for each in indexes:
+                    each.remove_done_callback(ended.put_nowait)
+        return indexes[min((each for each in indexes if each.done()),
+                           key=lambda each: each._place or math.inf)]
 
     def now(self) -> datetime:
         """The time of the latest result, or at first of the function's start, in UTC."""
@@ -568,6 +661,30 @@ def current_flow() -> Flow | None:
     """
     loop: object = asyncio._get_running_loop()
     return cast(Flow | None, loop.flow) if isinstance(loop, FlowLoop) else None
+
+
+@overload
+def from_json(kind: type[_R], value: Any) -> _R: ...
+
+
+@overload
+def from_json(kind: Any, value: Any) -> Any: ...
+
+
+def from_json(kind: Any, value: Any) -> Any:
+    """Converts JSON, such as a job's output, to any type that a step's parameter may have.
+
+    Raises ValueError if the value does not fit, and TypeError if the type has no JSON form.
+    """
+    load = Forms(sys._getframe(1).f_globals.get("__name__")).of(kind).load
+    loaded = load(value)
+    if flow := current_flow():
+        flow._replay.memo.expect(RoundTrip(kind, load))
+        try:
+            flow._replay.memo.refuse_renamed(loaded, value, None)
+        except ValueError as error:  # The function must not take it for a malformed event.
+            flow._replay.refuse(f"the value for from_json does not fit its type: {error}")
+    return loaded
 
 
 def _source_digest(function: Callable[..., Any]) -> str:
@@ -633,9 +750,14 @@ class Workflow(Step[Any, Any], Generic[_P, _R]):
             if replay.has_plain_results:
                 args = self._load_arguments(given := pickle.loads(saved))
             if self._takes_fields or not self._defaults.keys() <= given.keys():
-                args = replay.memo.keep_defaults(
-                    "defaults", args, given, self._load_arguments, self._defaults,
-                    replay.warner(f"the arguments of {self._type}"))
+                for trip in self._trips.values():
+                    replay.memo.expect(trip)
+                try:
+                    args = replay.memo.keep_defaults(
+                        "defaults", args, given, self._load_arguments, self._defaults,
+                        replay.warner(f"the arguments of {self._type}"))
+                except ValueError as error:
+                    replay.refuse(f"the arguments do not fit {self._type}: {error}")
             replay.loop.flow = flow = Flow(replay)
             flow._function = self
             return self._function(flow, **args)

@@ -80,6 +80,12 @@ def duration_text(length: Duration) -> str:
     return duration(max(0, seconds_of(length)))
 
 
+def target_of(request: Json) -> str:
+    """What an operation is named after: its step type or workflow, or "map" and that."""
+    target: str = request.get("step") or request["workflow"]
+    return f"map {target}" if "map" in request else target
+
+
 def event_keys(args: Json) -> list[Any]:
     """The keys in the arguments of either type of wait for events."""
     return list(args.get("keys") or [args.get("key")])

@@ -6,7 +6,7 @@ import os
 from collections.abc import Container, Iterator
 from typing import Any, NamedTuple
 
-from ._flow_arguments import EVENT_WAITS, WAITS, canonical
+from ._flow_arguments import EVENT_WAITS, WAITS, canonical, target_of
 from ._flow_errors import WorkflowChanged
 from ._transport import Json
 
@@ -24,8 +24,8 @@ class Change(NamedTuple):
 
 
 def change_of(request: Json, args: Json, record: Json | None, recorded_digest: str) -> Change:
-    is_retimed = request.get("step") in WAITS
-    if request.get("step") in EVENT_WAITS:
+    is_retimed = target_of(request) in WAITS
+    if target_of(request) in EVENT_WAITS:
         # Code without a timeout would take the recorded one for its event.
         is_retimed = (record is not None and ("timeout" in args or "timeout" not in record)
                       and all(record.get(name) == args.get(name)

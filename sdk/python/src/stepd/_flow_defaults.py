@@ -1,4 +1,4 @@
-"""Records the defaults that a function's arguments and results get, so that replays keep them."""
+"""Records the fields and defaults of a function's arguments and results, for later deploys."""
 
 import contextlib
 import copy
@@ -6,9 +6,10 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from ._flow_arguments import canonical
+from ._renamed_fields import class_name, misfits_in
+from ._round_trip import RoundTrip
 from ._steps_models import dump_model, fields_given, is_model
 from ._transport import Json
-from ._value_notes import NOTE
 from ._value_parts import fields_in, parts
 from ._values import classes_in, literal, pointer_to
 
@@ -24,8 +25,6 @@ class _Default(NamedTuple):
     owner: Any
     name: str
     value: Any
-    #: The keys beside it that no field has, as after a renaming.
-    unknown: list[str]
 
 
 def _defaults_in(value: Any, data: Any, path: tuple[Any, ...],
@@ -35,8 +34,6 @@ def _defaults_in(value: Any, data: Any, path: tuple[Any, ...],
     names = {own for own, _, _ in present}
     absent = [each for each in fields_in(value) if each.name not in names and each.read_as]
     if absent and isinstance(data, dict):
-        unknown = sorted(data.keys() - {key for _, _, key in present}
-                         - {NOTE, *getattr(type(value), "model_computed_fields", ())})
         written = None
         for field in absent:
             with contextlib.suppress(Exception):  # A model's own serializer may raise anything.
@@ -45,12 +42,12 @@ def _defaults_in(value: Any, data: Any, path: tuple[Any, ...],
                     written = written or dump_model(value)
                     shown = written[field.written_as]
                 canonical(shown := literal(shown))
-                yield _Default((*path, field.read_as), shown, value, field.name, default, unknown)
+                yield _Default((*path, field.read_as), shown, value, field.name, default)
     for name, default in given.items():
         if name not in data:
             with contextlib.suppress(ValueError):
                 canonical(shown := literal(default))
-                yield _Default((name,), shown, None, name, default, [])
+                yield _Default((name,), shown, None, name, default)
     for _, part, key in present:
         if isinstance(data[key], (dict, list)) and part is not data[key]:
             yield from _defaults_in(part, data[key], (*path, key), {})
@@ -96,15 +93,48 @@ class Memo:
         #: The class, field name and JSON of each default that the function was given.
         self.defaults: set[tuple[type, str, bytes]] = set()
         self._bytes = len(canonical(recorded)) if recorded else 0
+        self._recorded = recorded
+        self._has_models = False
 
     def put(self, name: str, value: Any) -> None:
         if self.fields.get(name) != value:
             self.fields[name] = self.changes[name] = value
 
+    def expect(self, trip: RoundTrip) -> None:
+        """Records the keys of a type's classes, once for each version that a class has had."""
+        for kind, keys in trip.keys_of_classes.items():
+            self._has_models = True
+            versions = self.fields.get(name := f"fields/{class_name(kind)}", [])
+            if keys not in versions and self._bytes <= _MEMO_BYTES_MAX:
+                self._bytes += len(canonical({name: keys}))
+                self.put(name, [*versions, keys])
+
+    def refuse_renamed(self, loaded: Any, data: Any, filled: Mapping[str, Any] | None) -> None:
+        """Raises ValueError if a class ignores a key that it had, and defaults one that it lacked.
+
+        `filled` has the defaults that this value has got before, unless they were not recorded.
+        A replay relies on them for a class without recorded keys, as in a history of version 1.4.
+        """
+        if not self._has_models or not (self._recorded or self.is_replaying):
+            return
+        for misfit in misfits_in(loaded, data):
+            versions = self.fields.get(name := f"fields/{class_name(misfit.kind)}", [])
+            if self.is_replaying and filled is not None and name not in self._recorded:
+                versions = [set(misfit.unknown).difference(*versions)]
+            for keys in versions:
+                misfit.refuse_renaming(
+                    [key for key in misfit.unknown if key in keys],
+                    [key for key in misfit.defaults if key not in keys
+                     and pointer_to(misfit.pointer, key) not in (filled or ())])
+
     def keep_defaults(self, name: str, loaded: Any, data: Any, load: Callable[[Any], Any],
                       parameters: Mapping[str, Any], warn: Callable[[str], object]) -> Any:
-        """Returns `loaded`, which is `load(data)`, with the defaults recorded under `name`."""
+        """Returns `loaded`, which is `load(data)`, with the defaults recorded under `name`.
+
+        Raises ValueError if a default would replace the value of a renamed field.
+        """
         if not (defaults := list(_defaults_in(loaded, data, (), parameters))):
+            self.refuse_renamed(loaded, data, None)  # A new alias hides that a field is absent.
             return loaded
         recorded = self.fields.get(name) or {}
         changed = [each._replace(data=old) for each in defaults if canonical(each.data)
@@ -119,9 +149,6 @@ class Memo:
         self.defaults.update((type(each.owner), each.name, canonical(each.data))
                              for each in defaults)
         new = [each for each in defaults if _pointer(each) not in recorded]
-        if self.is_replaying and (renamed := [each for each in new if each.unknown]):
-            warn(f"{_pointer(renamed[0])} gets its default, and {renamed[0].unknown[0]} is "
-                 "ignored: if the field was renamed, keep its old name as an alias")
         if new and self._bytes <= _MEMO_BYTES_MAX:
             added = {_pointer(each): each.data for each in new}
             self._bytes += len(canonical({name: added}))
@@ -130,4 +157,5 @@ class Memo:
             else:
                 warn("there are too many defaults to record, so a replay makes them again: send "
                      "all fields")
+        self.refuse_renamed(loaded, data, recorded if self._bytes <= _MEMO_BYTES_MAX else None)
         return loaded

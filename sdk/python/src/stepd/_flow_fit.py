@@ -7,7 +7,7 @@ import os
 from collections.abc import Callable, Container, Iterable
 from typing import Any
 
-from ._flow_arguments import canonical, digest_of, with_secrets
+from ._flow_arguments import canonical, digest_of, target_of, with_secrets
 from ._flow_changes import Change, change_of
 from ._steps_models import may_order_sets
 from ._transport import Json
@@ -99,7 +99,7 @@ class RecordedArguments:
 
         `given` has the values of the request's `args`, and `filled` is `Memo.defaults`.
         """
-        target = request.get("step") or request["workflow"]
+        target = target_of(request)
         record = without_notes(self._record(number, target))
         args = _reshaped(given, without_notes(request["args"]), record, filled)
         secrets, digest = request.get("secrets", {}), self._operations[number]["digest"]

@@ -29,7 +29,7 @@ _R = TypeVar("_R")
 
 @dataclass(frozen=True)
 class WorkflowRun(Generic[_R]):
-    """How a function has ended. An operation inside a sub-workflow is named OUTER/INNER."""
+    """How a function has ended. An operation in a sub-workflow is OUTER/INNER, an item MAP[0]."""
 
     #: The permanent error, or None if the function has returned.
     error: OperationError | None
@@ -66,6 +66,8 @@ class WorkflowRun(Generic[_R]):
     sent: list[dict[str, Any]] = field(default_factory=list)
     #: The function was still running at the time of `kit.stop`.
     stopped: bool = False
+    #: `kit.cancel` has ended the run. Its `error` then has the code `cancelled`.
+    cancelled: bool = False
 
     @property
     def succeeded(self) -> bool:
@@ -107,6 +109,7 @@ class WorkflowKit:
         self._stubs: dict[str, Stub] = {}
         self._events: list[tuple[int, str, Any]] = []
         self._stop_ms: int | None = None
+        self._cancel_at: str | int | None = None
         self._files = TemporaryFiles()
 
     @property
@@ -131,6 +134,15 @@ class WorkflowKit:
     def stop(self, *, after: Duration) -> None:
         """Ends each run this long after its start, without a rollback. It suits endless loops."""
         self._stop_ms = START_MS + round(seconds_of(after) * 1000)
+
+    def cancel(self, *, during: str | None = None, after: Duration | None = None) -> None:
+        """Cancels each run while an operation such as "shop.charge#1" is open, or after a time.
+
+        The function's clean-up runs, then the compensations, and then the deferred steps.
+        """
+        if (during is None) == (after is None):
+            raise TypeError("kit.cancel takes either during or after: pass one of them")
+        self._cancel_at = during if after is None else round(seconds_of(after) * 1000)
 
     def run(self, function: Workflow[_P, _R], /, *values: _P.args,
             **args: _P.kwargs) -> WorkflowRun[_R]:
@@ -189,7 +201,7 @@ class WorkflowKit:
         caller = Caller(self._worker, self._stubs, self._secrets, key_prefix, self._limits,
                         self._files)
         return Simulation(caller, self._events, failing, plain_paths, self._instance,
-                          self._continue_after, self._stop_ms)
+                          self._continue_after, self._stop_ms, self._cancel_at)
 
     def _run(self, function: Workflow[Any, Any], args: Json,
              simulation: Simulation) -> WorkflowRun[Any]:
@@ -208,4 +220,4 @@ class WorkflowKit:
             simulation.functions[0].values, simulation.caller.submitted, simulation.deferred,
             simulation.warnings, simulation.caller.chunks, simulation.replies,
             simulation.error_replies, simulation.continued, simulation.caller.sent,
-            result["state"] == "stopped")
+            result["state"] == "stopped", result["state"] == "cancelled")

@@ -9,7 +9,7 @@ import copy
 from collections import Counter, deque
 from dataclasses import dataclass, field
 
-from ._flow_arguments import WAITS
+from ._flow_arguments import WAITS, target_of
 from ._flow_replay import Replay
 from ._transport import Json
 
@@ -42,7 +42,7 @@ class Keys:
     def take_answer(self, answer: Json) -> None:
         for request in answer["start"]:
             name, digest = request["name"], request["digest"]
-            task = self._lineages[name], request.get("step") or request["workflow"]
+            task = self._lineages[name], target_of(request)
             key = (f"id:{name}" if "#" not in name else str(len(self.works)) if self.is_ordered
                    else f"digest:{digest}:{self._count(digest)}")
             self.open[len(self.works)] = None

@@ -9,7 +9,7 @@ import logging
 import math
 import sys
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from types import CoroutineType, FrameType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
@@ -22,6 +22,7 @@ _CALLBACKS_MAX = 1_000_000
 _CANCELLATIONS_MAX = 100
 AWAIT_ONLY_OPERATIONS = ("a workflow function may await only its flow's operations: use flow.sleep "
                          "to wait, the option within for a timeout, and a step for I/O")
+_WAIT_CODE = getattr(asyncio.tasks, "_wait").__code__
 _log = logging.getLogger("stepd.worker")
 
 
@@ -40,16 +41,26 @@ class Task(asyncio.Task[Any]):
     #: It names the task by its ancestors, whatever the order of results. The main task has 0.
     lineage = 0
     children = 0
+    #: The function's cancel was raised in it, or was being handled when the task was created.
+    has_cancel = cleans_up = False
 
     def __init__(self, coroutine: Any, loop: "FlowLoop", **options: Any) -> None:
         self._hash = next(loop.hashes)
+        if loop.is_cancelled:
+            self.cleans_up = loop.cleans_up()
         super().__init__(coroutine, loop=loop, **options)
 
     def __hash__(self) -> int:
         return self._hash
 
     def cancel(self, msg: Any = None) -> bool:
-        """asyncio would count this as retrieving the exception of a task that has ended."""
+        """asyncio would count this as retrieving the exception of a task that has ended.
+
+        A task that has the function's cancel ignores its parent's, which would stop its clean-up.
+        anyio would spin until it succeeds.
+        """
+        if self.has_cancel and library_of(sys._getframe(1)) != "anyio":
+            return False
         return not self.done() and super().cancel(msg)
 
     def unretrieved_error(self) -> BaseException | None:
@@ -57,12 +68,32 @@ class Task(asyncio.Task[Any]):
         return error if getattr(self, "_log_traceback") else None
 
 
-class _EventTask(Watched, Task):
+class Relay(Task):
+    """A task that was made of an operation or another future, and not of a coroutine."""
+
+    def __init__(self, future: asyncio.Future[Any], loop: "FlowLoop", **options: Any) -> None:
+        Task.__init__(self, _result_of(future), loop, **options)
+
+    def cancel(self, msg: Any = None) -> bool:
+        self._is_raced = True  # The code wants its outcome no more, even if it has one.
+        return super().cancel(msg)
+
+    def copy_outcome(self, future: asyncio.Future[Any]) -> None:
+        """Ends the task again, after `Waits.retire` has made it pending."""
+        if self.done() or future.cancelled():
+            self.cancel()
+        elif error := future.exception():
+            self.set_exception(error)
+        else:
+            self.set_result(future.result())
+
+
+class _EventTask(Watched, Relay):
     """It only passes an event on, so the function reads the event by reading this task."""
 
     def __init__(self, wait: Watched, loop: "FlowLoop", **options: Any) -> None:
         self._reading = wait._reading
-        Task.__init__(self, _result_of(wait), loop, **options)
+        Relay.__init__(self, wait, loop, **options)
 
 
 async def _result_of(future: asyncio.Future[_T]) -> _T:
@@ -88,6 +119,14 @@ def _asyncio_callers(depth: int = 2) -> list[str]:
         names.append(frame.f_code.co_qualname)
         frame = frame.f_back
     return names
+
+
+def _stems_from_cancel(error: BaseException | None) -> bool:
+    """An asynchronous generator that a clean-up closes sees only GeneratorExit."""
+    return error is not None and (
+        isinstance(error, (asyncio.CancelledError, GeneratorExit))
+        or _stems_from_cancel(error.__context__)
+        or isinstance(error, BaseExceptionGroup) and any(map(_stems_from_cancel, error.exceptions)))
 
 
 @functools.cache
@@ -117,11 +156,12 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         #: Each of these futures is resolved when all tasks are blocked and its test is true.
         self.conditions: dict[asyncio.Future[None], Callable[[], object]] = {}
         self._ready: deque[asyncio.Handle] = deque()
-        self._tasks: dict[asyncio.Future[Any], None] = {}
+        self._tasks: dict[Task, None] = {}
         self._is_running = False
         #: The function's Flow, until the loop is closed.
         self.flow: Any = None
         self._timers = 0
+        self.is_cancelled = self.has_races = False
 
     def fail(self, error: BaseException) -> NoReturn:
         self.bug = self.bug or error
@@ -169,10 +209,32 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             return True
         return False
 
+    def mark_raced(self, futures: Iterable[asyncio.Future[Any]]) -> None:
+        self.has_races = True
+        for each in futures:
+            setattr(each, "_is_raced", True)
+
+    def running_tasks(self) -> list[Task]:
+        return [each for each in self._tasks if not each.done()]
+
+    def raise_cancel(self) -> None:
+        """Raises CancelledError once in each task. One that awaits another gets it after that."""
+        self.is_cancelled = True
+        for task in (tasks := self.running_tasks()):
+            task.has_cancel = True
+        for task in tasks:
+            asyncio.Task.cancel(task)
+
+    def cleans_up(self) -> bool:
+        """Whether the running code handles the cancel, or is in a task that such code has made."""
+        return (_stems_from_cancel(sys.exception())
+                or getattr(asyncio.current_task(self), "cleans_up", False))
+
     def close(self) -> None:
         """Cancels the tasks, so that the garbage collector does not run their `finally` blocks."""
         def cancel() -> None:
             for task in list(self._tasks):
+                task.has_cancel = False
                 task.cancel()
 
         tasks = list(self._tasks)
@@ -196,6 +258,11 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         if not self._is_running:
             self.bug = self.bug or WorkflowBug("the function was woken from outside, as by a "
                                                f"shared lock or queue; {AWAIT_ONLY_OPERATIONS}")
+        if self.is_cancelled and getattr(callback, "__name__", "") == "task_wakeup":
+            # A task that throws a future's error into a coroutine hides from `sys.exception` what
+            # the callers handle. Woken without an error, the `await` raises it by itself.
+            arguments = (asyncio.Future(loop=self),)
+            arguments[0].set_result(None)
         handle = asyncio.Handle(callback, arguments, self, context)
         self._ready.append(handle)
         return handle
@@ -254,6 +321,8 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         """anyio's task groups ask for it."""
 
     def create_future(self) -> asyncio.Future[Any]:
+        if (caller := sys._getframe(1)).f_code is _WAIT_CODE:
+            self.mark_raced(caller.f_locals["fs"])
         return Future(self)
 
     def create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
@@ -265,7 +334,7 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         if isinstance(coro, Watched):
             task: Task = _EventTask(coro, self, **options)
         else:
-            task = Task(_result_of(coro) if is_future else coro, self, **options)
+            task = (Relay if is_future else Task)(coro, self, **options)
         if is_future:  # The task may be cancelled before it awaits the operation.
             task.add_done_callback(lambda _: coro.cancel())
         if isinstance(parent := asyncio.current_task(self), Task):
@@ -288,7 +357,8 @@ class FlowLoop(_Loop):  # type: ignore[misc]
     def call_exception_handler(self, context: dict[str, Any]) -> None:
         error = context.get("exception")
         if "handle" in context:
-            self.bug = self.bug or error
+            if not (self.is_cancelled and isinstance(error, asyncio.CancelledError)):
+                self.bug = self.bug or error
         elif error and not isinstance(context.get("future"), Task) and not isinstance(
                 error, (OperationError, WorkflowBug, asyncio.CancelledError)):
             _log.error("nothing awaited a failed future of a workflow function", exc_info=error)

@@ -2,7 +2,7 @@
 
 import asyncio
 import re
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from . import errors
@@ -49,17 +49,19 @@ class Operation(_Awaited[_T]):
     _started_after = 0  # this many results
     _ending = ""  # the state of its last result
     _place = 0  # in the order of first results
-    _is_discarded = _is_timer = False
+    _is_discarded = _is_timer = _is_raced = False
+    _followers: Sequence[Any] = ()  # at the time of its result
     _over: asyncio.Future[None] | None = None
 
     def __init__(self, replay: _Owner, request: Json,
-                 load: Callable[[Any], _T] | Step[Any, Any]) -> None:
+                 load: Callable[[Any], _T] | Step[Any, Any], target: str) -> None:
         """`load` converts the output, or is the step that has its type."""
         Future.__init__(self, replay.loop)
         #: Such as "shop.charge#1", or the `id` option.
         self.name: str = request["name"]
         self._replay = replay
         self._request = request
+        self._target = target
         self._load = load
 
     def __repr__(self) -> str:
@@ -86,8 +88,8 @@ class EventWait(Watched, Operation[Any]):
     def _warn_of_late_read(self) -> None:
         self._reading.on_result = lambda: None
         self._replay.warn_unless_replaying(
-            f"the function reads {self.name} after it lost flow.first, so another wait can get "
-            "any event that it took: use only the result of flow.first")
+            f"the function reads {self.name} after it lost flow.first or another race, so another "
+            "wait can get any event that it took: use only the winner's result")
 
 
 def error_of(operation: Operation[Any], result: Json) -> OperationError:

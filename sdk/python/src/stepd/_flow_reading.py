@@ -22,6 +22,8 @@ class Reading:
         self.tests: list[Callable[[], bool]] = []
         #: This is called whenever the result is taken or copied.
         self.on_result: Callable[[], None] = lambda: None
+        #: This is called whenever something begins to wait for the result.
+        self.on_wait: Callable[[], object] = lambda: None
 
     def take(self) -> None:
         self.is_used = True
@@ -51,6 +53,8 @@ class Watched(asyncio.Future[Any]):
             self._reading.is_used = True
         elif package == "asyncio" and inspect.ismethod(fn):
             self._reading.tests.append(functools.partial(_has_delivered, fn.__self__, self))
+            setattr(self.get_loop(), "has_races", True)  # It may be `as_completed`.
+        self._reading.on_wait()
         super().add_done_callback(fn, **options)
 
     def done(self) -> bool:

@@ -9,19 +9,23 @@ import pickle
 import zlib
 from collections import OrderedDict
 from collections.abc import Callable, Coroutine, Iterable
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn, TypeVar, cast
 
 from ._flow_additions import Additions
-from ._flow_arguments import EVENT_WAITS, SUBMIT, WAITS, canonical, digest_of
+from ._flow_arguments import EVENT_WAITS, SUBMIT, WAITS, canonical, digest_of, target_of
+from ._flow_awaiting import followers_of, is_forgotten, unseen_error
+from ._flow_cancel import Cancel
 from ._flow_changes import require_accepted
 from ._flow_defaults import Memo
 from ._flow_errors import BlockTimedOut, WorkflowBug, WorkflowChanged
 from ._flow_fit import HistoryUnavailable, RecordedArguments
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, FlowLoop, Task
 from ._flow_operation import FAILURES, EventWait, Operation, answer_for_failure, error_of
-from ._flow_warnings import Waits, WarningLog
+from ._flow_waits import Waits
+from ._flow_warnings import WarningLog
 from ._step import Step
 from ._steps_call import Call
+from ._steps_outcomes import Failed
 from ._transport import Json
 from ._value_notes import without_notes
 
@@ -38,7 +42,7 @@ class Replay(WarningLog):
 
     # CPython reads attributes more slowly once an object's dictionary has 30 of them.
     __slots__ = ("loop", "memo", "additions", "_open", "_queued", "_discarded", "_results",
-                 "instance", "_is_long")
+                 "instance", "_is_long", "cancel", "_forgotten", "_unseen_failures")
     #: The history fits only if results arrive as in version 1.0.
     has_plain_results = False
     #: A worker sets it, to get the recorded arguments of the operations with these numbers.
@@ -87,6 +91,11 @@ class Replay(WarningLog):
         self._new_discards: list[Operation[Any]] = []
         #: In a replay: the recorded operations that are not started yet, with number and digest.
         self._expected: dict[str, tuple[int, str]] = {}
+        self.cancel: Cancel | None = None
+        #: The steps that the function's return awaits, because its code has not.
+        self._forgotten: list[Operation[Any]] = []
+        #: The steps that have failed while nothing awaited them.
+        self._unseen_failures: list[Operation[Any]] = []
 
     @property
     def sent(self) -> int:
@@ -106,9 +115,11 @@ class Replay(WarningLog):
         checksum, deferred = 0, 0
         if turn["operations"]:
             checksum, deferred = self.additions.checksum, len(self.additions.defers)
+        if "cancel" in turn and not self.cancel:
+            self._run(self._raise_cancel, turn["cancel"])
         for result in turn["results"]:
             if not self._has_ended():
-                self.loop.run(self._hand_over, result)
+                self._run(self._hand_over, result)
         if self.loop.failed_tasks:
             self._report_failed_tasks()
         unread = self._waits_for_events.keep_unread()
@@ -126,17 +137,97 @@ class Replay(WarningLog):
                 fields["checksums"] = {"before": checksum, "after": self.additions.checksum}
         if self._origins:
             fields["origins"] = True
+        if self.cancel and self.cancel.skipped:
+            fields["skipped"] = self.cancel.skipped.copy()
         return answer
 
+    def _run(self, action: Callable[..., object], *arguments: Any) -> None:
+        """Calls `action`, and runs the function until it is blocked."""
+        self.loop.run(action, *arguments)
+        assert self._main
+        if self.cancel:
+            while self._has_ended() and not self._main.done() and self.cancel.may_raise_again():
+                self.loop.run(self.loop.raise_cancel)  # Nothing could end this wait.
+        elif self.loop.has_races:
+            self._pass_events_on()
+
+    def _pass_events_on(self) -> None:
+        """Discards the lost waits whose events another wait needs, and renews the awaited ones."""
+        for wait in self._waits_for_events.awaited_again():
+            former, wait.name = wait.name, self.next_name(wait._target)
+            wait._request = wait._request | {"name": wait.name}
+            self._counts[wait._target] = self._counts.get(wait._target, 0) + 1
+            if self.lineages is not None:
+                self.lineages[wait.name] = self.lineages[former]
+            self._start_or_queue(wait)
+        lost = self._waits_for_events.lost()
+        for wait in lost if lost and self._holds("lost_waits", from_now=True) else ():
+            stand_in = self._waits_for_events.retire(wait)
+            if stand_in._number in self._open:
+                self._open[stand_in._number] = stand_in
+            self._new_starts = [stand_in if each is wait else each for each in self._new_starts]
+            self.discard(stand_in)
+
+    def _raise_cancel(self, fields: Json) -> None:
+        self.cancel = Cancel(fields, self.loop.running_tasks())
+        self.now_ms, self.additions.successor = fields["at_ms"], None
+        self._started = self.sent
+        stopped = dict.fromkeys((*self._open.values(), *self._discarded.values(), *self._queued))
+        for held in (self._open, self._discarded, self._queued, self._new_starts,
+                     self._new_discards, self._unseen_failures):
+            held.clear()
+        for each in stopped:
+            self.cancel.stop(each)
+        self.loop.raise_cancel()
+        for each in stopped:
+            each.cancel()
+
     def _has_ended(self) -> bool:
-        return self.additions.successor is not None or bool(self._main and self._main.done())
+        assert self._main
+        if self.cancel:
+            return not self._open and not self._discarded
+        if self.additions.successor is None and not self._main.done():
+            return False
+        return self._error(self._main) is not None or not self._awaits_forgotten_steps()
+
+    def _awaits_forgotten_steps(self) -> bool:
+        """It discards all other operations, so that no background task acts after the return."""
+        while self._forgotten and self._forgotten[-1].done():
+            self._forgotten.pop()
+        if self._forgotten or not self._open:
+            return bool(self._forgotten)
+        unfinished = [each for each in (*self._open.values(), *self._queued)
+                      if not each._is_discarded]
+        self._forgotten = [each for each in unfinished
+                           if each._target not in WAITS and is_forgotten(each)]
+        kept = set(self._forgotten)
+        for each in unfinished if kept else ():
+            if each not in kept:
+                self.discard(each)
+        return bool(kept)
+
+    def _error(self, main: asyncio.Task[Any]) -> BaseException | None:
+        """Returns what fails a function whose code has ended."""
+        if main.done() and self.additions.successor is None:
+            if not main.cancelled() and (error := main.exception()):
+                return error
+            if main.cancelled() and not self.cancel:
+                return WorkflowBug("the function awaits an operation or task that it has "
+                                   "cancelled, or that has lost in flow.first: do not await that; "
+                                   "to keep a deadline, start a new timer with flow.sleep_until")
+        self._unseen_failures = list(filter(unseen_error, self._unseen_failures))
+        if self._unseen_failures:
+            return unseen_error(self._unseen_failures[0])
+        if self.cancel:
+            return self.cancel.error() or Failed("cancelled", self.cancel.message)
+        return None
 
     def _suspension(self) -> Json:
         if not self._open and not self._discarded:
             raise WorkflowBug("the function is blocked, but none of its operations is open; "
                               + AWAIT_ONLY_OPERATIONS)
         starts: list[Json] = []
-        fields: Json = {"start": starts, "discard": [],
+        fields: Json = {"start": starts, "discard": [], "cleans_up": True,
                         "patches": [name for name, is_on in self._patches.items() if is_on]}
         size = 0
         for each in self._new_starts:
@@ -145,8 +236,8 @@ class Replay(WarningLog):
                 fields["more"] = True
                 break
             starts.append(each._request)
-            if each._request.get("step") in EVENT_WAITS:
-                self.warn(self._waits_for_events.warning_for(each))
+            if each._target in EVENT_WAITS:
+                self.warn(self._waits_for_events.warning_for(cast(EventWait, each)))
         del self._new_starts[:len(starts)]
         discards, self._new_discards = self._new_discards, []
         for each in discards:
@@ -170,11 +261,14 @@ class Replay(WarningLog):
         """The function's `finally` blocks run, but their operations and logs are ignored."""
         self._is_closed = self.is_replaying = True
         if self._main:
+            for each in self._open.values():  # An endless loop may await one again and again.
+                Cancel({"operations": 0}, []).stop(each)
             self.loop.close()
             # These would form cycles, which keep the function's data until a full collection.
             self._main, self._waits_for_events = None, Waits()
             self._open.clear()
             self._discarded.clear()
+            self.cancel, self._forgotten, self._unseen_failures = None, [], []
 
     def refuse(self, message: str) -> NoReturn:
         self.loop.fail(WorkflowBug(message))
@@ -199,15 +293,19 @@ class Replay(WarningLog):
 
         `text` is the canonical JSON of its arguments, and `given` has their Python values.
         """
-        target = request.get("step") or request["workflow"]
+        target = target_of(request)
         name = id or self.next_name(target)
         if len(name.encode()) > _NAME_BYTES_MAX:
             self.refuse(f"the name {name[:60]}... has over {_NAME_BYTES_MAX} bytes: pass a shorter "
                         "id to flow.options")
         digest = digest_of(target, None if id else text, request.get("secrets"))
         kind = EventWait if target in EVENT_WAITS or "workflow" in request else Operation
-        operation: Operation[_T] = kind(self, {"name": name, "digest": digest, **request}, load)
+        operation: Operation[_T] = kind(self, {"name": name, "digest": digest, **request}, load,
+                                        target)
         if not self.accepts(name):
+            return operation
+        if self.cancel and (target in WAITS or not self.loop.cleans_up()):
+            self.cancel.refuse(operation, None if target in WAITS else id or target)
             return operation
         operation._bytes = len(text)
         if "compensate" in request:
@@ -228,18 +326,23 @@ class Replay(WarningLog):
             self.additions.add_to_checksum(id, text)
         else:
             self._counts[target] = self._counts.get(target, 0) + 1
+        self._start_or_queue(operation)
+        return operation
+
+    def _start_or_queue(self, operation: Operation[Any]) -> None:
         if len(self._open) < _OPEN_MAX:
             assert not self._queued, "a queued operation starts as soon as there is room"
             self._start(operation)
         else:
             self._queued[operation] = None
-        return operation
 
     def next_name(self, target: str) -> str:
         return f"{target}#{self._counts.get(target, 0) + 1}"
 
     def discard(self, operation: Operation[Any]) -> None:
         if self._is_closed or operation._is_discarded or operation._ending in FAILURES:
+            return
+        if self._precedes_cancel(operation):
             return
         if isinstance(operation, EventWait) and operation._ending:
             if operation._is_unread:
@@ -248,16 +351,21 @@ class Replay(WarningLog):
                 self.additions.pending.setdefault("read", []).append(operation._number)
         operation._is_discarded = True
         if operation._number is None:
-            del self._queued[operation]
+            self._queued.pop(operation, None)
         else:
             self._discarded[operation._number] = operation
             self._new_discards.append(operation)
-            self._waits_for_events.remove(operation)
+            if operation._target in EVENT_WAITS:
+                self._waits_for_events.remove(cast(EventWait, operation))
+
+    def _precedes_cancel(self, operation: Operation[Any]) -> bool:
+        return bool(self.cancel and operation._number is not None
+                    and operation._number < self.cancel.first_number)
 
     def report_losers(self, losers: Iterable[Operation[Any]], to_timer: bool) -> None:
         """stepd finds out whether they may have left an effect."""
-        numbers = [each._number for each in losers
-                   if each._number is not None and each._request.get("step") not in WAITS]
+        numbers = [each._number for each in losers if each._number is not None
+                   and each._target not in WAITS and not self._precedes_cancel(each)]
         if numbers and not self.is_replaying:
             field = "lost_to_timer" if to_timer else "lost"
             self.additions.pending.setdefault(field, []).extend(numbers)
@@ -284,13 +392,16 @@ class Replay(WarningLog):
         self.additions.commit(self._results)
 
     def should_continue(self) -> bool:
-        """The memo has the count of results at which the function first saw it true."""
-        first = self.memo.fields.get("should_continue")
+        return self._holds("should_continue", from_now=self._is_long and not self.cancel)
+
+    def _holds(self, name: str, *, from_now: bool) -> bool:
+        """The memo has the count of results from which a fact holds, also in a replay."""
+        first = self.memo.fields.get(name)
         if first is not None and first <= self._results:
             return True
-        if not self._is_long or self.is_replaying:
+        if not from_now or self.is_replaying:
             return False
-        self.memo.put("should_continue", self._results)
+        self.memo.put(name, self._results)
         return True
 
     def draw(self) -> bytes:
@@ -328,7 +439,7 @@ class Replay(WarningLog):
 
         self._reset(turn)
         if not self._started:
-            return self.loop.run(start_main)
+            return self._run(start_main)
         self._record = record = RecordedArguments(turn, self.ask_arguments)
         self.is_replaying = self.memo.is_replaying = True
         try:
@@ -344,9 +455,27 @@ class Replay(WarningLog):
 
     def _replay_history(self, turn: Json, start_main: Callable[[], None]) -> None:
         recorded, results = turn["history"]["operations"], turn["history"]["results"]
+        begin, first = start_main, 0
+        if cancel := turn.get("cancel"):
+            first, self._has_more = cancel["operations"], cancel.get("more")
+            self._replay_part(begin, recorded[:first], 0, results[:cancel["after"]])
+            # The results that stepd has withheld may include a failure.
+            self._check_end_of_history(recorded[:first], 0, results + [
+                {"operation": number, "state": "failed"} for number in self._discarded])
+            begin, results = lambda: self._raise_cancel(cancel), results[cancel["after"]:]
+            self._has_more = turn.get("more")
+        if len(recorded) > first:
+            self._replay_part(begin, recorded, first, results)
+            self._check_end_of_history(recorded, first, results + turn["results"])
+        self._check_draws()
+        self._report_failed_tasks()
+
+    def _replay_part(self, begin: Callable[[], None], recorded: list[Json], first: int,
+                     results: list[Json]) -> None:
+        """Replays the operations from the number `first` on: those before or after a cancel."""
         self._expected = {each["name"]: (number, each["digest"])
-                          for number, each in enumerate(recorded)}
-        self.loop.run(start_main)
+                          for number, each in enumerate(recorded[first:], first)}
+        self._run(begin)
         for result in results:
             number = result["operation"]
             name = recorded[number]["name"]
@@ -356,10 +485,7 @@ class Replay(WarningLog):
             if number not in self._open and number not in self._discarded:
                 self._changed(f"keeps {name}", "discarded it")
             self._check_draws()
-            self.loop.run(self._hand_over, result)
-        self._check_end_of_history(recorded, results + turn["results"])
-        self._check_draws()
-        self._report_failed_tasks()
+            self._run(self._hand_over, result)
 
     def _check_draws(self) -> None:
         """One draw more or less would shift all later ones."""
@@ -368,7 +494,7 @@ class Replay(WarningLog):
             self._changed(f"has {self._draws} calls of flow.random and flow.uuid",
                           str(draws["count"]))
 
-    def _check_end_of_history(self, recorded: list[Json], results: list[Json]) -> None:
+    def _check_end_of_history(self, recorded: list[Json], first: int, results: list[Json]) -> None:
         waiting = [each.name for each in (*self._open.values(), *self._discarded.values())]
         self._require_unfinished([*self._expected, *waiting, recorded[-1]["name"]][0])
         if self._expected:
@@ -378,7 +504,7 @@ class Replay(WarningLog):
                               if (each._number or 0) >= len(recorded)]
         # An operation may have failed before stepd could discard it.
         failed = {each["operation"] for each in results if each["state"] in FAILURES}
-        for number, each in enumerate(recorded):
+        for number, each in enumerate(recorded[first:], first):
             if number not in failed and bool(each.get("discarded")) != (number in discards):
                 self._changed(f"{'discards' if number in discards else 'keeps'} {each['name']}",
                               f"{'kept' if number in discards else 'discarded'} it")
@@ -406,9 +532,9 @@ class Replay(WarningLog):
             self._started += 1
             self._new_starts.append(operation)
         self._open[operation._number] = operation
-        if operation._request.get("step") in EVENT_WAITS:
+        if operation._target in EVENT_WAITS:
             operation._started_after = self._results
-            self._waits_for_events.add(operation)
+            self._waits_for_events.add(cast(EventWait, operation))
 
     def _recorded_number(self, operation: Operation[Any]) -> int:
         if operation.name not in self._expected:
@@ -435,8 +561,10 @@ class Replay(WarningLog):
             self._changed(f"keeps {operation.name if operation else f'operation {number}'}",
                           "discarded it")
         operation._ending, operation._place = state, operation._place or self._results
-        if (step := operation._request.get("step")) in WAITS:
+        if (step := operation._target) in WAITS:
             if isinstance(operation, EventWait):
+                if self.loop.has_races:
+                    operation._followers = followers_of(operation)
                 self._waits_for_events.settled.append(operation)
             output = result.get("output")
             operation._is_timer = step not in EVENT_WAITS or (
@@ -451,6 +579,9 @@ class Replay(WarningLog):
         elif state == "succeeded":
             operation.set_result(self._output(operation, result.get("output")))
         else:
+            if step not in WAITS and is_forgotten(operation):
+                operation._followers = followers_of(operation)
+                self._unseen_failures.append(operation)
             operation.set_exception(error_of(operation, result))
 
     def _output(self, operation: Operation[Any], output: Any) -> Any:
@@ -458,13 +589,15 @@ class Replay(WarningLog):
         try:
             if not isinstance(step, Step):
                 return step(output)
+            is_map = "map" in operation._request
             if step._output.schema == {"type": "null"}:
-                return None  # It takes any result, because an operator cannot give it null.
-            if not step._has_basic_output:  # Version 1.0 left it as plain JSON.
+                # It takes any result, because an operator cannot give it null.
+                return [None] * len(operation._request["args"]["items"]) if is_map else None
+            if not step._has_basic_output and not is_map:  # Version 1.0 left it as plain JSON.
                 self._has_converted = True
                 if self.has_plain_results:
                     return without_notes(output)
-            trip = step._output_trip
+            trip = step._outputs_trip if is_map else step._output_trip
             if not trip.has_fields:
                 return trip.load(output)
             return self.memo.keep_defaults(
@@ -475,31 +608,27 @@ class Replay(WarningLog):
                         "the step's return annotation")
 
     def _last_answer(self, main: asyncio.Task[Any]) -> Json:
-        successor = self.additions.successor
-        if successor is None and main.cancelled():
-            raise WorkflowBug("the function awaits an operation or task that it has cancelled, or "
-                              "that has lost in flow.first: do not await that; to keep a "
-                              "deadline, start a new timer with flow.sleep_until")
         fields: Json = {"discard": sorted({*self._open, *self._discarded})}
-        if successor is None and (error := main.exception()):
+        if error := self._error(main):
             answer = answer_for_failure(error)
             return answer | {"workflow": answer.get("workflow", {}) | fields}
         for each in () if self.is_replaying else (*self._open.values(), *self._queued):
-            if each._request.get("step") == SUBMIT and not each._is_discarded:
+            if each._target == SUBMIT and not each._is_discarded:
                 message = f"{self.call.step_type} has returned before {each.name} ended: await " \
                           "flow.submit, or its job may never exist"
                 if each._number is None or each._number >= self.sent:
                     raise WorkflowBug(message)
                 self.warn(message)
         dropped = [each.name for each in (*self._new_starts, *self._queued)
-                   if not each._is_discarded and each._request.get("step") not in WAITS]
+                   if not each._is_discarded and each._target not in WAITS]
         if dropped and not self.is_replaying and not self.is_muted:
             self.call.log.warning("%s has returned before %s started, so that is dropped: await it",
                                   self.call.step_type, ", ".join(dropped[:10]))
         if self._discarded:
             fields["cancelled"] = list(self._discarded)
         self.report_failures(self.failed_tasks, permanent=True)
-        if successor is not None:
+        if (successor := self.additions.successor) is not None:
+            self.commit()
             return {"outcome": "succeeded", "output": successor,
                     "workflow": fields | {"continue": True}}
         return {"outcome": "succeeded", "output": main.result(), "workflow": fields}

@@ -5,12 +5,12 @@ import copy
 import heapq
 import itertools
 from collections.abc import Callable, Sequence, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, NamedTuple
 
 from ._flow import Workflow
-from ._flow_arguments import EVENT_WAITS, MULTI_WAIT, event_keys
+from ._flow_arguments import EVENT_WAITS, MULTI_WAIT, WAITS, event_keys, target_of
 from ._flow_errors import WorkflowBug, WorkflowChanged
 from ._flow_kit_calls import Attempts, Caller, checked, milliseconds
 from ._flow_kit_keys import Keys, unstable_keys
@@ -33,6 +33,7 @@ _LEVELS_MAX = 8
 _SAGA_ATTEMPTS_MAX = 20
 #: Replaying after every result takes quadratic time, so later only every power of two is checked.
 _REPLAYS_MAX = 128
+_CANCELLED = "the test kit has stopped the function"
 
 
 class WaitsForEver(WorkflowBug):
@@ -51,13 +52,15 @@ class Body:
     output: Any = None
     is_discarded: bool = False
     is_deferred: bool = False
+    is_cleanup: bool = False
     #: A call is running, or may have left an effect that was not compensated.
     may_have_effect: bool = False
-    function: "Function | None" = None
+    #: What runs its inner operations.
+    function: "Function | Map | None" = None
 
     @property
     def target(self) -> str:
-        return str(self.request.get("step") or self.request["workflow"])
+        return target_of(self.request)
 
 
 class _SentEvent(NamedTuple):
@@ -103,6 +106,8 @@ class Simulation:
     continue_after: int = CONTINUE_AFTER
     #: The test stops the run at this time.
     stop_ms: int | None = None
+    #: The test cancels the job while the body with this path is open, or after these milliseconds.
+    cancel_at: str | int | None = None
     now_ms: int = START_MS
     replies: Json = field(default_factory=dict)
     error_replies: Json = field(default_factory=dict)
@@ -124,23 +129,32 @@ class Simulation:
     def run(self, workflow: Workflow[Any, Any], args: Json) -> Json:
         """Returns the function's result, in the form of an operation's."""
         results: list[Json] = []
-        root = Body("", {"step": workflow._type, "args": args},
-                    lambda _, result: results.append(result))
+        self._root = root = Body("", {"step": workflow._type, "args": args},
+                                 lambda _, result: results.append(result))
         for after_ms, _, _ in self.events:
             self.plan(None, after_ms, self.deliver)
         try:
             self.plan(root, 0, Function(self, root, workflow).turn)
+            if isinstance(self.cancel_at, int):
+                self.plan(root, self.cancel_at, self._cancel)
             self._run_until_over(root, self.stop_ms)
         finally:
             for function in self.functions:
                 function.replay.close()
         return results[0] if results else {"state": "stopped"}
 
-    def run_alone(self, body: Body) -> None:
-        """Runs a deferred step to its end. All else waits for that."""
+    def _cancel(self) -> None:
+        self._stop(self._root)
+        self.fail(self._root, "cancelled", Refused("cancelled", _CANCELLED)._answer)
+
+    def run_alone(self, body: Body, turn: Callable[[], None] | None = None) -> None:
+        """Runs a deferred step, or a clean-up from its first turn, to its end. All else waits."""
         others, self._agenda = self._agenda, []
-        self.start(body)
-        self.deliver()
+        if turn:
+            turn()
+        else:
+            self.start(body)
+            self.deliver()
         self._run_until_over(body)
         self._agenda += others
         heapq.heapify(self._agenda)
@@ -177,6 +191,9 @@ class Simulation:
             self.bodies.append(body)
         args, stub = body.request["args"], self.caller.stubs.get(body.target)
         step = self.caller.registry._steps.get(body.target)
+        if body.path == self.cancel_at and not body.is_cleanup:
+            body.may_have_effect = body.target not in WAITS
+            self.plan(self._root, 0, self._cancel)
         if within := body.request.get("within"):
             self.plan(body, milliseconds(within), lambda: self._exceed(body))
             if not milliseconds(within):
@@ -184,6 +201,8 @@ class Simulation:
         if body.path == self.failing:
             self.plan(body, 0, lambda: self.fail(body, "failed", Refused(
                 "injected", "the test kit has failed this operation")._answer))
+        elif "map" in body.request:
+            self.plan(body, 0, Map(self, body).go_on)
         elif stub:
             self._execute(body, stub.takes_ms)
         elif isinstance(step, Workflow):
@@ -249,8 +268,11 @@ class Simulation:
             self._settle(body, "undone")
             self.return_event(body)
         elif body.state == "open":
-            self._stop(body)
-            self._settle(body, "cancelled")
+            self.stop(body)
+
+    def stop(self, body: Body) -> None:
+        self._stop(body)
+        self._settle(body, "cancelled")
 
     def return_event(self, body: Body) -> None:
         if body in self._taken:
@@ -289,7 +311,7 @@ class Simulation:
         """It takes no simulated time, so it is over before the next operation is called."""
         if body.function and "compensate" not in body.request:
             return body.function.roll_back()
-        if not self._is_saga(body):
+        if body.is_cleanup or not self._is_saga(body):
             return
         other = body.request.get("compensate")
         attempts = self._attempts(body, other or body.request, "execute" if other else "compensate")
@@ -315,10 +337,10 @@ class Simulation:
         self.fail(body, "failed", Refused("timed_out")._answer)
 
     def _exceed(self, body: Body) -> None:
-        self._give_up(body, Refused(
+        self.give_up(body, Refused(
             "timed_out", f"it has not succeeded within {body.request['within']}")._answer)
 
-    def _give_up(self, body: Body, answer: Json) -> None:
+    def give_up(self, body: Body, answer: Json) -> None:
         self._stop(body)
         is_in_doubt = self.leaves_effect(body, counts_success=False)
         self.fail(body, "in_doubt" if is_in_doubt else "failed", answer)
@@ -340,7 +362,7 @@ class Simulation:
             elif answer["outcome"] == "succeeded":
                 self.succeed(body, answer["output"])
             else:
-                self._give_up(body, answer)
+                self.give_up(body, answer)
 
         attempts = self._attempts(body, body.request, "execute")
         plan_call(0)
@@ -362,6 +384,48 @@ def _require_success(body: Body, result: Json) -> None:
     if error := result.get("error"):
         raise AssertionError(f"{body.path} fails with {error['code']} ({error['message']}), so "
                              "stepd would park the job")
+
+
+class Map:
+    """A running `flow.map`. Each item is a body."""
+
+    def __init__(self, simulation: Simulation, body: Body) -> None:
+        self._simulation = simulation
+        self._body = body
+        self._items: list[Json] = body.request["args"]["items"]
+        self._request = {name: value for name, value in body.request.items()
+                         if name not in ("map", "within")}
+        self.numbered: list[Body] = []
+        self._succeeded: list[Body] = []
+        self._has_ended = False
+        body.function = self
+
+    def go_on(self) -> None:
+        parallel = self._body.request["map"]["parallel"]
+        for index in range(len(self.numbered),
+                           min(len(self._items), len(self._succeeded) + parallel)):
+            self.numbered.append(item := Body(
+                f"{self._body.path}[{index}]", self._request | {"args": self._items[index]},
+                self._take_result, self._body.level + 1, is_cleanup=self._body.is_cleanup))
+            self._simulation.start(item)
+        self._simulation.deliver()
+        if len(self._succeeded) == len(self._items):
+            self._simulation.succeed(self._body, [item.output for item in self.numbered])
+
+    def roll_back(self) -> None:
+        self._has_ended = True
+        for item in self.numbered:
+            if item.state == "open":
+                self._simulation.stop(item)
+        while self._succeeded:
+            self._simulation.compensate(self._succeeded.pop())
+
+    def _take_result(self, item: Body, result: Json) -> None:
+        if item.state == "succeeded":
+            self._succeeded.append(item)
+            self._simulation.plan(self._body, 0, self.go_on)
+        elif not self._has_ended:
+            self._simulation.give_up(self._body, result["error"])
 
 
 class Function:
@@ -391,6 +455,11 @@ class Function:
         self._memo: Json = {}
         self._unread: list[int] = []
         self._has_ended = False
+        #: It is true between a suspended answer and the last one.
+        self._is_blocked = False
+        self._cancel: Json | None = None
+        #: The turns are planned for this body. A clean-up has one of its own.
+        self._runner = body
         self.replay = self._new_replay()
         vars(self.replay.call)["_channel"] = _Log(simulation.warnings)
         self._keys = Keys(self.replay)
@@ -404,6 +473,8 @@ class Function:
             "instance": self._simulation.instance}
         if len(self.numbered) >= self._simulation.continue_after:
             turn["should_continue"] = True
+        if self._cancel:
+            turn["cancel"] = self._cancel
         self._results_bytes = history_bytes(self._results_bytes, turn["results"],
                                             self._workflow._type)
         answer = take_turn(self.replay, turn, self._simulation.caller.registry)
@@ -411,11 +482,14 @@ class Function:
                 or self._seen.bit_count() == 1):
             self._check_replay(turn, answer)
         self._seen += len(turn["results"])
-        for result in turn["results"]:
+        for result in () if self._cancel else turn["results"]:
             self._keys.take_result(result)
         self._take_additions(answer["workflow"])
-        if answer["outcome"] == "suspended":
+        self._is_blocked = answer["outcome"] == "suspended"
+        if self._is_blocked:
             return self._apply(answer["workflow"])
+        if self._cancel:
+            return self._end_cleanup(answer)
         untaken = [self.numbered[number] for number in answer["workflow"].get("discard", ())
                    if number < len(self.numbered)]
         if answer["outcome"] == "succeeded":
@@ -435,11 +509,37 @@ class Function:
         self._simulation.fail(self._body, "in_doubt" if is_in_doubt else "failed", answer)
 
     def roll_back(self) -> None:
+        if self._is_blocked and not self._cancel:
+            self._clean_up()
         self._discard_open()
         while self._succeeded:
             if (body := self._succeeded.pop()).state == "succeeded":
                 self._simulation.compensate(body)
         self._end(has_returned=False)
+
+    def _clean_up(self) -> None:
+        """Stops the open operations, whose results the function never gets, and cancels it."""
+        for body in self.numbered:
+            if body.state == "open":
+                self._simulation.stop(body)
+        for result in self._results[self._seen:]:
+            self._simulation.return_event(self.numbered[result["operation"]])
+        del self._results[self._seen:]
+        self._cancel = {"after": self._seen, "operations": len(self.numbered),
+                        "at_ms": self._simulation.now_ms, "code": "cancelled",
+                        "message": _CANCELLED}
+        self._runner = replace(self._body)
+        self._simulation.run_alone(self._runner, self.turn)
+
+    def _end_cleanup(self, answer: Json) -> None:
+        self._runner.state, name = "cancelled", self._workflow._type
+        for step in answer["workflow"].get("skipped", ()):
+            self.replay.warn(f"{name} has not run {step} after its cancel, so the job would ask "
+                             "for attention: run a clean-up's steps in finally, and let the "
+                             "cancel leave the function")
+        if answer["code"] != "cancelled":
+            self.replay.warn(f"the clean-up of {name} fails with {answer['code']} "
+                             f"({answer['message']}), so the job would ask for attention")
 
     def check_tasks(self, *, has_returned: bool) -> None:
         """A failed operation is no bug in a function that rolls back, or if the kit injected it."""
@@ -473,11 +573,11 @@ class Function:
     def _take_additions(self, answer: Json) -> None:
         self.values = self._values_after(answer)
         simulation = self._simulation
-        for name in "replies", "error_replies":
+        for name in () if self._cancel else ("replies", "error_replies"):
             for id, value in answer.get(name, {}).items():
                 if id not in simulation.replies and id not in simulation.error_replies:
                     getattr(simulation, name)[id] = value
-        if "commit" in answer:
+        if "commit" in answer and not self._cancel:
             self._commit(answer)
         self._defers = answer.get("defer", self._defers)
         self._memo |= answer.get("memo", {})
@@ -559,26 +659,29 @@ class Function:
             "memo": None, "commit": fields.get("commit", self._committed)}}
 
     def _apply(self, answer: Json) -> None:
-        self._keys.take_answer(answer)
+        if not self._cancel:
+            self._keys.take_answer(answer)
         self._patches = answer["patches"]
         for request in answer["start"]:
             path = self._path_of(request["name"])
             if len(self.numbered) == _OPERATIONS_MAX:
                 raise WorkflowBug(f"{path} exceeds the limit of {_OPERATIONS_MAX} operations: "
                                   "divide the work among sub-workflows")
-            body = Body(path, request, self._take_result, self._body.level + 1)
+            body = Body(path, request, self._take_result, self._body.level + 1,
+                        is_cleanup=bool(self._cancel))
             self._bodies[body] = len(self.numbered)
             self.numbered.append(body)
             self._simulation.start(body)
         for number in answer["discard"]:
             self._simulation.discard(self.numbered[number])
-        self._simulation.deliver()
+        if not self._cancel:  # A clean-up runs alone, so no other function may get an event.
+            self._simulation.deliver()
 
     def _take_result(self, body: Body, result: Json) -> None:
         self._results.append({"operation": self._bodies[body], **result})
-        if body.state == "succeeded":
+        if body.state == "succeeded" and not body.is_cleanup:
             self._succeeded.append(body)
-        self._simulation.plan(self._body, 0, self.turn)
+        self._simulation.plan(self._runner, 0, self.turn)
 
     def _discard_open(self) -> None:
         for body in self.numbered:

@@ -11,8 +11,8 @@ from typing import Any
 
 from ._steps_models import fields_given, fields_of, ignores_extra_fields, is_model, may_lose_fields
 from ._steps_types import Forms, field_types
-from ._value_notes import has_notes, load_noted, with_note, without_notes
-from ._value_parts import fields_in, is_lost, parts
+from ._value_notes import has_notes, load_noted, with_exact_notes, with_note, without_notes
+from ._value_parts import class_fields, fields_in, is_lost, parts
 from ._values import literal, to_json
 
 _UNIONS: tuple[Any, ...] = (typing.Union, types.UnionType)
@@ -108,6 +108,23 @@ class RoundTrip:
                        for kind in _classes_in(self._annotation))
         except Exception:
             return True
+
+    @functools.cached_property
+    def keys_of_classes(self) -> dict[type, list[str]]:
+        """It is empty without a model, because only a model lets a class ignore unknown keys."""
+        with contextlib.suppress(Exception):  # A type that cannot be examined must not fail a step.
+            if any(map(is_model, kinds := list(_classes_in(self._annotation)))):
+                return {kind: sorted({key for each in fields
+                                      for key in (each.written_as, each.read_as or each.name)})
+                        for kind in kinds if (fields := class_fields(kind))}
+        return {}
+
+    def marked_exact(self, data: Any) -> Any:
+        """Tells a later version of the type that this one knew all keys of `data`, if it did."""
+        with contextlib.suppress(ValueError):  # The receiver reports what it cannot load.
+            if self.keys_of_classes:
+                return with_exact_notes(self.load(literal(data)), data)
+        return data
 
     def load(self, data: Any) -> Any:
         """Converts JSON that may have notes. Raises ValueError."""

@@ -6,6 +6,7 @@ import copy
 import functools
 import inspect
 import logging
+import types
 import typing
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
@@ -21,7 +22,8 @@ from ._step_job import escaped_arguments, job_for
 from ._steps_call import Call, call_of
 from ._steps_outcomes import Refused, Retry
 from ._steps_schema import (
-    ANY, Form, WrongShape, load_field, mark_own_defaults, object_form, without_own_defaults,
+    ANY, Form, WrongShape, list_form, load_field, mark_own_defaults, object_form,
+    without_own_defaults,
 )
 from ._steps_types import Forms, is_basic
 from ._transport import Json
@@ -294,6 +296,16 @@ class Step(Generic[_P, _R]):
         return self._trips.get(name if name in self._forms else self._phases["execute"].rest or "")
 
     @functools.cached_property
+    def _outputs_trip(self) -> RoundTrip:
+        """The output of a `flow.map` of this step."""
+        result = self._phases["execute"].hints.get("return", Any)
+        return RoundTrip(types.GenericAlias(list, result), list_form(self._output).load)
+
+    @functools.cached_property
+    def _takes_models(self) -> bool:
+        return any(trip.keys_of_classes for trip in self._trips.values())
+
+    @functools.cached_property
     def _takes_fields(self) -> bool:
         return any(trip.has_fields for trip in self._trips.values())
 
@@ -308,6 +320,13 @@ class Step(Generic[_P, _R]):
             return data
         return data | {name: trip.noted(value, data[name], on_fields=on_fields)
                        for name, value in given.items() if (trip := self._trip_of(name))}
+
+    def _marked_exact(self, data: dict[str, Any]) -> dict[str, Any]:
+        """With these notes, a worker of a later build notices a renamed field of a model."""
+        if self._has_own_schema or not self._takes_models:
+            return data
+        return {name: trip.marked_exact(item) if (trip := self._trip_of(name)) else item
+                for name, item in data.items()}
 
     def _check_sent(self, given: dict[str, Any], data: dict[str, Any],
                     warn: Callable[[str], object]) -> None:

@@ -12,7 +12,7 @@ import types
 import typing
 from collections import abc
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar, overload
+from typing import Any, TypeVar
 
 from ._steps_models import is_model, load_model, model_schema
 from ._steps_schema import (
@@ -21,7 +21,6 @@ from ._steps_schema import (
 )
 from ._value_parts import class_fields
 
-_T = TypeVar("_T")
 _LISTS = (abc.MutableSequence, abc.Collection, abc.Iterable, abc.Reversible, abc.Container)
 _QUALIFIERS = ("Final", "ReadOnly")
 #: To a type checker, these classes of Pydantic are aliases.
@@ -305,21 +304,3 @@ def is_basic(annotation: Any) -> bool:
     except (TypeError, NameError):
         return False
     return True
-
-
-@overload
-def from_json(kind: type[_T], value: Any) -> _T:
-    ...
-
-
-@overload
-def from_json(kind: Any, value: Any) -> Any:
-    ...
-
-
-def from_json(kind: Any, value: Any) -> Any:
-    """Converts JSON, such as a job's output, to any type that a step's parameter may have.
-
-    Raises ValueError if the value does not fit, and TypeError if the type has no JSON form.
-    """
-    return Forms(sys._getframe(1).f_globals.get("__name__")).of(kind).load(value)

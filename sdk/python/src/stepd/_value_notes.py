@@ -1,9 +1,11 @@
 """Notes in a value's JSON, by which a Python sender tells a Python receiver what the JSON lacks.
 
 A note is the field `__stepd__` of the object that it describes, and exists only where the value
-would otherwise change. It may have `class`, the alternative of a union; `renamed`, from written
-keys to those that a model reads; and `lost`, the fields that a model has withheld. JSON that is no
-object is replaced with one, whose note has it as `value`.
+might otherwise change. It may have `class`, the alternative of a union; `renamed`, from written
+keys to those that a model reads; `lost`, the fields that a model has withheld; and `omitted`, the
+fields that are left to their defaults. That also says that the sender's model knew all keys, so an
+unknown one is due to a deploy. JSON that is no object is replaced with one, whose note has it as
+`value`.
 
 Notes pass between a function and its own operations, and are in no digest. A job's arguments may
 have only `class`.
@@ -12,6 +14,7 @@ have only `class`.
 from collections.abc import Callable
 from typing import Any
 
+from ._renamed_fields import misfits_in
 from ._steps_models import fields_of, is_model
 from ._value_parts import parts, unwrapped
 
@@ -26,6 +29,21 @@ def with_note(data: Any, note: dict[str, Any]) -> Any:
     if not note:
         return data
     return data | {NOTE: note} if isinstance(data, dict) else {NOTE: note | {"value": data}}
+
+
+def with_exact_notes(value: Any, data: Any) -> Any:
+    """A copy of `data`, the JSON of `value`, in which the outermost models have `omitted`."""
+    if not isinstance(data, (dict, list)) or value is data:
+        return data
+    if is_model(type(unwrapped(value))) and isinstance(data, dict):
+        found = list(misfits_in(value, data))
+        note = {"omitted": sorted({key for each in found for key in each.defaults})}
+        return data if any(each.unknown for each in found) else data | {
+            NOTE: data.get(NOTE, {}) | note}
+    marked = data.copy()
+    for _, part, key in parts(value, data):
+        marked[key] = with_exact_notes(part, data[key])
+    return marked
 
 
 def allowing_notes(schema: Any, is_in_union: bool = False) -> Any:
@@ -104,6 +122,9 @@ def _restored(value: Any, data: Any, load_as: Callable[[str, Any], Any]) -> Any:
             object.__setattr__(holder, own, restored)
     for name in note.get("lost", ()):
         _lose(value, name)
+    for misfit in misfits_in(value, bare) if "omitted" in note else ():
+        misfit.refuse_renaming(misfit.unknown,
+                               [key for key in misfit.defaults if key not in note["omitted"]])
     return value
 
 
