@@ -4,7 +4,7 @@
 const { z } = require("zod");
 const { Refused, StepFailed, Worker } = require("../../sdk/node/lib/worker.js");
 
-const FIELD = process.env.VERSION === "2" ? "amount" : "cents";
+const FIELD = process.env.VERSION === "2" ? "total" : "cents";
 const worker = new Worker();
 module.exports = { worker };
 

@@ -12,7 +12,7 @@ from stepd import Flow, StepFailed, Worker
 from stepd.steps import Refused
 
 worker = Worker()
-FIELD = "amount" if os.environ["VERSION"] == "2" else "cents"
+FIELD = "total" if os.environ["VERSION"] == "2" else "cents"
 Bill = pydantic.create_model("Bill", **{FIELD: (int, 0)})
 
 
@@ -28,8 +28,8 @@ def square(number: int) -> int:
 
 
 @worker.step("plain.quote")
-def quote(cents: int) -> Bill:
-    return Bill(**{FIELD: cents})
+def quote() -> Bill:
+    return Bill(**{FIELD: 500})
 
 
 @worker.workflow("plain.locked")
@@ -85,8 +85,8 @@ async def approval(flow: Flow) -> str:
 
 
 @worker.workflow("plain.invoice")
-async def invoice(flow: Flow, cents: int) -> None:
-    bill = await flow.run(quote, cents=cents)
+async def invoice(flow: Flow) -> None:
+    bill = await flow.run(quote)
     await flow.event("go")
     await call(flow, f"charge{getattr(bill, FIELD)}")
 

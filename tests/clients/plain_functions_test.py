@@ -27,11 +27,12 @@ def command_of(language: str) -> list[object]:
 
 @contextlib.contextmanager
 def deployed(daemon: Daemon, language: str, version: int = 1) -> Iterator[None]:
-    """Version 2 has renamed the field `cents` to `amount`. The plugin stays after the block."""
+    """Version 2 has renamed the field `cents` to `total`. The plugin stays after the block."""
     if language == "c++":
+        binary = (daemon.build / "tests/plain.so").read_bytes()
+        binary = binary.replace(b"\0cents\0", b"\0total\0") if version == 2 else binary
         staged = daemon.place / "plain.so"
-        staged.write_bytes((daemon.build / "tests/plain.so").read_bytes().replace(
-            b"9.66.1", b"9.66.%d" % version))
+        staged.write_bytes(binary.replace(b"9.66.1", b"9.66.%d" % version))
         staged.rename(daemon.place / "plugins/plain.so")
         wait_for("the build is loaded", lambda: f"plain 9.66.{version}" in daemon.ask(
             "GET", "/v1/step-types/plain.locked")[1])
@@ -186,13 +187,13 @@ def rename_a_field(test: Stories, language: str, job: str) -> None:
     with deployed(test.daemon, language, 2):
         test.send(job, "go")
         wait_for("the job stops", lambda: (found := shown(test.daemon, job))["attention"]
-                 or found["state"] in {*SETTLED, "parked"} or "amount" in test.why(job))
+                 or found["state"] in {*SETTLED, "parked"} or "total" in test.why(job))
         # A C++ function may go on with the replaced build.
         if language == "c++" and test.calls():
             test.ends(job, "succeeded", "charge500")
             return
         require(not test.calls(), f"the renamed field has led to {test.calls()}")
-        require_in(["cents", "amount"], test.why(job))
+        require_in(["cents", "total"], test.why(job))
     with deployed(test.daemon, language, 3):
         test.daemon.stepctl("job", "retry", job, check=False)  # It may have gone on already.
         wait_for_state(test.daemon, job, "succeeded")
@@ -204,7 +205,8 @@ def lose_nothing(daemon: Daemon, language: str) -> None:
     with deployed(daemon, language):
         for story in (forget_an_await, race_in_a_loop, select, fan_out):
             story(test)
-        job = test.until(test.start("plain.invoice", {"cents": 500}))
+        # Node.js has types only for arguments. The other functions get the bill from a step.
+        job = test.until(test.start("plain.invoice", {"cents": 500} if language == "node" else {}))
     rename_a_field(test, language, job)
 
 
@@ -228,22 +230,22 @@ def _(daemon: Daemon) -> None:
     clean_up(daemon, "c++")
 
 
-@case("a Python function fans out and loses no step or event or value", PLUGINS)
+@case("H18 H19: a Python function fans out and loses no step or event or value", PLUGINS)
 def _(daemon: Daemon) -> None:
     lose_nothing(daemon, "python")
 
 
-@case("a Node function fans out and loses no step or event or value", PLUGINS)
+@case("H18 H19: a Node function fans out and loses no step or event or value", PLUGINS)
 def _(daemon: Daemon) -> None:
     lose_nothing(daemon, "node")
 
 
-@case("a Go function fans out and loses no step or event or value", PLUGINS)
+@case("H18 H19: a Go function fans out and loses no step or event or value", PLUGINS)
 def _(daemon: Daemon) -> None:
     lose_nothing(daemon, "go")
 
 
-@case("a C++ function fans out and loses no step or event or value", PLUGINS)
+@case("H18 H19: a C++ function fans out and loses no step or event or value", PLUGINS)
 def _(daemon: Daemon) -> None:
     lose_nothing(daemon, "c++")
 

@@ -30,13 +30,13 @@ type bill struct {
 }
 
 type renamedBill struct {
-	Amount int `json:"amount,omitzero"`
+	Total int `json:"total,omitzero"`
 }
 
 var (
 	apiCall    = stepd.NewStep[named, stepd.None]("api.call")
 	squareStep = stepd.NewStep[numbered, int]("plain.square")
-	quoteStep  = stepd.NewStep[bill, bill]("plain.quote")
+	quoteStep  = stepd.NewStep[stepd.None, bill]("plain.quote")
 	itemFlow   = stepd.NewWorkflow[numbered, int]("plain.item")
 )
 
@@ -47,14 +47,13 @@ func handlePlain(w *stepd.Worker) {
 		}
 		return n.Number * n.Number, nil
 	})
-	quoteStep.Handle(w, func(_ context.Context, b bill) (bill, error) { return b, nil })
+	quoteStep.Handle(w, func(context.Context, stepd.None) (bill, error) { return bill{500}, nil })
 	for name, function := range map[string]func(*stepd.Flow) error{"locked": locked, "outer": outer,
-		"mails": mails, "stubborn": stubborn, "forgetful": forgetful, "selector": selector} {
+		"mails": mails, "stubborn": stubborn, "forgetful": forgetful, "invoice": invoice, "selector": selector} {
 		stepd.NewWorkflow[stepd.None, stepd.None]("plain."+name).Handle(w,
 			func(flow *stepd.Flow, none stepd.None) (stepd.None, error) { return none, function(flow) })
 	}
 	stepd.NewWorkflow[stepd.None, string]("plain.approval").Handle(w, approval)
-	stepd.NewWorkflow[bill, stepd.None]("plain.invoice").Handle(w, invoice)
 	itemFlow.Handle(w, func(flow *stepd.Flow, n numbered) (int, error) {
 		return n.Number * n.Number, callAPI(flow, fmt.Sprint("item", n.Number))
 	})
@@ -144,22 +143,22 @@ func approval(flow *stepd.Flow, _ stepd.None) (by string, err error) {
 	return "expired", nil
 }
 
-func invoice(flow *stepd.Flow, asked bill) (none stepd.None, err error) {
+func invoice(flow *stepd.Flow) (err error) {
 	var quoted bill
 	if os.Getenv("VERSION") == "2" {
 		var renamed renamedBill
-		renamed, err = stepd.NewStep[bill, renamedBill]("plain.quote").Run(flow, asked)
-		quoted.Cents = renamed.Amount
+		renamed, err = stepd.NewStep[stepd.None, renamedBill]("plain.quote").Run(flow, stepd.None{})
+		quoted.Cents = renamed.Total
 	} else {
-		quoted, err = quoteStep.Run(flow, asked)
+		quoted, err = quoteStep.Run(flow, stepd.None{})
 	}
 	if err != nil {
-		return none, err
+		return err
 	}
 	if _, err := flow.Event("go"); err != nil {
-		return none, err
+		return err
 	}
-	return none, callAPI(flow, fmt.Sprint("charge", quoted.Cents))
+	return callAPI(flow, fmt.Sprint("charge", quoted.Cents))
 }
 
 func selector(flow *stepd.Flow) error {
