@@ -92,13 +92,19 @@ class Service:
             self._active.clear()
 
 
-def start_with_service(daemon):
+def add_service(daemon):
+    """Returns a Service for the daemon, and for the hosts that a cluster adds afterwards."""
     service = Service()
     with (daemon.place / "stepd.toml").open("a", encoding="utf-8") as config:
         for name in STEP_TYPES:
             config.write(f'\n[plugin.remote.steps."{name}"]\nurl = "{service.url}"\n'
                          'compensate = true\ntimeout = "1h"\n'
                          'retry = {initial = "1ms", max = "1ms"}\n')
+    return service
+
+
+def start_with_service(daemon):
+    service = add_service(daemon)
     daemon.start()
     return service
 
