@@ -190,11 +190,11 @@ func (f *Flow) First(operations ...Operation) (winner int, err error) {
 }
 
 // Next waits until one of the operations has succeeded or failed, and returns its index. Of several,
-// it takes the one that has ended first. It cancels nothing and reads no event: call [Future.Get] on
-// that operation, and leave it out of the next call.
+// it takes the one that has ended first. It cancels nothing: call [Future.Get] on that operation,
+// and leave it out of the next call.
 //
-// If you later wait for the same key with another future, a wait whose event you have not read
-// passes the event on to that one.
+// If you later wait for the same key with another future, a wait that has lost passes its event on
+// to that one.
 func (f *Flow) Next(operations ...Operation) int { return awaitNext(f, operations) }
 
 // NextOf is like [Flow.Next] for a slice of futures.
@@ -213,7 +213,9 @@ func awaitNext[O Operation](f *Flow, futures []O) int {
 			op.isRaced, f.run.raced = true, append(f.run.raced, op)
 		}
 	}
-	return slices.Index(ops, f.run.watch(ops, operationSucceeded, operationFailed))
+	next := f.run.watch(ops, operationSucceeded, operationFailed)
+	next.isRead = true
+	return slices.Index(ops, next)
 }
 
 // Run runs the step as an operation of a workflow function, and waits for it like [Future.Get]. The

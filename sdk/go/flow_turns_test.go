@@ -265,6 +265,18 @@ func TestALostWaitGivesWayAndCanBeAwaitedAgain(t *testing.T) {
 	})
 }
 
+func TestTheWaitThatNextHasChosenKeepsItsEvent(t *testing.T) {
+	play(t, func(flow *Flow) error {
+		flow.Next(flow.StartEvent("ping"))
+		flow.Next(flow.StartEvent("ping"))
+		return nil
+	}, func(s *script) {
+		s.turn("+wait.event#1")
+		s.turn("+wait.event#2", succeeded(0, `{"id": "1"}`))
+		s.turn("returns", succeeded(1, `{"id": "2"}`))
+	})
+}
+
 func TestTwoWaitsInOneRaceKeepTheirKey(t *testing.T) {
 	play(t, func(flow *Flow) error {
 		waits := []*Future[Event]{flow.StartEvent("go"), flow.StartEvent("go")}

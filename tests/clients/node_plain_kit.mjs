@@ -208,6 +208,15 @@ const tests = {
     }
   },
 
+  async "the wait that next has chosen uses up its event"() {
+    const { output } = await run(async (flow) => {
+      let pings = 0;
+      while (pings < 5 && await flow.next([flow.event("ping"), flow.sleep("1h")]) === 0) pings += 1;
+      return pings;
+    }, kitOf().event("ping", 1, { after: "1m" }).event("ping", 2, { after: "2m" }));
+    assert.equal(output, 2);
+  },
+
   async "a discarded wait waits anew, and waits that are awaited stay"() {
     for (const use of [(it) => it, async (it) => await it, (it) => Promise.race([it]),
       async (it, flow) => (await flow.first(it, flow.sleep("9d"))).value,

@@ -374,6 +374,7 @@ class Flow {
     const ended = operations.filter(({ order, over }) => order >= 0 || over);
     const first = ended.reduce((left, right) => (right.order < left.order ? right : left));
     if (first.state === "stopped") return this.#execution.cancellation?.raise();
+    markRead(first.promise);
     return operations.indexOf(first);
   }
 
