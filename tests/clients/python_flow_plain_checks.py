@@ -169,7 +169,7 @@ def check_a_sub_workflow_that_loses_cleans_up() -> None:
         async with lock(flow, "unlock"):
             await flow.event("go")
 
-    assert kit.run(workflow).succeeded
+    assert not kit.run(workflow).warnings
     assert effects == ["reserve 1", "note unlock", "release 1", "note next"], effects
 
 
@@ -432,16 +432,17 @@ def check_map() -> None:
     async def function(flow: Flow) -> None:
         assert await flow.map(ship, []) == []
         assert await flow.map("test.after2", [{}] * 5, parallel=2) == [2] * 5
+        assert await flow.map_workflow("test.after1", [{}]) == [1]
         receipts = await flow.map(charge, ({"order": order} for order in (1, 2)))
         assert [each.order for each in receipts] == [1, 2]
         assert await flow.map(reserve, [{"order": 3}]) == [None]
         await flow.map(shop.order, [{"order": 4}, {"order": 14}, {"order": 5}], parallel=2)
 
     ran = run(function)
-    assert (ran.error.code, ran.elapsed.seconds) == ("stolen", 6), ran
-    assert "reserve 5" not in effects and len(ran.compensated) == 11, ran
+    assert (ran.error.code, ran.elapsed.seconds) == ("stolen", 7), ran
+    assert "reserve 5" not in effects and len(ran.compensated) == 12, ran
     assert effects[-3:] == ["release 3", "refund 2", "refund 1"], effects
-    assert ran.operations["map shop.charge#1[1]"] == {"order": 2}
+    assert ran.operations["map shop.charge#1/1"] == {"order": 2}
 
 
 def check_a_map_of_100000_items_is_one_operation() -> None:
@@ -463,7 +464,7 @@ def check_bad_fan_outs_are_bugs() -> None:
             (lambda flow: flow.map(ship, [{"ordre": 1}]), "item 0 of map shop.ship#1 do not fit"),
             (lambda flow: flow.map(ship, [], parallel=0), "from 1 to 1000"),
             (lambda flow: flow.map("a.b", [{"key": flow.secret("token")}]), "cannot have a secret"),
-            (lambda flow: flow.options(timeout=1).map("stored", []), "cannot have timeout")]:
+            (lambda flow: flow.options(timeout=1).map_workflow("a.b", []), "cannot have timeout")]:
         with raises(WorkflowBug, message):
             run(function)
 

@@ -15,7 +15,7 @@ from uuid import UUID
 
 from ._flow_arguments import (
     EVENT_WAITS, MULTI_WAIT, SEND, SUBMIT, Duration, canonical, digest_of, duration_text,
-    instant_text, retry_policy, with_secrets,
+    instant_text, retry_policy, target_of, with_secrets,
 )
 from ._flow_cancel import Stopped
 from ._flow_events import (
@@ -116,7 +116,7 @@ class Operations:
         if not isinstance(function, str):
             return self.run(function, *values, **args)
         request, text, given = self._request(function, values, args)
-        return self._add(function, self._of_workflow(request, function), text, given)
+        return self._add(function, self._of_workflow(request), text, given)
 
     @overload
     def map(self, step: str, items: Iterable[Mapping[str, Any]], /, *,
@@ -135,30 +135,15 @@ class Operations:
         """Runs a step or function for each of up to 100,000 items, `parallel` at a time.
 
         An item is a dict of the step's arguments, and the outputs come in the same order. The first
-        failure undoes the other items, and is raised. A name without a dot is a stored workflow.
+        failure undoes the other items, and is raised.
         """
-        refuse, target = self._replay.refuse, self._target(step)
-        name = self._name(f"map {target}")
-        if type(parallel) is not int or not 0 < parallel <= _PARALLEL_MAX:
-            refuse(f"{name} has parallel={parallel!r}: pass a number from 1 to {_PARALLEL_MAX}")
-        given, data, texts = [], [], []
-        for index, item in enumerate(items):
-            if index == _ITEMS_MAX:
-                refuse(f"{name} has over {_ITEMS_MAX} items: map a function over batches of them")
-            if not isinstance(item, Mapping):
-                refuse(f"item {index} of {name} is no dict: pass the step's arguments by name")
-            one, text, values = Operations(self._replay, f"item {index} of {name}")._request(
-                step, (), dict(item))
-            if "secrets" in one or "compensate" in self._options:
-                refuse(f"{name} cannot have a secret or compensate: map a function that has them")
-            given.append(values)
-            data.append(one["args"])
-            texts.append(text)
-        request = self._with_options(step, target, {"items": data})
-        if "." not in target:
-            request = self._of_workflow(request, f"map {target}")
-        return self._add(step, request | {"map": {"parallel": parallel}},
-                         b'{"items":[%b]}' % b",".join(texts), {"items": given})
+        return self._add(step, *self._map_request(step, items, parallel))
+
+    def map_workflow(self, name: str, items: Iterable[Mapping[str, Any]], /, *,
+                     parallel: int = 10) -> Operation[list[Any]]:
+        """Like `map`, for the stored workflow or the function of this name."""
+        request, text, given = self._map_request(name, items, parallel)
+        return self._add(name, self._of_workflow(request), text, given)
 
     def submit(self, job: Mapping[str, Any]) -> Operation[str]:
         """Submits an independent job, such as `function.job(...)`. The result is its id.
@@ -295,10 +280,33 @@ class Operations:
             self._replay.memo.expect(step._output_trip)
         return self._replay.add(request, text, given, self._id, step)
 
-    def _of_workflow(self, request: Json, target: str) -> Json:
-        if extra := request.keys() - {"step", "args", "within", "runs_on"}:
-            self._replay.refuse(f"{self._name(target)} is a workflow given by name, which cannot "
-                                f"have {min(extra)}: set that on its steps")
+    def _map_request(self, step: object, items: Iterable[Mapping[str, Any]], parallel: int,
+                     ) -> tuple[Json, bytes, Json]:
+        refuse, target = self._replay.refuse, self._target(step)
+        name = self._name(f"map {target}")
+        if type(parallel) is not int or not 0 < parallel <= _PARALLEL_MAX:
+            refuse(f"{name} has parallel={parallel!r}: pass a number from 1 to {_PARALLEL_MAX}")
+        given, data, texts = [], [], []
+        for index, item in enumerate(items):
+            if index == _ITEMS_MAX:
+                refuse(f"{name} has over {_ITEMS_MAX} items: map a function over batches of them")
+            if not isinstance(item, Mapping):
+                refuse(f"item {index} of {name} is no dict: pass the step's arguments by name")
+            one, text, values = Operations(self._replay, f"item {index} of {name}")._request(
+                step, (), dict(item))
+            if "secrets" in one or "compensate" in self._options:
+                refuse(f"{name} cannot have a secret or compensate: map a function that has them")
+            given.append(values)
+            data.append(one["args"])
+            texts.append(text)
+        request = self._with_options(step, target, {"items": data})
+        return (request | {"map": {"parallel": parallel}}, b'{"items":[%b]}' % b",".join(texts),
+                {"items": given})
+
+    def _of_workflow(self, request: Json) -> Json:
+        if extra := request.keys() - {"step", "args", "within", "runs_on", "map"}:
+            self._replay.refuse(f"{self._name(target_of(request))} is a workflow given by name, "
+                                f"which cannot have {min(extra)}: set that on its steps")
         request["workflow"] = request.pop("step")
         return request
 

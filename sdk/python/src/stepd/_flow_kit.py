@@ -29,7 +29,7 @@ _R = TypeVar("_R")
 
 @dataclass(frozen=True)
 class WorkflowRun(Generic[_R]):
-    """How a function has ended. An operation in a sub-workflow is OUTER/INNER, an item MAP[0]."""
+    """How a function has ended. An operation inside a sub-workflow or map is named OUTER/INNER."""
 
     #: The permanent error, or None if the function has returned.
     error: OperationError | None

@@ -287,8 +287,8 @@ class Simulation:
         """Whether a step without compensation in an ended body may have taken effect."""
         if body.function:
             return any(self.leaves_effect(each, counts_success=counts_success)
-                       for each in body.function.numbered
-                       if counts_success or each.state not in ("succeeded", "undone"))
+                       for each in body.function.numbered if not each.is_cleanup
+                       and (counts_success or each.state not in ("succeeded", "undone")))
         step = self.caller.registry._steps.get(body.target)
         read_only = step and step._description.get("read_only")
         if isinstance(read_only, Mapping):
@@ -405,7 +405,7 @@ class Map:
         for index in range(len(self.numbered),
                            min(len(self._items), len(self._succeeded) + parallel)):
             self.numbered.append(item := Body(
-                f"{self._body.path}[{index}]", self._request | {"args": self._items[index]},
+                f"{self._body.path}/{index}", self._request | {"args": self._items[index]},
                 self._take_result, self._body.level + 1, is_cleanup=self._body.is_cleanup))
             self._simulation.start(item)
         self._simulation.deliver()
