@@ -23,6 +23,8 @@ from released_programs import COMMIT
 
 APP = Path(__file__).resolve().with_name("function_cleanup_app.py")
 RELEASED, HELD = "lock unlock -lock", "lock -lock"
+#: A forced cancel stops the clean-up's open step, which rolls itself back like any operation.
+CUT_SHORT = "lock unlock -unlock -lock"
 DEVICES = [f"undo device{number}" for number in range(20)]
 
 
@@ -61,7 +63,7 @@ def _(daemon: Daemon) -> None:
             require(test.service.active() == ["unlock"], test.calls())
             test.cancel(job, force=True)
             test.release_once_stopped(job)
-            test.ends(job, "cancelled", RELEASED)
+            test.ends(job, "cancelled", CUT_SHORT)
 
         jobs = [test.until(test.start(name)) for name in ("app.locked", "app.outer", "app.outer")]
         test.service.calls.clear()
@@ -191,7 +193,7 @@ def _(daemon: Daemon) -> None:
             there.until(job, "cleaning_up")
             there.daemon.stepctl("job", "cancel", job, "--force")
             there.release_once_stopped(job)
-            there.ends(job, "cancelled", RELEASED)
+            there.ends(job, "cancelled", CUT_SHORT)
 
 
 def roll_back(test: Stories, parallel: int) -> None:
