@@ -51,7 +51,9 @@ worker.workflow("app.count", async (flow) => {
 
 worker.workflow("app.hold", async (flow) => {
   ballast.push(new WeakRef(flow));
-  flow.run(say, { what: "never" });
+  void (async () => {
+    await flow.run(say, { what: "never" });
+  })();
   await flow.event(flow.job);
   return flow.job;
 });

@@ -71,8 +71,11 @@ async def count(flow: Flow) -> list[bool | int]:
 
 @worker.workflow("app.hold")
 async def hold(flow: Flow) -> None:
+    async def linger() -> None:
+        await flow.run(say, what="never")
+
     ballast.add(data := asyncio.Event())
-    flow.run(say, what="never")
+    asyncio.create_task(linger())
     await flow.event(flow.job)
     data.set()
 

@@ -77,7 +77,7 @@ def deploy_twice(daemon, language):
     listed = would_park(daemon, language, "2")
     require(listed.keys() == {invite, swap}, listed)
     require_in(["wait.sleep#1 with other", "wait.sleep#2 with other", "now absent"], listed[swap])
-    daemon.stepctl("job", "cancel", swap)
+    daemon.stepctl("job", "cancel", swap, "--force")
 
     with deployed(daemon, language, "2"):
         send(daemon, invite)

@@ -243,7 +243,7 @@ def _(daemon):
                      daemon.stepctl("job", "show", job).stdout)
         daemon.kill()
         daemon.start()
-        daemon.stepctl("job", "cancel", job)
+        daemon.stepctl("job", "cancel", job, "--force")
         wait_for_state(daemon, job, "cancelled")
         require(1 in available(daemon), language)
 

@@ -70,7 +70,7 @@ class Shop:
         return job
 
 
-@case("H1 H2 H4: results come in settling order and are undone the last first", PLUGINS)
+@case("H1 H2 H4: results come in settling order and parallel steps are undone together", PLUGINS)
 def _(daemon):
     shop = Shop(daemon)
     data = {"name": "b", "a": [{"$ref": "/args", "$secret": "x"}], "n": 12345678901234567890}
@@ -101,9 +101,13 @@ def _(daemon):
     shop.flow.answer(call, "failed", code="declined", workflow={"failed": 4})
     shop.flow.leave()  # The rollback does not need the function.
 
+    undos = shop.calls(3, "compensate")
+    shop.wait_for_why("undo of operation")
     for name in "bac":
-        shop.wait_for_why(f'undo of operation "{name}"')
-        require(shop.serve(name, phase="compensate")["output"] == name, name)
+        require(undos[name]["output"] == name, name)
+        if name == "c":
+            shop.wait_for_why('undo of operation "c"')
+        shop.steps.answer(undos[name])
     shop.ends("compensated")
     tree = daemon.get(f"/v1/jobs/{shop.job}/tree")["steps"][0]
     require([body["operation"] for body in tree["bodies"]] == list("abcde"), tree)

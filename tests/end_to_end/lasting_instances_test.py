@@ -308,7 +308,7 @@ def _(daemon):
     jobs = [[wallet.send(item) for item in "cde"][0] for wallet in wallets]
     for job, step in zip(jobs, ("wallet", "batches", None), strict=True):
         wait_until_given(job)
-        verb = ("abandon", job, step, "--reason", "test") if step else ("cancel", job)
+        verb = ("abandon", job, step, "--reason", "test") if step else ("cancel", job, "--force")
         daemon.stepctl("job", *verb)
         wait_for_state(daemon, job, "failed", "cancelled")
     require_in(f"job {jobs[0]} has ended", str(plain.error("c")))
