@@ -9,9 +9,9 @@ sys.dont_write_bytecode = True
 from applications import HERE, PYTHON, TREE, environment_of, require_node_modules  # noqa: E402
 from case import SETTLED, Daemon, case, main, require, require_in, require_in_time  # noqa: E402
 from case import shown, wait_for, wait_for_state  # noqa: E402
-from function_stories import PLUGINS, Stories  # noqa: E402
 from go_programs import program  # noqa: E402
 from held_calls import start_with_service  # noqa: E402
+from served_functions import PLUGINS, Stories  # noqa: E402
 
 RELEASED = "lock work unlock -work -lock"
 

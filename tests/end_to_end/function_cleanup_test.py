@@ -14,12 +14,12 @@ from pathlib import Path
 
 from case import SETTLED, Daemon, case, main, require, require_in, require_in_time, shown
 from case import step, wait_for, wait_for_state
-from function_stories import PLUGINS, Stories
 from held_calls import add_service, start_with_service
 from postgres import Cluster
 from raw_worker_support import SOON, join
 from released_flows import TREE, export
 from released_programs import COMMIT
+from served_functions import PLUGINS, Stories
 
 APP = Path(__file__).resolve().with_name("function_cleanup_app.py")
 RELEASED, HELD = "lock unlock -lock", "lock -lock"

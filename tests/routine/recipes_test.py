@@ -320,7 +320,7 @@ def _(daemon):
         recipe.run("Start", 2)
         go_through_routine(recipe, partner, *stories)
         recipe.run("As a function")
-        # A function is not called after a cancel (H4), so one worker stands for both languages.
+        # The function has no clean-up (H17), so one worker stands for both languages.
         with recipe.worker(recipe.block("As a function", 1)[0]):
             go_through_routine(recipe, partner, *stories)
         recipe.run("As a function", 4)
