@@ -274,8 +274,6 @@ def _(daemon):
     failed = wait_for_state(daemon, agent, "failed")
     require(failed["error"]["code"] == "too_heavy", failed)
     require(wait_for_state(daemon, careless, "succeeded")["attention"], "the doubt is hidden")
-    wait_for("the stale wait is logged", lambda: "the older wait.event#1 is still open"
-             in daemon.stepctl("job", "logs", careless).stdout)
 
     reload(daemon, 2)
     for name in waiting:

@@ -1,4 +1,6 @@
 // Flow::next and Flow::map, and the steps that a function forgets to wait for.
+#include <boost/json/value_from.hpp>
+
 #include "tests/sdk_workflow/shop.hpp"
 
 namespace workflow_test {

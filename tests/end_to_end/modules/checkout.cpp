@@ -171,14 +171,13 @@ std::string agent(stepd::Flow& flow, const Order& wanted) {
   return flow.submit<pack>(wanted, {{"priority", 1}});
 }
 
-/// Forgets a wait, and lets a timer win over a step in doubt.
+/// Lets a timer win over a step in doubt.
 void careless(stepd::Flow& flow, const Order& wanted) {
-  static_cast<void>(flow.start_event("forgotten"));
   const auto shipping = flow.start<ship>(wanted);
   try {
     shipping.get();
   } catch (const stepd::StepInDoubt&) {
-    flow.first(shipping, flow.start_event("forgotten", 1ms));
+    flow.first(shipping, flow.start_event("never", 1ms));
   }
 }
 
