@@ -402,8 +402,10 @@ class StepReason {
   [[nodiscard]] Reason at_gate() const {
     const Admission& admission = *job_.definition->admission;
     if (const auto start = start_of(job_)) {
-      return reason("delayed", "waiting for the job's start time", start->at,
-                    {{"retry_job", to_text(job_.id)}});
+      const char* message = is_cleanup(*job_.definition)
+                                ? "waiting until an earlier operation's unanswered request is over"
+                                : "waiting for the job's start time";
+      return reason("delayed", message, start->at, {{"retry_job", to_text(job_.id)}});
     }
     if (job_.gate == Gate::schedule) {
       const std::string name = admission.schedule.value_or(ScheduleLink{}).name;
