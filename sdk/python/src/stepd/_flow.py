@@ -374,7 +374,7 @@ class Operations:
         # A recorded operation may be older than the step's current parameters.
         if not self._replay.is_replaying:
             self._check_arguments(step, given, request)
-        if isinstance(step, Step) and step._takes_models:
+        if isinstance(step, Step) and step._marks_models:
             request["args"] = step._marked_exact(args)
         return request, text, given
 

@@ -121,7 +121,7 @@ class RoundTrip:
 
     def marked_exact(self, data: Any) -> Any:
         """Tells a later version of the type that this one knew all keys of `data`, if it did."""
-        with contextlib.suppress(ValueError):  # The receiver reports what it cannot load.
+        with contextlib.suppress(Exception):  # The receiver reports what it cannot load.
             if self.keys_of_classes:
                 return with_exact_notes(self.load(literal(data)), data)
         return data

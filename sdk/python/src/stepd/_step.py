@@ -34,6 +34,7 @@ _P = ParamSpec("_P")
 _R = TypeVar("_R")
 _F = TypeVar("_F", bound=Callable[..., Any])
 _UNCONSTRAINING = {"title", "description", "default", "examples", "deprecated"}
+_ON_KEYS = {"additionalProperties", "maxProperties", "propertyNames", "unevaluatedProperties"}
 _log = logging.getLogger("stepd.steps")
 
 
@@ -302,8 +303,10 @@ class Step(Generic[_P, _R]):
         return RoundTrip(types.GenericAlias(list, result), list_form(self._output).load)
 
     @functools.cached_property
-    def _takes_models(self) -> bool:
-        return any(trip.keys_of_classes for trip in self._trips.values())
+    def _marks_models(self) -> bool:
+        """Whether it takes a model, and the user has written no schema that could refuse a note."""
+        return (not self._has_own_schema and self._phases["execute"].keywords.isdisjoint(_ON_KEYS)
+                and any(trip.keys_of_classes for trip in self._trips.values()))
 
     @functools.cached_property
     def _takes_fields(self) -> bool:
@@ -323,8 +326,6 @@ class Step(Generic[_P, _R]):
 
     def _marked_exact(self, data: dict[str, Any]) -> dict[str, Any]:
         """With these notes, a worker of a later build notices a renamed field of a model."""
-        if self._has_own_schema or not self._takes_models:
-            return data
         return {name: trip.marked_exact(item) if (trip := self._trip_of(name)) else item
                 for name, item in data.items()}
 
