@@ -315,8 +315,8 @@ def _(daemon):
     def outputs(*keys):
         return {wait_for_state(daemon, jobs[key], "succeeded")["output"] for key in keys}
 
-    def waits(key):
-        return "waiting_for_event" in json.dumps(daemon.get(f"/v1/jobs/{jobs[key]}/why"))
+    def waits(key, reason="waiting_for_event"):
+        return reason in json.dumps(daemon.get(f"/v1/jobs/{jobs[key]}/why"))
 
     require_node_modules()
     daemon.start()
@@ -335,7 +335,8 @@ def _(daemon):
     send(*timely, *late, "twice", "race")
     require_in_time(time.monotonic() < limit, "the early events are late")
     wait_for("the timeouts have passed", lambda: time.monotonic() > all_over)
-    require(outputs("never", "nested never") == {"too late"}, "a function without an event")
+    wait_for("the functions without an event have timed out, and wait for their clean-up",
+             lambda: waits("never", "cleaning_up") and waits("nested never", "cleaning_up"))
     wait_for("why explains the wait beyond the timeout", lambda: "its timeout has passed" in
              daemon.stepctl("job", "why", jobs["plain"]).stdout, 60, 0.2)
     send("second")
@@ -348,6 +349,7 @@ def _(daemon):
     with log.open("wb") as stderr, running(daemon, TIMED, stderr), running(daemon, NODE_TIMED):
         require(outputs(*timely) == {"in time"}, [outputs(key) for key in timely])
         require(outputs(*late) == {"too late"}, [outputs(key) for key in late])
+        require(outputs("never", "nested never") == {"too late"}, "a function without an event")
 
     said = log.read_text("utf-8")
     require("has timed out: shop.hold#1 did not succeed" in said and "history" not in said, said)
