@@ -59,6 +59,12 @@ const tests = {
     assert.ok((await run(body)).succeeded);
   },
 
+  async "a cancel that stops a clean-up asks for attention"() {
+    const { warnings } = await cancelled((flow) => flow.cleanup(() => flow.run(slow)));
+
+    assert.match(warnings.join("|"), /^shop.it has not run shop.slow#1 /);
+  },
+
   async "a loop that catches sends nothing after a cancel, also during another's clean-up"() {
     const { warnings } = await cancelled((flow, step) => Promise.all([
       flow.sleep("1d").finally(() => flow.cleanup(() => step("one").then(() => step("two")))),
@@ -341,7 +347,10 @@ const tests = {
       assert.match(replay({ total }).why, named);
       assert.deepEqual([why, replay({ ...before, total }).why, replay({}).why,
         read("define", schemaOf({ ...before, total }), args).why], Array(4).fill(undefined));
-      assert.match(read("define", schemaOf({ total }), { line: put({ amount: 5 }) }).why, named);
+      const first = { line: put({ amount: 5 }) };
+      assert.equal(read("define", schemaOf({ total }), first).why, undefined);
+      const strict = z.object({ line: wrap(z.strictObject({ total })) });
+      assert.match(read("define", strict, first).why, /amount/);
     }
     const aliased = z.preprocess((it) => ({ total: it.amount ?? it.total }), z.object({ total }));
     for (const line of [aliased, z.looseObject({ total })]) {

@@ -414,7 +414,7 @@ def check_a_step_notices_a_renamed_field_in_its_stored_arguments() -> None:
                 build(line)[1]._bind({"phase": phase, "args": own})
 
 
-def check_next_takes_the_first_result_and_reads_no_event() -> None:
+def check_next_takes_the_first_result_and_uses_up_its_event() -> None:
     async def function(flow: Flow) -> list[int]:
         steps = [flow.run("test.after3"), flow.run(charge, 14), flow.run("test.after1")]
         await flow.sleep(2)
@@ -425,7 +425,8 @@ def check_next_takes_the_first_result_and_reads_no_event() -> None:
 
     kit, workflow = kit_for(function)
     kit.event("key", 7)
-    assert kit.run(workflow).output == [1, 0, 7, 0]
+    kit.event("key", 8)
+    assert kit.run(workflow).output == [1, 0, 8, 0]
 
 
 def check_map() -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import time
 
 from stepd import Flow, StepFailed, Worker
 from stepd.steps import Refused
@@ -28,6 +29,23 @@ async def locked(flow: Flow, has_bug: bool = False, commits: bool = False) -> No
     finally:
         if has_bug:
             raise KeyError("owner")
+        await call(flow, "unlock")
+
+
+@worker.workflow("app.slow_turn")
+async def slow_turn(flow: Flow) -> None:
+    """The turn after its event lasts while the file `hold` exists, and another wait is open."""
+    await call(flow, "lock")
+    try:
+        other = flow.event("never")
+        await flow.event("go")
+        if os.path.exists("hold"):
+            os.mkdir("held")
+        while os.path.exists("hold"):
+            time.sleep(0.01)
+        await call(flow, "ship")
+        await other
+    finally:
         await call(flow, "unlock")
 
 

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from case import SETTLED, Daemon, case, main, require, require_in, require_in_time, shown
-from case import step, wait_for, wait_for_state
+from case import run_stepd, step, wait_for, wait_for_state
 from held_calls import add_service, start_with_service
 from postgres import Cluster
 from raw_worker_support import SOON, join
@@ -60,6 +60,8 @@ def _(daemon: Daemon) -> None:
             job = cancel_until_unlock(test, function)
             require_in(["cleaning_up", "app.locked", "--force"], test.why(job))
             test.cancel(job)  # A second cancel changes nothing unless it is forced.
+            skipped = daemon.stepctl("job", "skip", job, "it", "--reason", "stuck", check=False)
+            require_in(["compensations", "--force"], skipped.stderr)
             require(test.service.active() == ["unlock"], test.calls())
             test.cancel(job, force=True)
             test.release_once_stopped(job)
@@ -89,6 +91,18 @@ def cancel_a_parked_function(test: Stories) -> None:
     test.cancel(job)
     wait_for_state(test.daemon, job, *SETTLED)
     test.ends(job, "cancelled", HELD)
+
+
+def cancel_during_a_turn(test: Stories) -> None:
+    job = test.start("app.slow_turn")
+    wait_for("the function waits", lambda: test.has_begun(job, "wait.event#2"))
+    (hold := test.daemon.place / "hold").touch()
+    test.send(job, "go")
+    wait_for("the turn runs", (test.daemon.place / "held").exists)
+    test.cancel(job)
+    hold.unlink()
+    test.ends(job, "cancelled", RELEASED)
+    require_in("api.call#2", test.daemon.stepctl("job", "operations", job).stdout)
 
 
 def fail_in_a_cleanup(test: Stories) -> None:
@@ -161,8 +175,8 @@ def stop_a_subfunction(test: Stories) -> None:
 def _(daemon: Daemon) -> None:
     test = Stories(daemon, start_with_service(daemon))
     with working(daemon):
-        for story in (cancel_a_parked_function, fail_in_a_cleanup, run_again, stop_a_subfunction,
-                      retry_after_a_kill):
+        for story in (cancel_a_parked_function, cancel_during_a_turn, fail_in_a_cleanup, run_again,
+                      stop_a_subfunction, retry_after_a_kill):
             story(test)
 
 
@@ -177,6 +191,29 @@ def _(daemon: Daemon) -> None:
 
     test.cancel(job)
     test.ends(job, "cancelled", HELD)
+
+
+@case("D17: a running map or clean-up bars a downgrade until its function has ended", PLUGINS)
+def _(daemon: Daemon) -> None:
+    def dry_run() -> str:
+        return str(run_stepd(daemon, "--downgrade", "--dry-run").stdout)
+
+    test = Stories(daemon, start_with_service(daemon))
+    with working(daemon):
+        test.service.hold("device0")
+        mapping = test.start("app.roll_out", {"parallel": 1})
+        test.service.wait_for_active("device0")
+        cleaning = test.until(test.start("app.locked"))
+    test.cancel(cleaning)
+    test.until(cleaning, "cleaning_up")
+
+    require_in(["flow.map in a running function", "a function that is being cancelled"], dry_run())
+
+    test.service.release()
+    with working(daemon):
+        for job in (mapping, cleaning):
+            wait_for_state(daemon, job, *SETTLED)
+    require_in("stepd 1.4 can read all", dry_run())
 
 
 @case("H17 N7: another host cancels a function and forces the end of its clean-up", PLUGINS)
@@ -228,6 +265,7 @@ def refuse_maps(test: Stories) -> None:
             ({"map": {"parallel": 0}}, "parallel"), ({"map": {"parallel": 1001}}, "parallel"),
             ({"args": {"items": {}}}, "pass a list"), ({"args": {"items": [{}, 7]}}, "item 1"),
             ({"args": {"items": [{}] * 100_001}}, "more than 100000 items"),
+            ({"step": "wait.sleep"}, "item 0"),
             ({"step": "api.clal"}, "api.clal")):
         worker.answer(turn, "suspended", workflow={"start": [
             {"name": "fan", "digest": "d", "step": "api.call", "map": {"parallel": 2},

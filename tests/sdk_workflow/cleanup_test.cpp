@@ -154,7 +154,8 @@ TEST_CASE_METHOD(Shop, "H17: a cancel that meets a destructor ends the function 
 
   CHECK(names_of(done) == Names{"inner", "outer"});
   CHECK(done.ending.outcome == Outcome::cancelled);
-  CHECK(done.warnings.empty());
+  REQUIRE(done.warnings.size() == 1);
+  CHECK_THAT(done.warnings[0], Contains("has not run inner"));
 }
 
 TEST_CASE_METHOD(Shop, "H17: a loop that catches each failure starts no step after a cancel") {

@@ -65,6 +65,18 @@ TEST_CASE_METHOD(Shop, "E12: an event passes a wait that has only lost in next")
   CHECK(done.ending.output == "7");
 }
 
+TEST_CASE_METHOD(Shop, "H19: the wait that next has chosen uses up its event") {
+  kit.event("tick", 1, 1min).event("tick", 2, 2min);
+
+  const WorkflowRun done = run([](Flow& flow) {
+    int ticks = 0;
+    while (ticks < 5 && flow.next(flow.start_event("tick"), flow.start_sleep(1h)) == 0) ++ticks;
+    return ticks;
+  });
+
+  CHECK(done.ending.output == "2");
+}
+
 TEST_CASE_METHOD(Shop, "E12: a lost wait can be reused, also after it was discarded") {
   kit.event("tick", 1, 3h).event("tick", 2, 4h);
 

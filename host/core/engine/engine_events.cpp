@@ -361,15 +361,14 @@ void Engine::State::take_report(ActiveJob& active, const CallReported& reported)
   jobs.touch(active);
   std::optional<StepIndex> spawning;
   bool goes_on = true;
-  bool is_last_turn = false;
+  bool is_void_turn = false;  // A function's checkpoint would count operations that do not start.
   for (const Entry& entry : *entries) {
     if (const auto* ended = std::get_if<CallEnded>(&entry)) {
       goes_on = goes_on_with(active.state(), ended->step, outcome);
-      is_last_turn = !goes_on && outcome.kind != OutcomeKind::suspended &&
-                     is_function(active.state(), ended->step);
+      is_void_turn = !goes_on && is_function(active.state(), ended->step);
       // A function's commit and replies outlast its permanent failure, but not a rollback that has
       // begun before its return (H15).
-      const bool has_failed = is_last_turn && (outcome.kind == OutcomeKind::failed ||
+      const bool has_failed = is_void_turn && (outcome.kind == OutcomeKind::failed ||
                                                outcome.kind == OutcomeKind::refused ||
                                                (outcome.flow && outcome.flow->ends_cleanup));
       if ((goes_on || has_failed) && !outcome.messages.empty())
@@ -382,7 +381,7 @@ void Engine::State::take_report(ActiveJob& active, const CallReported& reported)
     if (const auto* spawned = std::get_if<ChildrenSpawned>(&entry)) spawning = spawned->step;
     // An instance goes on, too, where its call has failed for good; its state stays as it was.
     const bool saves = outcome.checkpoint && (goes_on || !is_instance(active.state()));
-    if (saves && !is_last_turn) keep_checkpoint(active, entry, *outcome.checkpoint);
+    if (saves && !is_void_turn) keep_checkpoint(active, entry, *outcome.checkpoint);
   }
   if (goes_on && outcome.checkpoint && is_instance(active.state())) {
     messages.note_observed(active, *outcome.checkpoint);

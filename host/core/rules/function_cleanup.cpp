@@ -52,8 +52,9 @@ std::optional<Reason> reason_of_cleanup(const JobState& job) {
     if (!runs_function_cleanup(job, step)) continue;
     return Reason{.code = "cleaning_up",
                   .message = "the function " + job.definition->steps[step].type +
-                             " runs its clean-up before its compensations; to skip the clean-up, "
-                             "cancel the job with --force"};
+                             " runs its clean-up before its compensations; to go on without it: "
+                             "stepctl job cancel " +
+                             to_text(job.id) + " --force"};
   }
   return std::nullopt;
 }

@@ -351,6 +351,11 @@ class VerbRules {
     if (!job_.progress.active.contains(step)) {
       return refuse_step(step, "cannot be skipped: it is neither waiting nor parked");
     }
+    if (awaits_cleanup(job_, step)) {
+      return refuse_step(step,
+                         "runs its clean-up, and a skip would also drop its compensations; cancel "
+                         "the job with --force");
+    }
     if (state.phase == Phase::compensate || job_.backward) {
       entries_.push_back(end_of_compensation(job_, moved(job_, step, Left{})));
       return std::move(entries_);

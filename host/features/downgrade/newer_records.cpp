@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/json/json_cursor.hpp"
+#include "host/core/flow/functions/map_operation.hpp"
 #include "host/core/rules/function_cleanup.hpp"
 #include "host/core/rules/job_state.hpp"
 #include "host/core/rules/step_bodies.hpp"
@@ -72,12 +73,23 @@ std::string newer_in_checkpoints(storage::Reader& reader, const engine::JobState
   return {};
 }
 
+/// No package of the previous release can replay such a function.
+bool is_map_of_running_function(storage::Reader& reader, const engine::JobState& job) {
+  const engine::JobDefinition& body = *job.definition;
+  if (!body.enclosure || !body.enclosure->turn || !body.parent || !flow::is_map(body)) return false;
+  const auto function = reader.find(body.parent->job);
+  return function && !engine::is_settled(function->head.word);
+}
+
 std::string newer_in_job(storage::Reader& reader, const engine::LoadedJob& job) try {
   std::string found = newer_in_definition(job.definition);
   for (const engine::StoredRow& row : job.rows) {
     if (found.empty()) found = newer_format(row.entries, "journal", previous::entries_format);
   }
-  return found.empty() ? newer_in_checkpoints(reader, engine::fold(job)) : found;
+  if (!found.empty()) return found;
+  const engine::JobState state = engine::fold(job);
+  return is_map_of_running_function(reader, state) ? "flow.map in a running function"
+                                                   : newer_in_checkpoints(reader, state);
 } catch (const engine::UnreadableRecord&) {
   return {};  // The formats are old, so the job is damaged.
 }

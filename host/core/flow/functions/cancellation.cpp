@@ -73,8 +73,9 @@ void FunctionTurn::take_cleanup_answer() {
   hidden_effect_ = call_.step().type + " has not run " +
                    text::readable(answer_.skipped.front(), name_bytes_max) +
                    (answer_.skipped.size() > 1 ? " and further steps" : "") +
-                   ", because after a cancel a step runs only in a clean-up; if it releases "
-                   "something, that may still be held";
+                   ", which the cancel has stopped in a clean-up or refused outside one "
+                   "(flow.cleanup in Node.js); if it "
+                   "releases something, that may still be held";
 }
 
 /// A build that knows no cancel has only replayed the function, which has no clean-up there.

@@ -213,6 +213,11 @@ std::shared_ptr<JobDefinition> body_of_operation(const FlowCall& call, const Che
   if (operation.contains(R"("map")") && text::child(operation, "map").starts_with('{')) {
     auto body = checked_body(check, {.json = job_of_map(call, operation, subject)}, subject);
     body->args = arguments_of_map(call, operation, subject);
+    // A mistake in the code shows in the first item, and a recorded item cannot be corrected.
+    const std::string_view first = text::child(text::child(body->args.view(), "items"), "0");
+    if (!first.empty() && !work_of(*body).workflow) {
+      check_arguments(check, target_of(*body), first, "item 0 of " + subject);
+    }
     return body;
   }
   auto body = built_in_body(call, check, operation, subject);

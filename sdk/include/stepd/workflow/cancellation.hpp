@@ -83,9 +83,12 @@ class Cancellation final {
   /// Raises the cancel in place of a step. If Flow::cleanup has caught it so far, the function only
   /// learns of it now, and has skipped nothing.
   [[noreturn]] void skip(std::string_view step) {
-    constexpr std::size_t skipped_max = 10;
-    if (has_reached_function_ && skipped_.size() < skipped_max) skipped_.emplace(step);
+    if (has_reached_function_) note_skipped(step);
     raise();
+  }
+  void note_skipped(std::string_view step) {
+    constexpr std::size_t skipped_max = 10;
+    if (skipped_.size() < skipped_max) skipped_.emplace(step);
   }
   [[nodiscard]] const std::set<std::string>& skipped() const { return skipped_; }
 

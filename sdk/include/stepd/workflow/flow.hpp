@@ -482,7 +482,7 @@ class Flow {
   }
 
   /// Waits until one of the operations is over, and returns the index of the one that was first.
-  /// It cancels nothing, reads no event and throws no failure: call `get()` for the result.
+  /// It cancels nothing and throws no failure: call `get()` for the result.
   template <class... Outputs>
   [[nodiscard]] std::size_t next(const Operation<Outputs>&... operations) {
     return index_of_next({operations.number_...});

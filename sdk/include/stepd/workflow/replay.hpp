@@ -73,6 +73,7 @@ class Replay final {
     }
     operations_[number].is_started = true;
     operations_[number].kind = kind;
+    operations_[number].cleans_up = kind == OperationKind::work && cancellation_.is_in_scope();
     // The host parks the step when the answer counts an operation beyond the bound.
     if (!known && operations_.size() - dropped_ > operations_max) suspend();
     return number;
@@ -207,7 +208,9 @@ class Replay final {
     if (position == settled_.size()) require_unstopped(numbers);
     for (;; ++position) {
       while (position == settled_.size()) take_result();
-      if (std::ranges::count(numbers, settled_[position]) != 0) return settled_[position];
+      if (std::ranges::count(numbers, settled_[position]) == 0) continue;
+      note_read(settled_[position]);
+      return settled_[position];
     }
   }
 
@@ -526,6 +529,7 @@ class Replay final {
     bool is_read = false;
     bool is_discarded = false;
     bool is_lost = false;                // The SDK has discarded this wait for another one.
+    bool cleans_up = false;              // It is a step of Flow::cleanup or of a destructor.
     bool precedes_cancel = false;        // The host has stopped it, unless it has a result.
     bool is_over = false;                // It has had a result other than a success.
     const TurnResult* result = nullptr;  // This is its first result, which `turn_` owns.
@@ -634,7 +638,12 @@ class Replay final {
     } else if (is_in_history_) {
       leave_history();
     }
-    for (State& operation : operations_) operation.precedes_cancel = operation.is_started;
+    for (State& operation : operations_) {
+      operation.precedes_cancel = operation.is_started;
+      if (operation.cleans_up && operation.result == nullptr && !operation.is_discarded) {
+        cancellation_.note_skipped(operation.name);
+      }
+    }
     dropped_ = operations_.size() - recorded_count();
     new_ = {};
     discards_.clear();

@@ -41,10 +41,9 @@ function whyRenamed(args, schema, gaps, turn) {
     const { object, path, schema: { properties, additionalProperties: others } } = gap;
     const [lost, gained] = [gap.unknown, gap.defaulted]
       .map((names) => names.filter((name) => !earlier.has(placeOf(gap, name))));
-    // Without a record, the sender may have added fields that the type never had. So they count
-    // only if the type drops them, and each could be one of those that get a default.
+    // Without a record, an open object may have fields that its type never had.
     const isRecorded = Boolean(turn?.operations) && !gap.isChoice;
-    if (!isRecorded && others !== false && (others || lost.length > gained.length)) continue;
+    if (!isRecorded && others !== false) continue;
     for (const old of gained.length > 0 ? lost : []) {
       const name = gained.find((each) =>
         !whyUnreadable(structuredClone(object[old]), { ...properties[each], $defs: schema.$defs }));

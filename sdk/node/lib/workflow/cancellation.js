@@ -19,7 +19,7 @@ const RAISES_MAX = 1000;
 const SKIPPED_MAX = 10;
 
 class Cancellation {
-  /** @type {Set<string>} The ids or types of the steps that were requested outside a clean-up. */
+  /** @type {Set<string>} The ids or types of the steps that were refused, or stopped in a clean-up. */
   skipped = new Set();
   /** Whether the function has swallowed the cancel so often that its run ends. */
   isIgnored = false;
@@ -40,6 +40,7 @@ class Cancellation {
 
   /** @param {Operation} operation It is not over, and will get no result. */
   stop(operation) {
+    if (operation.cleansUp && !operation.over) this.#skip(operation);
     operation.state = "stopped";
     operation.value = this.error;
     operation.order = this.#after + 0.5; // The cancel stands between two results.
@@ -55,8 +56,13 @@ class Cancellation {
 
   /** @param {Operation} operation It is requested after the cancel, and must not start. */
   refuse(operation) {
-    if (!operation.isWait && this.skipped.size < SKIPPED_MAX) this.skipped.add(operation.name);
+    if (!operation.isWait) this.#skip(operation);
     if (this.#countRaise()) this.stop(operation);
+  }
+
+  /** @param {Operation} operation */
+  #skip({ name }) {
+    if (this.skipped.size < SKIPPED_MAX) this.skipped.add(name);
   }
 
   /** Returns whether the cancel may be raised once more. */

@@ -464,11 +464,13 @@ class Flow {
       label += ` (${typeOf(target)})`;
       const request = describe(target);
       const [type, { cancellation }] = [typeOfRequest(request), this.#execution];
-      const isRefused = cancellation && (cleanups.getStore() !== this || WAITS.includes(type));
+      const cleansUp = cleanups.getStore() === this && !WAITS.includes(type);
+      const isRefused = cancellation && !cleansUp;
       const name = isRefused ? `${request.options.id ?? type}`
         : this.#names.next(type, request.options.id);
       label = `the operation ${name}`;
       const operation = new Operation(name, request, this.#prepare, convert);
+      operation.cleansUp = cleansUp;
       if (isRefused) cancellation.refuse(operation);
       else this.#execution.enqueue(operation);
       return Object.defineProperty(operation.promise, OPERATION, { value: operation });

@@ -120,6 +120,8 @@ class Operation {
   successor;
   /** Whether it was requested after the cancel. */
   isCleanup = false;
+  /** Whether it is a step inside `flow.cleanup`. */
+  cleansUp = false;
   /** Whether it has succeeded because its time had come. */
   isTimer = false;
   /** @type {string[] | undefined} The JSON pointers of the Sets in its arguments. */

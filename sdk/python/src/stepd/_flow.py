@@ -620,8 +620,11 @@ class Flow(Operations):
             finally:
                 for each in indexes:
                     each.remove_done_callback(ended.put_nowait)
-        return indexes[min((each for each in indexes if each.done()),
-                           key=lambda each: each._place or math.inf)]
+        first = min((each for each in indexes if each.done()),
+                    key=lambda each: each._place or math.inf)
+        if isinstance(first, EventWait):
+            first._reading.is_used = True
+        return indexes[first]
 
     def now(self) -> datetime:
         """The time of the latest result, or at first of the function's start, in UTC."""
