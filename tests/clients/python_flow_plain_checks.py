@@ -127,12 +127,17 @@ def check_other_waits_raise_the_cancel_again_and_cannot_spin() -> None:
             with contextlib.suppress(BaseException):
                 await wait(flow, stopped)
 
-    for wait in (lambda flow, _: flow.sleep(1), lambda flow, _: flow.event("a"),
-                 lambda flow, _: flow.condition(bool), lambda _, stopped: stopped,
-                 lambda flow, stopped: flow.first(stopped), lambda flow, it: flow.next([it]),
-                 lambda flow, _: flow.continue_as_new(), lambda *_: asyncio.Event().wait()):
-        assert not cancelled(function).warnings and effects == ["note outer"], effects
-        cancelled(endless)
+    for wait, skipped in (
+            (lambda flow, _: flow.sleep(1), "wait.sleep"),
+            (lambda flow, _: asyncio.gather(flow.event("a")), "wait.event"),
+            (lambda flow, _: flow.first(flow.event("a"), flow.sleep(1)), "wait.event"),
+            (lambda flow, _: flow.condition(bool), "flow.condition"),
+            (lambda flow, _: flow.continue_as_new(), "flow.continue_as_new"),
+            (lambda _, stopped: stopped, None), (lambda flow, it: flow.first(it), None),
+            (lambda flow, it: flow.next([it]), None), (lambda *_: asyncio.Event().wait(), None)):
+        found = [each.split()[4] for each in cancelled(function).warnings]
+        assert found == [skipped] * bool(skipped) and effects == ["note outer"], (found, effects)
+        assert not cancelled(endless).warnings
 
 
 def check_a_failed_cleanup_is_reported() -> None:
@@ -200,6 +205,115 @@ def check_a_cancel_drops_the_unsent_portion_also_in_a_replay() -> None:
         replay.close()
 
 
+def check_a_failure_runs_the_cleanups_of_the_other_tasks() -> None:
+    async def function(flow: Flow) -> None:
+        async def one(order: int) -> None:
+            async with lock(flow, str(order)):
+                await flow.run("test.after1" if order == 14 else "test.after3")
+                await flow.run(charge, order)
+
+        await flow.run(reserve, 1)
+        await asyncio.gather(*map(one, (14, 1, 2)))
+
+    ran = run(function)
+    assert (ran.error.code, ran.elapsed.seconds, ran.warnings) == ("stolen", 1, []), ran
+    assert effects == ["reserve 1", "note 14", "note 1", "note 2", "release 1"], effects
+
+
+def check_a_return_or_successor_waits_for_the_cleanup_of_a_background_task() -> None:
+    async def function(flow: Flow) -> str:
+        async def background() -> None:
+            try:
+                await flow.run("test.after3")
+            finally:
+                await flow.first(flow.run("test.after2"), flow.sleep(1))
+                await cleanup(flow)
+
+        asyncio.create_task(background())
+        await flow.sleep(1)
+        flow.run(reserve, 1)
+        if continues:
+            async with lock(flow, "own"):
+                await flow.continue_as_new()
+        return "returned"
+
+    def ended() -> WorkflowRun[Any]:
+        effects.clear()
+        plain, workflow = kit_for(function)
+        kit = WorkflowKit(plain._worker, instance="ada")
+        for seconds in 2, 3:
+            kit.stub(f"test.after{seconds}", lambda: None, takes=seconds, compensate=lambda: None)
+        with logged():
+            return kit.run(workflow)
+
+    for continues in False, True:
+        def cleanup(flow: Flow) -> Any:
+            return flow.run(charge, order) if order else flow.sleep(1)
+
+        order = 2
+        ran = ended()
+        assert (ran.continued == {} if continues else ran.output == "returned"), ran
+        assert (effects, ran.elapsed.seconds, ran.warnings) == (["reserve 1", "charge 2"], 3, [])
+        order = 14
+        assert ended().error.code == "stolen" and effects == ["reserve 1", "release 1"], effects
+        order = 0
+        assert "has lost wait.sleep" in ended().warnings[0]
+        order = 2
+        warning, = cancelled(function, after=2).warnings
+        assert "has not run test.after2" in warning and ("note own" in effects) == continues
+
+
+def check_a_cleanup_that_has_not_started_outlasts_a_cancel() -> None:
+    async def function(flow: Flow) -> None:
+        async def background() -> None:
+            async with lock(flow, "unlock"):
+                await flow.run("a.b")
+
+        asyncio.create_task(background())
+        raise Refused("no")
+
+    workflow = kit_for(function)[1]
+    first = answer_to(workflow, {"operations": 0})
+    assert ([each["name"] for each in first["start"]], first["discard"]) == (["a.b#1"], [0])
+    answer = answer_to(workflow, {
+        "operations": 1, "cancel": {"after": 0, "operations": 1, "at_ms": 1},
+        "history": {"operations": [first["start"][0] | {"discarded": True}], "results": []}})
+    assert [each["name"] for each in answer["start"]] == ["shop.note#1"], answer
+    assert "skipped" not in answer
+
+
+def check_tasks_without_cleanup_steps_leave_the_last_answer_alone() -> None:
+    async def function(flow: Flow) -> None:
+        async def background() -> None:
+            try:
+                await flow.run("a.b")
+            finally:
+                flow.set("late", 1)
+                flow.commit()
+                await mistake(flow)
+
+        asyncio.create_task(background())
+        flow.run("a.b").cancel()
+        flow.set("early", 1)
+
+    for mistake in lambda flow: flow.sleep(1), lambda _: asyncio.sleep(1), lambda _: 1 / 0:
+        with logged():
+            answer = answer_to(kit_for(function)[1], {"operations": 0})
+            assert run(function).succeeded
+        assert answer == {"discard": [0, 1], "cancelled": [0], "unread": [],
+                          "values": {"early": 1}}, answer
+
+
+def check_cancelling_a_failed_step_handles_it() -> None:
+    async def function(flow: Flow) -> None:
+        wrap(step := flow.run(charge, 14))
+        await flow.sleep(1)
+        step.cancel()
+
+    for wrap in id, asyncio.gather:
+        assert run(function).succeeded
+
+
 def check_a_return_awaits_forgotten_steps() -> None:
     async def function(flow: Flow) -> None:
         await flow.run(reserve, 1)
@@ -216,6 +330,7 @@ def check_a_return_awaits_forgotten_steps() -> None:
             order = 14
             ran = run(function)
             assert (ran.error.code, ran.compensated) == ("stolen", ["shop.reserve#1"]), ran
+            assert "has never awaited shop.charge#1" in ran.error.message, ran
 
 
 def check_a_return_cancels_losers_and_background_tasks() -> None:
@@ -385,7 +500,7 @@ def check_a_renamed_field_is_noticed_in_a_history_of_1_4_and_in_a_new_result() -
     for each, lines in (before_result, RENAMED), (of_1_4, (*RENAMED[:1], line)):
         deploy("result", OLD, {})[0].replay(history | {"workflow": each})
         for line in lines:
-            with raises(WorkflowBug, "cents is unknown"):
+            with raises(WorkflowBug, "its type: /lines/0/cents is unknown"):
                 deploy("result", line, {})[0].replay(history | {"workflow": each})
 
 

@@ -494,9 +494,10 @@ class Flow(Operations):
             self._replay.refuse("flow.continue_as_new has a flow.secret: pass the secret's name")
         additions = self._replay.additions
         if self._replay.cancel:
-            return cast(Awaitable[NoReturn], self.sleep(0))  # This raises the cancel again.
+            return self._cancel_again("flow.continue_as_new")
         if self._replay.accepts("flow.continue_as_new") and additions.successor is None:
             additions.successor = request["args"]
+            self._replay.loop.continuing_task = asyncio.current_task()
         return self._replay.loop.create_future()
 
     async def condition(self, test: Callable[[], object], timeout: Duration | None = None) -> bool:
@@ -511,7 +512,7 @@ class Flow(Operations):
             return True
         loop = self._replay.loop
         if self._replay.cancel:
-            await self.sleep(0)  # This raises the cancel again.
+            await self._cancel_again("flow.condition")
         timer = loop.create_future() if timeout is None else self.sleep(timeout)
         loop.conditions[ended := loop.create_future()] = lambda: timer.done() or test()
         try:
@@ -646,7 +647,12 @@ class Flow(Operations):
         """A new UUID that is the same in a replay."""
         return UUID(bytes=self._replay.draw()[:16], version=4)
 
+    def _cancel_again(self, name: str) -> Awaitable[NoReturn]:
+        return cast(Awaitable[NoReturn], self.options(id=name).sleep(0))
+
     async def _first_success(self, operations: tuple[Operation[Any], ...]) -> Operation[Any]:
+        if self._replay.cancel and all(isinstance(each, Stopped) for each in operations):
+            await operations[0]  # This raises the cancel again.
         settled = sorted((each for each in operations if each.done()), key=lambda each: each._place)
         queue: asyncio.Queue[Any] = asyncio.Queue()
         for each in operations:

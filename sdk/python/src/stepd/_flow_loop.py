@@ -156,7 +156,10 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         #: Each of these futures is resolved when all tasks are blocked and its test is true.
         self.conditions: dict[asyncio.Future[None], Callable[[], object]] = {}
         self._ready: deque[asyncio.Handle] = deque()
-        self._tasks: dict[Task, None] = {}
+        #: The main task, and the others until they end.
+        self.tasks: dict[Task, None] = {}
+        #: The task that has called `continue_as_new`.
+        self.continuing_task: object = None
         self._is_running = False
         #: The function's Flow, until the loop is closed.
         self.flow: Any = None
@@ -215,15 +218,16 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             setattr(each, "_is_raced", True)
 
     def running_tasks(self) -> list[Task]:
-        return [each for each in self._tasks if not each.done()]
+        return [each for each in self.tasks if not each.done()]
 
-    def raise_cancel(self) -> None:
+    def raise_cancel(self, spared: object = None) -> None:
         """Raises CancelledError once in each task. One that awaits another gets it after that."""
         self.is_cancelled = True
         for task in (tasks := self.running_tasks()):
             task.has_cancel = True
         for task in tasks:
-            asyncio.Task.cancel(task)
+            if task is not spared:
+                asyncio.Task.cancel(task)
 
     def cleans_up(self) -> bool:
         """Whether the running code handles the cancel, or is in a task that such code has made."""
@@ -233,21 +237,21 @@ class FlowLoop(_Loop):  # type: ignore[misc]
     def close(self) -> None:
         """Cancels the tasks, so that the garbage collector does not run their `finally` blocks."""
         def cancel() -> None:
-            for task in list(self._tasks):
+            for task in list(self.tasks):
                 task.has_cancel = False
                 task.cancel()
 
-        tasks = list(self._tasks)
+        tasks = list(self.tasks)
         for _ in range(_CANCELLATIONS_MAX):
-            if all(map(asyncio.Future.done, self._tasks)):
+            if all(map(asyncio.Future.done, self.tasks)):
                 break
             self.bug = None
             try:
                 self.run(cancel)
             except (Exception, SystemExit) as error:
                 _log.debug("a workflow function raised %r as it was dropped", error)
-        self._tasks.clear()
-        self.flow = None
+        self.tasks.clear()
+        self.flow = self.continuing_task = None
         # A task keeps its CancelledError until that is retrieved, and with it all local variables.
         for each in filter(asyncio.Future.cancelled, tasks):
             with contextlib.suppress(asyncio.CancelledError):
@@ -336,21 +340,21 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         else:
             task = (Relay if is_future else Task)(coro, self, **options)
         if is_future:  # The task may be cancelled before it awaits the operation.
-            task.add_done_callback(lambda _: coro.cancel())
+            task.add_done_callback(lambda _: coro.done() or coro.cancel())
         if isinstance(parent := asyncio.current_task(self), Task):
             parent.children += 1
             task.lineage = hash((parent.lineage, parent.children))
-        self._tasks[task] = None
+        self.tasks[task] = None
         task.add_done_callback(self._end_task)
         return task
 
     def start_main(self, coroutine: Any) -> Task:
         task = Task(coroutine, self, context=contextvars.Context())
-        self._tasks[task] = None
+        self.tasks[task] = None
         return task
 
     def _end_task(self, task: Task) -> None:
-        self._tasks.pop(task, None)
+        self.tasks.pop(task, None)
         if task.unretrieved_error():
             self.failed_tasks.append(task)
 

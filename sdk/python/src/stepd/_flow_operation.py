@@ -70,6 +70,7 @@ class Operation(_Awaited[_T]):
     def cancel(self, msg: Any = None) -> bool:
         if not self.done():
             self._replay.discard(self)
+        self._is_raced |= self._ending in FAILURES  # The code has handled the failure.
         return super().cancel(msg)
 
 
@@ -98,6 +99,14 @@ def error_of(operation: Operation[Any], result: Json) -> OperationError:
                                       found.get("details"), operation.name)
     error._number = operation._number
     return error
+
+
+def never_awaited(step: Operation[Any]) -> OperationError:
+    """Returns the error of a failed step, with the reason why it fails the function."""
+    found = getattr(step, "_exception")
+    return error_of(step, {"state": step._ending, "error": vars(found) | {
+        "message": f"{found.message}; the function has never awaited {step.name}: await it and "
+                   "handle its error, or cancel it"}})
 
 
 def _leaves(error: BaseException) -> Iterator[BaseException]:

@@ -20,9 +20,12 @@ from ._flow_defaults import Memo
 from ._flow_errors import BlockTimedOut, WorkflowBug, WorkflowChanged
 from ._flow_fit import HistoryUnavailable, RecordedArguments
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, FlowLoop, Task
-from ._flow_operation import FAILURES, EventWait, Operation, answer_for_failure, error_of
+from ._flow_operation import (
+    FAILURES, EventWait, Operation, answer_for_failure, error_of, never_awaited,
+)
 from ._flow_waits import Waits
 from ._flow_warnings import WarningLog
+from ._renamed_fields import RenamedField
 from ._step import Step
 from ._steps_call import Call
 from ._steps_outcomes import Failed
@@ -42,7 +45,7 @@ class Replay(WarningLog):
 
     # CPython reads attributes more slowly once an object's dictionary has 30 of them.
     __slots__ = ("loop", "memo", "additions", "_open", "_queued", "_discarded", "_results",
-                 "instance", "_is_long", "cancel", "_forgotten", "_unseen_failures")
+                 "instance", "_is_long", "cancel", "_forgotten", "_unseen_failures", "_end")
     #: The history fits only if results arrive as in version 1.0.
     has_plain_results = False
     #: A worker sets it, to get the recorded arguments of the operations with these numbers.
@@ -92,6 +95,8 @@ class Replay(WarningLog):
         #: In a replay: the recorded operations that are not started yet, with number and digest.
         self._expected: dict[str, tuple[int, str]] = {}
         self.cancel: Cancel | None = None
+        #: The function's own last answer, while the SDK cancels the tasks that it has left behind.
+        self._end: Json | None = None
         #: The steps that the function's return awaits, because its code has not.
         self._forgotten: list[Operation[Any]] = []
         #: The steps that have failed while nothing awaited them.
@@ -115,7 +120,7 @@ class Replay(WarningLog):
         checksum, deferred = 0, 0
         if turn["operations"]:
             checksum, deferred = self.additions.checksum, len(self.additions.defers)
-        if "cancel" in turn and not self.cancel:
+        if "cancel" in turn and (self._end or not self.cancel):
             self._run(self._raise_cancel, turn["cancel"])
         for result in turn["results"]:
             if not self._has_ended():
@@ -125,10 +130,13 @@ class Replay(WarningLog):
         unread = self._waits_for_events.keep_unread()
         answer = self._last_answer(self._main) if self._has_ended() else self._suspension()
         fields = answer.setdefault("workflow", {})
-        fields["unread"] = unread
+        fields.setdefault("unread", unread)
+        if "continue" in fields:
+            self.commit()
         if self.additions.pending:
-            fields.update(self.additions.take(
-                has_failed=answer["outcome"] not in ("suspended", "succeeded")))
+            fields.update(self.additions.take(has_failed=any(
+                each["outcome"] not in ("suspended", "succeeded")
+                for each in (answer, self._end) if each)))
             if "defer" in fields:
                 fields["deferred_before"] = deferred
         if True in self._patches.values():
@@ -137,7 +145,7 @@ class Replay(WarningLog):
                 fields["checksums"] = {"before": checksum, "after": self.additions.checksum}
         if self._origins:
             fields["origins"] = True
-        if self.cancel and self.cancel.skipped:
+        if self.cancel and self.cancel.skipped and not self._end:
             fields["skipped"] = self.cancel.skipped.copy()
         return answer
 
@@ -145,11 +153,16 @@ class Replay(WarningLog):
         """Calls `action`, and runs the function until it is blocked."""
         self.loop.run(action, *arguments)
         assert self._main
-        if self.cancel:
+        if self._end:
+            self._start_queued()
+        elif self.cancel:
             while self._has_ended() and not self._main.done() and self.cancel.may_raise_again():
                 self.loop.run(self.loop.raise_cancel)  # Nothing could end this wait.
-        elif self.loop.has_races:
-            self._pass_events_on()
+        else:
+            if self.loop.has_races:
+                self._pass_events_on()
+            if len(self.loop.tasks) > 1 and self._has_ended():
+                self._cancel_other_tasks(self._main)
 
     def _pass_events_on(self) -> None:
         """Discards the lost waits whose events another wait needs, and renews the awaited ones."""
@@ -169,18 +182,55 @@ class Replay(WarningLog):
             self.discard(stand_in)
 
     def _raise_cancel(self, fields: Json) -> None:
-        self.cancel = Cancel(fields, self.loop.running_tasks())
+        """Tasks that clean up already go on, and lose only the steps that stepd has stopped."""
+        earlier, self._end = self.cancel, None
+        self.cancel = Cancel(fields, earlier.tasks if earlier else self.loop.running_tasks())
         self.now_ms, self.additions.successor = fields["at_ms"], None
         self._started = self.sent
-        stopped = dict.fromkeys((*self._open.values(), *self._discarded.values(), *self._queued))
-        for held in (self._open, self._discarded, self._queued, self._new_starts,
-                     self._new_discards, self._unseen_failures):
+        stopped = dict.fromkeys((*self._open.values(), *self._discarded.values()))
+        for each in stopped:
+            each._number = None
+            if earlier and not each._is_discarded:
+                self.cancel.skip(each._target)
+        for held in self._open, self._discarded, self._new_starts, self._new_discards:
             held.clear()
-        for each in stopped:
-            self.cancel.stop(each)
-        self.loop.raise_cancel()
-        for each in stopped:
-            each.cancel()
+        if earlier:
+            self._start_queued()
+            self.cancel.stop(stopped)
+        else:
+            self._stop_tasks(self.cancel, stopped)
+
+    def _stop_tasks(self, cancel: Cancel, started: Iterable[Operation[Any]]) -> None:
+        stopped = [*started, *self._queued]
+        self._queued.clear()
+        self._unseen_failures.clear()
+        spared = self.loop.continuing_task if self._end else None
+        cancel.stop(stopped, lambda: self.loop.raise_cancel(spared))
+
+    def _cancel_other_tasks(self, main: asyncio.Task[Any]) -> None:
+        """The function has ended by itself. Its answer waits if a clean-up starts a step."""
+        self._report_failed_tasks()
+        self._end = self._last_answer(main)
+        fields = self._end["workflow"]
+        fields["unread"] = self._waits_for_events.keep_unread()
+        for each in list(self._open.values()):
+            self.discard(each)
+        first = next((number for number, _ in self._expected.values()), self._started)
+        self.cancel = Cancel({"operations": first}, self.loop.running_tasks())
+        try:
+            self.loop.run(self._stop_tasks, self.cancel, self._discarded.values())
+        except (Exception, SystemExit):
+            if self._queued:
+                raise
+        if self._queued:
+            del fields["unread"]
+            fields.pop("cancelled", None)
+            fields["discard"] = []
+            self._start_queued()
+        else:  # Nothing that the tasks have done meanwhile counts.
+            for held in (self._open, self._discarded, self.loop.failed_tasks, self.cancel.tasks,
+                         self.cancel.skipped):
+                held.clear()
 
     def _has_ended(self) -> bool:
         assert self._main
@@ -208,19 +258,20 @@ class Replay(WarningLog):
 
     def _error(self, main: asyncio.Task[Any]) -> BaseException | None:
         """Returns what fails a function whose code has ended."""
-        if main.done() and self.additions.successor is None:
+        if self.cancel:
+            if error := self.cancel.error():
+                return error
+        elif main.done() and self.additions.successor is None:
             if not main.cancelled() and (error := main.exception()):
                 return error
-            if main.cancelled() and not self.cancel:
+            if main.cancelled():
                 return WorkflowBug("the function awaits an operation or task that it has "
                                    "cancelled, or that has lost in flow.first: do not await that; "
                                    "to keep a deadline, start a new timer with flow.sleep_until")
         self._unseen_failures = list(filter(unseen_error, self._unseen_failures))
         if self._unseen_failures:
-            return unseen_error(self._unseen_failures[0])
-        if self.cancel:
-            return self.cancel.error() or Failed("cancelled", self.cancel.message)
-        return None
+            return never_awaited(self._unseen_failures[0])
+        return Failed("cancelled", self.cancel.message) if self.cancel and not self._end else None
 
     def _suspension(self) -> Json:
         if not self._open and not self._discarded:
@@ -262,23 +313,24 @@ class Replay(WarningLog):
         self._is_closed = self.is_replaying = True
         if self._main:
             for each in self._open.values():  # An endless loop may await one again and again.
-                Cancel({"operations": 0}, []).stop(each)
+                Cancel({"operations": 0}, []).detach(each)
             self.loop.close()
             # These would form cycles, which keep the function's data until a full collection.
             self._main, self._waits_for_events = None, Waits()
             self._open.clear()
             self._discarded.clear()
-            self.cancel, self._forgotten, self._unseen_failures = None, [], []
+            self.cancel = self._end = None
+            self._forgotten, self._unseen_failures = [], []
 
     def refuse(self, message: str) -> NoReturn:
         self.loop.fail(WorkflowBug(message))
 
     def accepts(self, what: str) -> bool:
-        """Returns False once the run is closed, and refuses a use from outside the function."""
+        """Returns False once the function has ended, and refuses a use from outside it."""
         if not self._is_closed and asyncio._get_running_loop() is not self.loop:
             self.refuse(f"{what} is started from outside its function: use a flow only in the "
                         "function that received it, and in that function's tasks")
-        return not self._is_closed
+        return not self._is_closed and not self._end
 
     def identity(self, field: str) -> str:
         """A field of the call. Code that a rerun has kept sees that of the job it first ran in."""
@@ -302,10 +354,10 @@ class Replay(WarningLog):
         kind = EventWait if target in EVENT_WAITS or "workflow" in request else Operation
         operation: Operation[_T] = kind(self, {"name": name, "digest": digest, **request}, load,
                                         target)
-        if not self.accepts(name):
+        if not self.accepts(name) and self._is_closed:
             return operation
         if self.cancel and (target in WAITS or not self.loop.cleans_up()):
-            self.cancel.refuse(operation, None if target in WAITS else id or target)
+            self.cancel.refuse(operation, id or target, self.loop.cleans_up())
             return operation
         operation._bytes = len(text)
         if "compensate" in request:
@@ -330,11 +382,16 @@ class Replay(WarningLog):
         return operation
 
     def _start_or_queue(self, operation: Operation[Any]) -> None:
-        if len(self._open) < _OPEN_MAX:
+        if len(self._open) < _OPEN_MAX and not self._end:
             assert not self._queued, "a queued operation starts as soon as there is room"
             self._start(operation)
         else:
             self._queued[operation] = None
+
+    def _start_queued(self) -> None:
+        """After the function's end, a clean-up waits until the discarded operations are over."""
+        while self._queued and len(self._open) < _OPEN_MAX and not (self._end and self._discarded):
+            self._start(self._queued.popitem(last=False)[0])
 
     def next_name(self, target: str) -> str:
         return f"{target}#{self._counts.get(target, 0) + 1}"
@@ -569,8 +626,8 @@ class Replay(WarningLog):
             output = result.get("output")
             operation._is_timer = step not in EVENT_WAITS or (
                 isinstance(output, dict) and bool(output.get("timed_out")))
-        while self._queued and len(self._open) < _OPEN_MAX:
-            self._start(self._queued.popitem(last=False)[0])
+        if self._queued:
+            self._start_queued()
         if operation._is_discarded:
             if state != "succeeded":
                 del self._discarded[number]
@@ -604,14 +661,22 @@ class Replay(WarningLog):
                 f"defaults/{operation._number}", trip.load(output), output, trip.load, {},
                 self.warner(f"the result of {operation.name}"))
         except ValueError as error:
-            self.refuse(f"the result of {operation.name} does not fit its type ({error}): correct "
-                        "the step's return annotation")
+            self.refuse(f"the result of {operation.name} does not fit its type" + (
+                f": {error}" if isinstance(error, RenamedField)
+                else f" ({error}): correct the step's return annotation"))
 
     def _last_answer(self, main: asyncio.Task[Any]) -> Json:
         fields: Json = {"discard": sorted({*self._open, *self._discarded})}
         if error := self._error(main):
             answer = answer_for_failure(error)
-            return answer | {"workflow": answer.get("workflow", {}) | fields}
+            if not self._end or self._end["outcome"] == "succeeded":
+                return answer | {"workflow": answer.get("workflow", {}) | fields}
+            self.warn_unless_replaying(f"the clean-up of a task has failed too: {error}")
+        if self._end:
+            for name in self.cancel.skipped if self.cancel else ():
+                self.warn_unless_replaying(f"a task has lost {name} to the function's end: a "
+                                           "clean-up can run steps in finally, but cannot wait")
+            return self._end
         for each in () if self.is_replaying else (*self._open.values(), *self._queued):
             if each._target == SUBMIT and not each._is_discarded:
                 message = f"{self.call.step_type} has returned before {each.name} ended: await " \
@@ -628,7 +693,6 @@ class Replay(WarningLog):
             fields["cancelled"] = list(self._discarded)
         self.report_failures(self.failed_tasks, permanent=True)
         if (successor := self.additions.successor) is not None:
-            self.commit()
             return {"outcome": "succeeded", "output": successor,
                     "workflow": fields | {"continue": True}}
         return {"outcome": "succeeded", "output": main.result(), "workflow": fields}

@@ -535,8 +535,8 @@ class Function:
         self._runner.state, name = "cancelled", self._workflow._type
         for step in answer["workflow"].get("skipped", ()):
             self.replay.warn(f"{name} has not run {step} after its cancel, so the job would ask "
-                             "for attention: run a clean-up's steps in finally, and let the "
-                             "cancel leave the function")
+                             "for attention: run a clean-up's steps in finally, move its waits "
+                             "to a sub-workflow, and let the cancel leave the function")
         if answer["code"] != "cancelled":
             self.replay.warn(f"the clean-up of {name} fails with {answer['code']} "
                              f"({answer['message']}), so the job would ask for attention")

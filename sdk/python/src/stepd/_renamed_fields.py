@@ -12,6 +12,10 @@ from ._value_parts import fields_in, parts, unwrapped
 from ._values import pointer_to
 
 
+class RenamedField(ValueError):
+    """Its message has the remedy."""
+
+
 class Misfit(NamedTuple):
     """An object with keys that its class does not read, or without some that it reads."""
 
@@ -24,9 +28,9 @@ class Misfit(NamedTuple):
     converted: int
 
     def refuse_renaming(self, lost: list[str], gained: list[str]) -> None:
-        """Raises ValueError if the class has lost these keys, and has gained these."""
+        """Raises RenamedField if the class has lost these keys, and has gained these."""
         if gained and len(lost) > self.converted:
-            raise ValueError(
+            raise RenamedField(
                 f"{pointer_to(self.pointer, lost[0])} is unknown to {self.kind.__name__}, and "
                 f"{gained[0]} would get its default; if the field was renamed, accept both names "
                 "with AliasChoices, and otherwise keep the old field until its jobs have ended")
