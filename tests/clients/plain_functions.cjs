@@ -15,7 +15,7 @@ const square = worker.define("plain.square", ({ number }) => {
   return number * number;
 });
 
-const locked = worker.workflow("plain.locked", async (flow) => {
+async function holdLock(flow) {
   await call(flow, "lock");
   try {
     await call(flow, "work");
@@ -23,6 +23,18 @@ const locked = worker.workflow("plain.locked", async (flow) => {
   } finally {
     await flow.cleanup(() => call(flow, "unlock"));
   }
+}
+
+const locked = worker.workflow("plain.locked", holdLock);
+
+worker.workflow("plain.siblings", async (flow, { gathers }) => {
+  const ship = async () => {
+    await flow.event("ship");
+    await call(flow, "ship");
+  };
+  const holder = holdLock(flow);
+  await (gathers ? Promise.all([holder, ship()]) : ship());
+  return "shipped";
 });
 
 worker.workflow("plain.outer", async (flow) => {

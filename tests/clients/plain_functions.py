@@ -52,6 +52,17 @@ async def outer(flow: Flow) -> None:
         await call(flow, "close")
 
 
+@worker.workflow("plain.siblings")
+async def siblings(flow: Flow, gathers: bool) -> str:
+    async def ship() -> None:
+        await flow.event("ship")
+        await call(flow, "ship")
+
+    holder = asyncio.create_task(locked(flow))
+    await (asyncio.gather(holder, ship()) if gathers else ship())
+    return "shipped"
+
+
 @worker.workflow("plain.mails")
 async def mails(flow: Flow) -> None:
     for number in range(4):

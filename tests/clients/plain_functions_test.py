@@ -118,11 +118,47 @@ def clean_up(daemon: Daemon, language: str) -> None:
         test.ends(job, "cancelled", f"open {RELEASED} close -open")
 
 
+def start_unlocking(test: Stories, gathers: bool) -> str:
+    """The function ends while another task holds the lock. It fails if it gathers that task."""
+    test.refuse(*["ship"] * gathers)
+    test.service.hold("unlock")
+    job = test.until(test.start("plain.siblings", {"gathers": gathers}))
+    test.send(job, "ship")
+    test.service.wait_for_active("unlock")
+    return job
+
+
+def finish_unlocking(test: Stories, job: str, gathers: bool) -> None:
+    test.service.release()
+    if gathers:
+        ended = test.ends(job, "compensated", "lock work ship unlock -unlock -work -lock")
+        require(ended["error"]["code"] == "http_200", ended["error"])
+    else:
+        require(test.ends(job, "succeeded", "lock work ship unlock")["output"] == "shipped", job)
+    require(not (lines := test.daemon.get(f"/v1/jobs/{job}/logs")["lines"]), lines)
+
+
+def end_beside_a_task(daemon: Daemon, language: str) -> None:
+    test = Stories(daemon, start_with_service(daemon))
+    for gathers in True, False:
+        with deployed(daemon, language):
+            finish_unlocking(test, start_unlocking(test, gathers), gathers)
+            # A cancel stops and undoes the clean-up's step, so an operator must look.
+            test.cancel(job := start_unlocking(test, gathers))
+            test.release_once_stopped(job)
+            undone = "-work -lock" if gathers else "-ship -work -lock"
+            test.ends(job, "cancelled", f"lock work ship unlock -unlock {undone}", attention=True)
+            job = start_unlocking(test, gathers)
+        with deployed(daemon, language, 3):
+            finish_unlocking(test, job, gathers)
+
+
 def forget_an_await(test: Stories) -> None:
     test.ends(test.start("plain.forgetful"), "succeeded", "charge ship")
 
     test.refuse("ship")
-    test.ends(test.start("plain.forgetful"), "compensated", "charge ship -charge")
+    ended = test.ends(test.start("plain.forgetful"), "compensated", "charge ship -charge")
+    require_in(["never awaited"], ended["error"]["message"])
 
 
 def race_in_a_loop(test: Stories) -> None:
@@ -228,6 +264,16 @@ def _(daemon: Daemon) -> None:
 @case("H17: a cancel runs the clean-up of a C++ function", PLUGINS)
 def _(daemon: Daemon) -> None:
     clean_up(daemon, "c++")
+
+
+@case("H17: the end of a Python function runs the clean-ups of its other tasks", PLUGINS)
+def _(daemon: Daemon) -> None:
+    end_beside_a_task(daemon, "python")
+
+
+@case("H17: the end of a Node function runs the clean-ups of its other tasks", PLUGINS)
+def _(daemon: Daemon) -> None:
+    end_beside_a_task(daemon, "node")
 
 
 @case("H18 H19: a Python function fans out and loses no step or event or value", PLUGINS)
