@@ -3,7 +3,6 @@
 // would give the new one its default.
 
 const { validated } = require("../standard_schema.js");
-const { whyUnreadable } = require("./arguments.js");
 
 /** @typedef {import("./arguments.js").Gap} Gap */
 
@@ -38,28 +37,24 @@ function whyRenamed(args, schema, gaps, turn) {
   if (gaps.length === 0) return undefined;
   const earlier = new Set([...turn?.memo?.gaps ?? [], ...Object.keys(turn?.memo?.defaults ?? {})]);
   for (const gap of gaps) {
-    const { object, path, schema: { properties, additionalProperties: others } } = gap;
+    const { path, isChoice, schema: { additionalProperties: others } } = gap;
     const [lost, gained] = [gap.unknown, gap.defaulted]
       .map((names) => names.filter((name) => !earlier.has(placeOf(gap, name))));
     // Without a record, an open object may have fields that its type never had.
-    const isRecorded = Boolean(turn?.operations) && !gap.isChoice;
-    if (!isRecorded && others !== false) continue;
-    for (const old of gained.length > 0 ? lost : []) {
-      const name = gained.find((each) =>
-        !whyUnreadable(structuredClone(object[old]), { ...properties[each], $defs: schema.$defs }));
-      if (!name && !isRecorded) continue;
-      if (others === undefined && isRead(args, schema, gap, old)) continue;
-      return `${path}.${old} is unknown, and ${path}.${name ?? gained[0]} would get its default: `
-        + `if the field was renamed, keep ${old} in the schema until its jobs have settled`;
-    }
+    const isRecorded = isChoice ? earlier.has(placeOf(gap, "")) : turn?.operations;
+    if (gained.length === 0 || (!isRecorded && others !== false)) continue;
+    const old = lost.find((name) => others !== undefined || !isRead(args, schema, gap, name));
+    if (old === undefined) continue;
+    return `${path}.${old} is unknown, and ${path}.${gained.join(" or ")} would get its default: `
+      + `if the field was renamed, keep ${old} in the schema until its jobs have settled`;
   }
   return undefined;
 }
 
-/** @param {Gap[]} gaps Returns them as a function's memo records them. */
+/** @param {Gap[]} gaps Returns them for a memo, where "" marks a recorded choice. */
 function placesOf(gaps) {
-  const places = gaps.flatMap((gap) => [...gap.isChoice ? gap.defaulted : [], ...gap.unknown]
-    .map((name) => placeOf(gap, name)));
+  const places = gaps.flatMap((gap) =>
+    [...gap.isChoice ? ["", ...gap.defaulted] : [], ...gap.unknown].map((it) => placeOf(gap, it)));
   return [...new Set(places)].slice(0, PLACES_MAX);
 }
 
