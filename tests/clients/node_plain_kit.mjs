@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { z } from "zod";
+import { stringify } from "../../sdk/node/lib/json.js";
 import { Registry } from "../../sdk/node/lib/registry.js";
 import { WorkflowKit } from "../../sdk/node/lib/testing.js";
 import { Cancelled, Refused, StepFailed, Worker } from "../../sdk/node/lib/worker.js";
@@ -82,7 +83,7 @@ const tests = {
     for (const waitOf of [(flow) => flow.sleep("1d"), (flow) => flow.event("x"), (_, open) => open,
       (flow) => flow.condition(() => false), (flow, open) => flow.next([open]),
       (flow, open) => flow.first(open), (flow, open) => Promise.race([open]),
-      (flow) => flow.cleanup(() => flow.sleep("1d"))]) {
+      (flow, open) => flow.cleanup(() => open)]) {
       const { operations, warnings, values } = await cancelled(async (flow) => {
         const open = flow.event("never");
         for (let count = 0; ; count += 1) {
@@ -96,6 +97,128 @@ const tests = {
       assert.ok(operations.length <= 2 && values.count >= 990 && values.count <= 1000, `${waitOf}`);
       assert.deepEqual(warnings, []);
     }
+  },
+
+  async "a wait that cuts a clean-up short is a warning"() {
+    for (const [name, wait] of [["wait.sleep", (flow) => flow.sleep(1)],
+      ["wait.event", (flow) => flow.event("x")],
+      ["flow.condition", (flow) => flow.condition(() => false)]]) {
+      const task = (flow) => flow.sleep("1d").finally(() => flow.cleanup(() => wait(flow)));
+      assert.match((await cancelled(task)).warnings.join(), new RegExp(`not run ${name} after`));
+      assert.match((await run((flow) => void task(flow))).warnings.join(),
+        new RegExp(`cannot wait for ${name}:`));
+    }
+  },
+
+  async "the failure of one task runs the clean-ups of the others"() {
+    const body = (flow, step) => Promise.all([() => flow.sleep("1m").then(() => step("bad")),
+      () => flow.run(slow), () => flow.event("never"), () => flow.condition(() => false),
+      ignore].map(async (work, index) => {
+      await using lock = { [Symbol.asyncDispose]: () => flow.cleanup(async () => {
+        if (index > 0) await flow.next([flow.run("shop.pause")]);
+        await step(index);
+      }) };
+      await work(lock);
+    }));
+    const kit = () => kitOf().stub("shop.pause", ignore).takes("shop.pause", "10m");
+
+    const { error, warnings, elapsedMs } = await run(body, kit());
+    assert.deepEqual([error.code, warnings, elapsedMs, calls.filter(Number.isInteger).sort()],
+      ["no", [], 11 * 60_000, [0, 1, 2, 3, 4]]);
+
+    const ran = await run(body, kit().cancel({ after: "5m" }));
+    assert.ok(ran.cancelled && ran.warnings.every((each) => /not run shop.pause/.test(each)));
+  },
+
+  async "a clean-up at the return starts once the stopped steps are over, and outlasts a cancel"() {
+    const body = async (flow) => {
+      (async () => await flow.run(slow).finally(() => flow.cleanup(() => flow.run(say))))();
+      await flow.sleep(1);
+      return "done";
+    };
+    const [cached, stopped] = [1, 2].map(() => new Execution(body, {}, {}));
+    const names = ({ start, discard }) => [start.map(({ name }) => name), discard];
+    for (const execution of [cached, stopped]) {
+      await take(execution, { operations: 0 });
+      assert.deepEqual(names(await take(execution, { results: [succeeded(1)] })), [[], [0]]);
+    }
+    const cancel = { after: 1, operations: 2, at_ms: 1, code: "deadline" };
+
+    for (const [execution, turn] of [[stopped, { cancel }],
+      [cached, { results: [{ operation: 0, state: "cancelled", at_ms: 1 }] }]]) {
+      assert.deepEqual(names(await take(execution, turn)), [["shop.say#1"], []]);
+    }
+    assert.equal((await take(cached, { results: [succeeded(2)] })).output, "done");
+    await assert.rejects(take(stopped, { cancel, results: [succeeded(2)] }), { code: "deadline" });
+  },
+
+  async "after a return, a clean-up's unhandled failure rolls back"() {
+    for (const [use, code] of [[ignore, "no"], [(task) => task.catch(ignore), undefined]]) {
+      const { error, warnings } = await run(async (flow, step) => {
+        use(flow.event("x").finally(() => flow.cleanup(async () => await step("bad"))));
+        await step("charge");
+      });
+      assert.deepEqual([error?.code, calls.length, warnings], [code, code ? 2 : 1, []]);
+    }
+  },
+
+  async "a task that catches the function's end changes no answer"() {
+    const log = new Proxy({}, { get: (_, level) => assert.fail(level) });
+    const answerOf = async (react, fails) => {
+      const execution = new Execution(async (flow) => {
+        const [output, unread] = [{ errors: [], large: [2n ** 60n, 1e21] }, flow.event("unread")];
+        (async () => {
+          try {
+            await flow.event("never");
+          } catch (error) {
+            await react(flow, { error, output, unread });
+          }
+        })();
+        await flow.sleep(1);
+        if (fails) throw new Refused("no");
+        return output;
+      }, {}, { stepType: "shop.it" });
+      await take(execution, { operations: 0 });
+      const results = [{ ...succeeded(0), output: { timed_out: false, id: "a" } }, succeeded(2)];
+      const end = await isolated(execution.take({ results }, { log, onWarning: assert.fail }))
+        .catch(({ code }) => code);
+      return [stringify(end.output ?? end), execution.openNumbers(), execution.takeFields()];
+    };
+    for (const react of [(flow) => flow.run(say), (flow) => flow.run(say, {}, { bad: 1 }),
+      (flow) => flow.set("a", 1), (flow) => flow.defer(say), (flow) => flow.reply("a", 1),
+      (flow) => flow.commit(), (flow) => flow.continueAsNew(), (flow) => flow.log.warn("a"),
+      (_, { error }) => Promise.reject(error), (_, { error }) => error.details.retryAfter,
+      (_, { error, output }) => output.errors.push(error), (_, { unread }) => unread,
+      (flow, { unread }) => flow.first(unread, flow.run(say)),
+      async (flow) => { for (;;) await flow.sleep(1).catch(ignore); }]) {
+      for (const end of ['{"errors":[],"large":[1152921504606846976,1e+21]}', '"no"']) {
+        assert.deepEqual(await answerOf(react, end === '"no"'), [end, [1], ',"unread":[0]'],
+          `${react}`);
+      }
+    }
+  },
+
+  async "the return waits for a clean-up that nothing awaits"() {
+    const forgetting = (what) => run((flow, step) => void flow.cleanup(async () => {
+      await step("one");
+      await flow.sleep(1);
+      await step(what);
+    }));
+    assert.deepEqual([(await forgetting("two")).warnings, calls], [[], ["one", "two"]]);
+    assert.match((await forgetting("bad")).error.message, /never awaited a flow.cleanup/);
+  },
+
+  async "a disposal that fails rolls back, also after another failure or a cancel"() {
+    const using = (work) => async (flow, step) => {
+      await using lock = { [Symbol.asyncDispose]: () => flow.cleanup(() => step("bad")) };
+      await step("charge");
+      await work(flow, step, lock);
+    };
+    assert.deepEqual([(await run(using((_, step) => step("bad")))).error.code, calls],
+      ["no", ["charge", "undo charge"]]);
+    assert.match((await cancelled(using((flow) => flow.event("x")))).warnings.join(),
+      /clean-up of shop.it has failed \(no\)/);
+    await assert.rejects(run(using(() => null.field)), TypeError);
   },
 
   async "a failed clean-up is a warning, also without await"() {
@@ -179,6 +302,16 @@ const tests = {
           [fails, +fails], `${use}`);
       }
     }
+  },
+
+  async "a forgotten failure says why it counts, and a failed loser does not count"() {
+    const { error } = await run(async (flow, step) => {
+      const [loser] = [step("bad"), step("bad")];
+      await flow.sleep(1);
+      await flow.first(loser, flow.sleep(1));
+    });
+    assert.equal(error.code, "no");
+    assert.match(error.message, /^the function has never awaited shop.say#2 \(await it.*: no$/);
   },
 
   async "continueAsNew waits for a forgotten step, and commits only then"() {

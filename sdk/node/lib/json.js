@@ -63,6 +63,14 @@ function parse(text, from = 0) {
   return JSON.parse(text, revived);
 }
 
+/** @param {string} text `stringify` turns the result into this text again. */
+function parseVerbatim(text) {
+  /** @type {(name: string, value: any, context?: any) => unknown} */
+  const keep = (_, value, { source }) =>
+    (typeof value === "number" && !isPlain(value) ? rawJSON(source) : value);
+  return JSON.parse(text, keep);
+}
+
 /**
  * @param {Map<unknown, unknown>} map
  * @param {string} name
@@ -119,4 +127,6 @@ function stringify(value) {
   }) ?? "null";
 }
 
-module.exports = { LargeNumber, NOTE, isPlain, mayHaveNotes, noteOf, parse, setNote, stringify };
+module.exports = {
+  LargeNumber, NOTE, isPlain, mayHaveNotes, noteOf, parse, parseVerbatim, setNote, stringify,
+};

@@ -229,7 +229,8 @@ export interface Flow {
   next(operations: readonly Operation<unknown>[]): Promise<number>;
   /**
    * Runs `work`. After a cancel, steps start only in here, and are never compensated. A sleep or
-   * another wait still rejects with `Cancelled`.
+   * another wait still rejects with `Cancelled`, and the job then asks for attention. The
+   * function's end waits for these steps, also in other tasks and without `await`.
    */
   cleanup<Output>(work: () => Output): Promise<Awaited<Output>>;
 

@@ -131,7 +131,7 @@ class FunctionRun {
     this.#hasEnded = true;
     for (const name of this.#execution.cancellation?.skipped ?? []) {
       this.#world.warn(`${type} has not run ${name} after its cancel, so the job would ask for `
-        + "attention: run it in flow.cleanup, or throw Cancelled on where you catch it");
+        + "attention: run steps, but no waits, in flow.cleanup, or throw a caught Cancelled again");
     }
     if (error instanceof FunctionCancelled) return;
     this.#world.warn(`the clean-up of ${type} has failed (${error.code}): ${error.message}`);
@@ -318,7 +318,8 @@ class FunctionRun {
     this.#later(child, withinMs, () => this.#timeOut(child));
     if (withinMs === 0) return;
     const { injected, delays, cancel } = setup;
-    if ([child.report.name, type].includes(cancel?.during ?? "") && !operation.isCleanup) {
+    const isCleanup = this.exported.workflow.cancel !== undefined;
+    if ([child.report.name, type].includes(cancel?.during ?? "") && !isCleanup) {
       world.cancelAfter(0);
       return;
     }
@@ -443,8 +444,9 @@ class FunctionRun {
    */
   #settle(child, ending) {
     Object.assign(child.report, ending);
-    const { number, isCleanup } = child.operation;
+    const { number } = child.operation;
     if (number < 0) return;
+    const isCleanup = number >= (this.exported.workflow.cancel?.operations ?? Infinity);
     if (ending.state === "succeeded" && !isCleanup) this.#succeeded.add(child);
     const result = { operation: number, at_ms: this.#world.time, ...ending };
     this.#world.schedule(0, () => this.#turn([result]));

@@ -19,7 +19,7 @@ const RAISES_MAX = 1000;
 const SKIPPED_MAX = 10;
 
 class Cancellation {
-  /** @type {Set<string>} The ids or types of the steps that were refused, or stopped in a clean-up. */
+  /** @type {Set<string>} The refused steps, and the operations that a clean-up has lost. */
   skipped = new Set();
   /** Whether the function has swallowed the cancel so often that its run ends. */
   isIgnored = false;
@@ -27,7 +27,7 @@ class Cancellation {
   #never = new Promise(() => {});
   #after;
 
-  /** @param {Cancel} cancel */
+  /** @param {Pick<Cancel, "after" | "code" | "message">} cancel */
   constructor(cancel) {
     this.error = new FunctionCancelled(cancel);
     this.#after = cancel.after;
@@ -40,7 +40,7 @@ class Cancellation {
 
   /** @param {Operation} operation It is not over, and will get no result. */
   stop(operation) {
-    if (operation.cleansUp && !operation.over) this.#skip(operation);
+    if (operation.cleansUp && !operation.over) this.skip(operation);
     operation.state = "stopped";
     operation.value = this.error;
     operation.order = this.#after + 0.5; // The cancel stands between two results.
@@ -56,12 +56,11 @@ class Cancellation {
 
   /** @param {Operation} operation It is requested after the cancel, and must not start. */
   refuse(operation) {
-    if (!operation.isWait) this.#skip(operation);
     if (this.#countRaise()) this.stop(operation);
   }
 
-  /** @param {Operation} operation */
-  #skip({ name }) {
+  /** @param {{ name: string }} operation */
+  skip({ name }) {
     if (this.skipped.size < SKIPPED_MAX) this.skipped.add(name);
   }
 

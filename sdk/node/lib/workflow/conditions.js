@@ -26,12 +26,6 @@ class Conditions {
     }
     return false;
   }
-
-  /** @param {unknown} error */
-  rejectAll(error) {
-    for (const { reject } of this.#waiting) reject(error);
-    this.#waiting.clear();
-  }
 }
 
 module.exports = { Conditions };

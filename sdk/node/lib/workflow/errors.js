@@ -72,11 +72,26 @@ function isPermanent(error) {
 }
 
 /**
- * Returns the gravest of the errors that Promise.any has collected, or else the error itself.
+ * The step's own message stays at the end, where `rerun --failed` looks for it.
+ * @type {(error: any, name: string) => unknown}
+ */
+function explained(error, name) {
+  error.message = `the function has never awaited ${name} (await it, or catch its error), which `
+    + `has failed: ${error.message}`;
+  return error;
+}
+
+/**
+ * Returns the gravest of the errors that Promise.any or `using` has collected, or else the error.
  * @param {unknown} error
  * @returns {unknown}
  */
 function gravestOf(error) {
+  if (error instanceof SuppressedError) {
+    const both = [error.suppressed, error.error].map(gravestOf);
+    const others = both.filter((each) => !(each instanceof FunctionCancelled));
+    return gravestOf(new AggregateError(others.length > 0 ? others : both));
+  }
   const errors = error instanceof AggregateError ? error.errors.map(gravestOf) : [];
   return errors.find((each) => !isPermanent(each))
     ?? errors.find((each) => each instanceof FunctionCancelled)
@@ -111,5 +126,5 @@ function answerTo(error, call) {
 
 module.exports = {
   Discarded, FunctionCancelled, StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged, answerTo,
-  errorOf, gravestOf, isPermanent,
+  errorOf, explained, gravestOf, isPermanent,
 };

@@ -3,13 +3,14 @@
 // in docs/reference/workflow-protocol.md of stepd's source.
 
 const { guardGetters, toSend } = require("../inferred.js");
-const { parse, stringify } = require("../json.js");
+const { parseVerbatim, stringify } = require("../json.js");
 const { Attachments } = require("./attachments.js");
 const { Cancellation } = require("./cancellation.js");
 const { Changes } = require("./changes.js");
+const { Cleanups } = require("./cleanups.js");
 const { Conditions } = require("./conditions.js");
 const {
-  Discarded, WorkflowBug, WorkflowChanged, errorOf, gravestOf, isPermanent,
+  Discarded, WorkflowBug, WorkflowChanged, errorOf, explained, gravestOf, isPermanent,
 } = require("./errors.js");
 const { Flow } = require("./flow.js");
 const { ForgottenSteps } = require("./forgotten_steps.js");
@@ -72,7 +73,10 @@ const { Waits } = require("./waits.js");
  * @property {string[]} [accepted] An operator has accepted these changes of arguments.
  * @property {RecordedArguments[]} [arguments] Only an exported turn has them.
  */
-/** @typedef {{ output: unknown, continues?: true } | { error: unknown }} End */
+/**
+ * `text` is the output's JSON, once that has been made.
+ * @typedef {{ output: unknown, text?: string, continues?: true } | { error: unknown }} End
+ */
 /** @typedef {{ start: Operation[], discard: number[], patches: string[] }} Blocked */
 /**
  * `text` is the output's JSON, and `open` has the operations that are not over.
@@ -81,6 +85,8 @@ const { Waits } = require("./waits.js");
 
 const OPEN_MAX = 1000;
 const PORTION_BYTES = 8 << 20;
+const ANSWERS = ["reply", "replyError", "commit"];
+const RECORDS = ["set", "unset", "defer"];
 const ONLY_THE_FLOW = "await only the flow: use flow.sleep for a timer, and move I/O into a step";
 
 class Execution {
@@ -94,6 +100,9 @@ class Execution {
   onStray;
   /** @type {Cancellation | undefined} It exists once the cancel has been raised. */
   cancellation;
+  /** Whether that is the cancel which the function's own end raises in its other tasks. */
+  isClosing = false;
+  cleanups = new Cleanups();
   /** @type {LostWaits | undefined} It exists once the function has waited for an event. */
   lostWaits;
   /** @type {ForgottenSteps | undefined} It exists once an operation has failed. */
@@ -205,13 +214,14 @@ class Execution {
   /** Returns the further JSON fields of the last turn's answer, each after a comma. */
   takeFields() {
     const { names, missed } = this.patches;
-    let fields = this.#attachments?.take("error" in (this.#end ?? {})) ?? "";
+    const end = this.isClosing ? this.#end ?? this.#endOfCode : this.#end;
+    let fields = this.#attachments?.take(end !== undefined && "error" in end) ?? "";
     if (names.length > 0) fields += `,"missed_patches":${JSON.stringify(missed)}`;
     if (this.#attachments?.checksums.after && names.length > 0) {
       fields += `,"checksums":${JSON.stringify(this.#attachments.checksums)}`;
     }
     const skipped = this.cancellation?.skipped;
-    if (skipped?.size) fields += `,"skipped":${JSON.stringify([...skipped])}`;
+    if (skipped?.size && !this.isClosing) fields += `,"skipped":${JSON.stringify([...skipped])}`;
     if (this.#turn.origins) fields += ',"origins":true';
     const [unread, read] = [this.waits.unread(), this.waits.readLosers];
     fields += `,"unread":[${unread}]`;
@@ -244,6 +254,11 @@ class Execution {
 
   get isReplaying() {
     return this.#replay !== undefined;
+  }
+
+  /** The function has ended, so what the running code sets, logs or gets wrong is ignored. */
+  get isMuted() {
+    return this.isClosing && !this.#end && !this.cleanups.isCurrent;
   }
 
   /** In a rerun, this is the job that first ran the current part of the function. */
@@ -281,14 +296,15 @@ class Execution {
    */
   admits(method) {
     if (!this.#call) this.#stray(`flow.${method} was called`);
-    return this.#call !== undefined;
+    if (this.isClosing && ANSWERS.includes(method)) return false;
+    return this.#call !== undefined && !(this.isMuted && RECORDS.includes(method));
   }
 
   /** @param {string} fact */
   #stray(fact) {
     if (this.#bug) return;
-    const bug = this.bug(`${fact} between two turns; ${ONLY_THE_FLOW}`);
-    this.onStray?.(bug);
+    this.#bug = new WorkflowBug(`${fact} between two turns; ${ONLY_THE_FLOW}`);
+    this.onStray?.(this.#bug);
   }
 
   /**
@@ -296,18 +312,18 @@ class Execution {
    * @param {string} message
    */
   bug(message) {
-    return (this.#bug ??= new WorkflowBug(message));
+    return this.isMuted ? new WorkflowBug(message) : (this.#bug ??= new WorkflowBug(message));
   }
 
   /** @type {(level: keyof Logger, message: string, fields?: Record<string, unknown>) => void} */
   log(level, message, fields) {
-    if (!this.#replay) this.#call?.log[level](message, fields);
+    if (!this.#replay && !this.isMuted) this.#call?.log[level](message, fields);
   }
 
   /** @param {string} message */
   #warn = (message) => {
     this.log("warn", message);
-    this.#call?.onWarning?.(message);
+    if (!this.isMuted) this.#call?.onWarning?.(message);
   };
 
   /** @param {unknown} subject */
@@ -330,7 +346,7 @@ class Execution {
     if (!operation.name.includes("#")) this.attachments.addToChecksum(operation);
     if (operation.mayTakeEvents) watchReading(operation.promise);
     if (operation.keys) (this.lostWaits ??= new LostWaits(this.enqueue.bind(this))).add(operation);
-    operation.isCleanup = this.cancellation !== undefined;
+    operation.cancellation = this.cancellation;
     this.#operationBytes += operation.text.length;
     this.#queue.push(operation);
   }
@@ -340,7 +356,7 @@ class Execution {
    * @param {Operation} operation
    */
   discard(operation) {
-    if (this.cancellation && !operation.isCleanup) return undefined;
+    if (operation.cancellation !== this.cancellation) return undefined;
     if (operation.over || operation.state === "failed") return operation.over;
     if (operation.mayTakeEvents && operation.state === "succeeded") {
       this.waits.noteLoser(operation, this.isReplaying);
@@ -421,7 +437,11 @@ class Execution {
   }
 
   get #isCancelDue() {
-    return this.#turn.cancel?.after === this.#results && !this.cancellation && !this.#end;
+    return this.#turn.cancel?.after === this.#results && !this.#isCancelled && !this.#end;
+  }
+
+  get #isCancelled() {
+    return this.cancellation !== undefined && !this.isClosing;
   }
 
   /**
@@ -435,17 +455,44 @@ class Execution {
       this.#replay = new Replay(recorded, this.#noteMismatch.bind(this), cancel.operations);
     }
     this.time = cancel.at_ms;
-    this.lostWaits?.successors.forEach((wait) => this.lostWaits?.renew(wait));
-    this.cancellation = new Cancellation(cancel);
-    this.#forgotten = undefined;
-    for (const each of [...this.#unfinished(), ...this.#undoing.values()]) {
-      this.cancellation.stop(each);
-    }
+    const { error } = this.#raise(cancel, ({ state }) => this.isClosing && state === "queued");
+    if (this.isClosing) this.#endOfCode = { error };
+    [this.isClosing, this.#forgotten, this.#toStart, this.#toDiscard] = [false, undefined, [], []];
     for (const map of [this.#open, this.#undoing]) map.clear();
-    [this.#queue, this.#queueHead, this.#toStart, this.#toDiscard] = [[], 0, [], []];
-    this.#conditions?.rejectAll(this.cancellation.error);
     do yield; while (this.#goesOn());
     this.#blocked();
+  }
+
+  /**
+   * Raises the cancel in the code that still waits at the function's end, if there may be any.
+   * @param {End} end
+   */
+  #close(end) {
+    if (this.cancellation || this.#bug || ("error" in end && !isPermanent(end.error))) return false;
+    if (!this.#conditions && this.#open.size + this.#undoing.size === 0
+      && this.#unfinished().next().done) return false;
+    this.#endOfCode = "error" in end ? end : { ...end, ...this.#returned(end, true) };
+    this.#rejections.collect();
+    this.#rejections.counts = (error) => this.cleanups.errors.has(gravestOf(error));
+    this.waits.freeze();
+    this.isClosing = true;
+    this.#raise({ after: this.#results, code: "cancelled", message: "the function has ended" },
+      ({ cleansUp, isWait }) => cleansUp && !isWait);
+    return true;
+  }
+
+  /**
+   * @param {ConstructorParameters<typeof Cancellation>[0]} cancel
+   * @param {(operation: Operation) => boolean} goesOn It selects the operations that do not stop.
+   */
+  #raise(cancel, goesOn) {
+    this.lostWaits?.successors.forEach((wait) => this.lostWaits?.renew(wait));
+    const cancellation = (this.cancellation = new Cancellation(cancel));
+    for (const each of [...this.#unfinished(), ...this.#undoing.values()]) {
+      if (goesOn(each)) each.cancellation = cancellation;
+      else cancellation.stop(each);
+    }
+    return cancellation;
   }
 
   /** Yields the operations that are open or queued. */
@@ -461,8 +508,11 @@ class Execution {
     if (this.#end) return false;
     if (this.cancellation?.isIgnored) this.#endOfCode ??= { error: this.cancellation.error };
     if (this.#endOfCode) {
-      if (this.#forgotten?.examine()) return true;
-      this.#end = this.#endAfter(this.#endOfCode);
+      if (this.#forgotten?.examine() || (this.cancellation && this.#conditions?.endOne())
+        || (this.cleanups.errors.size > 0 && this.#rejections.collect())) return true;
+      const end = this.#endAfter(this.#endOfCode);
+      if (end && this.#close(end)) return true;
+      this.#end = end && this.#unlessCleanupFailed(end);
       if (this.#end && "continues" in this.#end) this.commit();
     }
     return !this.#end && Boolean(this.#conditions?.endOne());
@@ -476,12 +526,21 @@ class Execution {
     const [{ cancellation }, failure] = [this, this.#forgotten?.error];
     if ("error" in end && !(cancellation && isPermanent(end.error))) return end;
     if (cancellation) {
-      if (!this.#unfinished().next().done) return undefined;
-      const hasOwnError = "error" in end && end.error !== cancellation.error;
-      return hasOwnError ? end : { error: failure ?? cancellation.error };
+      if (this.#unfinished().some((each) => each.cancellation === cancellation)) return undefined;
+      if ("error" in end && end.error !== cancellation.error) return end;
+      if (!this.isClosing) return { error: failure ?? cancellation.error };
     }
     if (failure) return { error: failure };
-    return this.#unfinished().some(ForgottenSteps.holdsReturn) ? undefined : end;
+    return !cancellation && [this.#unfinished(), this.cleanups.running.values()]
+      .some((all) => all.some(ForgottenSteps.holdsReturn)) ? undefined : end;
+  }
+
+  /** @type {(end: End) => End} */
+  #unlessCleanupFailed(end) {
+    if ("error" in end && end.error !== this.cancellation?.error) return end;
+    const error = this.#rejections.unhandled().map(([each]) => gravestOf(each))
+      .find((each) => this.cleanups.errors.has(each) && isPermanent(each));
+    return error ? { error: explained(error, "a flow.cleanup") } : end;
   }
 
   /** @param {End} end */
@@ -537,6 +596,7 @@ class Execution {
     // The recorded draws after this result may include those of the clean-up.
     if (this.#replay && !this.#isCancelDue) this.#memo.checkDraws(this.#turn.memo, this.#results);
     this.#discardLostWaits();
+    if (this.isClosing && this.#discardStopped()) return;
     while (this.#queueHead < this.#queue.length && this.#open.size < OPEN_MAX) {
       const operation = this.#queue[this.#queueHead++];
       if (operation.state === "queued") this.#start(operation);
@@ -553,6 +613,14 @@ class Execution {
     throw this.bug(`the function is blocked, but has no open operation; ${ONLY_THE_FLOW}`);
   }
 
+  /** Returns whether an operation that the function's end has stopped is not over yet. */
+  #discardStopped() {
+    const stopped = [...this.#open.values(), ...this.#undoing.values()]
+      .filter(({ state }) => state === "stopped");
+    for (const operation of stopped) if (!operation.over) this.#withdraw(operation);
+    return stopped.length > 0;
+  }
+
   /** A replay does so only from the recorded result on, because older histories kept such waits. */
   #discardLostWaits() {
     const { lostWaits } = this;
@@ -567,7 +635,7 @@ class Execution {
   /** @param {Operation} operation */
   #start(operation) {
     operation.state = "open";
-    const { more } = (!this.cancellation && this.#turn.cancel) || this.#turn;
+    const { more } = (!this.#isCancelled && this.#turn.cancel) || this.#turn;
     if (this.#replay && !(more && this.#replay.isComplete)) {
       operation.number = this.#replay.match(operation);
     } else {
@@ -599,24 +667,36 @@ class Execution {
   /** @returns {Blocked | Returned} */
   #answer() {
     if (!this.#end) return this.#nextPortion();
+    for (const name of (this.isClosing && this.cancellation?.skipped) || []) {
+      this.#warn(`the function has ended, so a clean-up cannot wait for ${name}: wait in a step`);
+    }
     if ("error" in this.#end) throw this.#end.error;
+    const { output, text } = this.#end;
+    return { ...text ? { output, text } : this.#returned(this.#end), open: this.openNumbers() };
+  }
+
+  /**
+   * @param {{ output: unknown, continues?: true }} end
+   * @param {boolean} [isCopied] Other code is going to run, and may change the output.
+   */
+  #returned(end, isCopied) {
     const dropped = [...this.#toStart, ...this.#queue.slice(this.#queueHead)]
-      .filter(({ over, isWait }) => !over && !isWait);
-    for (const { name, type, over } of [...dropped, ...this.#open.values()]) {
-      if (type !== SUBMIT || over) continue;
+      .filter(({ over, isWait, cleansUp }) => !over && !isWait && !cleansUp);
+    for (const { name, type, over, cleansUp } of [...dropped, ...this.#open.values()]) {
+      if (type !== SUBMIT || over || cleansUp) continue;
       throw this.bug(`the function has returned before ${name} has ended: await flow.submit`);
     }
     if (dropped.length > 0) {
       this.log("warn", `the function has returned before ${dropped[0].name} was started, so it is `
         + "dropped: await it", { dropped: dropped.length });
     }
-    const output = this.#end.continues ? this.#end.output
-      : this.toSend("result", this.identity.stepType, this.#end.output,
+    const output = end.continues ? end.output
+      : this.toSend("result", this.identity.stepType, end.output,
         () => (this.identity.isTyped ? "notes" : "json"));
     try {
       const text = jsonOf("output", output);
       const isRepaired = text.includes("\uFFFD") && stringify(output).includes("\\ud");
-      return { output: isRepaired ? parse(text) : output, text, open: this.openNumbers() };
+      return { output: isRepaired || isCopied ? parseVerbatim(text) : output, text };
     } catch (error) {
       throw this.bug(`the function's ${/** @type {Error} */ (error).message}`);
     }

@@ -1,7 +1,6 @@
 "use strict";
 // The `flow` that a workflow function receives. types/workflow.d.ts documents it.
 
-const { AsyncLocalStorage } = require("node:async_hooks");
 const { createHash } = require("node:crypto");
 const { types } = require("node:util");
 const { formFor } = require("../inferred.js");
@@ -10,6 +9,7 @@ const { checkOptions, limitArguments, refuseExtra } = require("../options.js");
 const { escaped } = require("../references.js");
 const { Registry } = require("../registry.js");
 const { messageOf } = require("../transport.js");
+const { Discarded } = require("./errors.js");
 const { Step, Workflow, origins, withoutSettings } = require("./handles.js");
 const {
   CALL_OPTIONS, MULTI_WAIT, OPERATION, Operation, SEND, SUBMIT, WAITS, typeOf, typeOfRequest,
@@ -35,9 +35,6 @@ const SIGNATURES = ["flow.run(step, args, options)", "flow.workflow(workflow, ar
   "flow.next(operations)", "flow.cleanup(work)"];
 const RUN_OPTIONS = ["id", ...CALL_OPTIONS, "within", "compensate"];
 const WORKFLOW_OPTIONS = ["id", "within", "runsOn"];
-
-/** @type {AsyncLocalStorage<Flow>} It has the flow in whose `cleanup` the code runs. */
-const cleanups = new AsyncLocalStorage();
 
 /**
  * @param {string} what
@@ -317,13 +314,20 @@ class Flow {
       throw this.#execution.bug("flow.condition takes a function that is not async: write "
         + "flow.condition(() => isPaid)");
     }
-    if (this.#execution.cancellation) return this.#execution.cancellation.raise();
+    const cancel = () => {
+      const { cancellation, cleanups } = this.#execution;
+      if (cleanups.isCurrent) cancellation?.skip({ name: "flow.condition" });
+      return cancellation;
+    };
+    if (this.#execution.cancellation) return cancel()?.raise();
     if (test()) return true;
     /** @type {Operation | undefined} */
     const timer = timeout === undefined ? undefined : Reflect.get(this.sleep(timeout), OPERATION);
     const isOver = () => timer !== undefined && timer.order >= 0;
     try {
-      await this.#execution.conditions.until(() => isOver() || test());
+      await this.#execution.conditions
+        .until(() => this.#execution.cancellation || isOver() || test());
+      if (this.#execution.cancellation) throw cancel()?.error;
       if (isOver()) await timer?.promise; // This throws the error of a sleep that has failed.
       return Boolean(test());
     } finally {
@@ -356,7 +360,8 @@ class Flow {
     markRead(winner.promise);
     const losers = operations.filter((operation) => operation !== winner);
     await Promise.all(losers.map((loser) => this.#execution.discard(loser)));
-    if (!this.#execution.isReplaying) this.#execution.attachments.lose(winner, losers);
+    const { isReplaying, isMuted } = this.#execution;
+    if (!isReplaying && !isMuted) this.#execution.attachments.lose(winner, losers);
     return { index: operations.indexOf(winner), value: winner.value };
   }
 
@@ -379,10 +384,12 @@ class Flow {
   }
 
   /** @param {unknown} work */
-  async cleanup(work) {
-    if (typeof work === "function") return cleanups.run(this, () => work());
-    throw this.#execution.bug("flow.cleanup takes a function: write "
-      + "flow.cleanup(() => flow.run(unlock))");
+  cleanup(work) {
+    return this.#execution.cleanups.run(async () => {
+      if (typeof work === "function") return work();
+      throw this.#execution.bug("flow.cleanup takes a function: write "
+        + "flow.cleanup(() => flow.run(unlock))");
+    });
   }
 
   now() {
@@ -422,7 +429,7 @@ class Flow {
     }
     return promises.map(({ [OPERATION]: operation }) => {
       while (operation.successor) operation = operation.successor;
-      if (operation.over) {
+      if (operation.value instanceof Discarded) {
         throw this.#execution.bug(`an earlier flow.first has discarded ${operation.name}: start a `
           + "new operation, with flow.sleepUntil if it must keep its deadline");
       }
@@ -464,13 +471,14 @@ class Flow {
       label += ` (${typeOf(target)})`;
       const request = describe(target);
       const [type, { cancellation }] = [typeOfRequest(request), this.#execution];
-      const cleansUp = cleanups.getStore() === this && !WAITS.includes(type);
-      const isRefused = cancellation && !cleansUp;
+      const cleansUp = this.#execution.cleanups.isCurrent;
+      const isRefused = cancellation && (!cleansUp || WAITS.includes(type));
       const name = isRefused ? `${request.options.id ?? type}`
         : this.#names.next(type, request.options.id);
       label = `the operation ${name}`;
       const operation = new Operation(name, request, this.#prepare, convert);
       operation.cleansUp = cleansUp;
+      if (isRefused && !operation.isWait && !this.#execution.isMuted) cancellation.skip(operation);
       if (isRefused) cancellation.refuse(operation);
       else this.#execution.enqueue(operation);
       return Object.defineProperty(operation.promise, OPERATION, { value: operation });

@@ -118,9 +118,9 @@ class Operation {
   openRaces;
   /** @type {Operation | undefined} It takes the place of this lost wait. */
   successor;
-  /** Whether it was requested after the cancel. */
-  isCleanup = false;
-  /** Whether it is a step inside `flow.cleanup`. */
+  /** @type {object | undefined} It was requested after this cancel, or has outlasted it. */
+  cancellation;
+  /** Whether it was requested inside `flow.cleanup`. */
   cleansUp = false;
   /** Whether it has succeeded because its time had come. */
   isTimer = false;

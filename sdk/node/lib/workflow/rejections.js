@@ -98,6 +98,8 @@ function settledBy(work) {
 class Rejections {
   /** @type {Map<unknown, any> | undefined} The last promise that each error has rejected. */
   #promises;
+  /** @type {((error: unknown) => boolean) | undefined} It selects the later errors that count. */
+  counts;
 
   beginTurn() {
     settled = [];
@@ -105,14 +107,22 @@ class Rejections {
 
   /** `unhandled` is complete once the microtasks have run. */
   endTurn() {
-    const promises = settled ?? [];
+    const [promises, { counts }] = [settled ?? [], this];
     settled = undefined;
     newest = expected = undefined;
     for (const promise of promises) {
       Promise.prototype.then.call(promise, ignore, (/** @type {unknown} */ error) => {
-        (this.#promises ??= new Map()).set(error, promise);
+        if (!counts || counts(error)) (this.#promises ??= new Map()).set(error, promise);
       });
     }
+  }
+
+  /** Does the same within a turn. If this returns true, microtasks may still add errors. */
+  collect() {
+    const hasNew = settled?.some(traceOf);
+    this.endTurn();
+    this.beginTurn();
+    return hasNew;
   }
 
   /** @returns {[error: unknown, promise: Promise<unknown>][]} */

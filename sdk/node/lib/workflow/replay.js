@@ -89,7 +89,8 @@ class Replay {
   }
 
   #awaited() {
-    return this.#matched.filter(({ state }) => state === "open").pop()?.name ?? "a later result";
+    return this.#matched.findLast(({ state }) => state === "open" || state === "stopped")?.name
+      ?? "a later result";
   }
 }
 

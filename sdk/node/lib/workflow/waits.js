@@ -16,6 +16,8 @@ class Waits {
   readLosers = [];
   /** @type {Operation[]} These waits have events that the function may not have read. */
   #withEvents = [];
+  /** @type {number[] | undefined} */
+  #unreadAtEnd;
   #warnOnce;
 
   /** @param {(subject: unknown, message: string) => void} warnOnce */
@@ -26,7 +28,12 @@ class Waits {
   /** Returns the numbers of the waits whose events the function has been given, but not read. */
   unread() {
     this.#withEvents = this.#withEvents.filter(isUnread);
-    return this.#withEvents.map(({ number }) => number);
+    return this.#unreadAtEnd ?? this.#withEvents.map(({ number }) => number);
+  }
+
+  /** The function has ended, so what its other tasks read from now on does not count. */
+  freeze() {
+    this.#unreadAtEnd = this.unread();
   }
 
   /** @param {Operation} wait It has just ended with an event. */
