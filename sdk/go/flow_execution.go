@@ -73,10 +73,17 @@ func (e *execution) start(flow *Flow, code functionCode) {
 
 // awaitForgotten keeps a function from ending without the steps that it has only started.
 func (e *execution) awaitForgotten() error {
-	if ops := e.forgotten(); len(ops) > 0 {
-		return e.failureOf(e.waitFor(ops, operationFailed))
+	ops := e.forgotten()
+	if len(ops) == 0 {
+		return nil
 	}
-	return nil
+	last := e.waitFor(ops, operationFailed)
+	if last.state == operationFailed {
+		// A resume finds the failed operation by the end of the message.
+		last.result.Error.Message = "the function has never awaited " + last.name +
+			" (call its Get or Cancel), which has failed: " + last.result.Error.Message
+	}
+	return e.failureOf(last)
 }
 
 // take runs one turn. Unless the function is suspended then, its goroutine has ended.

@@ -103,6 +103,7 @@ type turnAnswer struct {
 	More           bool                       `json:"more,omitempty"`
 	Cache          string                     `json:"cache,omitempty"`
 	CleansUp       bool                       `json:"cleans_up,omitempty"`
+	Skipped        []string                   `json:"skipped,omitempty"`
 	Discard        []int                      `json:"discard"`
 	Cancelled      []int                      `json:"cancelled,omitempty"`
 	Failed         *int                       `json:"failed,omitempty"`

@@ -77,12 +77,13 @@ type schedule struct {
 	withEvent []*operation // These waits hold events that the function may not have read.
 	failed    []*operation
 	raced     []*operation // These waits have been given to Flow.Next, and may be lost.
+	skipped   []string     // It has the last wait that has cut the clean-up short.
 }
 
 // enqueue stops a timer or a wait of a clean-up at once.
 func (s *schedule) enqueue(op *operation) {
 	if s.cancel != nil && op.kind != kindWork {
-		op.state = operationStopped
+		op.state, s.skipped = operationStopped, []string{op.name}
 		return
 	}
 	s.queue = append(s.queue, op)
@@ -233,6 +234,7 @@ func (s *schedule) addPortion(answer *turnAnswer) {
 // addOpen completes the answer of a function that has ended.
 func (s *schedule) addOpen(answer *turnAnswer) {
 	s.addEvents(answer)
+	answer.Skipped = s.skipped
 	maps.Copy(s.open, s.undoing)
 	for _, number := range slices.Sorted(maps.Keys(s.open)) {
 		answer.Discard = append(answer.Discard, number)

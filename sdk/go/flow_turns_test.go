@@ -160,6 +160,9 @@ func TestACleanUpKeepsEarlierResultsAndWaitsOnlyForItsSteps(t *testing.T) {
 		s.cancel("+got 5")
 		s.turn("-4", succeeded(4, "1"))
 		s.turn("fails cancelled", ended(4, "undone"))
+		if skipped := s.end.answer.Skipped; !slices.Equal(skipped, []string{"wait.event#1"}) {
+			s.Fatal(skipped)
+		}
 	})
 }
 
@@ -223,6 +226,9 @@ func TestAReturnAwaitsTheForgottenSteps(t *testing.T) {
 			s.turn(want, result)
 			if answer := s.end.answer; answer.Continue != (want == "returns") || answer.Continue != (answer.Commit != nil) {
 				s.Fatalf("%+v", answer)
+			}
+			if err := s.end.err; err != nil && !strings.Contains(err.Error(), "never awaited forgotten") {
+				s.Fatal(err)
 			}
 		})
 	}

@@ -178,6 +178,23 @@ TEST_CASE_METHOD(Shop, "H17: a loop that catches each failure starts no step aft
   CHECK_THAT(done.warnings[0], Contains("has not run shop.ship"));
 }
 
+TEST_CASE_METHOD(Shop, "H17: a sleep that cuts a clean-up short asks for attention") {
+  kit.cancel(1min);
+
+  const WorkflowRun done = run([](Flow& flow) {
+    try {
+      flow.event("never");
+    } catch (const stepd::Cancelled&) {
+      flow.sleep(1s);
+      flow.run<ship>();
+    }
+    return json::value();
+  });
+
+  REQUIRE(done.warnings.size() == 1);
+  CHECK_THAT(done.warnings[0], Contains("has not run wait.sleep"));
+}
+
 TEST_CASE_METHOD(Shop, "H17: any other wait raises the cancel again, but not for ever") {
   kit.cancel(1min);
   int raises = 0;

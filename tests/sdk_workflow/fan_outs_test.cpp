@@ -27,7 +27,18 @@ TEST_CASE_METHOD(Shop, "H4: a function that ends waits for its forgotten steps, 
   CHECK(done.continued.has_value() == continues);
   CHECK(done.elapsed == 2h);
   CHECK(failed.ending.code == "sold_out");
+  CHECK_THAT(failed.ending.message, Contains("has never awaited shop.reserve#2"));
   CHECK(failed.compensated == Names{"shop.reserve#1"});
+}
+
+TEST_CASE_METHOD(Shop, "H4: cancelling a step that has failed handles its failure") {
+  const WorkflowRun done = run([](Flow& flow) {
+    auto sold_out = flow.start<Reserve>({.id = "none"});
+    flow.sleep(1h);
+    return sold_out.cancel();
+  });
+
+  CHECK(done.ending.output == "false");
 }
 
 TEST_CASE_METHOD(Shop, "H2: next gives the earliest result, and neither cancels nor throws") {

@@ -102,7 +102,7 @@ class WorkflowCall final {
     if (replay_.has_stopped()) return;
     if (flow_.cleanup_error_) std::rethrow_exception(flow_.cleanup_error_);
     until_cancel([this] {
-      if (const auto failed = replay_.wait_for_forgotten()) require_success(replay_, *failed);
+      if (const auto failed = replay_.wait_for_forgotten()) require_success(replay_, *failed, true);
     });
     if (const Cancellation& cancellation = replay_.cancellation(); cancellation.has_begun()) {
       throw Failed{"cancelled", cancellation.cause().message};

@@ -97,10 +97,15 @@ struct Winner {
 namespace detail {
 
 /// Throws StepFailed or StepInDoubt unless the settled operation has succeeded.
-inline void require_success(const Replay& replay, std::size_t number) {
+inline void require_success(const Replay& replay, std::size_t number, bool is_forgotten = false) {
   const TurnResult& result = replay.result_of(number);
   if (result.succeeded()) return;
-  const TurnError error = result.error.value_or(TurnError{});
+  TurnError error = result.error.value_or(TurnError{});
+  if (is_forgotten) {
+    // A resume finds the failed operation by the end of the message.
+    error.message.insert(0, "the function has never awaited " + replay.name_of(number) +
+                                " (call its get() or cancel()), which has failed: ");
+  }
   const auto details =
       error.details.is_object() ? error.details.get_object() : boost::json::object();
   if (result.state == "failed") {

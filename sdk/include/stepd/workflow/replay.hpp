@@ -83,7 +83,10 @@ class Replay final {
   void require_start(OperationKind kind, std::string_view name) {
     require_running();
     if (!cancellation_.has_begun()) return;
-    if (kind != OperationKind::work) cancellation_.raise();
+    if (kind != OperationKind::work) {
+      if (cancellation_.allows_step()) cancellation_.note_skipped(name);  // It ends a clean-up.
+      cancellation_.raise();
+    }
     if (!cancellation_.allows_step()) cancellation_.skip(name);
   }
   [[nodiscard]] Cancellation& cancellation() { return cancellation_; }
@@ -265,12 +268,12 @@ class Replay final {
   bool cancel(std::size_t number) {
     number = latest(number);
     if (!is_running() || operations_[number].precedes_cancel) return false;
+    operations_[number].is_awaited = true;
     if (!is_pending(number)) return std::exchange(operations_[number].is_lost, false);
     if (is_in_history_ && number < recorded_count() && !recorded(number).discarded) {
       fault_ = change("cancels " + name_of(number) + ", which the history does not");
       return false;
     }
-    operations_[number].is_awaited = true;
     discard(number);
     return true;
   }

@@ -102,11 +102,14 @@ def error_of(operation: Operation[Any], result: Json) -> OperationError:
 
 
 def never_awaited(step: Operation[Any]) -> OperationError:
-    """Returns the error of a failed step, with the reason why it fails the function."""
+    """Returns the error of a failed step, with the reason why it fails the function.
+
+    A resume finds the failed operation by the end of the message.
+    """
     found = getattr(step, "_exception")
     return error_of(step, {"state": step._ending, "error": vars(found) | {
-        "message": f"{found.message}; the function has never awaited {step.name}: await it and "
-                   "handle its error, or cancel it"}})
+        "message": f"the function has never awaited {step.name} (await or cancel it), which has "
+                   f"failed: {found.message}"}})
 
 
 def _leaves(error: BaseException) -> Iterator[BaseException]:
