@@ -341,6 +341,8 @@ std::vector<Entry> decode_entries(std::string_view bytes) {
   reader(entries);
   reader.end();
   for (Entry& entry : entries) {
+    // The reader asks `fields` nothing about an empty type.
+    if (auto* forced = std::get_if<CancelForced>(&entry)) fields(reader, *forced);
     const auto* acted = std::get_if<OperatorActed>(&entry);
     if (acted == nullptr) continue;
     if (auto meant = entry_stored_as(*acted)) entry = *std::move(meant);

@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-import time
+from pathlib import Path
 
 from stepd import Flow, StepFailed, Worker
 from stepd.steps import Refused
@@ -34,15 +34,13 @@ async def locked(flow: Flow, has_bug: bool = False, commits: bool = False) -> No
 
 @worker.workflow("app.slow_turn")
 async def slow_turn(flow: Flow) -> None:
-    """The turn after its event lasts while the file `hold` exists, and another wait is open."""
+    """The turn after its event lasts until the pipe `hold` is closed, and another wait is open."""
     await call(flow, "lock")
     try:
         other = flow.event("never")
         await flow.event("go")
         if os.path.exists("hold"):
-            os.mkdir("held")
-        while os.path.exists("hold"):
-            time.sleep(0.01)
+            Path("hold").read_bytes()
         await call(flow, "ship")
         await other
     finally:

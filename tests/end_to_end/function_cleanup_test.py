@@ -94,13 +94,19 @@ def cancel_a_parked_function(test: Stories) -> None:
 
 
 def cancel_during_a_turn(test: Stories) -> None:
+    def open_pipe() -> int | None:
+        with contextlib.suppress(OSError):  # It has no reader yet.
+            return os.open(hold, os.O_WRONLY | os.O_NONBLOCK)
+        return None
+
     job = test.start("app.slow_turn")
     wait_for("the function waits", lambda: test.has_begun(job, "wait.event#2"))
-    (hold := test.daemon.place / "hold").touch()
+    os.mkfifo(hold := test.daemon.place / "hold")
     test.send(job, "go")
-    wait_for("the turn runs", (test.daemon.place / "held").exists)
-    test.cancel(job)
+    pipe = wait_for("the turn runs", open_pipe)
     hold.unlink()
+    test.cancel(job)
+    os.close(pipe)
     test.ends(job, "cancelled", RELEASED)
     require_in("api.call#2", test.daemon.stepctl("job", "operations", job).stdout)
 

@@ -93,7 +93,7 @@ TEST_CASE("N10 U17: the messages of a host of 1.4.0 are read and a cut one is re
 
   // That release sends verdicts in version 1: no flags, the ticket 9, and no verdict.
   CHECK(std::get<ReturnedVerdicts>(decode_message("\x01\x00\x09\x00"sv)).ticket == 9);
-  CHECK(wanted.front() == 3);
+  CHECK(wanted.front() == 4);
   CHECK_THROWS_AS(decode_message(wanted.substr(0, wanted.size() - 1)), engine::UnreadableRecord);
 }
 

@@ -164,35 +164,7 @@ class StepReason {
                                                               : ""));
   }
   Reason operator()(const Retrying& retrying) const {
-    if (asks_database()) {
-      return reason("checking_back",
-                    "the database \"" + database() +
-                        "\" has not reported whether the transaction was committed (" +
-                        in_words(state_.last_error) + "); the check will be retried",
-                    retrying.due.at);
-    }
-    if (state_.lacks_secret || missing_type_of(state_)) {
-      return reason(state_.lacks_secret ? "waiting_for_secret" : "waiting_for_type",
-                    state_.last_error.message + "; the lookup will be retried", retrying.due.at);
-    }
-    if (waits_for_login(job_, index_, state_.last_error)) {
-      return reason("waiting_for_login",
-                    "waiting for a login, which uses no attempt: " + state_.last_error.message,
-                    retrying.due.at);
-    }
-    if (state_.last_error.code == no_process_code) {
-      return reason("waiting_for_process",
-                    "waiting for a process, which uses no attempt: " + state_.last_error.message,
-                    retrying.due.at);
-    }
-    if (state_.unfit_since || state_.last_error.code == worker_busy_code ||
-        state_.last_error.code == patch_missed_code) {
-      return reason("waiting_for_worker",
-                    "no worker could take the last call (" + in_words(state_.last_error) +
-                        "); it will be repeated, and uses no attempt" +
-                        (state_.unfit_since ? ". It needs a worker whose code fits this job" : ""),
-                    retrying.due.at);
-    }
+    if (auto found = without_attempt(retrying)) return *std::move(found);
     const StepTypeSnapshot& type = known_snapshot(job_, index_);
     const RetryPolicy& policy = policy_of(type, state_.phase);
     const std::string of =
@@ -397,6 +369,40 @@ class StepReason {
     return job_.definition->transaction->database;
   }
   [[nodiscard]] bool undoes() const { return state_.phase == Phase::compensate; }
+
+  /// Returns the reason of a retry that no failed attempt has caused.
+  [[nodiscard]] std::optional<Reason> without_attempt(const Retrying& retrying) const {
+    if (asks_database()) {
+      return reason("checking_back",
+                    "the database \"" + database() +
+                        "\" has not reported whether the transaction was committed (" +
+                        in_words(state_.last_error) + "); the check will be retried",
+                    retrying.due.at);
+    }
+    if (state_.lacks_secret || missing_type_of(state_)) {
+      return reason(state_.lacks_secret ? "waiting_for_secret" : "waiting_for_type",
+                    state_.last_error.message + "; the lookup will be retried", retrying.due.at);
+    }
+    if (waits_for_login(job_, index_, state_.last_error)) {
+      return reason("waiting_for_login",
+                    "waiting for a login, which uses no attempt: " + state_.last_error.message,
+                    retrying.due.at);
+    }
+    if (state_.last_error.code == no_process_code) {
+      return reason("waiting_for_process",
+                    "waiting for a process, which uses no attempt: " + state_.last_error.message,
+                    retrying.due.at);
+    }
+    if (state_.unfit_since || state_.last_error.code == worker_busy_code ||
+        state_.last_error.code == patch_missed_code) {
+      return reason("waiting_for_worker",
+                    "no worker could take the last call (" + in_words(state_.last_error) +
+                        "); it will be repeated, and uses no attempt" +
+                        (state_.unfit_since ? ". It needs a worker whose code fits this job" : ""),
+                    retrying.due.at);
+    }
+    return std::nullopt;
+  }
 
   /// Only the store knows who holds the permit; the API adds that.
   [[nodiscard]] Reason at_gate() const {
