@@ -585,4 +585,20 @@ def check_bad_fan_outs_are_bugs() -> None:
             run(function)
 
 
+@dataclasses.dataclass(eq=False)
+class Cart:
+    items: list[str] = dataclasses.field(default_factory=list)
+
+
+def check_each_run_has_its_own_defaults() -> None:
+    async def function(flow: Flow, items: list[str] = [], cart: Cart = Cart()) -> list[str]:
+        items.append("lamp")
+        cart.items.append("desk")
+        await flow.sleep(1)
+        return items + cart.items
+
+    kit, workflow = kit_for(function)
+    assert [kit.run(workflow).output for _ in range(2)] == [["lamp", "desk"]] * 2
+
+
 run_checks(globals())

@@ -2,13 +2,14 @@
 
 import asyncio
 import contextlib
+import copy
 import hashlib
 import inspect
 import math
 import pickle
 import sys
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, is_dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar, cast, overload
 from uuid import UUID
@@ -704,6 +705,15 @@ def from_json(kind: Any, value: Any) -> Any:
     return loaded
 
 
+def _is_mutable(default: object) -> bool:
+    """Python would share such a default among all runs in a process, whoever their customer is."""
+    try:
+        hash(default)
+    except TypeError:
+        return True
+    return is_dataclass(default)
+
+
 def _source_digest(function: Callable[..., Any]) -> str:
     """It includes the function's module, where its helpers usually are."""
     function = inspect.unwrap(function)
@@ -777,6 +787,8 @@ class Workflow(Step[Any, Any], Generic[_P, _R]):
                     replay.refuse(f"the arguments do not fit {self._type}: {error}")
             replay.loop.flow = flow = Flow(replay)
             flow._function = self
-            return self._function(flow, **args)
+            own = {name: copy.deepcopy(value) for name, value in self._defaults.items()
+                   if name not in args and _is_mutable(value)}
+            return self._function(flow, **args, **own)
 
         return Replay(call, main)
