@@ -309,7 +309,7 @@ class FunctionWorld {
     const JobState job = on_disk(request.id.job);
     require(job.calls >= request.id.number, "A1: a step runs before its record");
     if (request.phase != Phase::execute) return ok();
-    if (const auto& parent = job.definition->parent; is_cleanup(*job.definition)) {
+    if (const auto& parent = job.definition->parent; parent && is_cleanup(*job.definition)) {
       require(on_disk(parent->job).steps[0].phase == Phase::execute,
               "H17: a clean-up runs after the compensations have begun");
     } else if (parent) {
@@ -383,7 +383,9 @@ class FunctionWorld {
   /// The store's refusal of a record parks the function, which then has no clean-up.
   bool was_parked(JobId id) {
     bool is_parked = false;
-    std::ignore = fold(reader_.find(id).value(), [&](const JobState&, const JournalRow& row) {
+    const auto loaded = reader_.find(id);
+    if (!loaded) throw std::logic_error("a job is missing from the store");
+    std::ignore = fold(*loaded, [&](const JobState&, const JournalRow& row) {
       for (const Entry& entry : row.entries) {
         const auto* move = std::get_if<StepMoved>(&entry);
         if (move != nullptr && move->step == 0 && std::holds_alternative<Parked>(move->to))
@@ -402,7 +404,7 @@ class FunctionWorld {
     for (std::uint32_t operation = 0; operation < state->operations; ++operation) {
       const std::string key = std::to_string(operation);
       const auto line = reader_.child(job.id, {0, key});
-      if (!line || line->outcome.value().word != JobWord::succeeded) continue;
+      if (!line || !line->outcome || line->outcome->word != JobWord::succeeded) continue;
       require(reader_.undo_of(line->job).has_value() == (operation < before),
               "H17: the rollback undoes other operations than those before the cancel");
       has_cleaned_up = operation == before;

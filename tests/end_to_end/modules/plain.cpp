@@ -35,6 +35,7 @@ void call(stepd::Flow& flow, const std::string& name) { flow.run("api.call", Nam
 
 std::vector<Number> items_of(const Numbers& list) {
   std::vector<Number> items;
+  items.reserve(list.numbers.size());
   for (const int number : list.numbers) items.push_back({number});
   return items;
 }
@@ -119,6 +120,7 @@ void invoice(stepd::Flow& flow) {
 void selector(stepd::Flow& flow) {
   std::vector<std::string> names{"a", "b", "c"};
   std::vector<stepd::Operation<boost::json::value>> pending;
+  pending.reserve(names.size());
   for (const std::string& name : names) pending.push_back(flow.start("api.call", Named{name}));
   while (!pending.empty()) {
     const auto index = static_cast<std::ptrdiff_t>(flow.next(pending));
@@ -157,6 +159,7 @@ std::vector<int> squares(stepd::Flow& flow, const Numbers& list) {
 
 void batch(stepd::Flow& flow, const Numbers& list) {
   std::vector<Named> names;
+  names.reserve(list.numbers.size());
   for (const int number : list.numbers) names.push_back({"item" + std::to_string(number)});
   try {
     flow.map("api.call", names, {.parallel = 2});

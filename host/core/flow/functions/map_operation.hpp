@@ -16,7 +16,7 @@ namespace stepd::flow {
 
 /// Returns the job that a map runs for each item, or else the operation's body itself.
 [[nodiscard]] inline const engine::JobDefinition& work_of(const engine::JobDefinition& body) {
-  return is_map(body) ? *body.steps.front().flow->branches.front().body.job : body;
+  return *(is_map(body) ? body.steps.front().flow->branches.front().body.job.get() : &body);
 }
 
 /// Returns the step type or workflow that an operation runs.

@@ -6,6 +6,7 @@ from collections.abc import Callable, Coroutine, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from . import errors
+from ._flow_arguments import target_of
 from ._flow_errors import OperationError, StepFailed, StepInDoubt, WorkflowBug
 from ._flow_libraries import is_agent_error
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, FlowLoop, Future
@@ -54,14 +55,14 @@ class Operation(_Awaited[_T]):
     _over: asyncio.Future[None] | None = None
 
     def __init__(self, replay: _Owner, request: Json,
-                 load: Callable[[Any], _T] | Step[Any, Any], target: str) -> None:
+                 load: Callable[[Any], _T] | Step[Any, Any]) -> None:
         """`load` converts the output, or is the step that has its type."""
         Future.__init__(self, replay.loop)
         #: Such as "shop.charge#1", or the `id` option.
         self.name: str = request["name"]
         self._replay = replay
         self._request = request
-        self._target = target
+        self._target = target_of(request)
         self._load = load
 
     def __repr__(self) -> str:

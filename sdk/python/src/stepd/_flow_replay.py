@@ -352,8 +352,7 @@ class Replay(WarningLog):
                         "id to flow.options")
         digest = digest_of(target, None if id else text, request.get("secrets"))
         kind = EventWait if target in EVENT_WAITS or "workflow" in request else Operation
-        operation: Operation[_T] = kind(self, {"name": name, "digest": digest, **request}, load,
-                                        target)
+        operation: Operation[_T] = kind(self, {"name": name, "digest": digest, **request}, load)
         if not self.accepts(name) and self._is_closed:
             return operation
         if self.cancel and (target in WAITS or not self.loop.cleans_up()):

@@ -71,7 +71,7 @@ class Waits:
             for task in followers:
                 wait.add_done_callback(task.copy_outcome)
         self.remove(wait)
-        stand_in = EventWait(wait._replay, wait._request, wait._load, wait._target)
+        stand_in = EventWait(wait._replay, wait._request, wait._load)
         stand_in._number, stand_in._ending = wait._number, wait._ending
         wait._number, wait._ending, wait._place = None, "", 0
         wait._reading.on_wait = functools.partial(self._touched.setdefault, wait)
