@@ -18,6 +18,10 @@ namespace stepd::engine {
   return is_operation_of(job, multi_wait_type);
 }
 
+[[nodiscard]] inline bool calls_instance(const JobDefinition& job) {
+  return is_operation_of(job, call_step_type);
+}
+
 /// Says whether the job stands for this workflow function, which may not be offered at present.
 [[nodiscard]] inline bool runs_only_function(const JobDefinition& job, std::string_view function) {
   if (job.steps.size() != 1 || job.steps.front().type != function) return false;

@@ -35,6 +35,7 @@ inline constexpr std::uint64_t entries_version = 20;
 inline constexpr std::uint64_t definition_version = 22;
 inline constexpr std::uint64_t resumed_definition_version = 23;   // See `reads_first_id`.
 inline constexpr std::uint64_t escaping_definition_version = 24;  // See `escapes_insertions`.
+inline constexpr std::uint64_t request_definition_version = 25;   // See `RequestLink`.
 
 /// Bytes that name no version go between processes of one build, and have every field.
 inline constexpr std::uint64_t unversioned = std::numeric_limits<std::uint64_t>::max();

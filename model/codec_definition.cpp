@@ -5,6 +5,7 @@
 #include "model/codec_fields.hpp"
 #include "model/dtm_key.hpp"
 #include "model/flow.hpp"
+#include "model/function_instance.hpp"
 #include "model/resumption.hpp"
 
 namespace stepd::engine {
@@ -55,9 +56,10 @@ DtmType implied_dtm_type(const JobDefinition& job) {
 
 std::string encode(const JobDefinition& definition) {
   codec::Writer writer;
-  writer.version(definition.escapes_insertions ? codec::escaping_definition_version
-                 : definition.reads_first_id   ? codec::resumed_definition_version
-                                               : codec::definition_version);
+  writer.version(request_of(definition) != nullptr ? codec::request_definition_version
+                 : definition.escapes_insertions   ? codec::escaping_definition_version
+                 : definition.reads_first_id       ? codec::resumed_definition_version
+                                                   : codec::definition_version);
   writer(definition);
   writer(definition.priority, definition.origin, definition.parent, definition.pin,
          definition.message, definition.transaction, definition.submitter, definition.trace,
@@ -73,7 +75,7 @@ std::string encode(const JobDefinition& definition) {
 
 JobDefinition decode_definition(std::string_view bytes) {
   codec::Reader reader("definition", bytes);
-  reader.version(codec::escaping_definition_version);
+  reader.version(codec::request_definition_version);
   JobDefinition definition;
   reader(definition);
   reader.since(2, definition.priority, definition.origin, definition.parent);

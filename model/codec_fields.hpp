@@ -212,13 +212,20 @@ void fields(A& archive, typename A::template Field<TakenEvent> event) {
 }
 
 template <class A>
+void fields(A& archive, typename A::template Field<RequestLink> link) {
+  auto& [has_listener, caller] = link;
+  archive(has_listener, caller);
+}
+
+template <class A>
 void fields(A& archive, typename A::template Field<MessageLink> link) {
   auto& [id, type, correlation, subscriber, chain, instance, headers, replayed,
-         is_function_instance] = link;
+         is_function_instance, request] = link;
   archive(id, type, correlation, subscriber, chain);
   archive.flags(instance);
   archive.since(7, headers, replayed);
   archive.since(21, is_function_instance);
+  archive.since(25, request);
 }
 
 template <class A>

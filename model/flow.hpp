@@ -20,6 +20,8 @@ inline constexpr std::string_view flow_step_type = "stepd.flow";
 inline constexpr std::string_view submit_step_type = "stepd.submit";
 /// This built-in type sends to an instance for a workflow function (I8).
 inline constexpr std::string_view send_step_type = "stepd.send";
+/// This built-in type sends a request to an instance of a class, and awaits the reply (I13).
+inline constexpr std::string_view call_step_type = "stepd.call";
 /// A function's values are stored as the checkpoint of this phase, which it never enters (H7).
 inline constexpr Phase values_phase = Phase::probe;
 

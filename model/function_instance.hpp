@@ -17,6 +17,27 @@ namespace stepd::engine {
   return link && link->is_function_instance ? &*link : nullptr;
 }
 
+/// Returns the link of the request that the job or its outermost job handles, or null (I10).
+[[nodiscard]] inline const MessageLink* request_of(const JobDefinition& job) {
+  const std::optional<MessageLink>& link = job.enclosure ? job.enclosure->message : job.message;
+  return link && link->request ? &*link : nullptr;
+}
+
+/// The job runs a method itself. An undo or a body of such a job does not.
+[[nodiscard]] inline bool is_request(const JobDefinition& job) {
+  return job.message && job.message->request && !job.enclosure;
+}
+
+/// A method's step type is the name of its class, a dot, and the key of its requests.
+[[nodiscard]] inline std::string class_of_method(std::string_view method) {
+  return std::string(method.substr(0, method.rfind('.')));
+}
+
+/// The end of a request sends an event with this key and id to the operation that calls it (I13).
+[[nodiscard]] inline std::string key_of_call(std::string_view message) {
+  return "stepd.call/" + cause_digest({message});
+}
+
 /// A function that has continued as new has an output with this one field. It is also the type in
 /// its successor's MessageLink, whose id stays that of the message that has started the series
 /// (I7).

@@ -9,6 +9,7 @@
 
 #include "base/json/json_text.hpp"
 #include "base/schema/step_schema.hpp"
+#include "model/id.hpp"
 #include "model/wait.hpp"
 
 /// Messages: published once, heard by all who have subscribed to their type (M1 to M18). A consumer
@@ -41,6 +42,13 @@ inline constexpr Duration timeout_min = std::chrono::seconds(1);
 /// The error with which a saga reports that it cannot read its saved state (M12).
 inline constexpr std::string_view state_unreadable_code = "state_unreadable";
 
+/// A job that runs a method for an instance of a class has this (I10).
+struct RequestLink {
+  bool has_listener = false;  // Its sender gets the error, so a failure makes no dead letter.
+  JobId caller{};             // This operation of a function awaits the reply (I13). Zero: none.
+  friend bool operator==(const RequestLink&, const RequestLink&) = default;
+};
+
 /// The message for which a job was made. An instance of a saga is made for many: it has no more
 /// than the correlation id and the subscriber.
 struct MessageLink {
@@ -55,6 +63,8 @@ struct MessageLink {
   /// The job is an instance of a workflow function, and gets its messages as events (I1). The
   /// message is the one that has started it.
   bool is_function_instance = false;
+  /// The subscriber is a method, and the correlation id names its instance.
+  std::optional<RequestLink> request{};
   friend bool operator==(const MessageLink&, const MessageLink&) = default;
 };
 
@@ -89,6 +99,8 @@ struct Subscription {
 
   /// The messages go to the instances of a workflow function (I1).
   [[nodiscard]] bool is_of_function() const { return saga && !workflow.empty(); }
+  /// The subscriber is a method, and each message is a request to an instance of its class (I10).
+  [[nodiscard]] bool is_of_method() const { return !saga && hears.starts; }
 };
 
 /// A message on its way to one instance of a saga, or a time-out of that instance.
@@ -125,7 +137,16 @@ struct Publish {
   text::JsonText body{};      // an object
   text::JsonText headers{};   // an object; empty: none (M19)
   bool is_unheard = false;    // It is stored behind older ones that await a subscription (M35).
+  RequestLink request{};      // This and the next apply only to a send to a method.
+  Duration delay{};
   friend bool operator==(const Publish&, const Publish&) = default;
+};
+
+/// A message that goes to one function or method, and to no subscriber (I1, I10).
+struct InstanceSend {
+  Subscription recipient{};
+  Publish message{};
+  friend bool operator==(const InstanceSend&, const InstanceSend&) = default;
 };
 
 /// Of a saga's call: sets or cancels a time-out.

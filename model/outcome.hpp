@@ -9,6 +9,7 @@
 
 #include "base/json/json_text.hpp"
 #include "model/id.hpp"
+#include "model/instance_state.hpp"
 #include "model/message.hpp"
 #include "model/phase.hpp"
 #include "model/rare.hpp"
@@ -85,6 +86,13 @@ struct Notice {
   friend bool operator==(const Notice&, const Notice&) = default;
 };
 
+/// What the success of a method commits (I11).
+struct RequestEnd {
+  std::optional<StateWrite> state{};  // It is absent if the state is as it was.
+  std::vector<InstanceSend> sends{};
+  friend bool operator==(const RequestEnd&, const RequestEnd&) = default;
+};
+
 /// What only the host adds to an outcome, for stepd.flow, workflow functions and outboxes.
 struct FlowOutcome {
   text::JsonText shared_values{};              // stored with the spawns, as a memo of the step (B5)
@@ -100,6 +108,7 @@ struct FlowOutcome {
   std::vector<Notice> notices{};
   bool interrupts = false;    // The function fails without having seen the error (H17).
   bool ends_cleanup = false;  // The function's clean-up is over, or it has none (H17).
+  Rare<RequestEnd> request_end{};
   friend bool operator==(const FlowOutcome&, const FlowOutcome&) = default;
 };
 

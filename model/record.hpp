@@ -285,6 +285,7 @@ struct Delivery {
   std::vector<std::string> spellings{};
   Rare<NewJob> child{};      // The first row of `job` has started this job of an outbox (Q16).
   bool to_function = false;  // The instance is a workflow function's, and gets an event (I1).
+  bool to_method = false;    // The job is a request to an instance of a class (I10).
 };
 
 /// A message on its way to the store, with all who are to get it.
@@ -380,8 +381,9 @@ struct ScheduleFiring {
 };
 
 /// What is recorded by itself, and not for a job.
-using Posting = std::variant<SentEvent, SentMessage, Redelivery, SubscriptionEdit, JobImport,
-                             DefinitionEdit, AdmissionsDue, ScheduleFiring>;
+using Posting =
+    std::variant<SentEvent, SentMessage, Redelivery, SubscriptionEdit, JobImport, DefinitionEdit,
+                 AdmissionsDue, ScheduleFiring, StateWrite, InstanceReset>;
 
 /// A letter that its subscriber has given up. One of an instance is known by its number, that of a
 /// consumer or a workflow by its message; with all that it says, should its retention be over.
@@ -404,6 +406,7 @@ struct InstanceEnd {
   std::optional<NewJob> next{};
   /// For a function's instance, this is the id of the message that has started the job (I3).
   std::string first_message{};
+  bool awaits_resume = false;  // The function has had state, so no send starts it afresh.
 };
 
 /// What instances of the same saga are found by that observe a type of messages.
@@ -473,6 +476,7 @@ struct Change {
   std::vector<ParentLink> discarded{};
   std::vector<ReturnedEvent> returned{};  // Some may also be among `taken`.
   Rare<Assumptions> assumed{};
+  Rare<StateWrite> state{};  // The change is a conflict if the state has another version (I11).
 
   /// From when the jobs are due that this change wakes.
   [[nodiscard]] TimePoint now() const { return clock.value_or(at); }

@@ -23,7 +23,8 @@ enum class DefinitionKind : std::uint8_t {
   webhook,
   worker,    // The worker of this name is drained (U22). Users cannot apply such a row.
   settings,  // A step type last declared these fields for its jobs (U19). Users cannot either.
-  position   // A broker's source is read from here (M36). Users cannot either.
+  position,  // A broker's source is read from here (M36). Users cannot either.
+  instance   // A host has seen a class of this name, with these methods (I10). Users cannot either.
 };
 
 [[nodiscard]] constexpr std::string_view kind_name(DefinitionKind kind) {

@@ -226,6 +226,7 @@ class Exchange {
   void end_instance(JobId job, const engine::InstanceEnd& end, TimePoint now);
 
   // Instances of workflow functions (function_instances.cpp)
+  [[nodiscard]] EventResult record(const engine::InstanceReset& reset);
   void begin_function_instance(LetterRow& letter, const InstanceName& name, NewJob job,
                                TimePoint now);
   void take_over_instance(const NewJob& rerun, const engine::Derivation& from);

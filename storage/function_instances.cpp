@@ -35,6 +35,15 @@ void bind_first_message(NewJob& job, const engine::GivenEvent& message, bool is_
 
 }  // namespace
 
+EventResult Exchange::record(const engine::InstanceReset& reset) {
+  const InstanceName name{reset.tenant, reset.saga, reset.correlation};
+  std::optional<InstanceLine> line = letters_.instance(name);
+  if (!line || !line->awaits_resume) return NothingThere{};
+  line->awaits_resume = false;
+  letters_.write(name, *line);
+  return Committed{};
+}
+
 void Exchange::begin_function_instance(LetterRow& letter, const InstanceName& name, NewJob job,
                                        TimePoint now) {
   bind_first_message(job, letters_.content(letter.message), letter.replayed);

@@ -121,6 +121,7 @@ struct EventRepeated {
 /// The job it is addressed to is not there, or will not wait for anything any more.
 struct EventUndeliverable {
   bool settled = false;
+  bool is_ambiguous = false;  // It names no job, and several instances wait for its key.
   friend bool operator==(const EventUndeliverable&, const EventUndeliverable&) = default;
 };
 
@@ -177,7 +178,18 @@ struct InstanceLine {
   std::string correlation;
   JobId job;
   std::optional<TimePoint> ended_at;
+  bool awaits_resume = false;  // See engine::InstanceEnd.
   friend bool operator==(const InstanceLine&, const InstanceLine&) = default;
+};
+/// The stored state of an instance of a class (I11).
+struct StateLine {
+  std::string saga;
+  std::string correlation;
+  std::uint64_t version = 0;
+  TimePoint changed_at{};
+  text::JsonText state;  // It is empty if the row is damaged.
+  bool damaged = false;  // The row fails its checksum (D10).
+  friend bool operator==(const StateLine&, const StateLine&) = default;
 };
 
 /// It is kept, and so are its letters, the dead ones among them.
@@ -192,7 +204,7 @@ struct MessageRepeated {
   friend bool operator==(const MessageRepeated&, const MessageRepeated&) = default;
 };
 /// There is no dead letter of this number or no subscription of this name, the definitions are no
-/// longer at this revision, or the schedule has changed.
+/// longer at this revision, the schedule or the state has changed, or no instance awaits a resume.
 struct NothingThere {
   friend bool operator==(const NothingThere&, const NothingThere&) = default;
 };
@@ -499,6 +511,12 @@ class Reader : public PermitReader {
       std::size_t limit) = 0;
   [[nodiscard]] virtual std::optional<InstanceLine> instance(const std::string& tenant,
                                                              const InstancePlace& place) = 0;
+  /// By class and name; those after `after` when given. `live_only` has no effect.
+  [[nodiscard]] virtual std::vector<StateLine> instance_states(
+      const InstanceFilter& filter, const std::optional<InstancePlace>& after,
+      std::size_t limit) = 0;
+  [[nodiscard]] virtual std::optional<StateLine> instance_state(const std::string& tenant,
+                                                                const InstancePlace& place) = 0;
   /// In the order in which they were made.
   [[nodiscard]] virtual std::vector<engine::Subscription> subscriptions() = 0;
 

@@ -70,6 +70,9 @@ class HostWithoutDefinitions : public runtime::Host {
   runtime::EventAnswer define(engine::DefinitionEdit) override {
     return runtime::NotStored{"this host stores no definitions"};
   }
+  runtime::EventAnswer edit_instance(engine::InstanceEdited) override {
+    return runtime::NotStored{"this host stores no instances"};
+  }
   values::LargeValues& large_values() override {
     std::call_once(has_large_values_, [this] { large_values_.emplace(reader()); });
     return large_values_.value();  // NOLINT(bugprone-unchecked-optional-access): it is set above

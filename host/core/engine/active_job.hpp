@@ -47,6 +47,7 @@ struct Draft {
   std::vector<SentMessage> messages;
   Rare<Observations> observed;
   Rare<InstanceEnd> instance_end;
+  Rare<RequestEnd> request_end;
   Rare<FailedTypes> failed_types;
   Rare<ReplacementRecord> replacement;
   bool remove = false;

@@ -122,6 +122,12 @@ struct DefinitionsAsked {
   DefinitionEdit edit{};
 };
 
+/// An operator sets or deletes the state of an instance, or resets a function's instance (I14).
+struct InstanceEdited {
+  ReplyToken reply{};
+  std::variant<StateWrite, InstanceReset> edit{};
+};
+
 /// A schedule is to fire, unless its row has changed since it was read; see ScheduleFiring.
 struct FiringAsked {
   struct Job {
@@ -262,7 +268,8 @@ using Event =
                  JobLoaded, WaitsMoved, CatalogueChanged, ShutdownAsked, ImportAsked, EventSent,
                  Mail, MessageSent, LetterAsked, SubscriptionAsked, DefinitionsAsked, FiringAsked,
                  SettingsChanged, HostsChanged, BodiesStarted, SlotsChanged, TrialAsked,
-                 QuotasChanged, CallNamed, CallsKept, JobsWanted, CallsBuried, SessionLeft>;
+                 InstanceEdited, QuotasChanged, CallNamed, CallsKept, JobsWanted, CallsBuried,
+                 SessionLeft>;
 
 // Effects -----------------------------------------------------------------------------------------
 

@@ -219,6 +219,11 @@ void Engine::State::on(ImportAsked& event) {
   output.post(event.reply, JobImport{std::move(event.jobs), host.now.wall});
 }
 
+void Engine::State::on(InstanceEdited& event) {
+  if (auto* write = std::get_if<StateWrite>(&event.edit)) write->at = host.now.wall;
+  std::visit([&](auto& edit) { output.post(event.reply, std::move(edit)); }, event.edit);
+}
+
 /// The jobs stay on disk and are claimed like any other, because the store may leave them out (S1).
 void Engine::State::on(FiringAsked& event) {
   ScheduleFiring firing{std::move(event.schedule), std::move(event.progress)};

@@ -58,6 +58,7 @@ struct Engine::State {
   void on(ImportAsked& event);
   void on(FiringAsked& event);
   void on(TrialAsked& event);
+  void on(InstanceEdited& event);
   void on(MessageSent& event);
   void on(LetterAsked& event);
   void on(Mail& mail);

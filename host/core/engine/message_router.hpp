@@ -56,6 +56,8 @@ class MessageRouter final {
   /// Call this before the entries are applied, while the step still has its letter.
   void heed_letters(ActiveJob& active, const Entries& entries);
   void end_for_message(ActiveJob& active);
+  /// Adds the sends of a method that has just succeeded to the draft, and returns its new state.
+  [[nodiscard]] Rare<StateWrite> commit_request(ActiveJob& active);
   /// Returns null unless the job has failed and its tenant subscribes to failures (M22).
   [[nodiscard]] std::unique_ptr<SentMessage> failure_to_publish(const JobState& job);
 
@@ -73,6 +75,10 @@ class MessageRouter final {
   /// `replay` is null for a message that is published for the first time.
   [[nodiscard]] Delivery delivery_of(const SentMessage& message, const Subscriber& to,
                                      const LetterAsked* replay = nullptr);
+  // These are defined in request_routing.cpp.
+  [[nodiscard]] Delivery request_for(const SentMessage& message, const Subscription& to,
+                                     const Publish& wish, const LetterAsked* replay);
+  void end_request(ActiveJob& active, const MessageLink& link);
   [[nodiscard]] bool continues_own_job(const SentMessage& message, const Subscriber& to) const;
   [[nodiscard]] BadArguments bad_arguments(const SentMessage& message, const Subscriber& to,
                                            Error error, bool is_replay);

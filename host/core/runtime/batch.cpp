@@ -158,6 +158,16 @@ EventAnswer answer_of(const engine::DefinitionEdit&, const storage::EventResult&
   return NotPossible{"the definitions have changed"};
 }
 
+EventAnswer answer_of(const engine::StateWrite&, const storage::EventResult& result) {
+  if (!std::holds_alternative<storage::NothingThere>(result)) return Done{};
+  return NotPossible{"the state has another version"};
+}
+
+EventAnswer answer_of(const engine::InstanceReset&, const storage::EventResult& result) {
+  if (!std::holds_alternative<storage::NothingThere>(result)) return Done{};
+  return NotPossible{"the instance awaits no resume"};
+}
+
 /// What is left of a firing that has found no room. It names no schedule, so it stores nothing.
 engine::ScheduleFiring withdrawn_firing(const std::string& message) {
   return {.progress = {.error = message}};

@@ -181,6 +181,8 @@ class Host {
   [[nodiscard]] virtual EventAnswer edit(engine::SubscriptionEdit subscription) = 0;
   /// NotPossible: the edit's revision is out of date, and nothing was stored.
   [[nodiscard]] virtual EventAnswer define(engine::DefinitionEdit definitions) = 0;
+  /// NotPossible: the state has another version, or the instance awaits no resume.
+  [[nodiscard]] virtual EventAnswer edit_instance(engine::InstanceEdited edit) = 0;
   /// Ends the pause of those of these breakers that are open, for all hosts (Q5).
   [[nodiscard]] virtual EventAnswer try_breakers(std::vector<engine::BreakerName> breakers) = 0;
 

@@ -203,6 +203,7 @@ class LiveHost final : public Host, public AttemptSink {
       std::vector<engine::LetterAsked> letters) override;
   [[nodiscard]] EventAnswer edit(engine::SubscriptionEdit subscription) override;
   [[nodiscard]] EventAnswer define(engine::DefinitionEdit definitions) override;
+  [[nodiscard]] EventAnswer edit_instance(engine::InstanceEdited edit) override;
   [[nodiscard]] EventAnswer try_breakers(std::vector<engine::BreakerName> breakers) override;
   void tell(engine::JobId job, engine::Verb verb, std::string tenant) override;
   [[nodiscard]] engine::StoreName store_of(engine::JobId job) const override {

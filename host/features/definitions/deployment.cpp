@@ -324,6 +324,7 @@ void Deployment::check(Wanted& wanted) {
     case DefinitionKind::worker:
     case DefinitionKind::settings:
     case DefinitionKind::position:
+    case DefinitionKind::instance:
       return;
     case DefinitionKind::schedule:
       return check_schedule_job(wanted);

@@ -30,6 +30,8 @@ namespace stepd {
 
 template <class State>
 class MessageSaga;
+template <class State>
+class InstanceDefinition;
 
 namespace detail {
 
@@ -125,6 +127,10 @@ class Plugin {
   /// type: `plugin.workflow<order>("shop.order")`. Needs <stepd/workflow.hpp>.
   template <auto Function>
   StepDefinition<false> workflow(std::string_view type);
+  /// A class of instances, whose described members stepd stores. Needs <stepd/workflow.hpp>:
+  /// `plugin.instance<Wallet>("shop.wallet").request<&Wallet::buy>("buy")`.
+  template <class State>
+  InstanceDefinition<State> instance(std::string_view name);
 
   /// For step types that follow from the plugin's configuration. The function adds them to the
   /// plugin that it is handed, and only describes, as the body of STEPD_PLUGIN does:
@@ -192,6 +198,9 @@ class Plugin {
   }
 
  private:
+  template <class State>
+  friend class InstanceDefinition;
+
   static constexpr std::string_view built_with =
       "stepd " STEPD_SDK_VERSION ", C++, compiler " __VERSION__ ", Boost " BOOST_LIB_VERSION;
 

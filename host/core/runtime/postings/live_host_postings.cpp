@@ -53,6 +53,10 @@ EventAnswer LiveHost::define(engine::DefinitionEdit definitions) {
   return confirmed(std::move(answer));
 }
 
+EventAnswer LiveHost::edit_instance(engine::InstanceEdited edit) {
+  return record(std::move(edit), false);
+}
+
 EventAnswer LiveHost::try_breakers(std::vector<engine::BreakerName> breakers) {
   return record(engine::TrialAsked{{}, std::move(breakers)}, false);
 }
