@@ -61,6 +61,10 @@ std::int64_t checksum_of(const engine::ChildOutcome& outcome) {
                             outcome.error.details.view());
 }
 
+std::int64_t checksum_of(const StateLine& line) {
+  return checksum_of_fields(line.saga, line.correlation, line.version, line.state.view());
+}
+
 std::int64_t checksum_of(const engine::StoredDefinition& definition) {
   if (definition.damaged) return -1;
   return checksum_of_fields(definition.key.name, std::uint64_t{definition.key.version},
@@ -100,6 +104,13 @@ void verify(ChildLine& child, StoredChecksum stored) {
   child.damaged = true;
   child.outcome->output = {};
   child.outcome->error = {std::string(engine::record_damaged_code), engine::damage_of(child).fact};
+}
+
+/// The names stay as they are, because a repair and the next page find the row by them.
+void verify(StateLine& line, StoredChecksum stored) {
+  if (stored == checksum_of(line)) return;
+  line.damaged = true;
+  line.state = {};
 }
 
 void verify(engine::StoredDefinition& definition, StoredChecksum stored) {

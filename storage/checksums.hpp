@@ -21,6 +21,7 @@ using StoredChecksum = std::optional<std::int64_t>;
 [[nodiscard]] std::int64_t checksum_of(const engine::Letter& message);
 [[nodiscard]] std::int64_t checksum_of(const engine::StepBlob& blob);
 [[nodiscard]] std::int64_t checksum_of(const engine::ChildOutcome& outcome);
+[[nodiscard]] std::int64_t checksum_of(const StateLine& line);
 /// A damaged definition gets a checksum that fails again.
 [[nodiscard]] std::int64_t checksum_of(const engine::StoredDefinition& definition);
 
@@ -32,6 +33,7 @@ void verify(MessageLine& message, StoredChecksum stored);
 void verify(engine::GivenEvent& letter, StoredChecksum stored);
 void verify(engine::StepBlob& blob, StoredChecksum stored);
 void verify(ChildLine& child, StoredChecksum stored);
+void verify(StateLine& line, StoredChecksum stored);
 void verify(engine::StoredDefinition& definition, StoredChecksum stored);
 
 /// The bytes of a blob that travels with a job or a call. Those of a damaged one are replaced by

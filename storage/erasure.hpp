@@ -12,9 +12,9 @@
 /// The stores' part in erasing a customer (D15). `host/features/erasure` decides what is erased.
 namespace stepd::storage {
 
-enum class RecordKind : std::uint8_t { job, message, event };
+enum class RecordKind : std::uint8_t { job, message, event, state };
 
-/// A job by its id, or a message or an event by its number.
+/// A job by its id, or a message or an event by its number. The erasure numbers the states itself.
 struct RecordId {
   RecordKind kind = RecordKind::job;
   std::int64_t number = 0;
@@ -90,6 +90,9 @@ class Eraser {
 
   /// Erases as many of the records as fit into a short transaction. Missing ones count as erased.
   [[nodiscard]] virtual ErasureProgress erase(Epoch epoch, std::span<const RecordId> records) = 0;
+  /// Commits postings that delete the states of instances, and returns their results.
+  [[nodiscard]] virtual std::vector<EventResult> erase_states(
+      Epoch epoch, std::span<const Posting> deletions) = 0;
   /// Rewrites the store's files without the remains of removed data. It returns false if that
   /// would take long or is not up to stepd.
   [[nodiscard]] virtual bool wipe_files(Epoch epoch) = 0;

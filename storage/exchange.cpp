@@ -18,6 +18,7 @@ bool Exchange::allows(const Change& change) {
   if (change.remove) flush_brood();
   if (change.assumed && !confirms(change.job, *change.assumed)) return false;
   if (change.permits && !permits_.allows(change.job, *change.permits)) return false;
+  if (change.state && !is_current(*change.state)) return false;
   given_.clear();
   const bool letters = change.hears_letters;
   const auto had_none = [&](const StepWait& said) { return has_no_wait(change, said); };
@@ -66,6 +67,7 @@ void Exchange::apply(const Change& change) {
     if (change.hears_letters) return_letter(letter.number);
   }
   for (const engine::GivenUp& letter : change.given_up) give_up(change.job, letter, change.now());
+  if (change.state) write_state(*change.state);
   for (const SentMessage& message : change.messages) record_of_call(message);
   for (const NewJob& child : change.children) start(child);
   for (const ParentLink& child : change.discarded) discard(child, change.now());
@@ -155,15 +157,18 @@ EventResult Exchange::post(const Posting& posting) {
   return std::visit([this](const auto& one) { return record(one); }, posting);
 }
 
-EventResult Exchange::record(const SentEvent& sent) {
+EventResult Exchange::record(const SentEvent& sent, bool may_refuse) {
   if (auto first = rows_.event(sent.tenant, sent.id)) {
     const bool is_over = first->at < sent.since && !sent.is_of_dtm &&
                          !names_unsettled_job(sent.tenant, sent.id) && rows_.remove(first->number);
     if (!is_over) return EventRepeated{*std::move(first)};
   }
   if (const auto why = rows_.obstacle(sent)) return *why;
-  TakenEvent event{rows_.insert(sent), sent.id, sent.key, sent.data, sent.at};
   const auto wait = rows_.first_wait(sent);
+  if (wait && !sent.job && may_refuse && rows_.has_rival(*wait)) {
+    return EventUndeliverable{.is_ambiguous = true};
+  }
+  TakenEvent event{rows_.insert(sent), sent.id, sent.key, sent.data, sent.at};
   if (!wait) return EventStored{};
   end_wait(wait->job, wait->slot);
   give(std::move(event), *wait, sent.at);

@@ -70,6 +70,7 @@ class ExchangeRows {
   virtual void wake(JobId job, TimePoint now) = 0;
   /// A tag that the job has is left out, and so is a job that is missing.
   virtual void add_tag(JobId job, const std::string& tag) = 0;
+  virtual void clear_attention(JobId job) = 0;
   /// False: it must not come from its origin, and is not made.
   [[nodiscard]] virtual bool make(const NewJob& child) = 0;
 
@@ -102,6 +103,17 @@ class ExchangeRows {
                                                                   const WaitSlot& slot) = 0;
   virtual void begin_wait(const EventWait& wait, const std::string& key) = 0;
   virtual void end_wait(JobId job, const WaitSlot& slot) = 0;
+
+  // Instances of workflow functions
+  /// Says whether a body of the instance's job waits for an event of any key.
+  [[nodiscard]] virtual bool has_wait(JobId instance) = 0;
+  /// Says whether the wait is a live instance's, and another live instance waits for its key too.
+  [[nodiscard]] virtual bool has_rival(const EventWait& wait) = 0;
+  /// Returns the live instances that have a wait, and an event that is given to nobody.
+  [[nodiscard]] virtual std::vector<InstanceLine> instances_with_unread_events() = 0;
+  /// Gives the successor the job's open letters, the events that name the job and are given to
+  /// nobody, and a copy of its values. It neither reads nor copies the data of those events.
+  virtual void hand_on(JobId job, JobId successor) = 0;
 
   // Jobs that steps have started
   [[nodiscard]] virtual std::optional<Brood> brood(JobId parent, engine::StepIndex step) = 0;
@@ -142,6 +154,9 @@ class ExchangeRows {
 /// Returns the slot of the wait, or of the first key of a multi-wait.
 [[nodiscard]] WaitSlot first_slot(const engine::StepWait& said);
 
+/// Says whether the instance's function has continued as new (I7).
+[[nodiscard]] bool continues_as_new(const engine::InstanceEnd& end);
+
 /// One for each commit. What asks nothing of it costs nothing.
 class Exchange {
  public:
@@ -157,18 +172,23 @@ class Exchange {
       take_over_instance(job, *job.derivation);
   }
   /// False: the change ends a wait that has been given an event, and does not take that (E5); or
-  /// it uses a permit that it does not have; or what it has assumed is not true (B9).
+  /// it uses a permit that it does not have; or what it has assumed is not true (B9); or the
+  /// state that it writes has another version (I16).
   [[nodiscard]] bool allows(const Change& change);
   /// Of a change that was just allowed, once its row and head are written.
   void apply(const Change& change);
   [[nodiscard]] EventResult post(const Posting& posting);
   /// See Store::open_bundle.
   bool open_bundle(engine::EventNumber up_to);
+  /// Wakes the instances that a new build of their function may let read an event (I20), and
+  /// returns whether there are any. `types` are those of Store::offer.
+  bool offer_to_instances(const std::set<std::string>& types, TimePoint now);
   /// What has come of all that, for the end of the commit.
   void tell(BatchResult& result);
 
  private:
-  [[nodiscard]] EventResult record(const SentEvent& sent);
+  /// An event that is committed with a call's outcome has no sender who could hear of a refusal.
+  [[nodiscard]] EventResult record(const SentEvent& sent, bool may_refuse = true);
   [[nodiscard]] EventResult record(const engine::AdmissionsDue& due);
   /// False: the job is a duplicate, or must not come from its origin.
   [[nodiscard]] bool make(const NewJob& job, engine::EventNumber message = {});
@@ -229,6 +249,7 @@ class Exchange {
   [[nodiscard]] EventResult record(const engine::InstanceReset& reset);
   void begin_function_instance(LetterRow& letter, const InstanceName& name, NewJob job,
                                TimePoint now);
+  void send_to_live_instance(LetterRow& letter, JobId instance, const Address& address);
   void take_over_instance(const NewJob& rerun, const engine::Derivation& from);
   void end_function_instance(JobId job, const engine::InstanceEnd& end, TimePoint now);
   void send_as_event(LetterRow& letter, JobId instance, const Address& address);
@@ -236,6 +257,11 @@ class Exchange {
   /// These keep the state of a letter in step with the event that carries it, if there is one.
   void note_given(std::string_view event_id, JobId to);
   void note_returned(const SentEvent& event, const Change& change);
+
+  // The states of the instances of classes (instance_states.cpp)
+  [[nodiscard]] EventResult record(const engine::StateWrite& write);
+  [[nodiscard]] bool is_current(const engine::StateWrite& write);
+  void write_state(const engine::StateWrite& write);
 
   // The marks of steps with bodies (body_marks.cpp)
   void mark(JobId parent, Brood& brood, const engine::BodyMarks& marks, TimePoint now);

@@ -6,11 +6,12 @@
 #include "model/codec.hpp"
 #include "model/damage.hpp"
 #include "model/function_instance.hpp"
+#include "model/worker_pool.hpp"
 #include "storage/exchange.hpp"
 
-/// The instances of workflow functions (I1 to I4, I7). A letter to one is carried by an event that
-/// names the instance's job. The letter is `waiting` exactly while that event is given to no wait,
-/// so the job's open letters are what it has not used.
+/// The instances of workflow functions (I1 to I4, I7, I17, I20, I21). A letter to one is carried by
+/// an event that names the instance's job. The letter is `waiting` exactly while that event is
+/// given to no wait, so the job's open letters are what it has not used.
 namespace stepd::storage {
 namespace {
 
@@ -35,12 +36,27 @@ void bind_first_message(NewJob& job, const engine::GivenEvent& message, bool is_
 
 }  // namespace
 
+bool continues_as_new(const engine::InstanceEnd& end) {
+  return end.next && engine::is_continuation(engine::decode_definition(end.next->definition));
+}
+
+bool Exchange::offer_to_instances(const std::set<std::string>& types, TimePoint now) {
+  bool has_woken = false;
+  for (const InstanceLine& instance : rows_.instances_with_unread_events()) {
+    if (!types.contains(engine::other_build_of(instance.saga))) continue;
+    rows_.wake(instance.job, now);
+    has_woken = true;
+  }
+  return has_woken;
+}
+
 EventResult Exchange::record(const engine::InstanceReset& reset) {
   const InstanceName name{reset.tenant, reset.saga, reset.correlation};
   std::optional<InstanceLine> line = letters_.instance(name);
   if (!line || !line->awaits_resume) return NothingThere{};
   line->awaits_resume = false;
   letters_.write(name, *line);
+  rows_.clear_attention(line->job);
   return Committed{};
 }
 
@@ -50,6 +66,15 @@ void Exchange::begin_function_instance(LetterRow& letter, const InstanceName& na
   made_jobs_ = make(job) || made_jobs_;
   letters_.write(name, {name.saga, name.correlation, job.id, {}});
   send_as_event(letter, job.id, {.tenant = name.tenant, .now = now});
+}
+
+/// The instance's function may have learnt the key since its last turn, which the engine checks
+/// when it loads the job (I20). One without a wait gets a turn anyway, once its operation ends.
+void Exchange::send_to_live_instance(LetterRow& letter, JobId instance, const Address& address) {
+  send_as_event(letter, instance, address);
+  if (letter.state == LetterState::waiting && rows_.has_wait(instance)) {
+    send({.job = instance}, address.now);
+  }
 }
 
 void Exchange::take_over_instance(const NewJob& rerun, const engine::Derivation& from) {
@@ -69,13 +94,13 @@ void Exchange::take_over_instance(const NewJob& rerun, const engine::Derivation&
 void Exchange::end_function_instance(JobId job, const engine::InstanceEnd& end, TimePoint now) {
   const InstanceName name{end.tenant, end.saga, end.correlation};
   const Address address{.tenant = end.tenant, .now = now};
-  std::optional<std::string> ignored_key;
-  bool has_successor =
-      end.next && engine::is_continuation(engine::decode_definition(end.next->definition));
-  if (has_successor) {
+  if (end.next && continues_as_new(end)) {
     made_jobs_ = make(*end.next) || made_jobs_;
     letters_.write(name, {name.saga, name.correlation, end.next->id, {}});
+    return rows_.hand_on(job, end.next->id);
   }
+  std::optional<std::string> ignored_key;
+  bool has_successor = false;
   for (LetterRow& letter : letters_.open_letters(job)) {
     if (end.next && has_successor) {
       send_as_event(letter, end.next->id, address);
@@ -90,7 +115,8 @@ void Exchange::end_function_instance(JobId job, const engine::InstanceEnd& end, 
       bury_unread(letter, job, address);
     }
   }
-  if (!has_successor) letters_.write(name, {name.saga, name.correlation, job, now});
+  if (has_successor) return;
+  letters_.write(name, {name.saga, name.correlation, job, now, end.awaits_resume});
 }
 
 /// The event keeps the time of its message, so a successor gets the events in their order (E13).

@@ -113,6 +113,15 @@ class GuardedReader final : public Reader {
                                        const InstancePlace& place) override {
     return read().instance(tenant, place);
   }
+  std::vector<StateLine> instance_states(const InstanceFilter& filter,
+                                         const std::optional<InstancePlace>& after,
+                                         std::size_t limit) override {
+    return read().instance_states(filter, after, limit);
+  }
+  std::optional<StateLine> instance_state(const std::string& tenant,
+                                          const InstancePlace& place) override {
+    return read().instance_state(tenant, place);
+  }
   std::vector<engine::Subscription> subscriptions() override { return read().subscriptions(); }
   std::uint64_t definitions_revision() override { return read().definitions_revision(); }
   std::vector<engine::StoredDefinition> definitions(const std::string& tenant,

@@ -97,6 +97,11 @@ class LetterRows {
   virtual void write(const InstanceName& name, const InstanceLine& instance) = 0;
   virtual void remove(const InstanceName& name) = 0;
 
+  /// Returns the version of a class instance's state, or 0 if it has none.
+  [[nodiscard]] virtual std::uint64_t state_version(const InstanceName& name) = 0;
+  /// Replaces the instance's state. A line with an empty state deletes it.
+  virtual void write_state(const std::string& tenant, const StateLine& line) = 0;
+
   /// Puts these in place of what the instance observed before.
   virtual void write(JobId instance, const engine::Observations& observed) = 0;
   [[nodiscard]] virtual std::vector<JobId> observers(const std::string& tenant,

@@ -37,7 +37,7 @@ std::optional<InstanceLine> addressed_instance(LetterRows& letters, const std::s
   for (const std::string& name : names_of(to)) {
     auto found = letters.instance({tenant, to.subscriber, name});
     if (found && !found->ended_at) return found;
-    if (found) ended = std::move(found);
+    if (found && !(ended && ended->awaits_resume)) ended = std::move(found);
   }
   return ended;
 }
@@ -101,7 +101,8 @@ bool is_repeat(const MessageLine& first, const SentMessage& message) {
 
 void Exchange::record_of_call(const SentMessage& sent) {
   if (sent.type == engine::event_message_type) {
-    static_cast<void>(record(engine::event_in(sent)));  // A repeated id does nothing (E10).
+    // A repeated id does nothing (E10).
+    static_cast<void>(record(engine::event_in(sent), /*may_refuse=*/false));
     return;
   }
   if (sent.type == engine::position_message_type) {
@@ -298,8 +299,15 @@ bool Exchange::deliver_to_instance(LetterRow& letter, const Delivery& to, const 
   const bool is_live = there && !there->ended_at;
   const bool may_start = to.hears.starts && to.job;
   if (is_live && to.hears.joins) {
-    to.to_function ? send_as_event(letter, there->job, address)
+    to.to_function ? send_to_live_instance(letter, there->job, address)
                    : hand_over(letter, there->job, address.now);
+    return true;
+  }
+  if (there && there->awaits_resume && to.to_function) {
+    bury(letter, DeadReason::ended, address.now);
+    letter.job = there->job;
+    letter.error = {"awaits_resume", "it is kept for the resume of the instance's job"};
+    letters_.write(letter);
     return true;
   }
   if (!is_live && may_start && to.to_function) {

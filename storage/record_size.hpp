@@ -37,6 +37,7 @@ inline constexpr std::size_t claim_bytes_max = std::size_t{2} << 20U;
   for (const engine::StepBlob& blob : change.blobs) bytes += blob.bytes.size();
   for (const engine::NewJob& child : change.children) bytes += bytes_in(child);
   for (const engine::SentMessage& message : change.messages) bytes += bytes_in(message);
+  if (change.state) bytes += change.state->state.view().size();
   return bytes;
 }
 
@@ -46,6 +47,8 @@ inline constexpr std::size_t claim_bytes_max = std::size_t{2} << 20U;
     bytes = event->data.view().size();
   } else if (const auto* message = std::get_if<engine::SentMessage>(&posting)) {
     bytes = bytes_in(*message);
+  } else if (const auto* write = std::get_if<engine::StateWrite>(&posting)) {
+    bytes = write->state.view().size();
   } else if (const auto* firing = std::get_if<engine::ScheduleFiring>(&posting)) {
     for (const engine::NewJob& job : firing->jobs) bytes += bytes_in(job);
   } else if (const auto* imported = std::get_if<engine::JobImport>(&posting)) {

@@ -1,6 +1,8 @@
 #include <algorithm>
+#include <iterator>
 #include <limits>
 
+#include "model/flow.hpp"
 #include "storage/memory/memory_edit.hpp"
 #include "storage/memory/memory_permits.hpp"
 #include "storage/memory/memory_store.hpp"
@@ -107,6 +109,10 @@ class Edited final : public ExchangeRows {
     found->second = std::move(tagged);
   }
 
+  void clear_attention(JobId job) override {
+    if (record_.jobs.contains(job)) derivations().clear_attention(job);
+  }
+
   bool make(const NewJob& child) override {
     return std::holds_alternative<Committed>(accept_job(edit_, *letter_rows(edit_), child));
   }
@@ -210,6 +216,45 @@ class Edited final : public ExchangeRows {
 
   void end_wait(JobId job, const WaitSlot& slot) override { record_.waits.erase({job, slot}); }
 
+  bool has_wait(JobId instance) override {
+    return std::ranges::any_of(record_.waits, [&](const auto& wait) {
+      return record_.jobs.at(wait.first.first)->outermost == instance;
+    });
+  }
+
+  bool has_rival(const EventWait& wait) override {
+    const MemoryRecord::WaitRow& first = record_.waits.at({wait.job, wait.slot});
+    const std::optional<JobId> instance = instance_above(wait.job);
+    return instance && std::ranges::any_of(record_.waits, [&](const auto& other) {
+             return other.second.tenant == first.tenant && other.second.key == first.key &&
+                    instance_above(other.first.first).value_or(*instance) != instance;
+           });
+  }
+
+  std::vector<InstanceLine> instances_with_unread_events() override {
+    std::vector<InstanceLine> lines;
+    for (const auto& [name, line] : record_.instances) {
+      const auto is_unread = [&line](const auto& event) {
+        return event.second.line.job == line.job && !event.second.line.given_to;
+      };
+      if (has_wait(line.job) && std::ranges::any_of(record_.events, is_unread)) {
+        lines.push_back(line);
+      }
+    }
+    return lines;
+  }
+
+  void hand_on(JobId job, JobId successor) override {
+    derivations().move_events(job, successor);
+    for (auto& [number, letter] : record_.letters) {
+      if (letter.job == job && letter.state == LetterState::waiting) letter.job = successor;
+    }
+    auto heir = std::make_shared<MemoryRecord::Job>(*record_.jobs.at(successor));
+    std::ranges::copy_if(record_.jobs.at(job)->blobs, std::back_inserter(heir->blobs),
+                         [](const StepBlob& blob) { return blob.phase == engine::values_phase; });
+    record_.jobs[successor] = std::move(heir);
+  }
+
   std::optional<Brood> brood(JobId parent, StepIndex step) override {
     const auto found = record_.broods.find({parent, step});
     return found == record_.broods.end() ? std::nullopt : std::optional(found->second);
@@ -301,6 +346,14 @@ class Edited final : public ExchangeRows {
   }
 
  private:
+  [[nodiscard]] DerivationRows& derivations() const { return edit_; }
+
+  [[nodiscard]] std::optional<JobId> instance_above(JobId body) const {
+    const std::optional<JobId> outermost = record_.jobs.at(body)->outermost;
+    const auto is_its = [&](const auto& instance) { return instance.second.job == outermost; };
+    return std::ranges::any_of(record_.instances, is_its) ? outermost : std::nullopt;
+  }
+
   [[nodiscard]] bool hears_for(JobId job, JobId addressee) const {
     return job == addressee || record_.jobs.at(job)->outermost == addressee;
   }

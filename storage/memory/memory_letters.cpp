@@ -93,6 +93,13 @@ LetterLine line_of(const MemoryRecord& record, const LetterRow& letter) {
           .keys_spent = letter.keys_spent};
 }
 
+bool is_listed(const MemoryRecord::InstanceKey& name, const InstanceFilter& filter,
+               const std::optional<InstancePlace>& after) {
+  const auto& [tenant, saga, correlation] = name;
+  return tenant == filter.tenant && (filter.saga.empty() || saga == filter.saga) &&
+         (!after || std::tie(saga, correlation) > std::tie(after->saga, after->correlation));
+}
+
 class EditedLetters final : public LetterRows {
  public:
   explicit EditedLetters(MemoryRecord& record) : record_(record) {}
@@ -250,6 +257,17 @@ class EditedLetters final : public LetterRows {
     record_.instances.erase({name.tenant, name.saga, name.correlation});
   }
 
+  std::uint64_t state_version(const InstanceName& name) override {
+    const auto found = record_.states.find({name.tenant, name.saga, name.correlation});
+    return found == record_.states.end() ? 0 : found->second.version;
+  }
+
+  void write_state(const std::string& tenant, const StateLine& line) override {
+    const MemoryRecord::InstanceKey name{tenant, line.saga, line.correlation};
+    record_.states.erase(name);
+    if (!line.state.empty()) record_.states.emplace(name, line);
+  }
+
   void write(JobId instance, const engine::Observations& observed) override {
     record_.observed.erase(instance);
     if (!observed.values.empty()) record_.observed[instance] = observed;
@@ -363,7 +381,7 @@ std::size_t expire_messages(MemoryRecord& record, const Expiry& expiry, std::siz
     return true;
   });
   drop(record.instances, [&](const InstanceLine& instance) {
-    return instance.ended_at && *instance.ended_at < expiry.keys_before;
+    return instance.ended_at && *instance.ended_at < expiry.keys_before && !instance.awaits_resume;
   });
   return count;
 }
@@ -441,12 +459,8 @@ std::vector<InstanceLine> MemoryStore::instances(const InstanceFilter& filter,
   std::vector<InstanceLine> lines;
   for (const auto& [name, instance] : record_.instances) {
     if (lines.size() == limit) break;
-    const bool fits = std::get<0>(name) == filter.tenant &&
-                      (filter.saga.empty() || instance.saga == filter.saga) &&
-                      (!filter.live_only || !instance.ended_at);
-    const bool is_later = !after || std::pair(instance.saga, instance.correlation) >
-                                        std::pair(after->saga, after->correlation);
-    if (fits && is_later) lines.push_back(instance);
+    const bool fits = !filter.live_only || !instance.ended_at;
+    if (fits && is_listed(name, filter, after)) lines.push_back(instance);
   }
   return lines;
 }
@@ -456,6 +470,24 @@ std::optional<InstanceLine> MemoryStore::instance(const std::string& tenant,
   const std::lock_guard lock{mutex_};
   const auto found = record_.instances.find({tenant, place.saga, place.correlation});
   return found == record_.instances.end() ? std::nullopt : std::optional(found->second);
+}
+
+std::vector<StateLine> MemoryStore::instance_states(const InstanceFilter& filter,
+                                                    const std::optional<InstancePlace>& after,
+                                                    std::size_t limit) {
+  const std::lock_guard lock{mutex_};
+  std::vector<StateLine> lines;
+  for (const auto& [name, line] : record_.states) {
+    if (lines.size() < limit && is_listed(name, filter, after)) lines.push_back(line);
+  }
+  return lines;
+}
+
+std::optional<StateLine> MemoryStore::instance_state(const std::string& tenant,
+                                                     const InstancePlace& place) {
+  const std::lock_guard lock{mutex_};
+  const auto found = record_.states.find({tenant, place.saga, place.correlation});
+  return found == record_.states.end() ? std::nullopt : std::optional(found->second);
 }
 
 std::vector<Subscription> MemoryStore::subscriptions() {

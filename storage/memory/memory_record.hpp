@@ -77,6 +77,7 @@ struct MemoryRecord {
   std::map<engine::EventNumber, LetterRow> letters;
   std::vector<Bundle> bundles;  // oldest first
   std::map<InstanceKey, InstanceLine> instances;
+  std::map<InstanceKey, StateLine> states;
   std::map<JobId, engine::Observations> observed;  // by instance
   std::vector<engine::Subscription> subscriptions;
   std::map<engine::DefinitionKey, engine::StoredDefinition> definitions;

@@ -59,6 +59,7 @@ std::map<std::string, TenantLine> tenants_of(const MemoryRecord& record) {
   }
   for (const auto& [number, event] : record.events) named(event.tenant);
   for (const auto& [number, message] : record.messages) named(message.tenant);
+  for (const auto& [name, state] : record.states) named(std::get<0>(name));
   for (const auto& [number, letter] : record.letters) {
     if (letter.state != LetterState::dead) continue;
     TenantLine& tenant = named(record.messages.at(letter.message).tenant);
@@ -249,6 +250,9 @@ std::size_t MemoryStore::offer(Epoch epoch, const std::set<std::string>& types, 
   require_current(epoch);
   MemoryEdit edit{record_, claimed_};
   const std::size_t found = edit.offer(types, now, limit);
+  if (found < limit) {
+    Exchange{*exchange_rows(edit), *letter_rows(edit)}.offer_to_instances(types, now);
+  }
   record_ = std::move(edit.record());
   return found;
 }

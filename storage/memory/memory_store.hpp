@@ -89,6 +89,11 @@ class MemoryStore final : public Store, public Reader, public JobLogWriter, publ
                                                     std::size_t limit) override;
   [[nodiscard]] std::optional<InstanceLine> instance(const std::string& tenant,
                                                      const InstancePlace& place) override;
+  [[nodiscard]] std::vector<StateLine> instance_states(const InstanceFilter& filter,
+                                                       const std::optional<InstancePlace>& after,
+                                                       std::size_t limit) override;
+  [[nodiscard]] std::optional<StateLine> instance_state(const std::string& tenant,
+                                                        const InstancePlace& place) override;
   [[nodiscard]] std::vector<engine::Subscription> subscriptions() override;
   [[nodiscard]] std::vector<engine::ScheduleTrouble> schedule_troubles() override;
   [[nodiscard]] std::uint64_t definitions_revision() override;

@@ -197,19 +197,21 @@ class Comparison {
     same_pages("the dead letters of " + tenant, [&](Reader& store, auto below) {
       return store.dead_letters({.tenant = tenant}, below, lines_at_once);
     });
-    compare_instances_of(tenant);
+    compare_named("the saga instances", tenant, &Reader::instances, &Reader::instance);
+    compare_named("the instance states", tenant, &Reader::instance_states, &Reader::instance_state);
   }
 
   /// Very long names may be in another order, and are then looked up one by one.
-  void compare_instances_of(const std::string& tenant) {
-    const std::string what = "the saga instances of " + tenant;
+  template <class List, class Find>
+  void compare_named(const std::string& kind, const std::string& tenant, List list, Find find) {
+    const std::string what = kind + " of " + tenant;
     for (std::optional<InstancePlace> last;;) {
-      const auto lines = before_.instances({.tenant = tenant}, last, lines_at_once);
+      const auto lines = (before_.*list)({.tenant = tenant}, last, lines_at_once);
       if (lines.empty()) return;
-      const bool is_alike = lines == after_.instances({.tenant = tenant}, last, lines_at_once);
-      for (const InstanceLine& line : lines) {
+      const bool is_alike = lines == (after_.*list)({.tenant = tenant}, last, lines_at_once);
+      for (const auto& line : lines) {
         last = InstancePlace{line.saga, line.correlation};
-        require_equal(is_alike || line == after_.instance(tenant, *last), what);
+        require_equal(is_alike || line == (after_.*find)(tenant, *last), what);
       }
     }
   }

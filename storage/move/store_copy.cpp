@@ -27,7 +27,7 @@ struct TableSource {
 static_assert(static_cast<int>(engine::PermitState::used) == 3);
 
 /// All but `job` and `journal`.
-constexpr std::array<TableSource, 29> table_sources{{
+constexpr std::array<TableSource, 30> table_sources{{
     {"era", "first_job name", "SELECT first_job, name FROM era"},
     {"retention", "kind$ seconds", "SELECT kind, seconds FROM retention"},
     {"step_blob", "job step phase kind key$ bytes$ checksum",
@@ -82,8 +82,10 @@ constexpr std::array<TableSource, 29> table_sources{{
           (SELECT tenant FROM message WHERE message.number = letter.message) FROM letter)"},
     {"bundle", "message first_job last_job letters bytes$",
      "SELECT message, first_job, last_job, letters, bytes FROM bundle"},
-    {"instance", "tenant$ saga$ correlation$ job ended_at",
-     "SELECT tenant, saga, correlation, job, ended_at FROM instance"},
+    {"instance", "tenant$ saga$ correlation$ job ended_at awaits_resume?",
+     "SELECT tenant, saga, correlation, job, ended_at, awaits_resume FROM instance"},
+    {"instance_state", "tenant$ saga$ correlation$ version changed_at checksum state$",
+     "SELECT tenant, saga, correlation, version, changed_at, checksum, state FROM instance_state"},
     {"observation", "job tenant$ saga$ type$ value$",
      "SELECT job, tenant, saga, type, value FROM observed"},
     {"subscription",

@@ -5,6 +5,7 @@
 #include <functional>
 #include <variant>
 
+#include "model/flow.hpp"
 #include "model/function_instance.hpp"
 #include "model/source_message.hpp"
 #include "storage/postgres/failures/claimed_jobs.hpp"
@@ -71,6 +72,12 @@ bool BatchWriter::open_bundle(engine::EventNumber up_to) {
   const bool is_opened = Exchange(*this, letters_).open_bundle(up_to);
   buffer_.flush();
   return is_opened;
+}
+
+bool BatchWriter::offer_to_instances(const std::set<std::string>& types, TimePoint now) {
+  const bool has_woken = Exchange(*this, letters_).offer_to_instances(types, now);
+  buffer_.flush();
+  return has_woken;
 }
 
 /// A repeated import compares each job with the stored one.
@@ -148,6 +155,34 @@ void BatchWriter::expect_events(JobId job, const engine::WantedEvents& wanted) {
       letters_.want_carried(tenant, id);
     }
   }
+}
+
+/// The query looks into the index once for each job, however many events the job has.
+std::vector<InstanceLine> BatchWriter::instances_with_unread_events() {
+  constexpr std::string_view source = R"(
+    FROM (
+      WITH RECURSIVE unread (job) AS (
+        SELECT 0::bigint UNION ALL
+        SELECT (SELECT addressee FROM event WHERE addressee > unread.job AND given_to IS NULL
+                ORDER BY addressee LIMIT 1) FROM unread WHERE job IS NOT NULL)
+      SELECT job FROM unread) AS unread,
+    LATERAL (SELECT * FROM instance WHERE job = unread.job AND ended_at IS NULL LIMIT 1) AS instance,
+    LATERAL (SELECT FROM event_wait WHERE outermost = unread.job LIMIT 1) AS waiting)";
+  auto lines = read_all(buffer_.query(select_sql(instance_columns, source)), read_instance);
+  for (const InstanceLine& line : lines) jobs_.want(line.job);
+  return lines;
+}
+
+void BatchWriter::hand_on(JobId job, JobId successor) {
+  // Kind 0 is the checkpoint.
+  constexpr std::string_view copy_values = R"(
+    INSERT INTO step_blob (job, step, phase, kind, key, bytes, checksum)
+    SELECT $2, step, phase, kind, key, bytes, checksum FROM step_blob
+    WHERE job = $1 AND step = 0 AND phase = $3 AND kind = 0)";
+  buffer_.flush().send(std::string(copy_values), job, successor, engine::values_phase);
+  derivations_.move_events(job, successor);
+  events_.note_moved(job, successor);
+  letters_.move_open_letters(job, successor);
 }
 
 /// They are about to be woken.
@@ -236,7 +271,9 @@ void BatchWriter::want_more(const Change& change) {
     children_.want_mark(*link);
   }
   if (change.hears_letters) return letters_.want_next_letters(change);
-  if (change.instance_end) want_unread(change.job, change.instance_end->tenant);
+  if (const auto& end = change.instance_end; end && !continues_as_new(*end)) {
+    want_unread(change.job, end->tenant);
+  }
   for (const engine::StepWait& said : change.waits) {
     if (!said.key.empty()) events_.want_first(change.job, said.key);
   }

@@ -2,6 +2,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -24,6 +25,7 @@ class BatchWriter final : public ExchangeRows {
   /// It writes the `early` items first, and takes the permit lock for the others (N21).
   [[nodiscard]] BatchResult write(const BatchItems& items, const std::vector<bool>& early);
   bool open_bundle(engine::EventNumber up_to);
+  bool offer_to_instances(const std::set<std::string>& types, TimePoint now);
 
   PermitRows& permits() override { return permits_; }
   OwnerRows& owners() override { return pieces_; }
@@ -31,6 +33,7 @@ class BatchWriter final : public ExchangeRows {
   bool is_held(JobId job) override;
   std::uint64_t last_row(JobId job) override;
   void wake(JobId job, TimePoint now) override { jobs_.wake(job, now); }
+  void clear_attention(JobId job) override { jobs_.clear_attention(job); }
   bool make(const NewJob& child) override;
 
   std::optional<EventLine> event(const std::string& tenant, const std::string& id) override {
@@ -60,6 +63,11 @@ class BatchWriter final : public ExchangeRows {
     waits_.begin(wait, key);
   }
   void end_wait(JobId job, const WaitSlot& slot) override { waits_.end(job, slot); }
+
+  bool has_wait(JobId instance) override { return waits_.has_any_below(instance); }
+  bool has_rival(const EventWait& wait) override { return waits_.has_rival(wait); }
+  std::vector<InstanceLine> instances_with_unread_events() override;
+  void hand_on(JobId job, JobId successor) override;
 
   std::optional<Brood> brood(JobId parent, engine::StepIndex step) override {
     return children_.brood(parent, step);
@@ -113,6 +121,8 @@ class BatchWriter final : public ExchangeRows {
   void want(const engine::DefinitionEdit& edit);
   void want(const engine::AdmissionsDue& /*due*/) {}
   void want(const engine::ScheduleFiring& firing);
+  void want(const engine::StateWrite& write) { letters_.want(write); }
+  void want(const engine::InstanceReset& reset) { letters_.want(reset); }
 
   static constexpr Lookup busy_id{"id", "true", R"(
     WHERE EXISTS (SELECT FROM bundle WHERE wanted.id BETWEEN first_job AND last_job)

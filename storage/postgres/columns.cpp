@@ -92,7 +92,15 @@ engine::GivenEvent read_given_letter(const Row& row, int first) {
 
 InstanceLine read_instance(const Row& row, int first) {
   InstanceLine line;
-  row.read(first, line.saga, line.correlation, line.job, line.ended_at);
+  row.read(first, line.saga, line.correlation, line.job, line.ended_at, line.awaits_resume);
+  return line;
+}
+
+StateLine read_state(const Row& row, int first) {
+  StateLine line;
+  const int checksum =
+      row.read(first, line.saga, line.correlation, line.version, line.changed_at, line.state);
+  verify(line, row.get<StoredChecksum>(checksum));
   return line;
 }
 

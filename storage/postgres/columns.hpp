@@ -89,8 +89,12 @@ static_assert(engine::GivenEvent::state_bytes_max == 2048);
 [[nodiscard]] engine::GivenEvent read_given_letter(const Row& row, int first = 0);
 
 inline constexpr std::string_view instance_columns =
-    "instance.saga, instance.correlation, instance.job, instance.ended_at";
+    "instance.saga, instance.correlation, instance.job, instance.ended_at, instance.awaits_resume";
 [[nodiscard]] InstanceLine read_instance(const Row& row, int first = 0);
+
+inline constexpr std::string_view state_columns =
+    "saga, correlation, version, changed_at, state, checksum";
+[[nodiscard]] StateLine read_state(const Row& row, int first = 0);
 
 inline constexpr std::string_view brood_columns =
     "brood.step, brood.spawned, brood.settled, brood.unsuccessful, brood.beyond, "

@@ -35,6 +35,18 @@ constexpr Lookup oldest_wait{"tenant, key, job", "job, step, call, number, tenan
   ORDER BY number LIMIT 1)",
                              of_events};
 
+constexpr Lookup wait_below{"job", "job, step, call, number, tenant, key, outermost",
+                            "FROM event_wait WHERE outermost = wanted.job LIMIT 1", of_events};
+
+constexpr Lookup live_instance{
+    "job", "true", "FROM instance WHERE job = wanted.job AND ended_at IS NULL", of_events};
+
+constexpr std::string_view rival_sql = R"(
+  SELECT number FROM event_wait
+  WHERE tenant = $1 AND short(key) = short($2) AND key <> '' AND outermost <> $3
+    AND (SELECT true FROM instance WHERE job = outermost AND ended_at IS NULL LIMIT 1)
+  ORDER BY number LIMIT 1)";
+
 constexpr std::string_view insert_event_sql = R"(
   INSERT INTO event (number, given_to, step, call, recorded, tenant, id, key, data, at, addressee,
     sender, checksum)
@@ -100,9 +112,11 @@ WaitRows::WaitRows(RowBuffer& buffer, JobRows& jobs)
       waits_(buffer, wait_by_place, read_by(read_wait),
              [this](const Place& place, const std::optional<Wait>& wait) { write(place, wait); }),
       oldest_(buffer, oldest_wait,
-              [this](const Queue&, std::optional<Oldest>& oldest, const Row& row) {
-                read_oldest(oldest, row);
-              }) {}
+              [this](const Queue& queue, std::optional<Oldest>& oldest, const Row& row) {
+                read_oldest(queue, oldest, row);
+              }),
+      below_(buffer, wait_below, [this](JobId, auto& any, const Row& row) { any = learn(row); }),
+      is_instance_(buffer, live_instance, read_column) {}
 
 WaitRows::Place WaitRows::place_of(JobId job, const WaitSlot& slot) {
   return {job, wait_step_column(slot)};
@@ -114,12 +128,40 @@ WaitRows::Wait WaitRows::read_wait(const Row& row, int first) {
   return wait;
 }
 
-void WaitRows::read_oldest(std::optional<Oldest>& oldest, const Row& row) {
-  const Place place{row.get<JobId>(1), row.get<engine::StepIndex>(2)};
+WaitRows::Oldest WaitRows::learn(const Row& row) {
   Wait wait = read_wait(row, 3);
-  oldest = Oldest{place, wait.number};
-  waits_.learn(place, std::move(wait));
+  const Oldest found{{row.get<JobId>(1), row.get<engine::StepIndex>(2)}, wait.number};
+  waits_.learn(found.place, std::move(wait));
+  return found;
+}
+
+void WaitRows::read_oldest(const Queue& queue, std::optional<Oldest>& oldest, const Row& row) {
+  const Place place = oldest.emplace(learn(row)).place;
   jobs_.want(std::get<JobId>(place));
+  const std::optional<Wait>* wait = std::get<2>(queue) ? nullptr : waits_.peek(place);
+  if (const auto outermost = wait != nullptr && *wait ? (*wait)->outermost : std::nullopt) {
+    is_instance_.want(*outermost);
+  }
+}
+
+bool WaitRows::is_open(const Oldest& found) {
+  const std::optional<Wait>& wait = waits_.get(found.place);
+  return wait && wait->number == found.number;
+}
+
+/// If this transaction has ended the one wait that was read, the job's function gets a turn anyway.
+bool WaitRows::has_any_below(JobId outermost) {
+  const std::optional<Oldest> any = below_.get(outermost);
+  return any && is_open(*any);
+}
+
+bool WaitRows::has_rival(const EventWait& wait) {
+  const std::optional<Wait> first = waits_.get(place_of(wait.job, wait.slot));
+  if (!first || !first->outermost || !is_instance_.get(*first->outermost)) return false;
+  return !buffer_
+              .query(of_events, std::string(rival_sql), first->tenant, first->key,
+                     *first->outermost)
+              .empty();
 }
 
 void WaitRows::write(const Place& place, const std::optional<Wait>& wait) {
@@ -158,6 +200,7 @@ void WaitRows::begin(const EventWait& wait, const std::string& key) {
   const Oldest added{place_of(wait.job, wait.slot), buffer_.next_number()};
   waits_.put(added.place, Wait{wait.call, added.number, job->tenant, key, job->outermost});
   if (key.empty()) return;
+  if (job->outermost) below_.put(*job->outermost, added);
   // The wait is the newest, so it changes only the answers that had none.
   for (const auto& addressee : {std::optional<JobId>(), std::optional(wait.job), job->outermost}) {
     std::optional<Oldest>* oldest = oldest_.peek({job->tenant, key, addressee});
@@ -314,6 +357,13 @@ std::optional<SentEvent> EventRows::put_back(const engine::ReturnedEvent& return
                    .id = event->line.id,
                    .key = event->line.key,
                    .job = event->line.job};
+}
+
+void EventRows::note_moved(JobId job, JobId successor) {
+  for (const auto& known : events_.known()) {
+    std::optional<Event>& event = events_.get(known.first);
+    if (event && event->line.job == job && !event->line.given_to) event->line.job = successor;
+  }
 }
 
 std::vector<engine::GivenEvent> EventRows::given(JobId job) {

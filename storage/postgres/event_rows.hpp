@@ -22,8 +22,11 @@ class WaitRows {
 
   void want(JobId job, const WaitSlot& slot) { waits_.want(place_of(job, slot)); }
   void want_first(const SentEvent& event) { oldest_.want(queue_of(event)); }
+  void want_below(JobId outermost) { below_.want(outermost); }
 
   [[nodiscard]] std::optional<EventWait> first(const SentEvent& event);
+  [[nodiscard]] bool has_any_below(JobId outermost);
+  [[nodiscard]] bool has_rival(const EventWait& wait);
   [[nodiscard]] std::optional<std::uint64_t> call_waiting(JobId job, const WaitSlot& slot);
   void begin(const EventWait& wait, const std::string& key);
   void end(JobId job, const WaitSlot& slot) { waits_.put(place_of(job, slot), std::nullopt); }
@@ -54,7 +57,9 @@ class WaitRows {
   [[nodiscard]] static Place place_of(JobId job, const WaitSlot& slot);
   [[nodiscard]] static Wait read_wait(const Row& row, int first);
   [[nodiscard]] bool names_ended_wait(const Queue& queue);
-  void read_oldest(std::optional<Oldest>& oldest, const Row& row);
+  [[nodiscard]] bool is_open(const Oldest& found);
+  [[nodiscard]] Oldest learn(const Row& row);
+  void read_oldest(const Queue& queue, std::optional<Oldest>& oldest, const Row& row);
   void write(const Place& place, const std::optional<Wait>& wait);
 
   RowBuffer& buffer_;
@@ -63,6 +68,8 @@ class WaitRows {
   BulkStatement delete_;
   Cache<Place, std::optional<Wait>> waits_;
   Cache<Queue, std::optional<Oldest>> oldest_;  // the wait that it names may have ended since
+  Cache<JobId, std::optional<Oldest>> below_;   // Likewise, this is any wait of a job's bodies.
+  Cache<JobId, bool> is_instance_;
 };
 
 /// Events, within one transaction. `ExchangeRows` describes the operations.
@@ -88,6 +95,8 @@ class EventRows {
   void take(engine::EventNumber number);
   [[nodiscard]] std::optional<SentEvent> put_back(const engine::ReturnedEvent& returned);
   [[nodiscard]] std::vector<engine::GivenEvent> given(JobId job);
+  /// The job's events that are given to nobody are being addressed to its successor.
+  void note_moved(JobId job, JobId successor);
 
  private:
   using Number = engine::EventNumber;

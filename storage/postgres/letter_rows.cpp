@@ -33,6 +33,8 @@ CachedLetters::CachedLetters(RowBuffer& buffer, JobRows& jobs, WaitRows& waits,
       insert_bundle_(buffer, letter_sql::insert_bundle),
       write_instance_(buffer, letter_sql::write_instance, of_events),
       delete_instance_(buffer, letter_sql::delete_instance),
+      replace_state_(buffer, letter_sql::replace_state, of_events),
+      delete_state_(buffer, letter_sql::delete_state, of_events),
       delete_observations_(buffer, "DELETE FROM observation WHERE job = ANY($1)"),
       insert_observation_(buffer, letter_sql::insert_observation),
       numbers_(buffer, letter_sql::message_number,
@@ -59,6 +61,10 @@ CachedLetters::CachedLetters(RowBuffer& buffer, JobRows& jobs, WaitRows& waits,
             if (!instance.ended_at) want_live_instance(name, instance.job);
           },
           [this](const Name& name, const auto& line) { write_instance(name, line); }),
+      states_(
+          buffer, letter_sql::state_version,
+          [](const Name&, StateLine& line, const Row& row) { row.read(1, line.version); },
+          [this](const Name& name, const StateLine& line) { write_state_row(name, line); }),
       observed_(buffer, {}, {},
                 [this](JobId job, const auto& observed) { write_observations(job, observed); }),
       observers_(buffer, letter_sql::observers,
@@ -108,6 +114,7 @@ void CachedLetters::want_instance(JobId instance) {
 void CachedLetters::want_live_instance(const Name& name, JobId instance) {
   const auto sent = sent_keys_.find(name);
   if (sent == sent_keys_.end()) return want_instance(instance);
+  waits_.want_below(instance);
   for (const std::string& key : sent->second) {
     waits_.want_first({.tenant = std::get<0>(name), .key = key, .job = instance});
   }
@@ -139,6 +146,7 @@ void CachedLetters::want(const std::string& tenant, const engine::Delivery& to) 
 
 void CachedLetters::want(const Change& change) {
   if (change.hears_letters || change.instance_end) inboxes_.want(change.job);
+  if (change.state) want(*change.state);
   for (const auto& [tenant, subscriber, letter, error, keys_spent] : change.given_up) {
     if (letter.number != Number{}) {
       letters_.want(letter.number);
@@ -292,6 +300,14 @@ std::vector<LetterRow> CachedLetters::open_letters(JobId instance) {
   });
 }
 
+void CachedLetters::move_open_letters(JobId job, JobId successor) {
+  buffer_.flush().send(std::string(letter_sql::move_open), job, successor);
+  for (const auto& known : letters_.known()) {
+    std::optional<LetterRow>& letter = letters_.get(known.first);
+    if (letter && letter->job == job && is_open_letter(*letter)) letter->job = successor;
+  }
+}
+
 std::vector<LetterRow> CachedLetters::dead_letters(JobId job) {
   return letters_that(dead_.get(job), letter_of_job(job, LetterState::dead));
 }
@@ -399,7 +415,12 @@ void CachedLetters::write_letter(Number number, const std::optional<LetterRow>& 
 
 void CachedLetters::write_instance(const Name& name, const std::optional<InstanceLine>& instance) {
   if (!instance) return delete_instance_.add(name);
-  write_instance_.add(name, instance->job, instance->ended_at);
+  write_instance_.add(name, instance->job, instance->ended_at, instance->awaits_resume);
+}
+
+void CachedLetters::write_state_row(const Name& name, const StateLine& line) {
+  if (line.state.empty()) return delete_state_.add(name);
+  replace_state_.add(name, line.version, line.changed_at, checksum_of(line), line.state);
 }
 
 void CachedLetters::write_observations(JobId instance, const engine::Observations& observed) {

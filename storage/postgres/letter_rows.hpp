@@ -28,12 +28,20 @@ class CachedLetters final : public LetterRows {
   /// Wants the letter that this event carries, if it carries one.
   void want_carried(const std::string& tenant, const std::string& event_id);
   void want_dead_letters(const NewJob& rerun);
+  void want(const engine::StateWrite& write) {
+    states_.want({write.tenant, write.saga, write.correlation});
+  }
+  void want(const engine::InstanceReset& reset) {
+    instances_.want({reset.tenant, reset.saga, reset.correlation});
+  }
   /// For the instances that it may reach or begin.
   void want(const std::string& tenant, const engine::Delivery& to);
   /// For its job's letters, but not for the messages that it publishes.
   void want(const Change& change);
   /// Once that has been fetched: for the letters that its job may be given next.
   void want_next_letters(const Change& change);
+  /// Gives the job's open letters to its successor, without reading them.
+  void move_open_letters(JobId job, JobId successor);
 
   std::optional<MessageLine> message(const std::string& tenant, const std::string& id) override;
   engine::GivenEvent content(engine::EventNumber message) override {
@@ -64,6 +72,12 @@ class CachedLetters final : public LetterRows {
   std::optional<InstanceLine> instance(const InstanceName& name) override;
   void write(const InstanceName& name, const InstanceLine& instance) override;
   void remove(const InstanceName& name) override;
+  std::uint64_t state_version(const InstanceName& name) override {
+    return states_.get({name.tenant, name.saga, name.correlation}).version;
+  }
+  void write_state(const std::string& tenant, const StateLine& line) override {
+    states_.put({tenant, line.saga, line.correlation}, line.state.empty() ? StateLine{} : line);
+  }
   void write(JobId instance, const engine::Observations& observed) override;
   std::vector<JobId> observers(const std::string& tenant, const std::string& saga,
                                const engine::Observed& of) override;
@@ -111,6 +125,7 @@ class CachedLetters final : public LetterRows {
   [[nodiscard]] engine::GivenEvent as_heard(const LetterRow& letter, JobId instance);
   void write_letter(Number number, const std::optional<LetterRow>& letter);
   void write_instance(const Name& name, const std::optional<InstanceLine>& instance);
+  void write_state_row(const Name& name, const StateLine& line);
   void write_observations(JobId instance, const engine::Observations& observed);
 
   RowBuffer& buffer_;
@@ -123,6 +138,8 @@ class CachedLetters final : public LetterRows {
   BulkStatement insert_bundle_;
   BulkStatement write_instance_;
   BulkStatement delete_instance_;
+  BulkStatement replace_state_;
+  BulkStatement delete_state_;
   BulkStatement delete_observations_;
   BulkStatement insert_observation_;
   Cache<std::tuple<std::string, std::string>, std::optional<Number>> numbers_;  // by tenant and id
@@ -135,6 +152,7 @@ class CachedLetters final : public LetterRows {
   Cache<JobId, Numbers> dead_;
   Cache<Name, Numbers> early_;  // by tenant, saga and correlation id, like the next
   Cache<Name, std::optional<InstanceLine>> instances_;
+  Cache<Name, StateLine> states_;                    // Only the version is read.
   Cache<JobId, engine::Observations> observed_;      // only what this transaction has written
   Cache<Observation, std::set<JobId>> observers_;    // by tenant, saga, type and value
   std::map<Name, std::set<std::string>> sent_keys_;  // These go to the instances of functions.

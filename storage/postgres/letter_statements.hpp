@@ -42,14 +42,29 @@ inline constexpr std::string_view take_bundle = R"(
   RETURNING message, first_job, last_job, letters, bytes)";
 
 inline constexpr std::string_view write_instance = R"(
-  INSERT INTO instance (tenant, saga, correlation, job, ended_at) SELECT * FROM unnest($*)
+  INSERT INTO instance (tenant, saga, correlation, job, ended_at, awaits_resume)
+  SELECT * FROM unnest($*)
   ON CONFLICT (tenant, short(saga), short(correlation))
-  DO UPDATE SET job = excluded.job, ended_at = excluded.ended_at)";
+  DO UPDATE SET job = excluded.job, ended_at = excluded.ended_at,
+    awaits_resume = excluded.awaits_resume)";
 
 inline constexpr std::string_view delete_instance = R"(
   DELETE FROM instance WHERE ctid = ANY(ARRAY(
     SELECT (SELECT ctid FROM instance WHERE tenant = gone.tenant AND short(saga) = short(gone.saga)
       AND short(correlation) = short(gone.correlation))
+    FROM unnest($*) AS gone (tenant, saga, correlation))))";
+
+inline constexpr std::string_view replace_state = R"(
+  INSERT INTO instance_state (tenant, saga, correlation, version, changed_at, checksum, state)
+  SELECT * FROM unnest($*)
+  ON CONFLICT (tenant, short(saga), short(correlation))
+  DO UPDATE SET version = excluded.version, changed_at = excluded.changed_at,
+    checksum = excluded.checksum, state = excluded.state)";
+
+inline constexpr std::string_view delete_state = R"(
+  DELETE FROM instance_state WHERE ctid = ANY(ARRAY(
+    SELECT (SELECT ctid FROM instance_state WHERE tenant = gone.tenant
+      AND short(saga) = short(gone.saga) AND short(correlation) = short(gone.correlation))
     FROM unnest($*) AS gone (tenant, saga, correlation))))";
 
 inline constexpr std::string_view insert_observation =
@@ -92,6 +107,9 @@ inline constexpr Lookup inbox{"job", letter_row_columns, R"(
 
 inline constexpr std::string_view all_open = "FROM letter WHERE job = $1 AND state < 2";
 
+inline constexpr std::string_view move_open =
+    "UPDATE letter SET job = $2 WHERE job = $1 AND state < 2";
+
 inline constexpr Lookup dead{"job", letter_row_columns,
                              "FROM letter WHERE job = wanted.job AND state > 2"};
 
@@ -104,6 +122,11 @@ inline constexpr Lookup instance{"tenant, saga, correlation", instance_columns, 
   FROM instance WHERE tenant = wanted.tenant AND short(saga) = short(wanted.saga)
     AND short(correlation) = short(wanted.correlation))",
                                  of_events};
+
+inline constexpr Lookup state_version{"tenant, saga, correlation", "version", R"(
+  FROM instance_state WHERE tenant = wanted.tenant AND short(saga) = short(wanted.saga)
+    AND short(correlation) = short(wanted.correlation))",
+                                      of_events};
 
 inline constexpr Lookup observers{"tenant, saga, type, value", "job", R"(
   FROM observation WHERE tenant = wanted.tenant AND short(saga) = short(wanted.saga)

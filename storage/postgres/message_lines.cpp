@@ -210,6 +210,36 @@ std::optional<InstanceLine> PostgresReader::instance(const std::string& tenant,
                     postgres::read_instance);
 }
 
+std::vector<StateLine> PostgresReader::instance_states(const InstanceFilter& filter,
+                                                       const std::optional<InstancePlace>& after,
+                                                       std::size_t limit) {
+  constexpr std::string_view of_tenant = R"(
+    FROM instance_state WHERE tenant = $1
+      AND (short(saga), short(correlation)) > (short($2), short($3))
+    ORDER BY short(saga), short(correlation) LIMIT $4)";
+  constexpr std::string_view of_class = R"(
+    FROM instance_state WHERE tenant = $1 AND short(saga) = short($2)
+      AND short(correlation) > short($3)
+    ORDER BY short(correlation) LIMIT $4)";
+  InstancePlace from = after.value_or(InstancePlace{});
+  if (from.saga < filter.saga) from = {.saga = filter.saga};
+  if (!filter.saga.empty() && from.saga != filter.saga) return {};
+  return read_all(
+      source_.query(select_sql(postgres::state_columns, filter.saga.empty() ? of_tenant : of_class),
+                    filter.tenant, from.saga, from.correlation, clamped(limit)),
+      postgres::read_state);
+}
+
+std::optional<StateLine> PostgresReader::instance_state(const std::string& tenant,
+                                                        const InstancePlace& place) {
+  constexpr std::string_view named = R"(
+    FROM instance_state WHERE tenant = $1 AND short(saga) = short($2)
+      AND short(correlation) = short($3))";
+  return read_first(source_.query(select_sql(postgres::state_columns, named), tenant, place.saga,
+                                  place.correlation),
+                    postgres::read_state);
+}
+
 std::optional<LetterLine> PostgresReader::letter_of_job(JobId job) {
   const postgres::Rows found = source_.query(R"(
     SELECT tenant, id FROM message

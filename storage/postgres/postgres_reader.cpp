@@ -41,6 +41,7 @@ WITH RECURSIVE named (name, place) AS (
                 ORDER BY 1 LIMIT 1),
                (SELECT tenant FROM event WHERE tenant > named.name AND number > 0
                 ORDER BY 1 LIMIT 1),
+               (SELECT tenant FROM instance_state WHERE tenant > named.name ORDER BY 1 LIMIT 1),
                CASE WHEN named.name < 'default' THEN 'default'::bytea END), place + 1
   FROM named WHERE name IS NOT NULL AND place < $2)
 SELECT name, flagged.*, dead.*

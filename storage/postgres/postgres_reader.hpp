@@ -67,6 +67,11 @@ class PostgresReader final : public Reader, public Survey, public JobLogReader, 
                                                     std::size_t limit) override;
   [[nodiscard]] std::optional<InstanceLine> instance(const std::string& tenant,
                                                      const InstancePlace& place) override;
+  [[nodiscard]] std::vector<StateLine> instance_states(const InstanceFilter& filter,
+                                                       const std::optional<InstancePlace>& after,
+                                                       std::size_t limit) override;
+  [[nodiscard]] std::optional<StateLine> instance_state(const std::string& tenant,
+                                                        const InstancePlace& place) override;
   [[nodiscard]] std::vector<engine::Subscription> subscriptions() override;
   [[nodiscard]] std::vector<engine::ScheduleTrouble> schedule_troubles() override;
   [[nodiscard]] std::uint64_t definitions_revision() override;

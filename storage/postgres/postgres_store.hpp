@@ -62,6 +62,10 @@ class PostgresStore final : public SharedStore, public JobLogWriter, public Eras
                     std::size_t limit) override;
   std::size_t expire(Epoch epoch, const Expiry& expiry, std::size_t limit) override;
   [[nodiscard]] ErasureProgress erase(Epoch epoch, std::span<const RecordId> records) override;
+  [[nodiscard]] std::vector<EventResult> erase_states(Epoch epoch,
+                                                      std::span<const Posting> deletions) override {
+    return commit(epoch, {}, {}, deletions).postings;
+  }
   [[nodiscard]] bool wipe_files(Epoch /*epoch*/) override { return false; }
   bool tidy(Lull) override { return false; }
   [[nodiscard]] JobId highest_id() override;

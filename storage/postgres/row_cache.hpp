@@ -26,8 +26,8 @@ class BulkStatement;
 /// This marks SQL whose callers check the jobs of its rows, or which reads only rows that no shared
 /// write changes.
 inline constexpr Access shareable = Access::jobs;
-/// This marks SQL on events, waits, messages, letters and instances. They have the lock of the
-/// permits, so its holders give them their numbers in the order of the commits.
+/// This marks SQL on events, waits, messages, letters, instances and their states. They have the
+/// lock of the permits, so its holders give them their numbers in the order of the commits.
 inline constexpr Access of_events = Access::permits;
 
 /// What `RowBuffer` asks of a cache.

@@ -95,7 +95,8 @@ constexpr std::string_view count_expired_ids_sql = R"(
 
 constexpr std::string_view expire_instances_sql = R"(
   DELETE FROM instance WHERE ctid = ANY(ARRAY(
-    SELECT ctid FROM instance WHERE ended_at < $1 ORDER BY ended_at LIMIT $2)))";
+    SELECT ctid FROM instance WHERE ended_at < $1 AND NOT awaits_resume
+    ORDER BY ended_at LIMIT $2)))";
 
 // The statements of an erasure (D15) take the numbers of the rows.
 constexpr const char* blank_messages_sql = R"(
@@ -262,7 +263,8 @@ std::size_t offer(WriteTransaction& transaction, const std::set<std::string>& ty
     offered += ids.size();
   }
   buffer.flush();
-  if (offered == 0) transaction.discard();
+  const bool has_woken = offered < limit && BatchWriter(transaction).offer_to_instances(types, now);
+  if (offered == 0 && !has_woken) transaction.discard();
   return offered;
 }
 

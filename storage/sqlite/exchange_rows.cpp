@@ -1,5 +1,6 @@
 #include "storage/sqlite/exchange_rows.hpp"
 
+#include "model/flow.hpp"
 #include "storage/checksums.hpp"
 #include "storage/column_forms.hpp"
 #include "storage/sqlite/job_columns.hpp"
@@ -69,6 +70,30 @@ INSERT INTO wait (job, step, call) VALUES (?1, ?2, ?3) ON CONFLICT DO UPDATE SET
 
 constexpr std::string_view delete_wait = "DELETE FROM wait WHERE job = ? AND step = ?";
 
+constexpr std::string_view select_wait_below = "SELECT 1 FROM wait WHERE outermost = ?";
+
+constexpr std::string_view select_rival = R"sql(
+SELECT 1 FROM wait AS first
+  CROSS JOIN instance ON instance.job = first.outermost AND instance.ended_at IS NULL
+  CROSS JOIN wait AS other ON other.tenant = first.tenant AND other.key = first.key
+  CROSS JOIN instance AS rival ON rival.job = other.outermost AND rival.ended_at IS NULL
+WHERE first.job = ? AND first.step = ? AND other.outermost <> first.outermost)sql";
+
+constexpr std::string_view select_instances_with_unread_events = R"sql(
+SELECT saga, correlation, instance.job
+FROM (SELECT DISTINCT job FROM event WHERE job IS NOT NULL AND given_to IS NULL) AS unread
+  CROSS JOIN instance ON instance.job = unread.job AND ended_at IS NULL
+WHERE EXISTS (SELECT 1 FROM wait WHERE outermost = instance.job))sql";
+
+constexpr std::string_view move_open_letters =
+    "UPDATE letter SET job = ?2 WHERE job = ?1 AND state < 2";
+
+// Kind 0 is the checkpoint.
+constexpr std::string_view copy_values = R"sql(
+INSERT INTO step_blob (job, step, phase, kind, key, bytes, checksum)
+SELECT ?2, step, phase, kind, key, bytes, checksum FROM step_blob
+WHERE job = ?1 AND step = 0 AND phase = ?3 AND kind = 0)sql";
+
 constexpr std::string_view insert_child = R"sql(
 INSERT INTO child (parent, step, key, job, operation) VALUES (?, ?, ?, ?, ?)
 ON CONFLICT DO NOTHING)sql";
@@ -120,6 +145,8 @@ class Written final : public ExchangeRows {
   }
 
   void add_tag(JobId job, const std::string& tag) override { jobs_.add_tag(job, tag); }
+
+  void clear_attention(JobId job) override { jobs_.clear_attention(job); }
 
   bool make(const NewJob& child) override {
     return std::holds_alternative<Committed>(accept_job(jobs_, letters_, child));
@@ -201,6 +228,26 @@ class Written final : public ExchangeRows {
     delete_wait_.run(job.value, std::int64_t{wait_step_column(slot)});
   }
 
+  bool has_wait(JobId instance) override { return wait_below_.query(instance.value).next(); }
+
+  bool has_rival(const EventWait& wait) override {
+    return rival_.query(wait.job.value, std::int64_t{wait_step_column(wait.slot)}).next();
+  }
+
+  std::vector<InstanceLine> instances_with_unread_events() override {
+    std::vector<InstanceLine> lines;
+    for (Rows found = with_unread_events_.query(); found.next();) {
+      lines.push_back({found.bytes(0), found.bytes(1), {found.integer(2)}, {}});
+    }
+    return lines;
+  }
+
+  void hand_on(JobId job, JobId successor) override {
+    jobs_.move_events(job, successor);
+    move_letters_.run(job.value, successor.value);
+    copy_values_.run(job.value, successor.value, static_cast<std::int64_t>(engine::values_phase));
+  }
+
   std::optional<Brood> brood(JobId parent, StepIndex step) override {
     if (const Brood* recent = jobs_.broods().find(parent, step)) return *recent;
     return rows_.children().brood(parent, step);
@@ -280,6 +327,11 @@ class Written final : public ExchangeRows {
   Statement insert_wait_{database_, insert_wait};
   Statement insert_wait_for_letter_{database_, insert_wait_for_letter};
   Statement delete_wait_{database_, delete_wait};
+  Statement wait_below_{database_, select_wait_below};
+  Statement rival_{database_, select_rival};
+  Statement with_unread_events_{database_, select_instances_with_unread_events};
+  Statement move_letters_{database_, move_open_letters};
+  Statement copy_values_{database_, copy_values};
   Statement insert_child_{database_, insert_child};
   Statement settle_child_{database_, settle_child};
   Statement discard_child_{database_, discard_child};

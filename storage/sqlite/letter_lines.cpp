@@ -54,14 +54,21 @@ const std::string select_open = letter_columns + std::string(of_letters) +
                                 "ORDER BY letter.number LIMIT ?";
 
 constexpr std::string_view select_instances = R"sql(
-SELECT saga, correlation, job, ended_at FROM instance
+SELECT saga, correlation, job, ended_at, awaits_resume FROM instance
 WHERE tenant = ?1 AND (saga, correlation) > (?2, ?3) AND (?4 = '' OR saga = ?4)
   AND (?5 = 0 OR ended_at IS NULL)
 ORDER BY saga, correlation LIMIT ?6)sql";
 
 constexpr std::string_view select_instance = R"sql(
-SELECT saga, correlation, job, ended_at FROM instance
+SELECT saga, correlation, job, ended_at, awaits_resume FROM instance
 WHERE tenant = ? AND saga = ? AND correlation = ?)sql";
+
+std::string select_states(std::string_view rest) {
+  return std::string(
+             "SELECT saga, correlation, version, changed_at, state, checksum FROM instance_state "
+             "WHERE tenant = ? AND ")
+      .append(rest);
+}
 
 constexpr std::string_view select_subscriptions = R"sql(
 SELECT type, subscriber, tenant, starts, joins, restarts, only_there, saga, once, by_plugin,
@@ -153,7 +160,18 @@ InstanceLine instance_in(const Rows& found) {
   return {.saga = found.bytes(0),
           .correlation = found.bytes(1),
           .job = {found.integer(2)},
-          .ended_at = time_of(found.maybe_integer(3))};
+          .ended_at = time_of(found.maybe_integer(3)),
+          .awaits_resume = found.integer(4) != 0};
+}
+
+StateLine state_in(const Rows& found) {
+  StateLine line{.saga = found.bytes(0),
+                 .correlation = found.bytes(1),
+                 .version = static_cast<std::uint64_t>(found.integer(2)),
+                 .changed_at = time_of(found.integer(3)),
+                 .state = text::JsonText(found.bytes(4))};
+  verify(line, found.maybe_integer(5));
+  return line;
 }
 
 template <class Line>
@@ -201,6 +219,11 @@ LetterLines::LetterLines(Database& database)
       of_job_(database, std::string(letter_columns).append(of_letters).append(newest_of_job)),
       instances_(database, select_instances),
       instance_(database, select_instance),
+      states_(database,
+              select_states("(saga, correlation) > (?, ?) ORDER BY saga, correlation LIMIT ?")),
+      states_of_class_(database,
+                       select_states("saga = ? AND correlation > ? ORDER BY correlation LIMIT ?")),
+      state_(database, select_states("saga = ? AND correlation = ?")),
       subscriptions_(database, select_subscriptions),
       first_(database, select_first),
       given_(database, select_given) {}
@@ -262,6 +285,21 @@ std::vector<InstanceLine> LetterLines::instances(const InstanceFilter& filter,
 std::optional<InstanceLine> LetterLines::instance(const std::string& tenant,
                                                   const InstancePlace& place) {
   return one_of(instance_.query(tenant, place.saga, place.correlation), instance_in);
+}
+
+std::vector<StateLine> LetterLines::states(const InstanceFilter& filter,
+                                           const std::optional<InstancePlace>& after,
+                                           std::size_t limit) {
+  InstancePlace from = after.value_or(InstancePlace{});
+  if (from.saga < filter.saga) from = {.saga = filter.saga};
+  if (!filter.saga.empty() && from.saga != filter.saga) return {};
+  Statement& select = filter.saga.empty() ? states_ : states_of_class_;
+  return all_of(select.query(filter.tenant, from.saga, from.correlation, row_limit(limit)),
+                state_in);
+}
+
+std::optional<StateLine> LetterLines::state(const std::string& tenant, const InstancePlace& place) {
+  return one_of(state_.query(tenant, place.saga, place.correlation), state_in);
 }
 
 std::vector<Subscription> LetterLines::subscriptions() {

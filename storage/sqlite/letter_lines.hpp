@@ -34,6 +34,11 @@ class LetterLines {
                                                     std::size_t limit);
   [[nodiscard]] std::optional<InstanceLine> instance(const std::string& tenant,
                                                      const InstancePlace& place);
+  [[nodiscard]] std::vector<StateLine> states(const InstanceFilter& filter,
+                                              const std::optional<InstancePlace>& after,
+                                              std::size_t limit);
+  [[nodiscard]] std::optional<StateLine> state(const std::string& tenant,
+                                               const InstancePlace& place);
   [[nodiscard]] std::vector<engine::Subscription> subscriptions();
 
   /// As LetterRows has them.
@@ -50,6 +55,9 @@ class LetterLines {
   Statement of_job_;
   Statement instances_;
   Statement instance_;
+  Statement states_;
+  Statement states_of_class_;
+  Statement state_;
   Statement subscriptions_;
   Statement first_;
   Statement given_;

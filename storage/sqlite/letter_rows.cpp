@@ -84,11 +84,25 @@ DELETE FROM bundle WHERE number = (SELECT min(number) FROM bundle) AND message <
 RETURNING message, first_job, last_job, letters, bytes)sql";
 
 constexpr std::string_view write_instance = R"sql(
-INSERT INTO instance (tenant, saga, correlation, job, ended_at) VALUES (?, ?, ?, ?, ?)
-ON CONFLICT DO UPDATE SET job = excluded.job, ended_at = excluded.ended_at)sql";
+INSERT INTO instance (tenant, saga, correlation, job, ended_at, awaits_resume)
+VALUES (?, ?, ?, ?, ?, ?)
+ON CONFLICT DO UPDATE
+SET job = excluded.job, ended_at = excluded.ended_at, awaits_resume = excluded.awaits_resume)sql";
 
 constexpr std::string_view delete_instance =
     "DELETE FROM instance WHERE tenant = ? AND saga = ? AND correlation = ?";
+
+constexpr std::string_view select_state_version =
+    "SELECT version FROM instance_state WHERE tenant = ? AND saga = ? AND correlation = ?";
+
+constexpr std::string_view replace_state = R"sql(
+INSERT INTO instance_state (tenant, saga, correlation, version, changed_at, checksum, state)
+VALUES (?, ?, ?, ?, ?, ?, ?)
+ON CONFLICT DO UPDATE SET version = excluded.version, changed_at = excluded.changed_at,
+  checksum = excluded.checksum, state = excluded.state)sql";
+
+constexpr std::string_view delete_state =
+    "DELETE FROM instance_state WHERE tenant = ? AND saga = ? AND correlation = ?";
 
 constexpr std::string_view delete_observed = "DELETE FROM observed WHERE job = ?";
 
@@ -278,11 +292,25 @@ class Written final : public LetterRows {
 
   void write(const InstanceName& name, const InstanceLine& instance) override {
     write_instance_.run(name.tenant, name.saga, name.correlation, instance.job.value,
-                        sqlite::column(instance.ended_at));
+                        sqlite::column(instance.ended_at), std::int64_t{instance.awaits_resume});
   }
 
   void remove(const InstanceName& name) override {
     delete_instance_.run(name.tenant, name.saga, name.correlation);
+  }
+
+  std::uint64_t state_version(const InstanceName& name) override {
+    Rows found = state_version_.query(name.tenant, name.saga, name.correlation);
+    return found.next() ? static_cast<std::uint64_t>(found.integer(0)) : 0;
+  }
+
+  void write_state(const std::string& tenant, const StateLine& line) override {
+    if (line.state.empty()) {
+      delete_state_.run(tenant, line.saga, line.correlation);
+      return;
+    }
+    replace_state_.run(tenant, line.saga, line.correlation, static_cast<std::int64_t>(line.version),
+                       sqlite::column(line.changed_at), checksum_of(line), line.state.view());
   }
 
   void write(JobId instance, const engine::Observations& observed) override {
@@ -354,6 +382,9 @@ class Written final : public LetterRows {
   Statement delete_bundle_{database_, delete_bundle};
   Statement write_instance_{database_, write_instance};
   Statement delete_instance_{database_, delete_instance};
+  Statement state_version_{database_, select_state_version};
+  Statement replace_state_{database_, replace_state};
+  Statement delete_state_{database_, delete_state};
   Statement delete_observed_{database_, delete_observed};
   Statement insert_observed_{database_, insert_observed};
   Statement observers_{database_, select_observers};

@@ -246,6 +246,17 @@ std::optional<InstanceLine> SqliteReader::instance(const std::string& tenant,
   return Borrowed { *this } -> rows.letters().instance(tenant, place);
 }
 
+std::vector<StateLine> SqliteReader::instance_states(const InstanceFilter& filter,
+                                                     const std::optional<InstancePlace>& after,
+                                                     std::size_t limit) {
+  return Borrowed { *this } -> rows.letters().states(filter, after, limit);
+}
+
+std::optional<StateLine> SqliteReader::instance_state(const std::string& tenant,
+                                                      const InstancePlace& place) {
+  return Borrowed { *this } -> rows.letters().state(tenant, place);
+}
+
 std::vector<engine::Subscription> SqliteReader::subscriptions() {
   return Borrowed { *this } -> rows.letters().subscriptions();
 }

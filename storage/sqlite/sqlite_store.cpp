@@ -60,6 +60,8 @@ class UndoUnlessKept {
 Purpose purpose_of(std::span<const NewJob> submits, std::span<const Change> changes,
                    std::span<const Posting> postings) {
   const auto is_new = [](const Posting& each) {
+    const auto* write = std::get_if<engine::StateWrite>(&each);
+    if (write != nullptr) return !write->state.empty();  // A deletion makes room.
     return !std::holds_alternative<engine::AdmissionsDue>(each);
   };
   // A posting stays in a held batch, and must not keep the jobs beside it from their share.
@@ -367,6 +369,7 @@ std::size_t SqliteStore::offer(Epoch epoch, const std::set<std::string>& types, 
   return write(epoch, Purpose::progress, [&] {
     std::size_t found = 0;
     for (const std::string& type : types) found += jobs_.offer(type, now, limit - found);
+    if (found < limit) Exchange{*exchange_, *letters_}.offer_to_instances(types, now);
     return found;
   });
 }

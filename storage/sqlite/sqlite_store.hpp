@@ -57,6 +57,10 @@ class SqliteStore final : public Store, public JobLogWriter, public Eraser {
                     std::size_t limit) override;
   std::size_t expire(Epoch epoch, const Expiry& expiry, std::size_t limit) override;
   [[nodiscard]] ErasureProgress erase(Epoch epoch, std::span<const RecordId> records) override;
+  [[nodiscard]] std::vector<EventResult> erase_states(Epoch epoch,
+                                                      std::span<const Posting> deletions) override {
+    return commit(epoch, {}, {}, deletions).postings;
+  }
   [[nodiscard]] bool wipe_files(Epoch epoch) override;
   bool tidy(Lull lull) override;
   [[nodiscard]] JobId highest_id() override;

@@ -14,6 +14,7 @@ SELECT coalesce(min(name), '') FROM (
     WHERE tenant <> 'default' AND tenant > ?1
   UNION ALL SELECT min(tenant) FROM message WHERE tenant > ?1
   UNION ALL SELECT min(tenant) FROM event WHERE tenant > ?1
+  UNION ALL SELECT min(tenant) FROM instance_state WHERE tenant > ?1
   UNION ALL SELECT 'default' WHERE 'default' > ?1))sql";
 
 // NOLINTNEXTLINE(bugprone-throwing-static-initialization): only without memory

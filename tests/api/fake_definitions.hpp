@@ -22,6 +22,15 @@ class ReaderWithoutDefinitions : public storage::Reader {
   std::vector<bool> has_pieces(engine::PieceOwner, std::string_view digests) override {
     return std::vector<bool>(digests.size() / engine::digest_bytes);
   }
+  std::vector<storage::StateLine> instance_states(const storage::InstanceFilter&,
+                                                  const std::optional<storage::InstancePlace>&,
+                                                  std::size_t) override {
+    return {};
+  }
+  std::optional<storage::StateLine> instance_state(const std::string&,
+                                                   const storage::InstancePlace&) override {
+    return {};
+  }
   std::uint64_t definitions_revision() override { return 0; }
   std::vector<engine::StoredDefinition> definitions(const std::string&,
                                                     engine::DefinitionKind) override {

@@ -126,6 +126,7 @@ def _(daemon):
 RARE_ROWS = """
 INSERT INTO removed_parent VALUES (1); INSERT INTO removed_body_parent VALUES (2);
 INSERT INTO expired_id VALUES (3, 1);
+INSERT INTO instance_state VALUES ('default', 'site.wallet', 'ann', 1, 0, 0, '{}');
 INSERT INTO piece VALUES (4, zeroblob(32), 0, x'00');
 INSERT INTO piece_owner VALUES (4, 'default', NULL, 0); INSERT INTO piece_link VALUES (5, 4);
 INSERT INTO observed SELECT saga, 'site.bye', 'ann', tenant, job FROM instance"""

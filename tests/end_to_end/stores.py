@@ -19,10 +19,12 @@ UNDO_LAST_MIGRATION = (
     "DROP TABLE retention; DROP INDEX event_addressed; ALTER TABLE semaphore DROP vacant; "
     "ALTER TABLE subscription DROP ordered; ALTER TABLE host DROP installation; "
     "DROP TABLE piece; DROP TABLE piece_owner; DROP TABLE piece_link; "
+    "DROP TABLE instance_state; DROP INDEX instance_job; ALTER TABLE instance DROP awaits_resume; "
     "ALTER TABLE host DROP client; PRAGMA user_version = 24",
     "DROP TABLE retention, stated_retention; DROP INDEX event_addressed; "
     "ALTER TABLE semaphore DROP vacant; ALTER TABLE subscription DROP ordered; "
-    "DROP TABLE piece, piece_owner, piece_link; "
+    "DROP TABLE piece, piece_owner, piece_link, instance_state; "
+    "DROP INDEX instance_job; ALTER TABLE instance DROP awaits_resume; "
     "ALTER TABLE store DROP installation, DROP client; UPDATE store SET schema_version = 10")
 
 _server = None

@@ -117,6 +117,9 @@ TEST_CASE("U3: the migration to PostgreSQL schema 5 puts waiting jobs into backl
   connection.query("DROP FUNCTION current_timeline");
   connection.query("ALTER TABLE job DROP has_log");
   connection.query("DROP TABLE job_log, job_log_link, piece, piece_owner, piece_link");
+  connection.query("DROP TABLE instance_state");
+  connection.query("DROP INDEX instance_job");
+  connection.query("ALTER TABLE instance DROP awaits_resume");
   connection.query("ALTER TABLE permit DROP place, DROP caller");
   connection.query("ALTER TABLE semaphore DROP failed_by, DROP vacant");
   connection.query("ALTER TABLE subscription DROP ordered");

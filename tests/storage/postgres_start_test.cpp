@@ -138,6 +138,9 @@ TEST_CASE("N10: a store is migrated only when no older host runs", "[postgres]")
     run_at(url, "ALTER TABLE " + table + " DROP checksum");
   }
   run_at(url, "DROP TABLE backlog, job_log, job_log_link, piece, piece_owner, piece_link");
+  run_at(url, "DROP TABLE instance_state");
+  run_at(url, "DROP INDEX instance_job");
+  run_at(url, "ALTER TABLE instance DROP awaits_resume");
   run_at(url, "ALTER TABLE job DROP has_log");
   run_at(url, "ALTER TABLE child DROP operation, DROP discarded");
   run_at(url, "ALTER TABLE brood DROP has_discarded, DROP requests_until");

@@ -10,6 +10,7 @@
 #include "storage/postgres/migrations/schema_13.hpp"
 #include "storage/postgres/migrations/schema_14.hpp"
 #include "storage/postgres/migrations/schema_15.hpp"
+#include "storage/postgres/migrations/schema_16.hpp"
 #include "storage/postgres/migrations/schema_3.hpp"
 #include "storage/postgres/migrations/schema_4.hpp"
 #include "storage/postgres/migrations/schema_5.hpp"
@@ -35,7 +36,8 @@ inline constexpr std::array all_migrations{Migration{2, schema_2},
                                            Migration{12, schema_12},
                                            Migration{13, schema_13},
                                            Migration{14, schema_14, reverse_14},
-                                           Migration{15, schema_15, reverse_15}};
+                                           Migration{15, schema_15, reverse_15},
+                                           Migration{16, schema_16, reverse_16}};
 
 static_assert(std::ranges::all_of(all_migrations,
                                   [](const Migration& each) {

@@ -54,7 +54,7 @@ class ItemAccess {
     const auto waits_for_event = [](const engine::StepWait& wait) { return !wait.key.empty(); };
     const bool has_events = !change.taken.empty() || !change.returned.empty() ||
                             std::ranges::any_of(change.waits, waits_for_event);
-    Access access = has_events || change.permits ? Access::permits : Access::jobs;
+    Access access = has_events || change.permits || change.state ? Access::permits : Access::jobs;
     for (const NewJob& child : change.children) access = std::max(access, of(child));
     for (const SentMessage& message : change.messages) access = std::max(access, of(message));
     return access;
@@ -62,7 +62,8 @@ class ItemAccess {
 
   Access of(const SentMessage& message) {
     for (const engine::Delivery& to : message.deliveries) {
-      if (!to.to_function || to.once || (to.job && of(*to.job) == Access::store)) {
+      const bool is_for_instance = to.to_function || (to.to_method && to.job && !to.child);
+      if (!is_for_instance || to.once || (to.job && of(*to.job) == Access::store)) {
         return Access::store;
       }
     }
@@ -72,6 +73,7 @@ class ItemAccess {
   Access of(const Posting& posting) {
     if (const auto* message = std::get_if<SentMessage>(&posting)) return of(*message);
     const bool is_shareable = std::holds_alternative<SentEvent>(posting) ||
+                              std::holds_alternative<engine::StateWrite>(posting) ||
                               std::holds_alternative<engine::AdmissionsDue>(posting);
     return is_shareable ? Access::permits : Access::store;
   }

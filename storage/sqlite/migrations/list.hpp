@@ -20,6 +20,7 @@
 #include "storage/sqlite/migrations/schema_26.hpp"
 #include "storage/sqlite/migrations/schema_27.hpp"
 #include "storage/sqlite/migrations/schema_28.hpp"
+#include "storage/sqlite/migrations/schema_29.hpp"
 #include "storage/sqlite/migrations/schemas_1_to_12.hpp"
 #include "storage/sqlite/schema.hpp"
 
@@ -52,7 +53,8 @@ inline constexpr std::array all_migrations{Migration{1, version_1},
                                            Migration{25, version_25},
                                            Migration{26, version_26},
                                            Migration{27, version_27, reverse_27},
-                                           Migration{28, version_28, reverse_28}};
+                                           Migration{28, version_28, reverse_28},
+                                           Migration{29, version_29, reverse_29}};
 
 static_assert(std::ranges::all_of(all_migrations,
                                   [](const Migration& each) {
