@@ -4,7 +4,7 @@
 // handler. A [Worker] inside your application runs the handlers. A [Client] submits jobs, waits for
 // them and controls them. [Outbox] and [Transact] start a job together with a database transaction.
 // A [Workflow] is a function that runs steps, sleeps and waits for events through a [Flow], and
-// survives restarts.
+// survives restarts. A [Class] has instances with a stored state, such as a wallet for each customer.
 //
 // # Values
 //

@@ -40,6 +40,7 @@ type flowIdentity struct{ job, outermostJob, firstJob, tenant, idempotencyKey st
 
 func newFlow(identity flowIdentity, code functionCode) *Flow {
 	f := &Flow{identity: identity, secretMarker: "stepd-secret-" + cryptorand.Text()}
+	f.run.answers.mayCommit = identity.job == identity.outermostJob
 	f.run.start(f, code)
 	return f
 }

@@ -15,6 +15,8 @@ import (
 	"stepd.invalid/stepd/internal/values"
 )
 
+const checkedStatesMax = 1000
+
 // Replay checks that the worker's code fits a function's history, as `stepctl job operations ID`
 // prints it. It runs no step and needs no daemon, and the worker need not have started. If a deploy
 // of this code would park the job, the error is [ErrWorkflowChanged] and names the operation.
@@ -40,8 +42,10 @@ func (w *Worker) Replay(exported []byte) error {
 	if function == nil {
 		return fmt.Errorf("stepd: the worker has no workflow function %s", export.StepType)
 	}
-	code, unreadable := function.bind(export.Args)
-	if unreadable != nil {
+	code, unreadable := function.bind(export.Args, export.Workflow.turn)
+	if unreadable != nil && unreadable.Code == codeChanged {
+		return fmt.Errorf("stepd: job %s: %w", export.Job, &turnFault{code: codeChanged, message: unreadable.Message})
+	} else if unreadable != nil {
 		return fmt.Errorf("stepd: job %s: %s", export.Job, unreadable.Message)
 	}
 	outermost := cmp.Or(export.OutermostJob, export.Job)
@@ -65,7 +69,8 @@ func (w *Worker) Replay(exported []byte) error {
 
 // ReplayRunning calls [Worker.Replay] for each running job of the worker's functions in the client's
 // tenant, apart from jobs that are pinned to their build. Call it before a deploy; it changes no job.
-// It returns the number of functions that it has replayed, and joins their errors.
+// It also reads up to 1,000 stored states of each class, and reports those that would park a request.
+// It returns the number of functions that it has replayed, and joins the errors.
 func (w *Worker) ReplayRunning(ctx context.Context, client *Client) (replayed int, _ error) {
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(w.functions())) {
@@ -86,7 +91,38 @@ func (w *Worker) ReplayRunning(ctx context.Context, client *Client) (replayed in
 			}
 		}
 	}
-	return replayed, errors.Join(faults...)
+	return replayed, errors.Join(append(faults, w.checkStates(ctx, client))...)
+}
+
+func (w *Worker) checkStates(ctx context.Context, client *Client) error {
+	classes := map[string]storedClass{}
+	for _, function := range w.functions() {
+		if function.class != nil {
+			classes[function.class.Name()] = function.class
+		}
+	}
+	var faults []error
+	for _, name := range slices.Sorted(maps.Keys(classes)) {
+		query := url.Values{"name": {name}, "with_state": {"true"}}
+		for count := 0; count < checkedStatesMax; {
+			var page struct {
+				Sagas []api.Saga
+				Next  string
+			}
+			query.Set("limit", fmt.Sprint(min(checkedStatesMax-count, 100)))
+			if err := client.call(ctx, get("/v1/sagas?"+encodeQuery(query)), &page); err != nil {
+				return errors.Join(append(faults, err)...)
+			}
+			for _, instance := range page.Sagas {
+				faults = append(faults, classes[name].checkState(instance.Correlation, instance.Saved))
+			}
+			if query.Set("after", page.Next); page.Next == "" {
+				break
+			}
+			count += len(page.Sagas)
+		}
+	}
+	return errors.Join(faults...)
 }
 
 // runningHistories leaves out a job that has just been removed, and a function without operations.

@@ -131,7 +131,7 @@ func ExampleFlow_First() {
 	// Output: expired <nil>
 }
 
-// An instance is a function with a name, here one for each customer. It can run for ever.
+// A function can be an instance too, and loop for ever. For plain requests, prefer a Class.
 func ExampleFlow_ContinueAsNew() {
 	type Wallet struct {
 		Cents int `json:"cents,omitzero"` // The first job gets no arguments.
@@ -154,7 +154,6 @@ func ExampleFlow_ContinueAsNew() {
 				state.Cents += cents
 				flow.Reply(event, state.Cents)
 			}
-			flow.Commit()
 		}
 		return stepd.None{}, flow.ContinueAsNew(state)
 	})

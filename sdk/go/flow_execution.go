@@ -33,6 +33,8 @@ type turnEnd struct {
 type execution struct {
 	schedule
 	notes      turnNotes
+	answers    answers
+	request    *requestEnd // Only a method has it.
 	coroutine  *coroutine
 	turn       turn // Its results are removed as the function takes them.
 	source     turnSource
@@ -100,7 +102,7 @@ func (e *execution) take(next turn, source turnSource) turnEnd {
 			e.coroutine.unwind()
 			return turnEnd{err: errNoHistory}
 		}
-		e.replay = newReplay(*past, next.Cancel)
+		e.replay = newReplay(*past, next.Cancel, source.history)
 	} else {
 		e.leaveHistory()
 	}
@@ -117,6 +119,7 @@ func (e *execution) take(next turn, source turnSource) turnEnd {
 	case isSuspended:
 		answer := e.notes.takeAnswer(e.turn, true)
 		e.notes.addMemo(answer, e.turn.Memo)
+		e.addReplies(answer)
 		e.addPortion(answer)
 		return turnEnd{answer: answer, isSuspended: true}
 	case e.replay != nil:
@@ -124,6 +127,9 @@ func (e *execution) take(next turn, source turnSource) turnEnd {
 	case e.end.err == nil || isPermanent(e.end.err):
 		e.end.answer = e.notes.takeAnswer(e.turn, e.end.err == nil)
 		e.addOpen(e.end.answer)
+		if e.request != nil && e.end.err == nil {
+			e.end.answer.State, e.end.answer.Sends = e.request.state, e.request.sends
+		}
 	}
 	return e.end
 }
@@ -139,7 +145,7 @@ func (e *execution) faultOfReplay() error {
 	case errors.Is(err, ErrWorkflowChanged) || err == errNoHistory:
 		return err
 	}
-	return cmp.Or(e.replay.judgeArguments(e.source.history, e.turn.Accepted), e.end.err)
+	return cmp.Or(e.replay.judgeArguments(e.turn.Accepted), e.end.err)
 }
 
 // leaveHistory is called when the function has done all that earlier turns have recorded.
@@ -192,6 +198,10 @@ func (e *execution) takeResult() *operation {
 		e.checkReplay()
 	}
 	for e.replay == nil && len(e.turn.Results) == 0 && !e.isCancelDue() {
+		if e.narrow != nil {
+			e.widenWaits()
+			e.require(e.startQueued(false))
+		}
 		e.coroutine.pause()
 	}
 	if e.isCancelDue() {
@@ -211,6 +221,9 @@ func (e *execution) takeResult() *operation {
 
 // checkReplay is called whenever a replay blocks, and ends it after the history's last result.
 func (e *execution) checkReplay() {
+	if recorded := e.turn.Memo.Replies; recorded != nil && recorded.Results == e.results {
+		e.replay.hasOtherReplies = recorded.Digest != e.answers.digest()
+	}
 	if recorded := len(e.replay.Operations); e.isCancelDue() && recorded > e.turn.Cancel.Operations {
 		// The draws are checked later, because their count may include those of the clean-up.
 		e.require(e.replay.finish())
@@ -220,7 +233,9 @@ func (e *execution) checkReplay() {
 	e.require(e.notes.checkDraws(e.turn.Memo, e.results))
 	if e.results == len(e.replay.Results) {
 		e.require(e.replay.finish())
-		e.require(e.replay.judgeArguments(e.source.history, e.turn.Accepted))
+		e.require(e.replay.judgeArguments(e.turn.Accepted))
+		e.require(e.judgeReplies())
+		e.require(e.findNarrowWaits())
 		e.leaveHistory()
 	}
 }
@@ -248,11 +263,12 @@ func (e *execution) watch(ops []*operation, states ...operationState) *operation
 			last = op
 		}
 	}
+	e.commitAnswered(ops)
 	for _, op := range ops {
 		if op.isDiscarded {
 			e.require(bug("%s was cancelled, or has lost in flow.First; start it again", op.name))
 		}
-		if op.order > 0 {
+		if e.setAside(op); op.order > 0 {
 			note(op)
 		} else {
 			pending[op], hasStopped = true, hasStopped || op.state == operationStopped
@@ -265,7 +281,11 @@ func (e *execution) watch(ops []*operation, states ...operationState) *operation
 		e.discardLostWaits(ops)
 	}
 	for first == nil && len(pending) > 0 {
-		if op := e.takeResult(); pending[op] && op.order > 0 {
+		op := e.takeResult()
+		if pending[op] {
+			e.setAside(op)
+		}
+		if pending[op] && op.order > 0 {
 			delete(pending, op)
 			note(op)
 		}

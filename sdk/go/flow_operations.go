@@ -1,7 +1,9 @@
 package stepd
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"stepd.invalid/stepd/internal/values"
@@ -30,11 +32,17 @@ type Future[R any] struct {
 func startOperation[R any](flow *Flow, w wanted, read func(*operation) (R, error)) *Future[R] {
 	op := &operation{kind: kindOf(w.target()), number: -1}
 	if op.kind == kindEventWait {
-		op.wait = new(w)
+		op.wait = &eventWait{wanted: w}
 	}
 	if flow.run.admits() {
 		op.request, op.tree = flow.named(w, &flow.operations)
 		op.name = op.request.Name
+		if wait := op.wait; wait != nil {
+			wait.request, wait.tree, wait.hasID = op.request, op.tree, !strings.Contains(op.name, "#")
+			if counts := flow.operations.counts; !wait.hasID {
+				wait.singles, wait.lists = counts[eventType], counts[eventsType]
+			}
+		}
 		flow.run.enqueue(op)
 	}
 	return &Future[R]{flow, op, read}
@@ -43,7 +51,7 @@ func startOperation[R any](flow *Flow, w wanted, read func(*operation) (R, error
 // startTyped starts an operation whose output must fit the schema, if there is one, and the type.
 func startTyped[R any](flow *Flow, w wanted, schema *values.Schema) *Future[R] {
 	future := startOperation[R](flow, w, nil)
-	read := outputReader[R](future.op, flow, w.step.Type, schema)
+	read := outputReader[R](future.op, flow, cmp.Or(w.method, w.step.Type), schema)
 	future.read = func(op *operation) (R, error) { return read(op.result.Output, "output"), nil }
 	return future
 }
@@ -117,7 +125,7 @@ func (f *Future[R]) Name() string { return f.op.name }
 // operation returns what to wait for. A wait that has given way to another begins again, without its id.
 func (f *Future[R]) operation() *operation {
 	if f.op.isDisplaced {
-		w := *f.op.wait
+		w := f.op.wait.wanted
 		w.options = append(slices.Clip(w.options), OperationID(""))
 		f.op = startOperation(f.flow, w, f.read).op
 	}

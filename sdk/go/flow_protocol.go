@@ -6,18 +6,21 @@ import "encoding/json"
 
 // A turn is what stepd gives a workflow function in one call.
 type turn struct {
-	StartedAtMs    int64        `json:"started_at_ms"`
-	Operations     int          `json:"operations"`
-	Patches        []string     `json:"patches"`
-	Cache          string       `json:"cache"`
-	More           bool         `json:"more"`
-	Memo           turnMemo     `json:"memo"`
-	Instance       string       `json:"instance"`
-	ShouldContinue bool         `json:"should_continue"`
-	Results        []turnResult `json:"results"`
-	Origins        []turnOrigin `json:"origins"`
-	Accepted       []string     `json:"accepted"`
-	Cancel         *turnCancel  `json:"cancel"`
+	StartedAtMs    int64           `json:"started_at_ms"`
+	Operations     int             `json:"operations"`
+	Patches        []string        `json:"patches"`
+	Cache          string          `json:"cache"`
+	More           bool            `json:"more"`
+	Memo           turnMemo        `json:"memo"`
+	Instance       string          `json:"instance"`
+	ShouldContinue bool            `json:"should_continue"`
+	Results        []turnResult    `json:"results"`
+	Origins        []turnOrigin    `json:"origins"`
+	Accepted       []string        `json:"accepted"`
+	Cancel         *turnCancel     `json:"cancel"`
+	State          json.RawMessage `json:"state"` // Only a request has it, also if it is null.
+
+	setsAside bool // A retry has let this turn set events aside.
 }
 
 // A turnCancel says where in its history the function was cancelled.
@@ -34,6 +37,8 @@ type turnMemo struct {
 	Draws    *drawCount          `json:"draws,omitempty"`
 	LongFrom *int                `json:"should_continue,omitempty"` // This is a count of results.
 	Fields   map[string][]string `json:"fields,omitempty"`
+	Replies  *replyDigest        `json:"replies,omitempty"`
+	SetAside map[string][]int    `json:"set_aside,omitempty"` // It has the places of events, by operation.
 }
 
 // A drawCount says that the function made its last random draw when it had had so many results.
@@ -95,6 +100,17 @@ type operationRequest struct {
 	InRace     bool              `json:"in_race,omitempty"`
 	Compensate *operationRequest `json:"compensate,omitempty"`
 	Map        map[string]any    `json:"map,omitempty"`
+	Replaces   *int              `json:"replaces,omitempty"`
+}
+
+// An outgoingRequest is a method's send, or the arguments of a call.
+type outgoingRequest struct {
+	Function string `json:"function"`
+	Instance string `json:"instance"`
+	Key      string `json:"key"`
+	Data     any    `json:"data,omitzero"`
+	ID       string `json:"id,omitzero"`
+	Delay    string `json:"delay,omitzero"`
 }
 
 // A turnAnswer is what a turn asks of stepd. For a list with omitzero, empty differs from absent.
@@ -124,6 +140,8 @@ type turnAnswer struct {
 	ErrorReplies   map[string]errorReply      `json:"error_replies,omitempty"`
 	Commit         *int                       `json:"commit,omitempty"`
 	Continue       bool                       `json:"continue,omitempty"`
+	State          json.RawMessage            `json:"state,omitempty"`
+	Sends          []json.RawMessage          `json:"sends,omitempty"`
 }
 
 // The checksums cover the deferred steps and the operations with an id, before and after a turn's

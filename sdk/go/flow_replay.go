@@ -11,22 +11,23 @@ import (
 // A replay compares the operations that a function starts with those of its history (rule H3).
 type replay struct {
 	history
-	missing    map[string]int // These are the numbers of the operations that are still to start.
-	matched    []*operation
-	mismatches []mismatch
+	missing         map[string]int // These are the numbers of the operations that are still to start.
+	matched         []*operation
+	mismatches      []mismatch
+	read            func(argumentsOf []int) *history // It returns the records of at least the first of them.
+	keys            map[int][]string                 // These are the keys of the recorded waits that have been read.
+	hasOtherReplies bool
 }
 
 // A mismatch is an operation whose arguments have another digest than the recorded ones.
 type mismatch struct {
-	*operation
-	request  *operationRequest
-	tree     any
+	operation
 	recorded string
 }
 
 // newReplay expects the operations up to the cancel, if there is one.
-func newReplay(past history, cancel *turnCancel) *replay {
-	r := &replay{history: past, missing: make(map[string]int, len(past.Operations))}
+func newReplay(past history, cancel *turnCancel, read func([]int) *history) *replay {
+	r := &replay{history: past, missing: make(map[string]int, len(past.Operations)), read: read, keys: map[int][]string{}}
 	if cancel != nil {
 		r.expect(0, min(cancel.Operations, len(past.Operations)))
 	} else {
@@ -44,19 +45,27 @@ func (r *replay) expect(from, until int) {
 }
 
 // match gives the operation its recorded number.
-func (r *replay) match(op *operation) error {
+func (s *schedule) match(op *operation) (err error) {
+	r := s.replay
 	number, isRecorded := r.missing[op.name]
 	if !isRecorded {
 		return changed("starts %s, where the history has %s", op.name, r.next())
 	}
-	if digest := r.Operations[number].Digest; digest != op.request.Digest {
-		if !strings.Contains(op.name, "#") {
-			return changed("starts %s with another step type or workflow than the history", op.name)
+	hasID, isWidened := !strings.Contains(op.name, "#"), false
+	if op.wait != nil {
+		hasID, number = op.wait.hasID, s.skipWidened(op, number)
+		if isWidened, err = r.matchWait(op, number); err != nil {
+			return err
 		}
-		r.mismatches = append(r.mismatches, mismatch{op, op.request, op.tree, digest})
+	}
+	op.number = number
+	if digest := r.Operations[number].Digest; digest != op.request.Digest && !hasID {
+		r.mismatches = append(r.mismatches, mismatch{*op, digest})
+	} else if digest != op.request.Digest && !isWidened {
+		return changed("starts %s with another step type or workflow than the history", op.name)
 	}
 	delete(r.missing, op.name)
-	op.number, op.request, op.tree = number, nil, nil
+	op.request, op.tree = nil, nil
 	r.matched = append(r.matched, op)
 	return nil
 }
@@ -115,8 +124,8 @@ func (r *replay) awaited() string {
 }
 
 // judgeArguments returns an error unless all changed arguments are harmless, or an operator has
-// accepted them. The function read returns the records of at least the first of the operations.
-func (r *replay) judgeArguments(read func([]int) *history, accepted []string) error {
+// accepted them.
+func (r *replay) judgeArguments(accepted []string) error {
 	numbers, recordedDigests := make([]int, len(r.mismatches)), map[string]bool{}
 	for index, each := range r.mismatches {
 		numbers[index], recordedDigests[each.recorded] = each.number, true
@@ -128,7 +137,7 @@ func (r *replay) judgeArguments(read func([]int) *history, accepted []string) er
 	for index, each := range r.mismatches {
 		if _, isRead := records[each.number]; !isRead {
 			clear(records)
-			for _, record := range cmp.Or(read(numbers[index:]), &history{}).Arguments {
+			for _, record := range cmp.Or(r.read(numbers[index:]), &history{}).Arguments {
 				records[record.Operation] = record.Args
 			}
 		}
@@ -138,7 +147,7 @@ func (r *replay) judgeArguments(read func([]int) *history, accepted []string) er
 		}
 		record := each.request.digested(treeOf(text))
 		// Two waits that have swapped their times are other operations.
-		if each.fits(record) || (each.isRetimed(record) && !recordedDigests[each.request.Digest]) {
+		if each.fits(record) || (each.isRetimed(record, keysIn(text)) && !recordedDigests[each.request.Digest]) {
 			continue
 		}
 		if name == "" {
@@ -165,9 +174,9 @@ func (m mismatch) fits(record any) bool {
 	return record != nil && (digest == m.recorded || digest == digestOf(subject, record))
 }
 
-// isRetimed reports whether a wait differs only in its time, or in a higher limit. Code without a
-// timeout would take the recorded one for its event.
-func (m mismatch) isRetimed(record any) bool {
+// isRetimed reports whether a wait differs only in its time, a higher limit or further keys. Code
+// without a timeout would take the recorded one for its event.
+func (m mismatch) isRetimed(record any, keys []string) bool {
 	was, isRecorded := record.(map[string]any)
 	now, _ := m.tree.(map[string]any)
 	if m.kind != kindEventWait || !isRecorded {
@@ -178,10 +187,7 @@ func (m mismatch) isRetimed(record any) bool {
 		limit, _ := text.Int64()
 		return limit
 	}
-	keysOf := func(args map[string]any) string {
-		return digestOf("", []any{args["key"], args["keys"], args["on_timeout"]})
-	}
-	return keysOf(was) == keysOf(now) && limitOf(was) <= limitOf(now) &&
+	return isSubset(keys, m.wait.keys) && limitOf(was) <= limitOf(now) &&
 		(was["timeout"] == nil || now["timeout"] != nil)
 }
 

@@ -17,6 +17,7 @@ const (
 	eventType      = "wait.event"
 	eventsType     = "stepd.events"
 	sendType       = "stepd.send"
+	callType       = "stepd.call"
 	submitType     = "stepd.submit"
 	publishType    = "message.publish"
 )
@@ -45,8 +46,8 @@ func Within(limit time.Duration) OperationOption { return operationSetting{"with
 // RunsOn has only the workers with this label run the operation and its compensation.
 func RunsOn(label string) OperationOption { return operationSetting{"runs_on", label} }
 
-// CompensateWith replaces the compensation of the operation's step type. Its own options are
-// [Timeout], [Heartbeat], [Retries] and [RunsOn].
+// CompensateWith replaces the compensation of the operation's step type, with [Step.With] or
+// [Method.With]. A step's own options are [Timeout], [Heartbeat], [Retries] and [RunsOn].
 func CompensateWith(step JobStep, options ...OperationOption) OperationOption {
 	return operationSetting{"compensate", wanted{step: step, options: options, allowed: callSettings}}
 }
@@ -58,6 +59,7 @@ var (
 	stepSettings     = append([]string{"within", "compensate"}, deferredSettings...)
 	workflowSettings = []string{"id", "within", "runs_on"}
 	builtInSettings  = []string{"id", "within"}
+	requestSettings  = []string{"id", "compensate"}
 
 	stepMapSettings     = append([]string{"parallel", "within"}, deferredSettings...)
 	workflowMapSettings = append([]string{"parallel"}, workflowSettings...)
@@ -76,7 +78,9 @@ type wanted struct {
 	step       JobStep
 	isWorkflow bool // The step's type names a stored workflow.
 	isMap      bool
+	method     string   // A call runs this method.
 	keys       []string // A wait takes the events with these keys.
+	expected   []expectation
 	options    []OperationOption
 	allowed    []string
 	consumed   []string // These settings have become arguments.
@@ -133,6 +137,9 @@ func (f *Flow) requestOf(w wanted) (*operationRequest, any) {
 	request := &operationRequest{Name: step.ID, Step: step.Type, Retry: step.Retry.fields(), RunsOn: step.RunsOn}
 	if w.isWorkflow {
 		request.Step, request.Workflow = "", step.Type
+	}
+	if step.Type == callType {
+		f.refuseInMethod("Method.Call or Method.With", "use Method.Send, or call from a workflow function")
 	}
 	if step.Timeout != 0 {
 		request.Timeout = durationText(step.Timeout)

@@ -52,9 +52,9 @@ type operation struct {
 	isDiscarded bool
 	isAwaited   bool
 	isRead      bool
-	wait        *wanted // A wait for events keeps its request, so that it can begin again.
-	isRaced     bool    // It is a wait that has been given to Flow.Next.
-	isDisplaced bool    // It was discarded only because another wait wanted its key.
+	wait        *eventWait
+	isRaced     bool // It is a wait that has been given to Flow.Next.
+	isDisplaced bool // It was discarded only because another wait wanted its key.
 }
 
 func (op *operation) isOver() bool {
@@ -77,6 +77,8 @@ type schedule struct {
 	withEvent []*operation // These waits hold events that the function may not have read.
 	failed    []*operation
 	raced     []*operation // These waits have been given to Flow.Next, and may be lost.
+	narrow    []*operation // These waits are recorded with fewer keys than the code has.
+	widened   int          // So many waits for several keys are recorded as a wait.event.
 	skipped   []string     // It has the last wait that has cut the clean-up short.
 }
 
@@ -99,10 +101,15 @@ func (s *schedule) startQueued(hasKeptBack bool) error {
 		if op.isDiscarded {
 			continue
 		}
+		if op.wait != nil {
+			if err := s.nameWait(op); err != nil {
+				return err
+			}
+		}
 		if s.replay == nil || (hasKeptBack && len(s.replay.missing) == 0) {
 			op.number, op.tree = s.sent+len(s.toStart), nil
 			s.toStart = append(s.toStart, op)
-		} else if err := s.replay.match(op); err != nil {
+		} else if err := s.match(op); err != nil {
 			return err
 		}
 		op.state = operationOpen
@@ -209,6 +216,12 @@ func (s *schedule) forgotten() []*operation {
 	return slices.DeleteFunc(ops, func(op *operation) bool {
 		return op.kind != kindWork || op.isAwaited || op.isDiscarded
 	})
+}
+
+// hasOpenWork reports whether a step or a sub-workflow is still to end.
+func (s *schedule) hasOpenWork() bool {
+	ops := slices.AppendSeq(slices.Clone(s.queue), maps.Values(s.open))
+	return slices.ContainsFunc(ops, func(op *operation) bool { return op.kind == kindWork && !op.isDiscarded })
 }
 
 // addPortion completes the answer of a function that is blocked.

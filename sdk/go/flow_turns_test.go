@@ -79,6 +79,7 @@ func (s *script) turn(want string, results ...turnResult) {
 func (s *script) record(answer *turnAnswer, results []turnResult) (words []string) {
 	for _, request := range answer.Start {
 		words = append(words, "+"+request.Name)
+		s.past.Arguments = append(s.past.Arguments, recordedArguments{len(s.started), request.Args})
 		s.started = append(s.started, request)
 		s.past.Operations = append(s.past.Operations, recordedOperation{Name: request.Name, Digest: request.Digest})
 	}

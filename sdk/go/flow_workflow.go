@@ -69,9 +69,10 @@ func (wf Workflow[A, R]) Start(flow *Flow, args A, options ...OperationOption) *
 //
 // Middleware does not surround functions. Handle panics like [Step.Handle].
 func (wf Workflow[A, R]) Handle(w *Worker, function func(*Flow, A) (R, error), options ...StepOption) {
-	w.register(wf.Name(), &functionHandler{wf.step.declaration, options, func(text []byte) (functionCode, *result) {
+	w.register(wf.Name(), &functionHandler{wf.step.declaration, options, nil, func(text []byte, _ turn) (functionCode, *result) {
 		args, unreadable := readArgs[A](wf.step.declaration, text)
 		return func(flow *Flow) (any, error) {
+			flow.run.answers.hasState = len(wf.step.args.Properties) > 0 || wf.step.args.Additional != false
 			output, err := function(flow, args)
 			if next, continues := errors.AsType[*continuation](err); continues {
 				own, fits := next.args.(A)
@@ -89,7 +90,8 @@ func (wf Workflow[A, R]) Handle(w *Worker, function func(*Flow, A) (R, error), o
 type functionHandler struct {
 	declaration
 	options []StepOption
-	bind    func(args []byte) (functionCode, *result)
+	class   storedClass // Only a method has one.
+	bind    func(args []byte, first turn) (functionCode, *result)
 }
 
 // programDigest stands for the functions' source code, so that a changed program forms a new pool.
@@ -106,6 +108,9 @@ var programDigest = sync.OnceValue(func() string {
 func (h *functionHandler) description() description {
 	d := h.describe(h.options)
 	d["workflow"], d["source"] = true, programDigest()
+	if h.class != nil {
+		d["method"] = true
+	}
 	d.addDefaults(WorkerConfig{})
 	return d
 }
@@ -128,7 +133,7 @@ func (h *functionHandler) serve(ctx context.Context, call *Call) *result {
 	cache := &call.worker.flows
 	flow := cache.take(call.IdempotencyKey, next)
 	if flow == nil {
-		code, unreadable := h.bind(call.Args)
+		code, unreadable := h.bind(call.Args, next)
 		if unreadable != nil {
 			return unreadable
 		}

@@ -24,6 +24,13 @@ func NoOutput[C, A any](function func(C, A) error) func(C, A) (None, error) {
 
 var stepTypeName = regexp.MustCompile(`^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$`)
 
+func requireStepType(name string) {
+	if !stepTypeName.MatchString(name) || strings.HasPrefix(name, "stepd.") {
+		panic(fmt.Sprintf(`stepd: %q is not a step type: write lowercase words with dots, as in `+
+			`"shop.charge", and do not begin with "stepd."`, name))
+	}
+}
+
 // A declaration is what a step and a workflow function have in common.
 type declaration struct {
 	name         string
@@ -33,10 +40,7 @@ type declaration struct {
 
 // declare panics on a mistake in the program, as regexp.MustCompile does.
 func declare[A, R any](name string, settings []JobOption) declaration {
-	if !stepTypeName.MatchString(name) || strings.HasPrefix(name, "stepd.") {
-		panic(fmt.Sprintf(`stepd: %q is not a step type: write lowercase words with dots, as in `+
-			`"shop.charge", and do not begin with "stepd."`, name))
-	}
+	requireStepType(name)
 	args, badArgs := values.SchemaOf(reflect.TypeFor[A](), true)
 	output, badOutput := values.SchemaOf(reflect.TypeFor[R](), false)
 	if err := errors.Join(badArgs, badOutput); err != nil {

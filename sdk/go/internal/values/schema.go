@@ -43,10 +43,11 @@ func SchemaOf(t reflect.Type, closed bool) (*Schema, error) {
 }
 
 type deriver struct {
-	closed bool
-	open   map[reflect.Type]*Schema // These types enclose the current one.
-	field  string                   // This is the path of the current field in the JSON.
-	fields []string
+	closed  bool
+	isState bool                     // No field is required, and none may be hidden.
+	open    map[reflect.Type]*Schema // These types enclose the current one.
+	field   string                   // This is the path of the current field in the JSON.
+	fields  []string
 }
 
 func implements[I any](t reflect.Type) bool {
@@ -124,6 +125,9 @@ func (d *deriver) object(s *Schema, t reflect.Type, path string) (err error) {
 		// As in encoding/json, the field of the lowest rank hides the others, and a tie hides all.
 		isRival := func(o field) bool { return o.name == f.name && o.rank <= f.rank }
 		if slices.ContainsFunc(fields[:at], isRival) || slices.ContainsFunc(fields[at+1:], isRival) {
+			if d.isState {
+				return fmt.Errorf("%s has two fields named %q, so JSON would lose one: rename it", path, f.name)
+			}
 			continue
 		}
 		d.field = s.path + "." + f.name
@@ -136,7 +140,7 @@ func (d *deriver) object(s *Schema, t reflect.Type, path string) (err error) {
 			own.Types[0] = "string"
 		}
 		s.Properties[f.name] = own
-		if !f.isOptional {
+		if !f.isOptional && !d.isState {
 			s.Required = append(s.Required, f.name)
 		}
 	}

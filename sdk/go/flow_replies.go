@@ -1,0 +1,86 @@
+package stepd
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+)
+
+// This file keeps what an instance has answered from being undone or rewritten.
+
+// The answers are the replies of one run of an instance's function, with those of its replay.
+type answers struct {
+	mayCommit bool              // The function is the instance's own.
+	hasState  bool              // It has parameters, or has called ShouldContinue.
+	keyOf     map[string]string // It has the key of each event that was read and not answered.
+	keys      map[string]bool   // These were answered with a value since the last automatic commit.
+	ids       map[string]bool
+	sum       uint64 // It adds the digests, because replies may come in the order of a map.
+}
+
+// A replyDigest covers the replies that the function had made when it had had so many results.
+type replyDigest struct {
+	Digest  string `json:"digest"`
+	Results int    `json:"results"`
+}
+
+func (a *answers) digest() string { return strconv.FormatUint(a.sum, 16) }
+
+// noteAnswer counts the first reply to an event. It is a value, or else the code of an error.
+func (e *execution) noteAnswer(event Event, value []byte, code string) {
+	a := &e.answers
+	if e.turn.Instance == "" || e.cancel != nil || a.ids[event.ID] {
+		return
+	}
+	setEntry(&a.ids, event.ID, true)
+	if key, isRead := a.keyOf[event.ID]; isRead && value != nil {
+		setEntry(&a.keys, key, true)
+	}
+	delete(a.keyOf, event.ID)
+	// A field that a deploy has added to the reply's type is no change while it is zero.
+	digest, _ := strconv.ParseUint(digestOf(event.ID, []any{code, withoutNewZeros(treeOf(value), nil)}), 16, 64)
+	a.sum += digest
+}
+
+// commitAnswered commits if an instance waits again for a key that it has answered, and has no open step.
+func (e *execution) commitAnswered(awaited []*operation) {
+	a := &e.answers
+	if len(a.keys) == 0 || !a.hasState || e.cancel != nil {
+		return
+	}
+	waitsAgain := slices.ContainsFunc(awaited, func(op *operation) bool {
+		return op.wait != nil && !op.isRead && slices.ContainsFunc(op.wait.keys, func(key string) bool { return a.keys[key] })
+	})
+	if waitsAgain && !e.hasOpenWork() {
+		e.notes.commit(e.results)
+		clear(a.keys)
+	}
+}
+
+// judgeReplies returns an error if the replay has given other replies than the history, unless an
+// operator has accepted that. The change is named after the recorded digest, so that it can also be
+// accepted if the replies differ in every replay.
+func (e *execution) judgeReplies() error {
+	recorded := e.turn.Memo.Replies
+	if !e.replay.hasOtherReplies || e.turn.Cancel != nil {
+		return nil
+	}
+	change := fmt.Sprint("replies ", recorded.Digest, "/", recorded.Results)
+	if slices.Contains(e.turn.Accepted, change) {
+		return nil
+	}
+	fault := changed("gives other replies to earlier events than their senders have got, so its state may differ too")
+	fault.details = map[string]any{"change": change}
+	return fault
+}
+
+// addReplies records the digest if it has changed.
+func (e *execution) addReplies(answer *turnAnswer) {
+	recorded := e.turn.Memo.Replies
+	if recorded == nil && len(e.answers.ids) == 0 {
+		return
+	}
+	if digest := e.answers.digest(); recorded == nil || recorded.Digest != digest || recorded.Results > e.results {
+		answer.Memo["replies"] = replyDigest{digest, e.results}
+	}
+}
