@@ -36,7 +36,8 @@ def _(daemon):
 def _(daemon):
     with Project(daemon) as project:
         project.shell(f"PYTHONPATH= MYPYPATH={TREE}/sdk/python/src mypy --strict "
-                      f"--follow-imports=silent --cache-dir=/dev/null {HERE}/python_flow_shop.py")
+                      f"--follow-imports=silent --cache-dir=/dev/null {HERE}/python_flow_shop.py "
+                      f"{HERE}/python_instance_shop.py")
 
 
 @case("H1 H2 H3 H4: a Python worker runs and replays functions and stepd rolls them back",

@@ -2,9 +2,12 @@
 
 from ._flow import Compensation, Flow, Operations, Winner, Workflow, current_flow, from_json
 from ._flow_errors import StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged
-from ._flow_events import Event, KeyedEvent
+from ._flow_events import Event, KeyedEvent, TypedEvent
 from ._flow_operation import Operation
+from ._flow_requests import Method
+from ._instance_class import request
 from ._references import cel, literal, ref, secret, text
+from ._requests import Sent
 from ._steps_call import Call, Cancelled, current_call
 from ._steps_outcomes import CallRefused
 from ._tables import table_statements
@@ -26,6 +29,7 @@ __all__ = [
     "Refused", "RequestRefused", "RowTaken", "Unreachable", "Unsure", "WaitTimeout", "WrongState",
     "Compensation", "Event", "Flow", "Operation", "Operations", "StepFailed", "StepInDoubt",
     "KeyedEvent", "StreamUpdate", "Winner", "Workflow", "WorkflowBug", "WorkflowChanged",
+    "Method", "Sent", "TypedEvent", "request",
     "current_call", "current_flow", "from_json", "table_statements",
     "Reference", "cel", "literal", "ref", "secret", "text",
 ]

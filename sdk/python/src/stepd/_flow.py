@@ -15,17 +15,19 @@ from typing import Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar, cast
 from uuid import UUID
 
 from ._flow_arguments import (
-    EVENT_WAITS, MULTI_WAIT, SEND, SUBMIT, Duration, canonical, digest_of, duration_text,
-    instant_text, retry_policy, target_of, with_secrets,
+    CALL, EVENT_WAITS, MULTI_WAIT, SEND, SUBMIT, Duration, canonical, digest_of, duration_text,
+    event_keys, instant_text, retry_policy, target_of, with_secrets,
 )
 from ._flow_cancel import Stopped
 from ._flow_events import (
-    Event, KeyedEvent, event_of, events_of, first_event_of, multi_wait_arguments,
+    Event, KeyedEvent, TypedEvent, TypedLoad, event_of, events_of, first_event_of,
+    multi_wait_arguments,
 )
 from ._flow_fit import sort_sets
 from ._flow_loop import FlowLoop
 from ._flow_operation import PERMANENT, EventWait, Operation
 from ._flow_replay import Replay
+from ._flow_requests import Method, Send, send_of
 from ._round_trip import RoundTrip, check_untyped
 from ._step import Step
 from ._step_job import as_sent, default_fields
@@ -221,32 +223,115 @@ class Operations:
     def event(self, key: list[str] | tuple[str, ...],
               timeout: Duration | None) -> Operation[KeyedEvent | None]: ...
 
-    def event(self, key: str | Sequence[str], timeout: Duration | None = None) -> Operation[Any]:
+    @overload
+    def event(self, key: str | Sequence[str], *, type: type[_R]) -> Operation[TypedEvent[_R]]: ...
+
+    @overload
+    def event(self, key: str | Sequence[str], timeout: Duration | None, *,
+              type: type[_R]) -> Operation[TypedEvent[_R] | None]: ...
+
+    @overload
+    def event(self, key: str | Sequence[str], *, type: object) -> Operation[TypedEvent[Any]]: ...
+
+    @overload
+    def event(self, key: str | Sequence[str], timeout: Duration | None, *,
+              type: object) -> Operation[TypedEvent[Any] | None]: ...
+
+    def event(self, key: str | Sequence[str], timeout: Duration | None = None, *,
+              type: object = None) -> Operation[Any]:
         """Waits for the oldest event with this key, or with any of these keys.
 
-        The result is None after `timeout`.
+        The result is None after `timeout`. The event's data is converted to `type`, which may be a
+        dict of types by key. An event that does not fit is a bug, until `job retry` sets it aside.
         """
         # A single key may be any value whose JSON is a string, such as a UUID or an Enum.
         if isinstance(key, (list, tuple)):
-            return self._multi_wait(first_event_of, key, 1, timeout=timeout)
-        return self._bundled("wait.event", event_of, key=key, on_timeout="go_on", timeout=(
-            None if timeout is None else self._duration("wait.event", timeout)))
+            return self._typed(self._multi_wait(first_event_of, key, 1, timeout=timeout), type)
+        return self._typed(self._bundled(
+            "wait.event", event_of, key=key, on_timeout="go_on",
+            timeout=None if timeout is None else self._duration("wait.event", timeout)), type)
+
+    @overload
+    def events(self, keys: str | Sequence[str], *, limit: int, linger: Duration | None = None,
+               timeout: Duration | None = None) -> Operation[list[KeyedEvent]]: ...
+
+    @overload
+    def events(self, keys: str | Sequence[str], *, limit: int, linger: Duration | None = None,
+               timeout: Duration | None = None,
+               type: type[_R]) -> Operation[list[TypedEvent[_R]]]: ...
+
+    @overload
+    def events(self, keys: str | Sequence[str], *, limit: int, linger: Duration | None = None,
+               timeout: Duration | None = None,
+               type: object) -> Operation[list[TypedEvent[Any]]]: ...
 
     def events(self, keys: str | Sequence[str], *, limit: int, linger: Duration | None = None,
-               timeout: Duration | None = None) -> Operation[list[KeyedEvent]]:
+               timeout: Duration | None = None, type: object = None) -> Operation[Any]:
         """Waits for 1 to `limit` events with these keys, and returns them oldest first.
 
         It collects further events until `linger` after the first one has arrived. The list is
-        empty if none has arrived within `timeout`.
+        empty if none has arrived within `timeout`. `type` is as for `event`.
         """
-        return self._multi_wait(events_of, keys, limit, linger=linger, timeout=timeout)
+        return self._typed(
+            self._multi_wait(events_of, keys, limit, linger=linger, timeout=timeout), type)
 
-    def send(self, function: "Workflow[Any, Any] | str", instance: str, key: str, data: Any = None,
-             *, id: str | None = None) -> Operation[str]:
-        """Like `client.send`. It cannot be compensated, and the result is the event's id."""
-        return self._bundled(SEND, lambda output: str(output["id"]),
-                             function=function._type if isinstance(function, Step) else function,
-                             instance=instance, key=key, data=data, id=id)
+    @overload
+    def send(self, method: Method[_P, Any], instance: str | None, /,
+             *values: _P.args, **args: _P.kwargs) -> Operation[str]: ...
+
+    @overload
+    def send(self, /, function: "Workflow[Any, Any] | str", instance: str | None, key: str,
+             data: Any = None, *, id: str | None = None,
+             delay: Duration | None = None) -> Operation[str]: ...
+
+    def send(self, /, *values: Any, **args: Any) -> Operation[str]:
+        """Sends like `client.send`: `flow.send(Wallet.top_up, "ada", cents=5)`, or by name.
+
+        In a function, it is an operation that cannot be compensated, whose result is the send's id.
+        In a method, it needs no await and may have a `delay`. It is then committed with the state,
+        and its result is its stated id, or empty.
+        """
+        if not self._replay.additions.new_state:
+            return self._bundled(SEND, lambda output: str(output["id"]),
+                                 **self._send_of("flow.send", values, args, "id").fields)
+        if self._id or self._options:
+            self._replay.refuse("in a method, flow.send is no operation: remove flow.options")
+        fields = self._send_of("flow.send", values, args, "id", "delay").fields
+        try:
+            if "delay" in fields:
+                fields["delay"] = duration_text(fields["delay"])
+            if self._replay.accepts("flow.send"):
+                self._replay.additions.send(fields)
+        except ValueError as error:
+            self._replay.refuse(f"flow.send: {error}")
+        sent: Operation[str] = Operation(self._replay, {"name": SEND, "step": SEND}, str)
+        sent._is_discarded = True  # stepd has nothing to stop if it loses a race.
+        sent.set_result(fields.get("id", ""))
+        return sent
+
+    @overload
+    def call(self, method: Method[_P, _R], instance: str, /,
+             *values: _P.args, **args: _P.kwargs) -> Operation[_R]: ...
+
+    @overload
+    def call(self, /, function: str, instance: str, key: str,
+             data: Any = None) -> Operation[Any]: ...
+
+    def call(self, /, *values: Any, **args: Any) -> Operation[Any]:
+        """Sends a request to an instance of a class: `flow.call(Wallet.buy, "ada", item="cup")`.
+
+        Awaiting it returns the reply, or raises StepFailed with the method's code. Its options are
+        `id` and `compensate`. A cancel waits for the reply. A method cannot call.
+        """
+        self._refuse_in_method("flow.call", "use flow.send, or call both instances from a function")
+        if extra := self._options.keys() - {"compensate"}:
+            self._replay.refuse(f"flow.call cannot have {min(extra)}: pass only id and compensate "
+                                "to flow.options")
+        send = self._send_of("flow.call", values, args)
+        if send.step:
+            self._replay.memo.expect(send.step._output_trip)
+        return self._replay.add(*self._request(CALL, (), send.fields), self._id,
+                                send.step or without_notes)
 
     def publish(self, type: str, body: Any = None, *, correlation: str | None = None,
                 to: str | None = None, id: str | None = None) -> Operation[str]:
@@ -265,12 +350,40 @@ class Operations:
     def compensation(self, step: Step[_P, Any], /,
                      *values: _P.args, **args: _P.kwargs) -> Compensation: ...
 
+    @overload
+    def compensation(self, step: Method[_P, Any], instance: str, /,
+                     *values: _P.args, **args: _P.kwargs) -> Compensation: ...
+
     def compensation(self, step: Any, /, *values: Any, **args: Any) -> Compensation:
-        """Describes a step for the option `compensate`, without running it."""
+        """Describes a step, or a request as for `call`, for the option `compensate`."""
         if self._id or self._options.keys() & {"compensate", "within"}:
             self._replay.refuse("a compensation has no id, within or compensation: pass only "
                                 "retry, timeout and heartbeat to flow.options")
+        if isinstance(step, Method):
+            self._refuse_in_method("a request as a compensation", "compensate with a step")
+            args = self._send_of("flow.compensation", (step, *values), args).fields
+            step, values = CALL, ()
         return Compensation(self._request(step, values, args)[0])
+
+    def _send_of(self, what: str, values: tuple[Any, ...], args: Json, *options: str) -> Send:
+        try:
+            return send_of(values, args, *options)
+        except Refused as error:
+            self._replay.refuse(f"{what}: {error}")
+
+    def _refuse_in_method(self, what: str, remedy: str) -> None:
+        if self._replay.additions.new_state:
+            self._replay.refuse(f"a method cannot use {what}: {remedy}")
+
+    def _typed(self, wait: Operation[Any], kind: object) -> Operation[Any]:
+        try:
+            if kind is not None:
+                wait._load = TypedLoad(wait._load, kind, event_keys(wait._request["args"]),
+                                       self._replay.memo)
+        except TypeError as error:
+            self._replay.refuse(f"the type of {wait.name} is unusable ({error}): pass a dataclass, "
+                                "a model or a JSON type")
+        return wait
 
     def _add(self, step: object, request: Json, text: bytes, given: Json) -> Operation[Any]:
         if not isinstance(step, Step):
@@ -316,6 +429,8 @@ class Operations:
             return step._type
         if isinstance(step, str) and step:
             return step
+        if isinstance(step, Method):
+            self._replay.refuse(f"{step._step._type} is a method: use flow.call or flow.send")
         self._replay.refuse(f"{getattr(step, '__name__', step)!r} is not a step: decorate it with "
                             "@worker.step, or pass a step type such as \"mail.send\"")
 
@@ -422,7 +537,7 @@ class Flow(Operations):
 
     @property
     def instance(self) -> str | None:
-        """The name of the instance for which `client.send` has started the job, if any."""
+        """The name of the instance for which a send has started the job, if any."""
         return self._replay.instance
 
     @property
@@ -457,17 +572,16 @@ class Flow(Operations):
         The reply is recorded with the turn. If that fails, only errors and the replies before
         `commit` are. The first reply to an event counts.
         """
-        field = "replies"
+        self._refuse_in_method("flow.reply", "return the reply, or raise Refused")
         if error is not None:
             if not isinstance(error, PERMANENT) or value is not None:
                 self._replay.refuse("flow.reply takes either a value, or an error with a code: "
                                     "pass a StepFailed, or Refused(code, message)")
-            field = "error_replies"
             value = {"code": error.code, "message": getattr(error, "message", str(error))}
         try:
-            if self._replay.accepts("flow.reply") and not self._replay.is_replaying:
-                self._replay.additions.reply(event.id if isinstance(event, Event) else event, value,
-                                             field)
+            if self._replay.accepts("flow.reply"):
+                self._replay.reply(event.id if isinstance(event, Event) else event, value,
+                                   is_error=error is not None)
         except ValueError as problem:
             self._replay.refuse(f"flow.reply: {problem}")
 
@@ -476,8 +590,19 @@ class Flow(Operations):
 
         It is recorded with the turn. Only the outermost function can commit.
         """
+        self._refuse_in_method("flow.commit", "remove it, because the return commits the request")
         if self._replay.accepts("flow.commit"):
             self._replay.commit()
+
+    def clear_state(self) -> None:
+        """In a method: deletes the stored state if the request succeeds, whatever the fields hold.
+
+        The next request begins with the defaults.
+        """
+        if self._replay.accepts("flow.clear_state"):
+            if not self._replay.additions.new_state:
+                self._replay.refuse("only a method has a state to clear: remove flow.clear_state")
+            self._replay.additions.new_state = lambda: None
 
     @property
     def should_continue(self) -> bool:
@@ -490,6 +615,7 @@ class Flow(Operations):
         The successor gets all unread events. Await it: the function then goes no further, and a
         `finally` block can start no operation. Like a return, it first awaits any forgotten steps.
         """
+        self._refuse_in_method("flow.continue_as_new", "return, because its state is stored")
         request = self._request(self._function, (), args)[0]
         if "secrets" in request:
             self._replay.refuse("flow.continue_as_new has a flow.secret: pass the secret's name")
@@ -741,11 +867,12 @@ class Workflow(Step[Any, Any], Generic[_P, _R]):
         super().__init__(name, function,
                          {"title": title, "workflow": True, "source": _source_digest(function)})
         signature = self._phases["execute"]
-        first = next(iter(inspect.signature(function).parameters.values()), None)
+        parameters = list(inspect.signature(function).parameters.values())
+        first = next(iter(parameters[self._leading - 1:]), None)
         if (first is None or first.kind > first.POSITIONAL_OR_KEYWORD
                 or signature.hints.get(first.name, Flow) is not Flow or signature.call_names):
-            raise TypeError(f"{name}: a workflow function takes a Flow as its first parameter, "
-                            "and no Call")
+            raise TypeError(f"{name}: a workflow function takes a Flow as its first parameter"
+                            f"{' after self' * (self._leading - 1)}, and no Call")
         self._defaults = {name: value for name, value in signature.defaults.items()
                           if value is not inspect.Parameter.empty}
 
@@ -789,6 +916,12 @@ class Workflow(Step[Any, Any], Generic[_P, _R]):
             flow._function = self
             own = {name: copy.deepcopy(value) for name, value in self._defaults.items()
                    if name not in args and _is_mutable(value)}
-            return self._function(flow, **args, **own)
+            return self._begin(flow, args | own)
 
         return Replay(call, main)
+
+    def _begin(self, flow: Flow, args: Json) -> Coroutine[Any, Any, Any]:
+        if flow._replay.replies and (self._forms or self._phases["execute"].rest):
+            flow._replay.replies.is_loop = True
+        coroutine: Coroutine[Any, Any, Any] = self._function(flow, **args)
+        return coroutine

@@ -3,9 +3,11 @@
 import hashlib
 import itertools
 import re
+from collections.abc import Callable
 from typing import Any
 
 from ._flow_arguments import canonical
+from ._flow_fit import sort_sets
 from ._transport import Json
 from ._values import literal
 
@@ -13,9 +15,10 @@ _NAME_BYTES_MAX = 200
 _VALUE_BYTES_MAX = 64 << 10
 _VALUES_BYTES_MAX = 256 << 10
 _REPLY_BYTES_MAX = 1 << 20
-_REPLIES_MAX = 1000
+_REPLIES_MAX = _SENDS_MAX = 1000
 _DEFERS_MAX = 100
 _DEFERS_BYTES_MAX = 1 << 20
+_REPLY_FIELDS = "replies", "error_replies"
 _CONTROL = re.compile(r"[\x00-\x1f\x7f\ud800-\udfff]")
 
 
@@ -31,8 +34,21 @@ def _data_and_size(value: Any, bytes_max: int) -> tuple[Any, int]:
     return data, size
 
 
+def reply_data(id: object, value: Any) -> Any:
+    """Returns the JSON of a reply, which is the same in each process. Raises ValueError."""
+    if not isinstance(id, str) or not id or _CONTROL.search(id):
+        raise ValueError(f"{ascii(id)[:60]} is not an event: pass what flow.event has returned, or "
+                         "its id")
+    sort_sets(value, data := _data_and_size(value, _REPLY_BYTES_MAX)[0])
+    return data
+
+
 class Additions:
     """Those of one run. The methods raise ValueError for a bug of the function."""
+
+    #: Only a method has these: its sends, and a function that returns the state to store.
+    sends: list[Json]
+    new_state: Callable[[], Json | None] | None = None
 
     def __init__(self) -> None:
         #: The fields for the next answer.
@@ -82,12 +98,20 @@ class Additions:
         self._committed_replies = 0
         return fields
 
-    def reply(self, id: object, value: Any, field: str = "replies") -> None:
-        if not isinstance(id, str) or not id or _CONTROL.search(id):
-            raise ValueError(f"{ascii(id)[:60]} is not an event: pass what flow.event has "
-                             "returned, or its id")
-        data = _data_and_size(value, _REPLY_BYTES_MAX)[0]
-        earlier = [self.pending.get(name, ()) for name in ("replies", "error_replies")]
+    def send(self, fields: Json) -> None:
+        if len(self.sends) == _SENDS_MAX:
+            raise ValueError(f"one request has over {_SENDS_MAX} sends: send the rest in a further "
+                             "request")
+        self.sends.append(literal(fields))
+
+    def refuse(self, ids: list[str], code: str, message: str) -> None:
+        """Gives these events an error reply, as far as the turn has room."""
+        room = _REPLIES_MAX - sum(len(self.pending.get(name, ())) for name in _REPLY_FIELDS)
+        for id in ids[:room]:
+            self.reply(id, {"code": code, "message": message}, "error_replies")
+
+    def reply(self, id: str, data: Any, field: str) -> None:
+        earlier = [self.pending.get(name, ()) for name in _REPLY_FIELDS]
         if any(id in each for each in earlier):
             return
         is_full = sum(map(len, earlier)) == _REPLIES_MAX

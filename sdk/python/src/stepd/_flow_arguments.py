@@ -18,6 +18,7 @@ Duration = datetime.timedelta | float | str
 
 SUBMIT = "stepd.submit"
 SEND = "stepd.send"
+CALL = "stepd.call"
 MULTI_WAIT = "stepd.events"
 EVENT_WAITS = "wait.event", MULTI_WAIT
 WAITS = "wait.sleep", "wait.until", *EVENT_WAITS

@@ -32,11 +32,18 @@ class StepInDoubt(OperationError):
 class WorkflowBug(Exception):
     """The function breaks a rule. Catching this has no effect; stepd retries the turn."""
 
+    _code = "workflow_bug"
+    _details: Mapping[str, Any] | None = None
+
+
+class MistypedEvent(WorkflowBug):
+    """An event misses the type of its wait. An operator's retry sets it aside (H14)."""
+
+    _code = "bad_result"
+
 
 class WorkflowChanged(WorkflowBug):
     """The function does not fit its history: it has changed, or it is not deterministic."""
-
-    _details: Mapping[str, Any] | None = None
 
     def __init__(self, difference: str,
                  remedy: str = "restore the code, or put the change behind flow.patched") -> None:

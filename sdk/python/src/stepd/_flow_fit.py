@@ -7,8 +7,8 @@ import os
 from collections.abc import Callable, Container, Iterable
 from typing import Any
 
-from ._flow_arguments import canonical, digest_of, target_of, with_secrets
-from ._flow_changes import Change, change_of
+from ._flow_arguments import MULTI_WAIT, canonical, digest_of, event_keys, target_of, with_secrets
+from ._flow_changes import Change, change_of, covers
 from ._steps_models import may_order_sets
 from ._transport import Json
 from ._value_notes import without_notes
@@ -93,6 +93,8 @@ class RecordedArguments:
         self._portions: dict[str, dict[int, Any]] = {}
         self._exported = {each["operation"]: each.get("args") for each in turn.get("arguments", ())}
         self.changes: list[Change] = []
+        #: These waits were recorded with fewer keys than the code has now (I20).
+        self.narrow: list[int] = []
 
     def compare(self, number: int, request: Json, given: Any, filled: Container[Any]) -> None:
         """Adds to `changes` unless the arguments fit.
@@ -101,6 +103,8 @@ class RecordedArguments:
         """
         target = target_of(request)
         record = without_notes(self._record(number, target))
+        if target == MULTI_WAIT and self._is_narrow(number, request["args"], record):
+            return
         args = _reshaped(given, without_notes(request["args"]), record, filled)
         secrets, digest = request.get("secrets", {}), self._operations[number]["digest"]
         if digest_of(target, canonical(args), secrets) == digest:
@@ -111,12 +115,29 @@ class RecordedArguments:
                 return
         self.changes.append(change_of(request, args, record, digest))
 
+    def compare_keys(self, number: int, args: Json) -> None:
+        """Takes a multi-wait with an id, whose digest says nothing about its keys."""
+        self._is_narrow(number, args, self._record(number, MULTI_WAIT))
+
+    def single_key(self, number: int, args: Json) -> str | None:
+        """Returns the key of a recorded `wait.event`, if a multi-wait with `args` covers that."""
+        record = self._record(number, "wait.event")
+        if not covers(args, record) or "key" not in record:
+            return None
+        self._is_narrow(number, args, record)
+        return str(record["key"])
+
+    def _is_narrow(self, number: int, args: Json, record: Any) -> bool:
+        if is_narrow := covers(args, record) and set(event_keys(record)) < set(args["keys"]):
+            self.narrow.append(number)
+        return is_narrow
+
     def _record(self, number: int, target: str) -> Any:
         if not self._ask:
             return self._exported.get(number)
         if number not in self._portions.get(target, ()):
             alike = [each for each in range(number, len(self._operations))
-                     if self._operations[each]["name"].startswith(f"{target}#")]
+                     if each == number or self._operations[each]["name"].startswith(f"{target}#")]
             self._portions[target] = {each["operation"]: each.get("args")
                                       for each in self._ask(alike[:_ASKED_MAX])}
         return self._portions[target].pop(number, None)

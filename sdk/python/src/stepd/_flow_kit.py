@@ -4,16 +4,18 @@ import json
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from pathlib import Path
-from typing import Any, Generic, ParamSpec, TypeVar
+from typing import Any, Generic, ParamSpec, TypeVar, cast, overload
 
 from ._flow import Workflow
 from ._flow_arguments import SUBMIT, WAITS, Duration, seconds_of
 from ._flow_errors import OperationError, StepFailed, StepInDoubt, WorkflowChanged
 from ._flow_kit_calls import Caller, Stub
+from ._flow_requests import Method, send_of
 from ._flow_simulation import CONTINUE_AFTER, START_MS, Simulation, WaitsForEver, take_turn
+from ._instance_state import state_form_of
 from ._job_files import TemporaryFiles
 from ._kit_limits import Limits
 from ._step import Step
@@ -25,6 +27,7 @@ from ._values import literal
 
 _P = ParamSpec("_P")
 _R = TypeVar("_R")
+_S = TypeVar("_S")
 
 
 @dataclass(frozen=True)
@@ -68,6 +71,13 @@ class WorkflowRun(Generic[_R]):
     stopped: bool = False
     #: `kit.cancel` has ended the run. Its `error` then has the code `cancelled`.
     cancelled: bool = False
+    _states: dict[tuple[str, str], Json] = field(default_factory=dict, repr=False)
+
+    def state(self, kind: type[_S], instance: str) -> _S:
+        """The state that an instance of this class has after the run, or else the defaults."""
+        form = state_form_of(kind)
+        state: _S = form.load(literal(self._states.get((form.name, instance))))[0]
+        return state
 
     @property
     def succeeded(self) -> bool:
@@ -92,6 +102,9 @@ class WorkflowKit:
     `instance` is the functions' `flow.instance`. The kit starts no successor.
     `flow.should_continue` is true after `continue_after` operations.
 
+    The kit keeps the states of classes from one `run` to the next. `flow.call` runs the real
+    method on them, while all else waits.
+
     Arguments and outputs beyond stepd's limits are bugs too.
     `limits` may have other values for `args_bytes_max` and `output_bytes_max`.
     """
@@ -111,21 +124,30 @@ class WorkflowKit:
         self._stop_ms: int | None = None
         self._cancel_at: str | int | None = None
         self._files = TemporaryFiles()
+        self._states: dict[tuple[str, str], Json] = {}
 
     @property
     def files(self) -> Path:
         """The steps' `call.files` in all runs: a temporary folder that is deleted with the kit."""
         return self._files.path
 
-    def stub(self, step: Step[Any, Any] | str, function: Callable[..., Any] | None = None, *,
+    def stub(self, step: Step[Any, Any] | Method[Any, Any] | str,
+             function: Callable[..., Any] | None = None, *,
              compensate: Callable[..., Any] | None = None, takes: Duration = 0) -> None:
         """Replaces a step or workflow, which then ends after the simulated time `takes`.
 
         Both functions get the arguments by name, and may raise what a step raises. Without
         `function` the output is None. The real step's compensation is reported, but not called.
+        The stub of a method answers `flow.call` at once.
         """
+        step = step._step if isinstance(step, Method) else step
         self._stubs[step if isinstance(step, str) else step._type] = Stub(
             function, compensate, round(seconds_of(takes) * 1000))
+
+    def set_state(self, instance: str, state: object, *, of: type | None = None) -> None:
+        """Stores an object as an instance's state, or JSON as that of an instance `of` a class."""
+        form = state_form_of(of or type(state))
+        self._states[form.name, instance] = literal(state) if of else form.dump(state)
 
     def event(self, key: str, data: Any = None, *, after: Duration = 0) -> None:
         """Sends an event in each run, this long after the start."""
@@ -144,26 +166,49 @@ class WorkflowKit:
             raise TypeError("kit.cancel takes either during or after: pass one of them")
         self._cancel_at = during if after is None else round(seconds_of(after) * 1000)
 
+    @overload
     def run(self, function: Workflow[_P, _R], /, *values: _P.args,
-            **args: _P.kwargs) -> WorkflowRun[_R]:
-        """Runs the function to its end, and rolls it back if it fails."""
-        data = function._checked_arguments(values, args)
-        return self._run(function, data, self._simulation())
+            **args: _P.kwargs) -> WorkflowRun[_R]: ...
 
+    @overload
+    def run(self, function: Method[_P, _R], instance: str, /, *values: _P.args,
+            **args: _P.kwargs) -> WorkflowRun[_R]: ...
+
+    def run(self, function: Any, /, *values: Any, **args: Any) -> WorkflowRun[Any]:
+        """Runs the function to its end, and rolls it back if it fails.
+
+        For a request, it takes the method and the instance: `kit.run(Wallet.buy, "ada", "cup")`.
+        """
+        function, data, instance = _job_of(function, values, args)
+        return self._run(function, data, self._simulation(instance))
+
+    @overload
     def fail_each(self, function: Workflow[_P, _R], /, *values: _P.args,
-                  **args: _P.kwargs) -> list[WorkflowRun[_R]]:
+                  **args: _P.kwargs) -> list[WorkflowRun[_R]]: ...
+
+    @overload
+    def fail_each(self, function: Method[_P, _R], instance: str, /, *values: _P.args,
+                  **args: _P.kwargs) -> list[WorkflowRun[_R]]: ...
+
+    def fail_each(self, function: Any, /, *values: Any, **args: Any) -> list[WorkflowRun[Any]]:
         """Runs the function, and then once for each operation, which fails with `injected`.
 
         It leaves out submits, and waits without which the function would never end.
+        Each run begins with the kit's states, and leaves them as they were.
         """
-        data, runs = function._checked_arguments(values, args), []
-        self._run(function, data, plain := self._simulation())
+        def simulation(failing: str | None, paths: Sequence[str]) -> Simulation:
+            return replace(self._simulation(instance), failing=failing, plain_paths=paths,
+                           states=self._states.copy())
+
+        function, data, instance = _job_of(function, values, args)
+        runs = []
+        self._run(function, data, plain := simulation(None, ()))
         paths = [body.path for body in plain.bodies]
         for body in plain.bodies:
-            if body.target == SUBMIT or re.search("(^|/)deferred ", body.path):
+            if body.target == SUBMIT or re.search("(^|/)deferred |/compensate/", body.path):
                 continue
             try:
-                runs.append(self._run(function, data, self._simulation(body.path, paths)))
+                runs.append(self._run(function, data, simulation(body.path, paths)))
             except WaitsForEver:
                 if body.target not in WAITS:
                     raise
@@ -194,14 +239,13 @@ class WorkflowKit:
         finally:
             replay.close()
 
-    def _simulation(self, failing: str | None = None,
-                    plain_paths: Sequence[str] = ()) -> Simulation:
+    def _simulation(self, instance: str | None = None) -> Simulation:
         # A counter would repeat in another process, and tests often seed `random`.
         key_prefix = self._key_prefix or f"test-{os.urandom(8).hex()}"
         caller = Caller(self._worker, self._stubs, self._secrets, key_prefix, self._limits,
                         self._files)
-        return Simulation(caller, self._events, failing, plain_paths, self._instance,
-                          self._continue_after, self._stop_ms, self._cancel_at)
+        return Simulation(caller, self._events, None, (), instance or self._instance,
+                          self._continue_after, self._stop_ms, self._cancel_at, self._states)
 
     def _run(self, function: Workflow[Any, Any], args: Json,
              simulation: Simulation) -> WorkflowRun[Any]:
@@ -220,4 +264,13 @@ class WorkflowKit:
             simulation.functions[0].values, simulation.caller.submitted, simulation.deferred,
             simulation.warnings, simulation.caller.chunks, simulation.replies,
             simulation.error_replies, simulation.continued, simulation.caller.sent,
-            result["state"] == "stopped", result["state"] == "cancelled")
+            result["state"] == "stopped", result["state"] == "cancelled", simulation.states.copy())
+
+
+def _job_of(function: Any, values: tuple[Any, ...],
+            args: Json) -> tuple[Workflow[Any, Any], Json, str | None]:
+    """Returns the function to run, the JSON of its arguments, and the instance of a request."""
+    if not isinstance(function, Method):
+        return function, function._checked_arguments(values, args), None
+    fields = send_of((function, *values), args, "id").fields
+    return cast(Workflow[Any, Any], function._step), dict(fields["data"]), fields["instance"]

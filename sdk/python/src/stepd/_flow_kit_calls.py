@@ -12,7 +12,7 @@ from typing import Any, NoReturn
 
 from . import errors
 from ._flow import Workflow
-from ._flow_arguments import SEND, SUBMIT, seconds_of, with_secrets
+from ._flow_arguments import CALL, SEND, SUBMIT, seconds_of, with_secrets
 from ._flow_errors import WorkflowBug
 from ._job_files import TemporaryFiles
 from ._kit_limits import Limits
@@ -126,6 +126,8 @@ class Caller:
     chunks: list[Any] = field(default_factory=list)
     #: The idempotency key of the step, and the name, of each job of `call.save`.
     saved_jobs: set[tuple[str, str]] = field(default_factory=set)
+    #: The simulation sets it. It runs the request of a `flow.call`, and returns the reply.
+    serve: Callable[[Json], Any] = field(init=False)
 
     def arguments(self, request: Json) -> Any:
         return with_secrets(request["args"], request.get("secrets", {}),
@@ -160,6 +162,8 @@ class Caller:
                     channel.commit_sends()
                 raise
             channel.commit_sends()
+        elif target == CALL:
+            result = self.serve(question)
         elif target == SUBMIT:
             result = {"id": f"job-{self._submit(args)}"}
         elif target == SEND:

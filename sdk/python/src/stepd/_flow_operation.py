@@ -78,6 +78,10 @@ class Operation(_Awaited[_T]):
 class EventWait(Watched, Operation[Any]):
     """A wait for events, or a stored workflow, which may contain such waits."""
 
+    _started_at_ms = 0
+    #: A multi-wait has it if it stands for a recorded `wait.event` with this key (I20).
+    _recorded_key: str | None = None
+
     def __init__(self, *arguments: Any) -> None:
         self._reading = Reading()
         Operation.__init__(self, *arguments)

@@ -8,21 +8,25 @@ import hashlib
 import pickle
 import zlib
 from collections import OrderedDict
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Collection, Coroutine, Iterable, Sequence
 from typing import Any, NoReturn, TypeVar, cast
 
-from ._flow_additions import Additions
-from ._flow_arguments import EVENT_WAITS, SUBMIT, WAITS, canonical, digest_of, target_of
+from ._flow_additions import Additions, reply_data
+from ._flow_arguments import (
+    EVENT_WAITS, MULTI_WAIT, SUBMIT, WAITS, canonical, digest_of, seconds_of, target_of,
+)
 from ._flow_awaiting import followers_of, is_forgotten, unseen_error
 from ._flow_cancel import Cancel
 from ._flow_changes import require_accepted
 from ._flow_defaults import Memo
-from ._flow_errors import BlockTimedOut, WorkflowBug, WorkflowChanged
+from ._flow_errors import BlockTimedOut, MistypedEvent, WorkflowBug, WorkflowChanged
+from ._flow_events import TypedLoad, events_in
 from ._flow_fit import HistoryUnavailable, RecordedArguments
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, FlowLoop, Task
 from ._flow_operation import (
     FAILURES, EventWait, Operation, answer_for_failure, error_of, never_awaited,
 )
+from ._flow_replies import Replies
 from ._flow_waits import Waits
 from ._flow_warnings import WarningLog
 from ._renamed_fields import RenamedField
@@ -45,7 +49,8 @@ class Replay(WarningLog):
 
     # CPython reads attributes more slowly once an object's dictionary has 30 of them.
     __slots__ = ("loop", "memo", "additions", "_open", "_queued", "_discarded", "_results",
-                 "instance", "_is_long", "cancel", "_forgotten", "_unseen_failures", "_end")
+                 "instance", "_is_long", "cancel", "_forgotten", "_unseen_failures", "_end",
+                 "replies", "stored_state", "_accepted")
     #: The history fits only if results arrive as in version 1.0.
     has_plain_results = False
     #: A worker sets it, to get the recorded arguments of the operations with these numbers.
@@ -54,11 +59,14 @@ class Replay(WarningLog):
     lineages: dict[str, int] | None = None
     #: The test kit clears it, because it takes an answer of any size.
     sends_portions = True
+    #: The test kit sets it for a sub-workflow, to which it gives no job of its own.
+    is_inner = False
     #: The size of what the function has sent and, in a worker, received. It stands for its memory.
     data_bytes = 0
     _has_converted = False
     _main: asyncio.Task[Any] | None = None
     _record: RecordedArguments | None = None
+    _narrow_waits: Sequence[int] = ()
 
     def __init__(self, call: Call,
                  function: Callable[["Replay"], Coroutine[Any, Any, Any]]) -> None:
@@ -73,6 +81,11 @@ class Replay(WarningLog):
         self.memo = Memo(turn.get("memo") or {})
         self.additions = Additions()
         self.instance: str | None = turn.get("instance") or None
+        #: It is an Ellipsis unless the function serves a request to an instance of a class.
+        self.stored_state = turn.get("state", ...)
+        self.replies: Replies | None = None
+        if self.instance and self.stored_state is ...:
+            self.replies = Replies(self.memo.fields.get("replies") if turn["operations"] else None)
         #: The tasks whose exceptions were not retrieved in the turn that raised them.
         self.failed_tasks: list[Task] = []
         self.now_ms: int = turn["started_at_ms"]
@@ -114,6 +127,7 @@ class Replay(WarningLog):
         """
         self.call = call
         self._is_long = "should_continue" in turn
+        self._accepted: Collection[str] = turn.get("accepted", ())
         if self._main is None:
             self._begin_as_recorded(turn)
         assert self._main
@@ -125,6 +139,8 @@ class Replay(WarningLog):
         for result in turn["results"]:
             if not self._has_ended():
                 self._run(self._hand_over, result)
+        if self.replies:  # A rerun gets the last of its kept results as new ones.
+            require_accepted([], self._accepted, self.replies.take_change(is_last=True))
         if self.loop.failed_tasks:
             self._report_failed_tasks()
         unread = self._waits_for_events.keep_unread()
@@ -161,14 +177,25 @@ class Replay(WarningLog):
         else:
             if self.loop.has_races:
                 self._pass_events_on()
+            if self.replies:
+                self._follow_replies(self.replies, self._main)
             if len(self.loop.tasks) > 1 and self._has_ended():
                 self._cancel_other_tasks(self._main)
+
+    def _follow_replies(self, replies: Replies, main: asyncio.Task[Any]) -> None:
+        """An instance's own loop commits its answered requests when it awaits the next (I18)."""
+        replies.compare(self._results)
+        if (replies.is_loop and replies.uncommitted and not main.done() and not self.is_inner
+                and self.call.job == self.call.outermost_job
+                and replies.is_between_requests(self._open.values())):
+            self.commit()
 
     def _pass_events_on(self) -> None:
         """Discards the lost waits whose events another wait needs, and renews the awaited ones."""
         for wait in self._waits_for_events.awaited_again():
             former, wait.name = wait.name, self.next_name(wait._target)
             wait._request = wait._request | {"name": wait.name}
+            wait._request.pop("replaces", None)
             self._counts[wait._target] = self._counts.get(wait._target, 0) + 1
             if self.lineages is not None:
                 self.lineages[wait.name] = self.lineages[former]
@@ -213,6 +240,12 @@ class Replay(WarningLog):
         self._end = self._last_answer(main)
         fields = self._end["workflow"]
         fields["unread"] = self._waits_for_events.keep_unread()
+        if "continue" in fields and self.replies and not self.is_replaying:
+            others = set(self.loop.running_tasks()).difference((main, self.loop.continuing_task))
+            self.additions.refuse(
+                self.replies.interrupted(others, self._end["output"]), "interrupted",
+                f"{self.call.step_type} has continued as new while a task was serving the request, "
+                "whose finished steps stand: send it again, or await the tasks before continuing")
         for each in list(self._open.values()):
             self.discard(each)
         first = next((number for number, _ in self._expected.values()), self._started)
@@ -296,12 +329,31 @@ class Replay(WarningLog):
                 self._new_discards.append(each)
             elif each._ending not in FAILURES:
                 fields["discard"].append(each._number)
+        if self._narrow_waits:
+            fields["discard"] += self._widen_waits()
+        if self.replies:
+            self.memo.put("replies", self.replies.record)
         if self._draws or self.memo.fields:
             self.memo.put("draws", {"count": self._draws, "results": self._results_at_draw}
                           if self._draws else None)
         if self.memo.changes:
             fields["memo"], self.memo.changes = self.memo.changes, {}
         return {"outcome": "suspended", "workflow": fields}
+
+    def _widen_waits(self) -> list[int]:
+        """Returns the open waits that lack keys. Each restarts once stepd has discarded it (I20).
+
+        A wait that started sooner could overtake an event which the old one has to return.
+        """
+        numbers = [each for each in self._narrow_waits if each in self._open
+                   and each not in self._discarded and not self._is_widened(each)]
+        for number in numbers:
+            self.memo.put(f"widened/{number}", True)
+        self._narrow_waits = ()
+        return numbers
+
+    def _is_widened(self, number: int) -> bool:
+        return bool(self.memo.fields and self.memo.fields.get(f"widened/{number}"))
 
     def _report_failed_tasks(self) -> None:
         tasks, self.loop.failed_tasks = self.loop.failed_tasks, []
@@ -319,7 +371,7 @@ class Replay(WarningLog):
             self._main, self._waits_for_events = None, Waits()
             self._open.clear()
             self._discarded.clear()
-            self.cancel = self._end = None
+            self.cancel = self._end = self.additions.new_state = None
             self._forgotten, self._unseen_failures = [], []
 
     def refuse(self, message: str) -> NoReturn:
@@ -364,12 +416,8 @@ class Replay(WarningLog):
         self.data_bytes += operation._bytes
         if self.lineages is not None:
             self.lineages[name] = getattr(asyncio.current_task(), "lineage", 0)
-        if self._record and not id and self._expected.get(name, (0, digest))[1] != digest:
-            try:
-                self._record.compare(self._expected[name][0], operation._request, given,
-                                     self.memo.defaults)
-            except HistoryUnavailable as error:
-                self.loop.fail(error)
+        if self._record:
+            target = self._compare(self._record, operation, given, has_count=not id)
         if id in self._ids:
             self.refuse(f"two operations have the id {id}: give each its own, or none")
         if id:
@@ -379,6 +427,36 @@ class Replay(WarningLog):
             self._counts[target] = self._counts.get(target, 0) + 1
         self._start_or_queue(operation)
         return operation
+
+    def _compare(self, record: RecordedArguments, operation: Operation[Any], given: Any, *,
+                 has_count: bool) -> str:
+        """Compares an operation with its record, and returns the type under which that counts."""
+        name, request = operation.name, operation._request
+        try:
+            if operation._target == MULTI_WAIT and self._adopt(
+                    record, cast(EventWait, operation),
+                    self.next_name("wait.event") if has_count else name):
+                return "wait.event"
+            number, digest = self._expected.get(name, (0, request["digest"]))
+            if "#" in name and digest != request["digest"]:
+                record.compare(number, request, given, self.memo.defaults)
+        except HistoryUnavailable as error:
+            self.loop.fail(error)
+        return operation._target
+
+    def _adopt(self, record: RecordedArguments, wait: EventWait, name: str) -> bool:
+        """Lets a multi-wait stand for the recorded wait of this name, if that has one of its keys.
+
+        Operations are recorded in order, so an earlier one is no wait that the code starts later.
+        """
+        number, digest = self._expected.get(name, (0, wait._request["digest"]))
+        if (digest == wait._request["digest"] or self._queued
+                or self._expected.get(wait.name, (number,))[0] < number):
+            return False
+        if (key := record.single_key(number, wait._request["args"])) is not None:
+            wait.name, wait._recorded_key = name, key
+            wait._request |= {"name": name, "digest": digest}
+        return key is not None
 
     def _start_or_queue(self, operation: Operation[Any]) -> None:
         if len(self._open) < _OPEN_MAX and not self._end:
@@ -444,10 +522,24 @@ class Replay(WarningLog):
         self._missed_patches.pop(name, None)
         return self._patches[name]
 
+    def reply(self, id: Any, value: Any, *, is_error: bool) -> None:
+        """Raises ValueError for a bug of the function."""
+        if self.is_replaying and not self.replies:
+            return
+        data = reply_data(id, value)
+        if self.replies and not self.cancel:
+            self.replies.add(id, data, self._results, is_error=is_error)
+        if not self.is_replaying:
+            self.additions.reply(id, data, "error_replies" if is_error else "replies")
+
     def commit(self) -> None:
         self.additions.commit(self._results)
+        if self.replies:
+            self.replies.uncommitted.clear()
 
     def should_continue(self) -> bool:
+        if self.replies:
+            self.replies.is_loop = True
         return self._holds("should_continue", from_now=self._is_long and not self.cancel)
 
     def _holds(self, name: str, *, from_now: bool) -> bool:
@@ -503,9 +595,14 @@ class Replay(WarningLog):
         except (WorkflowChanged, HistoryUnavailable):
             raise
         except Exception:  # The result of other arguments may have caused it.
-            require_accepted(record.changes, turn.get("accepted", ()))
+            require_accepted(record.changes, self._accepted)
             raise
-        require_accepted(record.changes, turn.get("accepted", ()))
+        require_accepted(record.changes, self._accepted,
+                         self.replies.take_change(is_last=False) if self.replies else None)
+        for number, each in self._open.items():
+            if each._target == MULTI_WAIT and "#" not in each.name and number < self.sent:
+                record.compare_keys(number, each._request["args"])
+        self._narrow_waits = list(dict.fromkeys(record.narrow))
         self.is_replaying = self.memo.is_replaying = False
         self._record = None
 
@@ -556,6 +653,8 @@ class Replay(WarningLog):
         if self._expected:
             self._changed(f"has {self._waits()}", f"also {next(iter(self._expected))}")
         discards = {each._number for each in self._new_discards}
+        discards.update(number for number, each in enumerate(recorded)
+                        if each.get("discarded") and self._is_widened(number))
         self._new_discards = [each for each in self._new_discards
                               if (each._number or 0) >= len(recorded)]
         # An operation may have failed before stepd could discard it.
@@ -589,8 +688,9 @@ class Replay(WarningLog):
             self._new_starts.append(operation)
         self._open[operation._number] = operation
         if operation._target in EVENT_WAITS:
-            operation._started_after = self._results
-            self._waits_for_events.add(cast(EventWait, operation))
+            wait = cast(EventWait, operation)
+            wait._started_after, wait._started_at_ms = self._results, self.now_ms
+            self._waits_for_events.add(wait)
 
     def _recorded_number(self, operation: Operation[Any]) -> int:
         if operation.name not in self._expected:
@@ -608,6 +708,9 @@ class Replay(WarningLog):
         if state == "returned":  # A rerun has started this wait again.
             return
         operation = self._open.pop(number, None) or self._discarded.get(number)
+        if operation and operation._target in EVENT_WAITS and not operation._is_discarded:
+            if not (result := self._screened(cast(EventWait, operation), result)):
+                return
         if operation and state == "cancelled" and not (operation._is_discarded
                                                        or self.is_replaying):
             self.loop.fail(BlockTimedOut(
@@ -639,6 +742,71 @@ class Replay(WarningLog):
                 operation._followers = followers_of(operation)
                 self._unseen_failures.append(operation)
             operation.set_exception(error_of(operation, result))
+
+    def _screened(self, wait: EventWait, result: Json) -> Json:
+        """Returns the result as the function gets it. It is empty if the wait goes on."""
+        number, has_succeeded = result["operation"], result["state"] == "succeeded"
+        if self._is_widened(number) and result["state"] not in FAILURES:
+            if has_succeeded:  # stepd returns its events, and gives it a second result.
+                self._open[number] = wait
+            else:
+                self._wait_again(wait, {})
+            return {}
+        is_typed = isinstance(wait._load, TypedLoad)
+        if not has_succeeded or not (self.replies or is_typed or wait._recorded_key
+                                     or f"set_aside/{number}" in self.memo.fields):
+            return result
+        taken = events_in(result.get("output"),
+                          wait._recorded_key or wait._request["args"].get("key"))
+        events = self._fitting_events(wait, taken)
+        if taken and not events:
+            self._wait_again(wait, {"replaces": number})
+            return {}
+        if self.replies:
+            self.replies.take(events)
+        if wait._target != MULTI_WAIT:
+            return result
+        return result | {"output": {"timed_out": not events, "events": events}}
+
+    def _fitting_events(self, wait: EventWait, events: list[Json]) -> list[Json]:
+        """An event that misses its type is a bug, until a retry sets it aside (H14)."""
+        field = f"set_aside/{wait._number}"
+        aside = self.memo.fields.get(field) or []
+        events = [each for each in events if each["id"] not in aside]
+        if not isinstance(wait._load, TypedLoad) or not (misfits := wait._load.misfits(events)):
+            return events
+        id, problem = next(iter(misfits.items()))
+        fact = f"the event {id} does not fit the type of {wait.name} ({problem})"
+        if self.is_replaying:
+            self.loop.fail(WorkflowChanged(f"{fact}, but has been handled"))
+        # A retry names one wait. It has got as far as that one only by accepting the earlier ones.
+        if not any(f"event {each.name}" in self._accepted for each in (wait, *self._open.values())):
+            error = MistypedEvent(f"{fact}: correct the type, or set the event aside with stepctl "
+                                  "job retry")
+            error._details = {"event": wait.name}
+            self.loop.fail(error)
+        self.memo.put(field, [*aside, *misfits])
+        for id, problem in misfits.items():
+            message = f"the event {id} is set aside, because it does not fit its type: {problem}"
+            if self.replies:
+                self.additions.refuse([id], "bad_event", message)
+            self.warn(message)
+        return [each for each in events if each["id"] not in misfits]
+
+    def _wait_again(self, wait: EventWait, fields: Json) -> None:
+        """Starts a wait that is over again, with the rest of its timeout."""
+        args = wait._request["args"].copy()
+        if "timeout" in args:
+            end_ms = wait._started_at_ms + round(seconds_of(args["timeout"]) * 1000)
+            args["timeout"] = f"{max(end_ms - self.now_ms, 1)}ms"
+        wait.name, wait._recorded_key = f"wait.event#after-{wait._number}", None
+        wait._request.pop("replaces", None)
+        wait._request = wait._request | fields | {
+            "name": wait.name, "args": args,
+            "digest": digest_of(wait._target, canonical(args), None)}
+        if self._record:
+            self._compare(self._record, wait, args, has_count=False)
+        self._start(wait)
 
     def _output(self, operation: Operation[Any], output: Any) -> Any:
         step = operation._load
@@ -694,4 +862,6 @@ class Replay(WarningLog):
         if (successor := self.additions.successor) is not None:
             return {"outcome": "succeeded", "output": successor,
                     "workflow": fields | {"continue": True}}
+        if self.additions.new_state:
+            fields |= {"state": self.additions.new_state(), "sends": self.additions.sends}
         return {"outcome": "succeeded", "output": main.result(), "workflow": fields}

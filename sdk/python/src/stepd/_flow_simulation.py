@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from ._flow import Workflow
-from ._flow_arguments import EVENT_WAITS, MULTI_WAIT, WAITS, event_keys, target_of
+from ._flow_arguments import CALL, EVENT_WAITS, MULTI_WAIT, WAITS, event_keys, target_of
 from ._flow_errors import WorkflowBug, WorkflowChanged
 from ._flow_kit_calls import Attempts, Caller, checked, milliseconds
 from ._flow_kit_keys import Keys, unstable_keys
@@ -18,7 +18,8 @@ from ._flow_operation import PERMANENT
 from ._flow_replay import Replay
 from ._flow_warnings import failure_text
 from ._flow_watch import watching
-from ._kit_limits import history_bytes
+from ._instance_class import MethodFunction
+from ._kit_limits import history_bytes, judged_request
 from ._steps_call import Channel
 from ._steps_outcomes import Outcome, Refused
 from ._steps_registry import Registry
@@ -108,6 +109,8 @@ class Simulation:
     stop_ms: int | None = None
     #: The test cancels the job while the body with this path is open, or after these milliseconds.
     cancel_at: str | int | None = None
+    #: The stored states, by class and instance.
+    states: dict[tuple[str, str], Json] = field(default_factory=dict)
     now_ms: int = START_MS
     replies: Json = field(default_factory=dict)
     error_replies: Json = field(default_factory=dict)
@@ -125,14 +128,19 @@ class Simulation:
                                for number, (after_ms, key, data) in enumerate(self.events, 1))
         self._taken: dict[Body, list[_SentEvent]] = {}
         self._listeners: list[Body] = []
+        #: If the job is a request, this has its class and instance.
+        self.place: tuple[str, str] | None = None
+        self.caller.serve = self._serve
 
-    def run(self, workflow: Workflow[Any, Any], args: Json) -> Json:
+    def run(self, workflow: Workflow[Any, Any], args: Json, path: str = "") -> Json:
         """Returns the function's result, in the form of an operation's."""
         results: list[Json] = []
-        self._root = root = Body("", {"step": workflow._type, "args": args},
+        self._root = root = Body(path, {"step": workflow._type, "args": args},
                                  lambda _, result: results.append(result))
-        for after_ms, _, _ in self.events:
-            self.plan(None, after_ms, self.deliver)
+        if isinstance(workflow, MethodFunction) and self.instance:
+            self.place = workflow._form.name, self.instance
+        for event in self._untaken:
+            self.plan(None, max(event.at_ms - self.now_ms, 0), self.deliver)
         try:
             self.plan(root, 0, Function(self, root, workflow).turn)
             if isinstance(self.cancel_at, int):
@@ -142,6 +150,25 @@ class Simulation:
             for function in self.functions:
                 function.replay.close()
         return results[0] if results else {"state": "stopped"}
+
+    def _serve(self, question: Json) -> Any:
+        """Runs the request of a `flow.call` as a job of its own. All else waits for its reply."""
+        args, caller = question["args"], self.caller
+        name, data = f"{args['function']}.{args['key']}", args.get("data") or {}
+        if self.place:
+            raise WorkflowBug(f"{question['step']} calls an instance below a method, which could "
+                              "deadlock: use flow.send")
+        method = caller.registry._steps.get(name)
+        if name in caller.stubs or not isinstance(method, MethodFunction):
+            return caller.call(question | {"step_type": name, "args": data})
+        job = replace(self, instance=args["instance"], stop_ms=None, cancel_at=None, functions=[])
+        job._untaken = self._untaken
+        result = job.run(method, data,
+                         question["idempotency_key"].removeprefix(f"{caller.key_prefix}/"))
+        self.now_ms, self.failing, caller.serve = job.now_ms, job.failing, self._serve
+        if error := result.get("error"):
+            raise Refused(error["code"], error["message"], details=error["details"])
+        return without_notes(result["output"])
 
     def _cancel(self) -> None:
         self._stop(self._root)
@@ -192,7 +219,9 @@ class Simulation:
         args, stub = body.request["args"], self.caller.stubs.get(body.target)
         step = self.caller.registry._steps.get(body.target)
         if body.path == self.cancel_at and not body.is_cleanup:
-            body.may_have_effect = body.target not in WAITS
+            body.may_have_effect = body.target not in (*WAITS, CALL)
+            if body.target == CALL and body.path != self.failing:
+                self._execute(body, 0)  # The cancel waits for the reply.
             self.plan(self._root, 0, self._cancel)
         if within := body.request.get("within"):
             self.plan(body, milliseconds(within), lambda: self._exceed(body))
@@ -441,7 +470,11 @@ class Function:
                          "tenant": "default", "idempotency_key": f"test/{body.path}",
                          "args": simulation.caller.arguments(body.request)}
         simulation.caller.limits.check_arguments(self._request["args"], body.path or body.target)
-        self._started_at_ms = simulation.now_ms
+        self._place = None if body.level else simulation.place
+        #: Each turn has these fields.
+        self._fixed: Json = {"started_at_ms": simulation.now_ms, "instance": simulation.instance}
+        if self._place:
+            self._fixed["state"] = simulation.states.get(self._place)
         self._patches: list[str] = []
         self._bodies: dict[Body, int] = {}
         self.numbered: list[Body] = []
@@ -467,10 +500,8 @@ class Function:
         simulation.functions.append(self)
 
     def turn(self) -> None:
-        turn: Json = {
-            "started_at_ms": self._started_at_ms, "operations": len(self.numbered),
-            "patches": self._patches, "results": self._results[self._seen:self._seen + 1],
-            "instance": self._simulation.instance}
+        turn: Json = {**self._fixed, "operations": len(self.numbered), "patches": self._patches,
+                      "results": self._results[self._seen:self._seen + 1]}
         if len(self.numbered) >= self._simulation.continue_after:
             turn["should_continue"] = True
         if self._cancel:
@@ -492,6 +523,8 @@ class Function:
             return self._end_cleanup(answer)
         untaken = [self.numbered[number] for number in answer["workflow"].get("discard", ())
                    if number < len(self.numbered)]
+        if self._place and answer["outcome"] == "succeeded":
+            answer = self._commit_request(self._place, answer)
         if answer["outcome"] == "succeeded":
             self._simulation.caller.limits.check_output(answer["output"], self._workflow._type)
             if "continue" in answer["workflow"]:
@@ -598,6 +631,15 @@ class Function:
         taken.difference_update(answer["discard"])
         self._succeeded = [body for body in self._succeeded if self._bodies[body] not in taken]
 
+    def _commit_request(self, place: tuple[str, str], answer: Json) -> Json:
+        if (answer := judged_request(answer))["outcome"] == "succeeded":
+            fields, simulation = answer["workflow"], self._simulation
+            simulation.states.pop(place, None)
+            if fields["state"] is not None:
+                simulation.states[place] = fields["state"]
+            simulation.caller.sent += [{"data": None, **each} for each in fields["sends"]]
+        return answer
+
     def _continue(self, args: Json) -> None:
         if self._simulation.instance is None:
             raise WorkflowBug(f"{self._workflow._type} continues as new, which only an instance "
@@ -609,8 +651,7 @@ class Function:
             return
         replay = self._new_replay()
         replay.is_muted, replay.sends_portions = True, False
-        turn = {"started_at_ms": self._started_at_ms, "operations": 0, "results": [],
-                "memo": self._memo, "instance": self._simulation.instance}
+        turn = copy.deepcopy(self._fixed) | {"operations": 0, "results": [], "memo": self._memo}
         for name in unstable_keys(self._keys, replay, turn):
             self.replay.warn(
                 f"the arguments of {self._path_of(name)} depend on the time or the order of "
@@ -618,9 +659,11 @@ class Function:
 
     def _new_replay(self) -> Replay:
         try:
-            return self._workflow._new_replay(copy.deepcopy(self._request) | {"phase": "execute"})
+            replay = self._workflow._new_replay(copy.deepcopy(self._request) | {"phase": "execute"})
         except Outcome as error:
             raise WorkflowBug(f"{self._body.path}: {error}") from None
+        replay.is_inner = bool(self._body.path)
+        return replay
 
     def _check_replay(self, turn: Json, answer: Json) -> None:
         turn = turn | {"history": {"results": self._results[:self._seen], "operations": [

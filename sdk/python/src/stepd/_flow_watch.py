@@ -22,7 +22,8 @@ _CHANCE = "draws a random number", "flow.random() or flow.uuid()"
 #: What these read does not reach the function.
 _HARMLESS = ("logging", "importlib", "_frozen_importlib")
 #: The default factories that these call are recorded, or only compared.
-_RECORDING = ("keep_defaults", "_is_default", "_check_arguments", "_output", "marked_exact")
+_RECORDING = ("keep_defaults", "_is_default", "_check_arguments", "_checked_arguments", "_output",
+              "marked_exact", "_load_whole", "noted")
 
 
 def _offence(function: Any) -> tuple[str, str] | None:

@@ -4,11 +4,14 @@ from collections.abc import Mapping
 from typing import Any
 
 from . import errors
+from ._flow_arguments import canonical
 from ._flow_errors import WorkflowBug
-from ._transport import encode
+from ._steps_outcomes import Failed
+from ._transport import Json, encode
 
 _DAEMON_LIMITS = {"args_bytes_max": 64 << 20, "output_bytes_max": 64 << 20}
 _HISTORY_BYTES_MAX = 256 << 20
+_REQUEST_BYTES_MAX = {"state": 256 << 10, "reply": 1 << 20}
 
 
 def history_bytes(before: int, results: list[Any], owner: str) -> int:
@@ -17,6 +20,17 @@ def history_bytes(before: int, results: list[Any], owner: str) -> int:
         raise WorkflowBug(f"the results of the operations of {owner} have more than 256 MiB: "
                           "divide the work among sub-workflows")
     return size
+
+
+def judged_request(answer: Json) -> Json:
+    """Returns a method's answer, or the failure that stepd makes of one that is too large."""
+    fields = answer["workflow"]
+    for name, data in ("state", fields.get("state")), ("reply", answer.get("output")):
+        if (size := len(canonical(data))) > (limit := _REQUEST_BYTES_MAX[name]):
+            error = Failed(f"{name}_too_large", f"the {name} has {size} bytes, but the limit is "
+                           f"{limit}: keep large data elsewhere")
+            return error._answer | {"workflow": fields}
+    return answer
 
 
 class Limits:

@@ -4,18 +4,22 @@ import argparse
 import json
 import sys
 from collections.abc import Iterator, Mapping
-from itertools import chain
+from itertools import chain, islice
 from typing import Any
+from urllib.parse import quote, urlencode
 
 from . import errors
 from ._flow import Workflow
 from ._flow_errors import WorkflowChanged
+from ._instance_class import MethodFunction
 from ._step import Step
 from ._transport import Json
 from ._worker_command import _load
 from .client import Client
 
-HELP = "Check unsettled jobs and schedules against a module's code, and list those that would stop."
+HELP = ("Check unsettled jobs, schedules and stored states against a module's code, and list those "
+        "that would stop.")
+_STATES_MAX = 1000
 _RUNNING = "queued", "running", "waiting", "paused", "parked"
 _UNDER_WAY = "ready", "running", "retrying", "suspended", "parked"
 
@@ -32,7 +36,7 @@ def run(options: Mapping[str, Any]) -> None:
     """Exits with 1 if a job would stop. It runs no step and changes no job."""
     module, _, name = options["target"].partition(":")
     steps = _load(module, name or "worker")._steps
-    replayed, stopped, stranded = 0, [], 0
+    replayed, stopped, stranded, unreadable = 0, [], 0, 0
     try:
         with Client(options["server"], token_file=options["token_file"],
                     ca_file=options["ca_file"], tenant=options["tenant"]) as client:
@@ -48,13 +52,39 @@ def run(options: Mapping[str, Any]) -> None:
                     stranded += 1
                     print(each["job"] or f"schedule:{each['schedule']}", each["step_type"],
                           each["message"], flush=True)
+            for unreadable, line in enumerate(_state_problems(client, steps), 1):
+                print(line, flush=True)
     except errors.Error as error:
         sys.exit(f"stepd: {error}")
     print(f"{len(stopped)} of {replayed} running functions would stop", file=sys.stderr)
     if stranded:
         print(f"{stranded} pending steps of jobs and schedules would not run", file=sys.stderr)
-    if stopped or stranded:
+    if unreadable:
+        print(f"{unreadable} stored states would stop their instances", file=sys.stderr)
+    if stopped or stranded or unreadable:
         sys.exit(1)
+
+
+def _state_problems(client: Client, steps: Mapping[str, object]) -> Iterator[str]:
+    """Yields a line for each state that its class cannot read, among the first of each class."""
+    forms = {each._form.name: each._form for each in steps.values()
+             if isinstance(each, MethodFunction)}
+    for name, form in sorted(forms.items()):
+        for instance in islice(_instances(client, name), _STATES_MAX):
+            try:
+                form.load(instance.get("saved"))
+            except WorkflowChanged as error:
+                yield f"{name} {instance['correlation']} would park: {error}"
+
+
+def _instances(client: Client, name: str) -> Iterator[Json]:
+    query = {"name": name, "with_state": "true", "limit": 100}
+    while True:
+        page = client.request("GET", "/v1/sagas?" + urlencode(query, quote_via=quote))
+        yield from page["sagas"]
+        if page["next"] is None:
+            return
+        query["after"] = page["next"]
 
 
 def _pending_problems(client: Client, steps: Mapping[str, Step[Any, Any]],

@@ -10,15 +10,53 @@ from urllib.parse import quote, urlencode
 from . import errors
 from ._credential_file import open_token_file
 from ._defaults import Defaults, require_known_defaults
-from ._flow import Workflow
+from ._flow_requests import Send, name_of
 from ._ids import new_id
+from ._instance_state import state_form_of
+from ._round_trip import RoundTrip
 from ._search import JobSearch, Summaries
 from ._step_job import as_sent
 from ._transport import Json, Transport, default_server, duration, job_path
 
 Answer = TypeVar("Answer")  # the response, or a coroutine that returns it
+_R = TypeVar("_R", covariant=True)
 
+#: Without the option `wait`, `call` waits this long.
+NO_LIMIT = timedelta(days=36_500)
 HOLD_SECONDS = 1.0  # short, because the job's warnings arrive only with the response
+
+
+class Sent(dict[str, Any], Generic[_R]):
+    """The answer to `send`, with `id`, `instance`, `job` and `repeated`. `reply` takes it."""
+
+    _trip: RoundTrip | None = None
+
+
+def sent_for(send: Send, answer: Json) -> Sent[Any]:
+    sent: Sent[Any] = Sent(answer)
+    sent._trip = send.step._output_trip if send.step else None
+    return sent
+
+
+def typed_reply(sent: Sent[Any] | str, value: Any) -> Any:
+    if isinstance(sent, str) or not sent._trip:
+        return value
+    return _loaded(sent._trip, value, f"the reply to {sent['id']}", "bad_reply")
+
+
+def typed_instance(function: object, found: Json) -> Any:
+    if not isinstance(function, type):
+        return found
+    return _loaded(state_form_of(function).client_trip, found["saved"],
+                   f"the state of {found['correlation']}", "state_unreadable", function)
+
+
+def _loaded(trip: RoundTrip, data: Any, what: str, code: str, kind: type | None = None) -> Any:
+    try:
+        return trip.load(kind.migrate(data) if kind and hasattr(kind, "migrate") else data)
+    except ValueError as error:
+        raise errors.Error(f"{what} does not fit its type ({error}): use the worker's version of "
+                           "the class, or ask by name to get the JSON", code) from None
 
 
 def _present(fields: Mapping[str, Any]) -> Json:
@@ -54,12 +92,8 @@ def schedule_path(name: str) -> str:
     return "/v1/schedules/" + quote(name, safe="")
 
 
-def _instances_path(function: Workflow[Any, Any] | str) -> str:
-    name = function._type if isinstance(function, Workflow) else function
-    if not isinstance(name, str) or not name:
-        raise errors.Refused(f"{getattr(name, '__name__', name)!r} is not a workflow function: "
-                             "pass its name, or a function with @worker.workflow", "not_a_workflow")
-    return "/v1/sagas/" + quote(name, safe="")
+def _instances_path(function: object) -> str:
+    return "/v1/sagas/" + quote(name_of(function), safe="")
 
 
 def transport_for(server: str | None, *, token: str | None, ca_file: str | None,
@@ -112,17 +146,11 @@ class Requests(JobSearch[Summaries], Generic[Answer, Summaries]):
         """
         return self._post("/v1/events", "id", {"id": id, "key": key, "data": data, "job": job})
 
-    def send(self, function: Workflow[Any, Any] | str, instance: str, key: str, data: Any = None, *,
-             id: str | None = None) -> Answer:
-        """Sends an event to the live job of this function and instance, or starts one for it.
+    def _send(self, send: Send) -> Answer:
+        return self._post(f"{_instances_path(send.fields['function'])}:send", "id", {
+            name: send.fields.get(name) for name in ("id", "instance", "key", "data")})
 
-        Returns `id`, which `reply` takes, `instance`, `job` and `repeated`.
-        """
-        return self._post(f"{_instances_path(function)}:send", "id",
-                          {"id": id, "instance": instance, "key": key, "data": data})
-
-    def instance(self, function: Workflow[Any, Any] | str, instance: str) -> Answer:
-        """Returns the newest `job`, its `state`, and its values as `saved`. Raises NotFound."""
+    def _instance(self, function: object, instance: str) -> Answer:
         query = urlencode({"correlation": instance}, quote_via=quote)
         return self.request("GET", f"{_instances_path(function)}?{query}")
 

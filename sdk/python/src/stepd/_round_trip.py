@@ -51,7 +51,7 @@ def _classes_in(*annotations: Any) -> Iterator[type]:
             and kind.__module__ not in _PLAIN_MODULES)
 
 
-def _is_data(value: Any) -> bool:
+def is_data(value: Any) -> bool:
     """An excluded lock or connection belongs to its process, and the receiver makes its own."""
     try:
         literal(value)
@@ -73,7 +73,7 @@ def _note_on_fields(sent: Any, arrived: Any, data: dict[str, Any]) -> dict[str, 
                 continue
             if fields_of(type(arrived))[name].default_factory:
                 continue  # The receiver makes its own, as for a cache or the time of loading.
-        if is_lost(sent, name) or _is_data(getattr(sent, name)):
+        if is_lost(sent, name) or is_data(getattr(sent, name)):
             note.setdefault("lost", []).append(name)
     return note
 

@@ -7,6 +7,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from ._flow import Flow, Workflow
 from ._flow_arguments import Duration
+from ._instance_class import methods_of
 from ._step import Step
 from ._steps_call import Call
 from ._steps_hooks import Hooks
@@ -14,6 +15,7 @@ from ._values import literal
 
 _P = ParamSpec("_P")
 _R = TypeVar("_R")
+_C = TypeVar("_C", bound=type)
 _F = TypeVar("_F", bound=Callable[..., Any])
 _RETRY_FIELDS = ("attempts_max", "initial_ms", "max_ms", "multiplier", "jitter")
 
@@ -110,6 +112,24 @@ class Registry:
                                      expected_errors=expected_errors, delay=delay)
             self._add(name, workflow, self._hooks)
             return workflow
+
+        return register
+
+    def instance(self, name: str) -> Callable[[_C], _C]:
+        """Decorates a dataclass or Pydantic model as the class `name`, such as "shop.wallet".
+
+        stepd stores the fields of each instance, and runs its requests one at a time and in order.
+        Each field needs a default. A method with `@request` is the function `name.METHOD`.
+        A static method `migrate` may convert each stored JSON object before it is loaded.
+        Workers only.
+        """
+        require_step_type(name, '@worker.instance("shop.wallet")')
+
+        def register(kind: _C) -> _C:
+            for method in methods_of(name, kind):
+                require_step_type(method._type, "shop.wallet.top_up for the method top_up")
+                self._add(method._type, method, self._hooks)
+            return kind
 
         return register
 

@@ -430,7 +430,7 @@ class WorkerCall(Channel):
         if self._registry._forwards_logging:
             self.log("error", "the workflow function has a bug", {"traceback": traceback_of(error)})
         if isinstance(error, WorkflowBug):
-            return Retry("workflow_bug", str(error))._answer
+            return Retry(error._code, str(error), details=error._details)._answer
         return answer_for_exception(error)
 
     def _bind(self) -> tuple[Call, Callable[[], Any]]:

@@ -6,14 +6,19 @@ import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from functools import cached_property
-from typing import Any, Literal, Self, overload
+from typing import Any, Literal, ParamSpec, Self, TypeVar, overload
 
 from . import _batch, errors
 from ._async_databases import AsyncpgPool, async_database_of
 from ._async_transport import AsyncTransport
 from ._bridge import bridged, wait_for
+from ._flow import Workflow
 from ._flow_arguments import Duration
-from ._requests import Requests, hold_of_run, schedule_path, search_path
+from ._flow_requests import Method, send_of
+from ._requests import (
+    NO_LIMIT, Requests, Sent, hold_of_run, schedule_path, search_path, sent_for, typed_instance,
+    typed_reply,
+)
 from ._start import job_of, keyed_job_of, typed_start
 from ._step_job import encode_job
 from ._transport import Json, duration, job_path
@@ -21,6 +26,9 @@ from ._value_wait import ValueWait
 from ._watch import AFTER_LAST_ROW, start_of
 from .results import Job, StreamUpdate, Submitted, Transacted, Update
 from .transactions import Decision, Outbox, PreparedJob, transact, warn_of_unknown_types, with_key
+
+_P = ParamSpec("_P")
+_R = TypeVar("_R")
 
 
 class _BridgedTransport:
@@ -150,8 +158,50 @@ class AsyncClient(Requests[Coroutine[Any, Any, Json], AsyncIterator[Json]]):
     async def value(self, job_id: str, name: str, *, wait: Duration | None = None) -> Any:
         return await self._awaited(ValueWait.for_value(job_id, name, wait))
 
-    async def reply(self, id: str, *, wait: Duration | None = None) -> Any:
-        return await self._awaited(ValueWait.for_reply(id, wait))
+    @overload
+    async def send(self, method: Method[_P, _R], instance: str, /,
+                   *values: _P.args, **args: _P.kwargs) -> Sent[_R]: ...
+
+    @overload
+    async def send(self, /, function: Workflow[Any, Any] | str, instance: str, key: str,
+                   data: Any = None, *, id: str | None = None) -> Sent[Any]: ...
+
+    async def send(self, /, *values: Any, **args: Any) -> Sent[Any]:
+        send = send_of(values, args, "id")
+        return sent_for(send, await self._send(send))
+
+    @overload
+    async def call(self, method: Method[_P, _R], instance: str, /,
+                   *values: _P.args, **args: _P.kwargs) -> _R: ...
+
+    @overload
+    async def call(self, /, function: Workflow[Any, Any] | str, instance: str, key: str,
+                   data: Any = None, *, id: str | None = None, wait: Duration | None = None) -> Any:
+        ...
+
+    async def call(self, /, *values: Any, **args: Any) -> Any:
+        send = send_of(values, args, "id", "wait")
+        sent = sent_for(send, await self._send(send))
+        return await self.reply(sent, wait=send.fields.get("wait", NO_LIMIT))
+
+    @overload
+    async def instance(self, function: type[_R], instance: str) -> _R: ...
+
+    @overload
+    async def instance(self, function: Workflow[Any, Any] | str, instance: str) -> Json: ...
+
+    async def instance(self, function: object, instance: str) -> Any:
+        return typed_instance(function, await self._instance(function, instance))
+
+    @overload
+    async def reply(self, id: Sent[_R], *, wait: Duration | None = None) -> _R: ...
+
+    @overload
+    async def reply(self, id: str, *, wait: Duration | None = None) -> Any: ...
+
+    async def reply(self, id: Sent[Any] | str, *, wait: Duration | None = None) -> Any:
+        state = ValueWait.for_reply(id["id"] if isinstance(id, Sent) else id, wait)
+        return typed_reply(id, await self._awaited(state))
 
     async def _awaited(self, state: ValueWait) -> Any:
         while True:

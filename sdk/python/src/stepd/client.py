@@ -3,11 +3,16 @@
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from typing import Any, Literal, Self, TypeVar, overload
+from typing import Any, Literal, ParamSpec, Self, TypeVar, overload
 
 from . import _batch, _watch, errors
+from ._flow import Workflow
 from ._flow_arguments import Duration
-from ._requests import Requests, hold_of_run, schedule_path, search_path
+from ._flow_requests import Method, send_of
+from ._requests import (
+    NO_LIMIT, Requests, Sent, hold_of_run, schedule_path, search_path, sent_for, typed_instance,
+    typed_reply,
+)
 from ._start import keyed_job_of, typed_start
 from ._step_job import encode_job
 from ._transport import Json, duration, job_path
@@ -16,6 +21,8 @@ from .results import Job, StreamUpdate, Submitted, Transacted, Update
 from .transactions import PreparedJob, transact, warn_of_unknown_types, with_key
 
 Connection = TypeVar("Connection")
+_P = ParamSpec("_P")
+_R = TypeVar("_R")
 
 
 class Client(Requests[Json, Iterator[Json]]):
@@ -110,13 +117,66 @@ class Client(Requests[Json, Iterator[Json]]):
         """
         return self._awaited(ValueWait.for_value(job_id, name, wait))
 
-    def reply(self, id: str, *, wait: Duration | None = None) -> Any:
-        """The JSON with which `flow.reply` has answered the event that `send` gave this id.
+    @overload
+    def send(self, method: Method[_P, _R], instance: str, /,
+             *values: _P.args, **args: _P.kwargs) -> Sent[_R]: ...
+
+    @overload
+    def send(self, /, function: Workflow[Any, Any] | str, instance: str, key: str,
+             data: Any = None, *, id: str | None = None) -> Sent[Any]: ...
+
+    def send(self, /, *values: Any, **args: Any) -> Sent[Any]:
+        """Sends a request to an instance: `client.send(Wallet.buy, "ada", item="cup")`.
+
+        `client.send(function, instance, key, data, id=...)` sends by name, or to a function's
+        instance, whose job it starts if there is none. See `Method.options` for a typed send's id.
+        """
+        send = send_of(values, args, "id")
+        return sent_for(send, self._send(send))
+
+    @overload
+    def call(self, method: Method[_P, _R], instance: str, /,
+             *values: _P.args, **args: _P.kwargs) -> _R: ...
+
+    @overload
+    def call(self, /, function: Workflow[Any, Any] | str, instance: str, key: str,
+             data: Any = None, *, id: str | None = None, wait: Duration | None = None) -> Any:
+        ...
+
+    def call(self, /, *values: Any, **args: Any) -> Any:
+        """Like `send` and then `reply`. Only the option `wait` limits its time."""
+        send = send_of(values, args, "id", "wait")
+        sent = sent_for(send, self._send(send))
+        return self.reply(sent, wait=send.fields.get("wait", NO_LIMIT))
+
+    @overload
+    def instance(self, function: type[_R], instance: str) -> _R: ...
+
+    @overload
+    def instance(self, function: Workflow[Any, Any] | str, instance: str) -> Json: ...
+
+    def instance(self, function: object, instance: str) -> Any:
+        """Returns the stored state of an instance of this class. Raises NotFound if it has none.
+
+        For a name, it returns a dict with that state as `saved`, and its `version`. For a function,
+        the dict has the newest `job`, that job's `state`, and its values as `saved`.
+        """
+        return typed_instance(function, self._instance(function, instance))
+
+    @overload
+    def reply(self, id: Sent[_R], *, wait: Duration | None = None) -> _R: ...
+
+    @overload
+    def reply(self, id: str, *, wait: Duration | None = None) -> Any: ...
+
+    def reply(self, id: Sent[Any] | str, *, wait: Duration | None = None) -> Any:
+        """The reply to a send: in the method's type for what `send` returned, or as JSON for an id.
 
         Raises NotFound if there is none. With `wait`, it waits that long while a reply can still
         come, and then raises WaitTimeout. An error reply raises Refused, with its code and message.
         """
-        return self._awaited(ValueWait.for_reply(id, wait))
+        state = ValueWait.for_reply(id["id"] if isinstance(id, Sent) else id, wait)
+        return typed_reply(id, self._awaited(state))
 
     def _awaited(self, state: ValueWait) -> Any:
         while True:

@@ -1,0 +1,112 @@
+"""Converts between an instance of a class and its stored state (I11, I15)."""
+
+import dataclasses
+import functools
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from . import errors
+from ._flow_errors import WorkflowBug, WorkflowChanged
+from ._renamed_fields import misfits_in
+from ._round_trip import RoundTrip, is_data
+from ._steps_models import ignores_extra_fields, is_model
+from ._steps_types import Forms
+from ._transport import Json
+from ._value_parts import fields_in
+from ._values import literal, pointer_to
+
+#: This attribute of a class with `@worker.instance` has its StateForm.
+FORM = "__stepd_state__"
+
+
+class StateForm:
+    """The state of the class `kind`, whose instances are stored under `name`."""
+
+    def __init__(self, name: str, kind: type) -> None:
+        self.name, self._kind = name, kind
+        if not dataclasses.is_dataclass(kind) and not is_model(kind):
+            raise TypeError(f"{name}: {kind.__name__} is not a dataclass or a Pydantic model: "
+                            "write @dataclass below @worker.instance")
+        try:
+            self.trip = RoundTrip(kind, Forms(kind.__module__).of(kind).load)
+            self.dump(self.trip.load({}))
+        except (TypeError, ValueError, WorkflowBug) as error:
+            raise TypeError(f"{name}: {kind.__name__} cannot be stored ({error}); each field needs "
+                            "a default, and a type that an argument may have") from None
+        #: A client may be older than the worker, so it ignores new fields.
+        self.client_trip = RoundTrip(kind, Forms(kind.__module__, is_lenient=True).of(kind).load)
+
+    def load(self, stored: Json | None) -> tuple[Any, Json]:
+        """Returns a new object, and its JSON after `migrate`. Raises WorkflowChanged."""
+        data = {} if stored is None else stored
+        try:
+            if stored is not None and hasattr(self._kind, "migrate"):
+                data = literal(self._kind.migrate(stored))
+            return self._load_whole(data), data
+        except Exception as error:  # A validator or `migrate` may raise anything.
+            fact = str(error) if isinstance(error, ValueError) else repr(error)
+            raise WorkflowChanged(
+                f"the stored state does not fit {self.name} ({fact})",
+                f"convert it in a static method {self._kind.__name__}.migrate, or replace it with "
+                "stepctl instance set") from error
+
+    def dump(self, instance: object) -> Json:
+        """Raises WorkflowBug unless the next request would get the same state back."""
+        try:
+            data: Json = self.trip.noted(instance, literal(instance), on_fields=False)
+            loss = next(_losses(instance, self._load_whole(data), ""), None)
+        except ValueError as error:
+            loss = str(error)
+        if loss:
+            raise WorkflowBug(f"the state of {self.name} could not be read back ({loss}): keep it "
+                              "in fields, and annotate each with the type of its values")
+        return data
+
+    def _load_whole(self, data: Json) -> Any:
+        """A model would drop an unknown field, and the next request would delete it for good."""
+        instance = self.trip.load(data)
+        for each in misfits_in(instance, data) if self.trip.keys_of_classes else ():
+            if len(each.unknown) > each.converted and (
+                    not is_model(each.kind) or ignores_extra_fields(each.kind)):
+                raise ValueError(f"{pointer_to(each.pointer, each.unknown[0])}: unknown")
+        return instance
+
+
+def state_form_of(kind: type) -> StateForm:
+    """Raises Refused."""
+    if not isinstance(form := vars(kind).get(FORM), StateForm):
+        raise errors.Refused(f"the class {kind.__name__} has no instances: decorate it with "
+                             "@worker.instance", "not_a_workflow")
+    return form
+
+
+def _losses(before: Any, after: Any, pointer: str) -> Iterator[str]:
+    """Yields what differs between a value and the one that was read from its JSON."""
+    kind = type(before)
+    if before is after:
+        return
+    if kind is type(after) and (dataclasses.is_dataclass(kind) or is_model(kind)):
+        for field in fields_in(before):
+            yield from _losses(getattr(before, field.name), getattr(after, field.name),
+                               f"{pointer}/{field.name}")
+        for name in getattr(before, "__dict__", {}).keys() - getattr(after, "__dict__", {}).keys():
+            if is_data(getattr(before, name)) and not isinstance(
+                    getattr(kind, name, None), functools.cached_property):
+                yield f"{pointer}/{name} is no field"
+    elif isinstance(before, Mapping) and isinstance(after, Mapping):
+        if before.keys() != after.keys():
+            yield f"{pointer} would have other keys"
+        elif getattr(before, "default_factory", 0) and not getattr(after, "default_factory", 0):
+            yield f"{pointer} would lose the factory of its defaultdict"
+        else:
+            for key, item in before.items():
+                yield from _losses(item, after[key], f"{pointer}/{key}")
+    elif (isinstance(before, (list, tuple)) and isinstance(after, (list, tuple))
+          and len(before) == len(after)):
+        for index, item in enumerate(before):
+            yield from _losses(item, after[index], f"{pointer}/{index}")
+    elif before != after and is_data(before):
+        if kind is not type(after):
+            yield f"{pointer} would change from {kind.__name__} to {type(after).__name__}"
+        elif not hasattr(before, "isoformat") or before.isoformat() != after.isoformat():
+            yield f"{pointer} would have another value"  # A repeated hour equals no other zone's.
