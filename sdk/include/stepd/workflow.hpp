@@ -19,8 +19,10 @@
 
 #include <exception>
 #include <functional>
+#include <stdexcept>
 #include <stepd/plugin.hpp>
 #include <stepd/workflow/flow.hpp>
+#include <stepd/workflow/method.hpp>
 #include <stepd/workflow/operation.hpp>
 #include <stepd/workflow/replay.hpp>
 #include <stepd/workflow/turn.hpp>
@@ -28,6 +30,7 @@
 #include <string_view>
 #include <tuple>
 #include <type_traits>
+#include <utility>
 
 namespace stepd {
 namespace detail {
@@ -35,16 +38,62 @@ namespace detail {
 /// One call of a workflow function: reads the turn, runs the function and answers the host.
 class WorkflowCall final {
  public:
-  WorkflowCall(Context& context, const PluginSteps& steps)
-      : context_(&context), replay_(turn_of(context.abi())), flow_(context, replay_, steps) {}
+  /// Runs the function, and returns its output as JSON.
+  using Body = std::function<std::string(WorkflowCall&)>;
 
-  /// `function` returns the output as JSON. Throws what a step throws to give its answer.
-  template <class Function>
-  [[nodiscard]] stepd_outcome run(const Function& function) {
+  /// Answers the host. The turn begins again whenever it has set an event of a multi-wait aside.
+  [[nodiscard]] static stepd_outcome take_turn(stepd_context& call, const PluginSteps& steps,
+                                               const Body& body) noexcept {
+    return answer_of<Phase::execute>(call, [&](Context& context) {
+      for (JsonFields bad_events;;) {
+        try {
+          return WorkflowCall(context, steps, bad_events).run(body);
+        } catch (const SetAside& event) {
+          bad_events.emplace(event.id, event.reply);
+        }
+      }
+    });
+  }
+
+  template <class S, class Source>
+  [[nodiscard]] std::string run_function(const Source& source) {
+    using Arguments = typename S::Arguments;
+    if (!replay_.instance().empty() && context_->facts().outermost_job_id() == context_->job_id()) {
+      replay_.commit_answers_with([this] { flow_.requests_.commit_results(); },
+                                  !std::is_empty_v<Arguments>);
+    }
+    const auto given = arguments<Arguments>(source.defaults, source.migration);
+    return output_of([&] { return S::call(flow_, given); });
+  }
+
+  /// The state is read first, so that a turn with any arguments tells whether it fits.
+  template <class S, class State, class Source>
+  [[nodiscard]] std::string run_method(const Source& source) {
+    flow_.requests_.begin_method();
+    auto state = loaded_state<State>(replay_);
+    const auto given = arguments<typename S::Arguments>(source.defaults, source.migration);
+    std::string output = output_of([&] { return S::call(state, flow_, given); });
+    flow_.requests_.end_method([&] { return saved_state(replay_, state); });
+    return output;
+  }
+
+ private:
+  struct SetAside {
+    std::string id;
+    JsonText reply;
+  };
+
+  WorkflowCall(Context& context, const PluginSteps& steps, const JsonFields& bad_events)
+      : context_(&context),
+        replay_(turn_of(context.abi()), bad_events),
+        flow_(context, replay_, steps) {}
+
+  /// Throws what a step throws to give its answer.
+  [[nodiscard]] stepd_outcome run(const Body& body) {
     std::string output;
     try {
       try {
-        until_cancel([&] { output = function(flow_); });
+        until_cancel([&] { output = body(*this); });
       } catch (...) {
         if (!replay_.is_leaving()) throw;
       }
@@ -55,6 +104,16 @@ class WorkflowCall final {
       }
     }
     return answer(output);
+  }
+
+  template <class Code>
+  [[nodiscard]] static std::string output_of(const Code& code) {
+    if constexpr (std::is_void_v<decltype(code())>) {
+      code();
+      return json_text_of(Nothing{});
+    } else {
+      return json_text_of(code());
+    }
   }
 
   /// Reads the function's arguments. An absent field keeps the default that it got first.
@@ -74,7 +133,6 @@ class WorkflowCall final {
     }
   }
 
- private:
   [[nodiscard]] static Turn turn_of(stepd_context& call) {
     stepd_str text{};
     const auto status = call.host->workflow_turn(&call, &text);
@@ -123,7 +181,8 @@ class WorkflowCall final {
       return STEPD_SUSPENDED;
     }
     replay_.require_end_of_history("returns");
-    complete_answer(flow_.requests_.with_replies(replay_.last_answer()));
+    complete_answer(
+        flow_.requests_.with_replies(flow_.requests_.with_state(replay_.last_answer())));
     return succeed(context_->abi(), checked(replay_.successor().value_or(output)));
   }
 
@@ -173,6 +232,15 @@ class WorkflowCall final {
       return fail(error, {}, STEPD_FAILED);
     } catch (const Retry&) {
       throw;
+    } catch (const MistypedEvent& error) {
+      if (const auto wait = replay_.wait_that_can_spare(error.id)) {
+        if (const auto refusal = replay_.refusal_of_event(*wait, error.what()))
+          throw Retry(*refusal);
+        throw SetAside{error.id, Replay::bad_event_reply(error.what())};
+      }
+      report(context_->abi(), {"exception", "the event \"" + error.id + "\" does not fit its " +
+                                                "type: " + error.what() + "; correct the type " +
+                                                "in the function, or catch stepd::BadValue"});
     } catch (const std::exception& error) {
       report_exception(context_->abi(), error.what());
     } catch (...) {
@@ -204,25 +272,83 @@ template <auto Function, class Source>
 class StepCallbacks<WorkflowStep<Function>, Source> {
  public:
   static stepd_outcome execute(void* self, stepd_context* call) noexcept {
-    using S = WorkflowStep<Function>;
     const auto& source = *static_cast<const Source*>(self);
-    return answer_of<Phase::execute>(*call, [&](Context& context) {
-      WorkflowCall turn(context, *std::get<0>(source.parts));
-      return turn.run([&](Flow& flow) {
-        const auto arguments =
-            turn.arguments<typename S::Arguments>(source.defaults, source.migration);
-        if constexpr (std::is_void_v<typename S::Output>) {
-          S::call(flow, arguments);
-          return json_text_of(Nothing{});
-        } else {
-          return json_text_of(S::call(flow, arguments));
-        }
-      });
+    return WorkflowCall::take_turn(*call, *source.steps, [&](WorkflowCall& turn) {
+      return turn.run_function<WorkflowStep<Function>>(source);
+    });
+  }
+};
+
+template <class State, auto Method, class Source>
+class StepCallbacks<RequestStep<State, Method>, Source> {
+ public:
+  static stepd_outcome execute(void* self, stepd_context* call) noexcept {
+    const auto& source = *static_cast<const Source*>(self);
+    return WorkflowCall::take_turn(*call, *source.steps, [&](WorkflowCall& turn) {
+      return turn.run_method<MethodStep<Method>, State>(source);
     });
   }
 };
 
 }  // namespace detail
+
+template <class State>
+class RequestDefinition;
+
+/// A class of instances, to which a plugin adds the methods. Plugin::instance makes it.
+template <class State>
+class InstanceDefinition {
+ public:
+  /// Offers `Output name(stepd::Flow&, const Arguments&)` or `Output name(stepd::Flow&)` under a
+  /// key. Throws std::invalid_argument unless the key is one lower-case word.
+  template <auto Method>
+  RequestDefinition<State> request(std::string_view key) {
+    using S = detail::MethodStep<Method>;
+    static_assert(detail::StepClass<S>,
+                  "stepd: a method is Output name(stepd::Flow&, const Arguments&) or "
+                  "Output name(stepd::Flow&), and is named as &Class::name");
+    if constexpr (detail::StepClass<S>) {
+      static_assert(detail::has_json_form<typename S::Arguments>() &&
+                    detail::has_json_form<Valued<typename S::Output>>());
+      const std::string type = name_ + '.' + std::string(key);
+      if (!detail::is_dotted_name(type) || type.rfind('.') != name_.size()) {
+        throw std::invalid_argument("the method \"" + type + "\" has a bad name; use lower-case " +
+                                    "words, and only one for the key");
+      }
+      detail::StepRecord& record = plugin_->add<detail::RequestStep<State, Method>>(type);
+      record.step_class = &detail::type_key<S>;
+      record.abi.is_workflow = 1;
+      record.settings["method"] = true;
+      return {*this, StepDefinition<false>(record)};
+    }
+  }
+
+ private:
+  friend class Plugin;
+  InstanceDefinition(Plugin& plugin, std::string_view name) : plugin_(&plugin), name_(name) {}
+
+  Plugin* plugin_;
+  std::string name_;
+};
+
+/// Goes on with the class's next `request`, or with this method's `default_value` and the like.
+template <class State>
+class RequestDefinition : public InstanceDefinition<State>, public StepDefinition<false> {
+ public:
+  /// InstanceDefinition::request makes it.
+  RequestDefinition(const InstanceDefinition<State>& owner, StepDefinition<false> method)
+      : InstanceDefinition<State>(owner), StepDefinition<false>(method) {}
+};
+
+template <class State>
+InstanceDefinition<State> Plugin::instance(std::string_view name) {
+  static_assert(detail::DescribedStruct<State> && !detail::Converted<State>,
+                "stepd: the class of an instance is described with BOOST_DESCRIBE_STRUCT or "
+                "BOOST_DESCRIBE_CLASS, and has no stepd::Conversion");
+  static_assert(detail::has_json_form<State>() &&
+                !detail::has_part<detail::IsDescribedInPart, State>());
+  return {*this, name};
+}
 
 template <auto Function>
 StepDefinition<false> Plugin::workflow(std::string_view type) {
@@ -230,7 +356,7 @@ StepDefinition<false> Plugin::workflow(std::string_view type) {
   if constexpr (detail::StepClass<S>) {
     static_assert(detail::has_json_form<typename S::Arguments>() &&
                   detail::has_json_form<Valued<typename S::Output>>());
-    detail::StepRecord& record = add<S>(type, &records_);
+    detail::StepRecord& record = add<S>(type);
     record.abi.is_workflow = 1;
     return StepDefinition<false>(record);
   }

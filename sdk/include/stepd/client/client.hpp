@@ -170,9 +170,42 @@ class Client {
                                           std::chrono::milliseconds at_most = {}) {
     return awaited("/v1/messages/" + detail::encoded(id) + "/reply", at_most);
   }
-  /// Returns an instance's newest `job`, its `state`, and its values as `saved`. Throws NotFound.
+  /// Returns an instance's newest `job`, its `state`, and as `saved` a function's values or a
+  /// class's stored state, which has a `version`. Throws NotFound.
   boost::json::object instance(const std::string& function, const std::string& name) {
     return get("/v1/sagas/" + detail::encoded(function) + "?correlation=" + detail::encoded(name));
+  }
+
+  /// Sends a request to an instance. The method is a `Method` of <stepd/client/typed.hpp>.
+  template <class Method>
+  SentToInstance send(const Method& method, const std::string& instance_name,
+                      const typename Method::Arguments& arguments = {},
+                      const SendOptions& options = {}) {
+    return send(method.class_name(), instance_name, method.key(), method.data(arguments), options);
+  }
+  /// Returns the reply to that request, or nothing if there is none within `at_most`. Throws
+  /// Refused if the request has failed.
+  template <class Method>
+  std::optional<typename Method::Reply> reply(const Method& method, const std::string& id,
+                                              std::chrono::milliseconds at_most = {}) {
+    const auto value = reply(id, at_most);
+    if (!value) return std::nullopt;
+    return method.reply_in(*value);
+  }
+  /// Sends a request, and waits for its reply without a time limit.
+  template <class Method>
+  typename Method::Reply call(const Method& method, const std::string& instance_name,
+                              const typename Method::Arguments& arguments = {},
+                              const SendOptions& options = {}) {
+    const std::string id = send(method, instance_name, arguments, options).id;
+    while (true) {
+      if (auto value = reply(method, id, std::chrono::hours(1))) return *std::move(value);
+    }
+  }
+  /// Returns the stored state of an instance of an `InstanceClass`. Throws NotFound if it has none.
+  template <class Class>
+  typename Class::State instance(const Class& of, const std::string& name) {
+    return of.state_in(instance(of.name(), name));
   }
 
   /// Sends an event to the step that waits for this key, now or later.

@@ -15,6 +15,7 @@
 #include <stepd/json_reader.hpp>
 #include <stepd/json_writer.hpp>
 #include <stepd/nothing.hpp>
+#include <stepd/stored_state.hpp>
 #include <string>
 #include <string_view>
 #include <type_traits>
@@ -44,7 +45,19 @@ namespace detail {
   return args;
 }
 
-/// What Task and Workflow have in common.
+/// Throws Error if the JSON does not fit the type. `subject` names it in the message.
+template <class T>
+[[nodiscard]] T read_as(const std::string& json, const stepd::detail::ReadRules& rules,
+                        const std::string& subject, const std::string& job = {}) {
+  try {
+    return stepd::detail::JsonReader(rules).from_text<T>(json);
+  } catch (const BadValue& error) {
+    throw Error(
+        Refusal::own("bad_result", subject + " does not fit its type: " + error.what(), job));
+  }
+}
+
+/// What Task, Workflow and Method have in common.
 template <class ArgumentsType, class OutputType>
 class Signature {
  public:
@@ -66,14 +79,8 @@ class Signature {
           job.id()));
     }
     if constexpr (!std::is_void_v<Output>) {
-      try {
-        return stepd::detail::JsonReader(stepd::detail::rules_of_earlier_output)
-            .from_text<Output>(text_of(job.output()));
-      } catch (const BadValue& error) {
-        throw Error(Refusal::own(
-            "bad_result",
-            "the output of job " + job.id() + " does not fit its type: " + error.what(), job.id()));
-      }
+      return read_as<Output>(text_of(job.output()), stepd::detail::rules_of_earlier_output,
+                             "the output of job " + job.id(), job.id());
     }
   }
 
@@ -119,6 +126,62 @@ class Workflow : public detail::Signature<ArgumentsType, OutputType> {
   [[nodiscard]] Job job(const Valued<ArgumentsType>& arguments = {}) const {
     return Job::workflow(this->name(), this->args_of(arguments));
   }
+};
+
+/// A method of a class of instances, for Client::send, Client::reply and Client::call.
+template <class ArgumentsType = void, class OutputType = void>
+class Method : public detail::Signature<ArgumentsType, OutputType> {
+ public:
+  using Reply = Valued<OutputType>;
+
+  /// Both texts must outlive this object: `{"shop.wallet", "buy"}`.
+  constexpr Method(std::string_view class_name, std::string_view key)
+      : detail::Signature<ArgumentsType, OutputType>(class_name), key_(key) {}
+
+  /// Returns the name of its class.
+  [[nodiscard]] std::string class_name() const { return std::string(this->name()); }
+  /// Returns its key within the class.
+  [[nodiscard]] std::string key() const { return std::string(key_); }
+  /// Returns the data of a request. Throws Refused if JSON cannot hold the arguments.
+  [[nodiscard]] boost::json::value data(const Valued<ArgumentsType>& arguments) const {
+    return this->args_of(arguments);
+  }
+  /// Converts a reply. Throws Error if it does not fit the type.
+  [[nodiscard]] Reply reply_in([[maybe_unused]] const boost::json::value& value) const {
+    if constexpr (std::is_void_v<OutputType>) {
+      return {};
+    } else {
+      return detail::read_as<Reply>(detail::text_of(value), stepd::detail::rules_of_earlier_output,
+                                    "the reply of " + class_name() + '.' + key());
+    }
+  }
+
+ private:
+  std::string_view key_;
+};
+
+/// A class of instances, for Client::instance. The struct may have only some fields of the state.
+template <class StateType>
+class InstanceClass {
+ public:
+  using State = StateType;
+
+  /// `name` must outlive this object, as a string literal does.
+  constexpr explicit InstanceClass(std::string_view name) : name_(name) {}
+
+  /// Returns its name.
+  [[nodiscard]] std::string name() const { return std::string(name_); }
+  /// Converts the field `saved` of an instance. Throws Error if it does not fit the type.
+  [[nodiscard]] State state_in(boost::json::object instance) const {
+    const boost::json::value& saved = instance["saved"];
+    const std::string json =
+        saved.is_object() ? stepd::detail::migrated_state<State>(detail::text_of(saved)) : "{}";
+    return detail::read_as<State>(json, stepd::detail::rules_of_own_record,
+                                  "the state of this " + name());
+  }
+
+ private:
+  std::string_view name_;
 };
 
 }  // namespace stepd::client

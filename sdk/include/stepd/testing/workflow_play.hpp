@@ -29,7 +29,7 @@ namespace stepd::detail {
 class WorkflowPlay final {
  public:
   WorkflowPlay(WorkflowScript& script, testing::WorkflowRun& run, testing::Time now)
-      : script_(&script), run_(&run), now_(now) {
+      : script_(&script), run_(&run), now_(now), instance_(script.instance) {
     for (const ScriptedEvent& event : script.events) agenda_.emplace(Due(event.at, {}), [] {});
   }
 
@@ -249,6 +249,7 @@ class WorkflowPlay final {
       return advance_map(body);
     }
     if (!script_->stubs.contains(asked.type())) {
+      if (asked.step == call_type) return call_instance(body);
       if (const auto* function = script_->find_function(asked.type()))
         return begin_function(body, *function);
       if (kind_of_operation(asked.step) != OperationKind::work) return begin_wait(body);
@@ -318,6 +319,52 @@ class WorkflowPlay final {
     end(body, success("{\"id\":" + json_text_of(id) + "}"), now_);
   }
 
+  /// Runs a request to its end on a clock of its own, so that the requests of an instance follow
+  /// each other. A rollback of the caller does not reach the request's operations.
+  void call_instance(Body& body) {
+    if (is_request_) {
+      throw testing::WorkflowFault("operation " + body.name + " is a call below a method, which " +
+                                   "could deadlock; use flow.send");
+    }
+    const auto asked = read_leniently<AskedCall>(body.asked.args.text());
+    WorkflowPlay aside(*script_, *run_, now_);
+    aside.instance_ = asked.instance;
+    Body& request = aside.bodies_.emplace_back();
+    request.asked = {.step = asked.function + '.' + asked.key, .args = asked.data};
+    request.name = body.name;
+    request.path = body.path;
+    aside.begin(request);
+    if (!aside.run_to_end()) {
+      throw testing::WorkflowFault("operation " + body.name +
+                                   " never ends: " + aside.why_endless());
+    }
+    end(body, request.ending, aside.now_);
+  }
+
+  /// Returns the key of the state on which a method works.
+  [[nodiscard]] testing::InstanceStates::key_type instance_of(const Body& method) const {
+    const std::string& type = method.turn.step_type;
+    if (instance_.empty()) {
+      throw testing::WorkflowFault(type + " is a method, which needs an instance; call " +
+                                   "instance(name)");
+    }
+    return {type.substr(0, type.rfind('.')), instance_};
+  }
+
+  /// Stores the state and the sends of a method that has returned. Returns the request's end.
+  [[nodiscard]] Ending end_request(const Body& body, const TurnAnswer& answer, Ending ending) {
+    if (answer.state.text().size() > std::size_t{256} << 10U) {
+      return refusal("state_too_large", "the state has more than 256 KiB");
+    }
+    if (ending.output && ending.output->size() > std::size_t{1} << 20U) {
+      return refusal("reply_too_large", "the reply has more than 1 MiB");
+    }
+    run_->states.erase(instance_of(body));
+    if (answer.state != JsonText()) run_->states.emplace(instance_of(body), answer.state);
+    run_->sent.insert(run_->sent.end(), answer.sends.begin(), answer.sends.end());
+    return ending;
+  }
+
   void begin_function(Body& body, const stepd_step& function) {
     constexpr std::size_t depth_max = 8;
     if (body.asked.compensate) {
@@ -343,7 +390,14 @@ class WorkflowPlay final {
                  {.started_at_ms = now_.time_since_epoch().count()},
                  around.outermost_job_id,
                  around.first_job_id};
-    body.turn.workflow.instance = script_->instance;
+    body.turn.workflow.instance = instance_;
+    // By the job's id, a function knows that it is not the instance's own.
+    if (!instance_.empty() && !body.name.empty()) body.turn.job += '/' + body.name;
+    if (body.parent == nullptr && is_method(function)) {
+      is_request_ = true;
+      const auto stored = run_->states.find(instance_of(body));
+      body.turn.workflow.state = stored == run_->states.end() ? JsonText() : stored->second;
+    }
     call(body);
   }
 
@@ -367,11 +421,15 @@ class WorkflowPlay final {
     if (is_cancelled) return end_cleanup(body, taken.ending, answer.skipped);
     check_keys(body);
     if (taken.continues()) note_continuation(taken.ending);
-    if (taken.ending.outcome == testing::Outcome::succeeded) {
+    Ending ending = taken.ending;
+    if (ending.outcome == testing::Outcome::succeeded && is_request_ && body.parent == nullptr) {
+      ending = end_request(body, answer, std::move(ending));
+    }
+    if (ending.outcome == testing::Outcome::succeeded) {
       cancel_open(body);
       run_deferred(body);
     }
-    end(body, taken.ending, now_);
+    end(body, ending, now_);
   }
 
   /// Gives a function that waits its cancel, and runs its clean-up on a clock of its own. A copy of
@@ -650,6 +708,8 @@ class WorkflowPlay final {
   WorkflowScript* script_;
   testing::WorkflowRun* run_;
   testing::Time now_;
+  std::string instance_;
+  bool is_request_ = false;  // The root is a method.
   std::deque<Body> bodies_;  // The first one is the root.
   std::vector<Body*> waits_;
   std::string cancel_during_;  // It is empty in a play that runs aside.

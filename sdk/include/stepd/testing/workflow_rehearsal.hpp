@@ -33,7 +33,8 @@ namespace stepd::testing {
 /// may call this class. The methods that run the function throw WorkflowFault.
 class WorkflowRehearsal {
  public:
-  /// Tests a function of a plugin that the test describes. The plugin must outlive the rehearsal.
+  /// Tests a function, or a method such as "shop.wallet.buy", of a plugin that the test describes.
+  /// The plugin must outlive the rehearsal.
   WorkflowRehearsal(Plugin& plugin, std::string_view type)
       : WorkflowRehearsal(plugin.abi(), type) {}
   /// Tests a function of any plugin, such as `*stepd_plugin_v1()`.
@@ -80,7 +81,15 @@ class WorkflowRehearsal {
     script_.cancel_during = std::move(operation);
     return *this;
   }
-  /// Runs the function as the instance of this name. The kit starts no successor.
+  /// Gives an instance of a class the state with which each run begins. It is an object of the
+  /// class, or a JSON object.
+  template <class State = boost::json::object>
+  WorkflowRehearsal& state(const std::string& name, const std::string& instance,
+                           const State& stored) {
+    script_.states[{name, instance}] = JsonText(json_text(stored));
+    return *this;
+  }
+  /// Runs the function or method as the instance of this name. The kit starts no successor.
   WorkflowRehearsal& instance(std::string name) {
     script_.instance = std::move(name);
     return *this;
@@ -210,7 +219,7 @@ class WorkflowRehearsal {
       script.undisturbed_names.push_back(operation.name);
     }
     if (!failing.name.empty()) script.failures[failing.name] = "injected";
-    WorkflowRun result{.failed_operation = failing.name};
+    WorkflowRun result{.failed_operation = failing.name, .states = script.states};
     detail::WorkflowPlay host(script, result, start);
     if (!host.play(*function_, arguments)) {
       if (detail::kind_of_operation(failing.type) == detail::OperationKind::work)

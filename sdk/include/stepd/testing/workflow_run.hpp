@@ -2,11 +2,14 @@
 
 #include <boost/json/object.hpp>
 #include <chrono>
+#include <map>
 #include <optional>
 #include <stdexcept>
+#include <stepd/stored_state.hpp>
 #include <stepd/testing/ending.hpp>
 #include <stepd/testing/record.hpp>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace stepd::testing {
@@ -27,6 +30,9 @@ struct RehearsedOperation {
   std::string state{};
 };
 
+/// The stored states of instances, by the names of class and instance.
+using InstanceStates = std::map<std::pair<std::string, std::string>, JsonText>;
+
 /// One run of a workflow function, to its end and through its rollback.
 struct WorkflowRun {
   Ending ending{};                               // The function's output or error.
@@ -44,8 +50,20 @@ struct WorkflowRun {
   boost::json::object error_replies{};  // The `code` and `message` of Flow::reply_error, likewise.
   /// The arguments of Flow::continue_as_new, if that has ended the function.
   std::optional<boost::json::object> continued{};
-  /// The `function`, `instance`, `key` and `data` of each Flow::send. The kit delivers none.
+  /// The `function`, `instance`, `key`, `data` and any `delay` of each Flow::send. The kit delivers
+  /// none.
   std::vector<boost::json::object> sent{};
+  InstanceStates states{};  // They are as the run has left them.
+
+  /// Returns the state of an instance after the run, or nothing if it has none.
+  template <class State>
+  [[nodiscard]] std::optional<State> state_of(const std::string& name,
+                                              const std::string& instance) const {
+    const auto found = states.find({name, instance});
+    if (found == states.end()) return std::nullopt;
+    return detail::JsonReader(detail::rules_of_own_record)
+        .from_text<State>(detail::migrated_state<State>(found->second.text()));
+  }
 };
 
 }  // namespace stepd::testing

@@ -63,6 +63,7 @@ struct WorkflowScript {
   std::map<std::string, std::string> secrets{};
   std::vector<ScriptedEvent> events{};
   std::string instance{};
+  testing::InstanceStates states{};
   std::string run_suffix{};  // It gives the steps of this run their own idempotency keys.
   std::vector<std::string> undisturbed_names{};  // The failing operation was chosen from these.
   std::size_t continue_after = 500;
@@ -82,6 +83,11 @@ struct WorkflowScript {
                                                                                      : nullptr;
   }
 };
+
+[[nodiscard]] inline bool is_method(const stepd_step& function) {
+  return STEPD_HAS(&function, settings_json) && function.settings_json.len != 0 &&
+         fields_in(JsonView(text_of(function.settings_json))).contains("method");
+}
 
 [[nodiscard]] inline JsonText with_secrets(const WorkflowScript& script,
                                            const AskedOperation& asked) {

@@ -70,6 +70,15 @@ BOOST_DESCRIBE_STRUCT(AskedOperation, (),
                       (name, digest, step, workflow, args, secrets, retry, compensate, within,
                        in_race, map))
 
+/// The arguments of the operation stepd.call.
+struct AskedCall {
+  std::string function{};
+  std::string instance{};
+  std::string key{};
+  JsonText data = JsonText();
+};
+BOOST_DESCRIBE_STRUCT(AskedCall, (), (function, instance, key, data))
+
 struct TurnAnswer {
   std::vector<AskedOperation> start{};
   std::vector<std::size_t> discard{};
@@ -87,10 +96,13 @@ struct TurnAnswer {
   boost::json::object error_replies{};
   std::optional<std::size_t> commit{};
   std::vector<std::string> skipped{};
+  JsonText state = JsonText();
+  std::vector<boost::json::object> sends{};
 };
 BOOST_DESCRIBE_STRUCT(TurnAnswer, (),
                       (start, discard, patches, missed_patches, lost_to_timer, more, memo, values,
-                       defer, unread, read, replies, operations, error_replies, commit, skipped))
+                       defer, unread, read, replies, operations, error_replies, commit, skipped,
+                       state, sends))
 
 inline void print_kit_warning(const std::string& warning) {
   std::fprintf(stderr, "stepd: warning: %s\n", warning.c_str());

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <stepd/outcome.hpp>
 #include <stepd/workflow/digest.hpp>
 #include <stepd/workflow/turn.hpp>
@@ -29,6 +30,13 @@ class ChangedArguments final {
                   is_retimed(kind, recorded.args, present.args)};
     describe(change.differences, "args", recorded.args.text(), present.args.text());
     changes_.push_back(std::move(change));
+  }
+
+  /// Returns whether a multi-wait has all its recorded keys, and more.
+  [[nodiscard]] static bool gains_keys(const JsonView& recorded, const JsonView& present) {
+    const auto before = keys_in(recorded);
+    const auto now = keys_in(present);
+    return now.size() > before.size() && std::ranges::includes(now, before);
   }
 
   /// Returns the answer of the turn, unless all changes are harmless or `accepted`.
@@ -65,7 +73,7 @@ class ChangedArguments final {
     std::string differences{};
   };
 
-  /// Code without a timeout would take the recorded one for its event.
+  /// A wait may also gain keys. Code without a timeout would take the recorded one for its event.
   [[nodiscard]] static bool is_retimed(OperationKind kind, const JsonView& recorded,
                                        const JsonView& present) {
     if (kind != OperationKind::event) return kind == OperationKind::timer;
@@ -73,9 +81,19 @@ class ChangedArguments final {
       return std::pair(field(args, "limit").size(), field(args, "limit"));
     };
     return recorded.is_object() && field(recorded, "key") == field(present, "key") &&
-           field(recorded, "keys") == field(present, "keys") && limit(recorded) <= limit(present) &&
+           std::ranges::includes(keys_in(present), keys_in(recorded)) &&
+           limit(recorded) <= limit(present) &&
            field(recorded, "on_timeout") == field(present, "on_timeout") &&
            (field(recorded, "timeout").empty() || !field(present, "timeout").empty());
+  }
+
+  /// Returns the keys of a multi-wait, each as JSON.
+  [[nodiscard]] static std::set<std::string_view> keys_in(const JsonView& args) {
+    std::set<std::string_view> keys;
+    const std::string_view list = args.is_object() ? field(args, "keys") : "";
+    if (!list.starts_with('[')) return keys;
+    JsonView(list).each_element([&](const JsonView& key) { keys.insert(key.text()); });
+    return keys;
   }
 
   [[nodiscard]] static std::string_view field(const JsonView& object, const std::string& name) {

@@ -20,6 +20,7 @@
 #include <stepd/step_definition.hpp>
 #include <stepd/thrown.hpp>
 #include <stepd/workflow/digest.hpp>
+#include <stepd/workflow/method.hpp>
 #include <stepd/workflow/multi_wait.hpp>
 #include <stepd/workflow/operation.hpp>
 #include <stepd/workflow/operation_fields.hpp>
@@ -328,11 +329,21 @@ class Flow {
   /// Sends an event to an instance of a workflow function of this plugin, as Client::send does, and
   /// returns the event's id. A rollback does not take the event back.
   template <auto Function, class T = boost::json::value>
-  std::string send(std::string_view instance, std::string_view key, const T& data = {},
-                   const FlowSendOptions& options = {}) {
+  requires(!std::is_member_function_pointer_v<decltype(Function)>) std::string
+      send(std::string_view instance, std::string_view key, const T& data = {},
+           const FlowSendOptions& options = {}) {
     return send(type_of<detail::WorkflowStep<Function>>(), instance, key, data, options);
   }
-  /// Sends an event to an instance of any workflow function.
+  /// Sends a request to an instance of a class of this plugin, and does not await the reply:
+  /// `flow.send<&Wallet::top_up>("ada", {.cents = 500})`.
+  template <auto Method>
+  std::string send(std::string_view instance, const detail::MethodArguments<Method>& arguments = {},
+                   const FlowSendOptions& options = {}) {
+    const auto [name, key] = names_of<Method>();
+    return send(name, instance, key, arguments, options);
+  }
+  /// Sends to an instance of any workflow function or class. In a method, a send is no operation:
+  /// it is committed with the state, or not at all, and returns only the id that it was given.
   template <class T = boost::json::value>
   std::string send(std::string_view function, std::string_view instance, std::string_view key,
                    const T& data = {}, const FlowSendOptions& options = {}) {
@@ -340,12 +351,60 @@ class Flow {
                   std::is_convertible_v<const T&, std::string_view>) {
       return send(function, instance, key, JsonText(value_text(data)).value(), options);
     } else {
-      boost::json::object others{{"function", function}, {"instance", instance}, {"key", key}};
+      boost::json::object others = address(function, instance, key);
       if (!options.id.empty()) others["id"] = options.id;
-      return create(detail::send_type, detail::any_arguments("data", data, others),
-                    {.id = options.operation_id});
+      if (options.delay.count() > 0) others["delay"] = detail::bounded_duration_text(options.delay);
+      return add_send(detail::any_arguments("data", data, others), options);
     }
   }
+
+  /// Sends a request to an instance of a class of this plugin, and returns the reply. A refusal
+  /// throws StepFailed. The options are `id` and `compensate`. A method cannot call.
+  template <auto Method>
+  auto call(std::string_view instance, const detail::MethodArguments<Method>& arguments = {},
+            const OperationOptions& options = {}) {
+    return start_call<Method>(instance, arguments, options).get();
+  }
+  /// Calls an instance of any class. The data is a JSON object or a described struct.
+  template <class Output = boost::json::value, class Data = boost::json::object>
+  Output call(std::string_view name, std::string_view instance, std::string_view key,
+              const Data& data = {}, const OperationOptions& options = {}) {
+    return start_call<Output>(name, instance, key, data, options).get();
+  }
+  /// Starts a call of an instance of a class of this plugin.
+  template <auto Method, class Output = typename detail::MethodStep<Method>::Output>
+  [[nodiscard]] Operation<Output> start_call(std::string_view instance,
+                                             const detail::MethodArguments<Method>& arguments = {},
+                                             const OperationOptions& options = {}) {
+    const auto [name, key] = names_of<Method>();
+    return {*replay_, add_call(address(name, instance, key), arguments, options),
+            &detail::output_in<Output, true>};
+  }
+  /// Starts a call of an instance of any class.
+  template <class Output = boost::json::value, class Data = boost::json::object>
+  [[nodiscard]] Operation<Output> start_call(std::string_view name, std::string_view instance,
+                                             std::string_view key, const Data& data = {},
+                                             const OperationOptions& options = {}) {
+    return {*replay_, add_call(address(name, instance, key), data, options),
+            &detail::output_in<Output>};
+  }
+  /// Makes the option `compensate` from a request to an instance of a class of this plugin.
+  template <auto Method>
+  [[nodiscard]] Compensation compensating_call(
+      std::string_view instance, const detail::MethodArguments<Method>& arguments = {}) {
+    const auto [name, key] = names_of<Method>();
+    return compensating_call(name, instance, key, arguments);
+  }
+  /// Makes it from a request to an instance of any class.
+  template <class Data = boost::json::object>
+  [[nodiscard]] Compensation compensating_call(std::string_view name, std::string_view instance,
+                                               std::string_view key, const Data& data = {}) {
+    return requests_.compensation(
+        detail::call_type, detail::any_arguments("data", data, address(name, instance, key)), {});
+  }
+
+  /// Deletes the instance's state when this method succeeds, whatever the members then hold.
+  void clear_state() { requests_.clear_state(); }
 
   /// Publishes a message whose type is described with STEPD_MESSAGE, and returns its id.
   template <detail::DescribedMessage Message>
@@ -594,6 +653,39 @@ class Flow {
   template <class S>
   [[nodiscard]] std::string_view type_of() {
     return requests_.registered_type(&detail::type_key<S>, typeid(S));
+  }
+
+  /// Returns the name of a method's class, and its key.
+  template <auto Method>
+  [[nodiscard]] std::pair<std::string_view, std::string_view> names_of() {
+    const std::string_view type = type_of<detail::MethodStep<Method>>();
+    const std::size_t dot = type.rfind('.');
+    return {type.substr(0, dot), type.substr(dot + 1)};
+  }
+
+  [[nodiscard]] static boost::json::object address(std::string_view function,
+                                                   std::string_view instance,
+                                                   std::string_view key) {
+    return {{"function", function}, {"instance", instance}, {"key", key}};
+  }
+
+  [[nodiscard]] std::string add_send(const detail::AnyArguments& arguments,
+                                     const FlowSendOptions& options) {
+    if (requests_.is_method()) {
+      requests_.add_send(arguments);
+      return options.id;
+    }
+    if (options.delay.count() > 0) {
+      replay_->fail("bad_operation", "only a method can send with a delay; call flow.sleep first");
+    }
+    return create(detail::send_type, arguments, {.id = options.operation_id});
+  }
+
+  template <class Data>
+  [[nodiscard]] std::size_t add_call(const boost::json::object& to, const Data& data,
+                                     const OperationOptions& options) {
+    return requests_.start(Target::step, detail::call_type, detail::any_arguments("data", data, to),
+                           options);
   }
 
   template <class Arguments>

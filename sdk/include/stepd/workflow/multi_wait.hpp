@@ -14,15 +14,28 @@
 #include <vector>
 
 namespace stepd {
+namespace detail {
+
+/// If it leaves the function, an operator's retry can set the event aside.
+class MistypedEvent final : public BadValue {
+ public:
+  MistypedEvent(const BadValue& cause, std::string event) : BadValue(cause), id(std::move(event)) {}
+  std::string id;
+};
+
+}  // namespace detail
 
 /// An event from Flow::any_event or Flow::events.
 struct KeyedEvent : Event<boost::json::value> {
   std::string key{};  // The key under which it was sent.
 
-  /// Returns the data as a described struct or another JSON type. Throws BadValue.
+  /// Returns the data as a described struct or another JSON type. Throws BadValue. If the function
+  /// does not catch that, `stepctl job retry` sets the event aside.
   template <class T>
-  [[nodiscard]] T data_as() const {
+  [[nodiscard]] T data_as() const try {
     return detail::JsonReader(detail::rules_of_earlier_output).from_text<T>(json_text(data));
+  } catch (const BadValue& error) {
+    throw detail::MistypedEvent(error, id);
   }
 };
 
@@ -35,31 +48,20 @@ struct EventBatch {
 
 /// The options of Flow::send. Empty fields are not set.
 struct FlowSendOptions {
-  std::string id{};            // Events with the same id are sent once.
-  std::string operation_id{};  // The operation's id, as in OperationOptions.
+  std::string id{};                   // Events with the same id are sent once.
+  std::string operation_id{};         // The operation's id, as in OperationOptions.
+  std::chrono::milliseconds delay{};  // A method's request to a class arrives so much later.
 };
 
 namespace detail {
 
-struct MultiWaitEvent {
-  std::string id{};
-  std::string key{};
-  JsonText data = JsonText();
-};
-BOOST_DESCRIBE_STRUCT(MultiWaitEvent, (), (id, key, data))
-
-struct MultiWaitOutput {
-  bool timed_out = false;
-  std::vector<MultiWaitEvent> events{};
-};
-BOOST_DESCRIBE_STRUCT(MultiWaitOutput, (), (timed_out, events))
-
 [[nodiscard]] inline std::vector<KeyedEvent> events_in_result(Replay& replay, std::size_t number) {
   const TurnResult& result = replay.result_of(number);
-  auto output = read_leniently<MultiWaitOutput>(result.output.text());
+  std::vector<MultiWaitEvent> given = replay.events_of(number);
   std::vector<KeyedEvent> events;
-  events.reserve(output.events.size());
-  for (MultiWaitEvent& each : output.events) {
+  events.reserve(given.size());
+  for (MultiWaitEvent& each : given) {
+    if (replay.may_commit()) replay.answers().note_event(each.id, json_text_of(each.key));
     events.push_back({{std::move(each.id), each.data.value()}, std::move(each.key)});
     events.back().at += std::chrono::milliseconds(result.at_ms);
   }

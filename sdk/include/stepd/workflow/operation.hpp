@@ -42,7 +42,8 @@ struct StepInDoubt {
   std::string operation{};        // The operation's name, such as "shop.charge#1".
 };
 
-/// A step and its arguments that undo an operation. Flow::compensation makes one.
+/// A step and its arguments that undo an operation. Flow::compensation and
+/// Flow::compensating_call make one.
 class Compensation {
  private:
   friend class detail::FlowRequests;
@@ -161,6 +162,7 @@ template <class T>
   const auto output = read_leniently<EventOutput>(result.output.text());
   Event<T> event{output.id.value_or(""), read_result<T>(replay, number, output.data, false)};
   event.at += std::chrono::milliseconds(result.at_ms);
+  if (replay.may_commit()) replay.answers().note_event(event.id, replay.event_wait(number).keys[0]);
   return event;
 }
 

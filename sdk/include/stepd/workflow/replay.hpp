@@ -10,6 +10,7 @@
 #include <span>
 #include <stepd/json_writer.hpp>
 #include <stepd/outcome.hpp>
+#include <stepd/workflow/answers.hpp>
 #include <stepd/workflow/cancellation.hpp>
 #include <stepd/workflow/changed_arguments.hpp>
 #include <stepd/workflow/memo.hpp>
@@ -36,9 +37,12 @@ class Replay final {
   /// Further operations are queued until a result arrives.
   static constexpr std::size_t open_max = 1000;
 
-  explicit Replay(Turn turn)
+  /// `bad_events` are the error replies to the events that this turn sets aside, by id.
+  explicit Replay(Turn turn, JsonFields bad_events = {})
       : turn_(std::move(turn)),
         memo_(turn_.memo),
+        answers_(turn_.memo),
+        bad_events_(std::move(bad_events)),
         operations_(turn_.history.operations.size()),
         now_ms_(turn_.started_at_ms),
         is_in_history_(turn_.operations != 0) {
@@ -48,6 +52,10 @@ class Replay final {
     }
     for (const std::string& name : turn_.patches) patches_.emplace(name, true);
     missed_patches_ = turn_.patches;
+    if (const auto found = turn_.memo.find("set_aside"); found != turn_.memo.end()) {
+      set_aside_ = read_leniently<std::set<std::string>>(found->second.text());
+    }
+    for (const auto& event : bad_events_) set_aside_.insert(event.first);
   }
   Replay(const Replay&) = delete;
   Replay& operator=(const Replay&) = delete;
@@ -95,6 +103,11 @@ class Replay final {
   [[nodiscard]] const std::string* digest_of(std::size_t number) const {
     return number < recorded_count() ? &recorded(number).digest : nullptr;
   }
+  /// Returns the first recorded operation that the function has not reached, or null.
+  [[nodiscard]] const RecordedOperation* next_recorded() {
+    while (reached_ < recorded_count() && operations_[reached_].is_started) ++reached_;
+    return reached_ < recorded_count() ? &recorded(reached_) : nullptr;
+  }
   /// Returns the recorded arguments of an operation whose digest differs. Returns null if they are
   /// known to fit, or if the host has to be asked for them before the function gets a new result.
   [[nodiscard]] const JsonText* arguments_to_compare(std::size_t number) {
@@ -110,11 +123,12 @@ class Replay final {
     throw Suspended{};
   }
   [[nodiscard]] ChangedArguments& changes() { return changes_; }
-  /// Returns the answer for changed arguments. Other operations are the graver change, but a replay
-  /// that still lacks records must not let the host take these for fitting.
+  /// Returns the answer for changed arguments or replies. Other operations are the graver change,
+  /// but a replay that still lacks records must not let the host take these for fitting.
   [[nodiscard]] std::optional<Retry> refusal_of_changes() const {
     if (fault_ && fault_->code == "workflow_changed" && unchecked_.empty()) return std::nullopt;
-    return changes_.refusal(turn_.accepted);
+    const auto refusal = changes_.refusal(turn_.accepted);
+    return refusal || !unchecked_.empty() ? refusal : answers_.refusal(turn_.accepted);
   }
   /// Returns the operations whose recorded arguments the host has to supply.
   [[nodiscard]] const std::vector<std::size_t>& unchecked() const { return unchecked_; }
@@ -127,7 +141,7 @@ class Replay final {
   [[nodiscard]] std::size_t wait_for_one(std::size_t number) {
     number = renewed(number);
     note_awaited(number);
-    discard_lost_waits({&number, 1});
+    prepare_wait({&number, 1});
     require_unstopped({&number, 1});
     while (operations_[number].result == nullptr) take_result();
     note_read(number);
@@ -149,26 +163,88 @@ class Replay final {
   }
 
   [[nodiscard]] EventWait& event_wait(std::size_t number) { return event_waits_[number]; }
+  /// Describes a wait that has just started, and returns the number under which to await it. That
+  /// is another if an earlier turn has replaced it by a wait with more keys.
+  [[nodiscard]] std::size_t describe_wait(std::size_t number, EventWait wait) {
+    const bool differs = number < recorded_count() && recorded(number).digest != wait.digest;
+    wait.has_new_keys &= differs;
+    const bool is_replaced = differs && wait.is_multi && number_of(wider_name(number));
+    event_waits_[number] = std::move(wait);
+    return is_replaced ? widen(number) : number;
+  }
   /// Returns the wait that replaces this settled one, or else `number`. An event that does not fit
   /// its type is a bug, until an operator's retry sets it aside.
   [[nodiscard]] std::size_t replacement_of(std::size_t number) {
-    const auto wait = event_waits_.find(number);
-    if (wait == event_waits_.end() || wait->second.misfit == nullptr) return number;
+    if (!event_waits_.contains(number)) return number;
+    if (replacements_.contains(number)) return replacements_.at(number);
     const std::string name = "wait.event#after-" + std::to_string(number);
-    const auto known = number_of(name);
-    if (known && operations_[*known].is_started) return *known;
-    if (!known && (!is_live() || has_timed_out(number) || !is_set_aside(number))) return number;
+    if (!number_of(name) && (!is_live() || has_timed_out(number) || !is_set_aside(number))) {
+      return number;
+    }
     note_read(number);
-    return wait_again(number, name, "\"replaces\":" + std::to_string(number) + ',');
+    const std::size_t next = wait_again(number, name, replaces(number));
+    return replacements_[number] = next;
   }
+
+  /// Returns the events of a succeeded multi-wait, without those that were set aside.
+  [[nodiscard]] std::vector<MultiWaitEvent> events_of(std::size_t number) const {
+    const std::string& json = result_of(number).output.text();
+    auto output = read_leniently<MultiWaitOutput>(json);
+    if (output.events.empty() && !output.timed_out) {
+      const auto one = read_leniently<EventOutput>(json);
+      output.events.push_back(
+          {one.id.value_or(""), event_waits_.at(number).recorded_key, one.data});
+    }
+    std::erase_if(output.events, [&](const auto& event) { return set_aside_.contains(event.id); });
+    return std::move(output.events);
+  }
+  /// Returns the multi-wait that has given this event, if a replay could do without the event.
+  [[nodiscard]] std::optional<std::size_t> wait_that_can_spare(const std::string& id) const {
+    for (const auto& [number, wait] : event_waits_) {
+      const State& operation = operations_[number];
+      if (!wait.is_multi || !operation.is_read || operation.is_over || !is_live()) continue;
+      const std::vector<MultiWaitEvent> events = events_of(number);
+      if (std::ranges::count(events, id, &MultiWaitEvent::id) == 0) continue;
+      if (events.size() > 1 || !operation.was_read_in_history) return number;
+    }
+    return std::nullopt;
+  }
+  /// Returns the answer for a mistyped event of this wait, unless an operator's retry sets it
+  /// aside.
+  [[nodiscard]] std::optional<Retry> refusal_of_event(std::size_t number,
+                                                      const std::string& misfit) const {
+    if (std::ranges::count(turn_.accepted, "event " + name_of(number)) != 0) return std::nullopt;
+    return Retry{"bad_result",
+                 "the result of operation " + name_of(number) + " does not fit its type: " + misfit,
+                 {{"event", name_of(number)}}};
+  }
+  [[nodiscard]] static JsonText bad_event_reply(const std::string& misfit) {
+    const std::string message = "the data does not fit (" + misfit + "); send a corrected event";
+    return JsonText(
+        text_of_value(boost::json::object{{"code", "bad_event"}, {"message", message}}));
+  }
+  [[nodiscard]] const JsonFields& bad_events() const { return bad_events_; }
+
+  /// Lets an instance's own function `commit` when it waits again for a key that it has answered.
+  /// One without parameters does so only once it has read should_continue.
+  void commit_answers_with(std::function<void()> commit, bool has_parameters) {
+    commit_ = std::move(commit);
+    keeps_state_ = has_parameters;
+  }
+  [[nodiscard]] bool may_commit() const { return commit_ != nullptr; }
+  [[nodiscard]] Answers& answers() { return answers_; }
 
   /// Tells the host that a new multi-wait competes in `first`.
   void enter_race(std::size_t number) {
     if (operations_[number].kind != OperationKind::event || !event_waits_[number].is_multi) return;
-    if (number >= recorded_count()) new_.add_field(number, R"("in_race":true,)");
+    const bool is_marked = std::exchange(event_waits_[number].is_in_race, true);
+    if (!is_marked && number >= recorded_count()) new_.add_field(number, in_race_field);
   }
 
-  void note_read(std::size_t number) { operations_[number].is_read = true; }
+  void note_read(std::size_t number) {
+    operations_[number].is_read = true;
+    operations_[number].was_read_in_history |= is_in_history_;
+  }
   /// Returns whether the operation has taken an event that the function has not read or discarded.
   [[nodiscard]] bool is_unread(std::size_t number) const {
     const State& operation = operations_[number];
@@ -185,7 +261,7 @@ class Replay final {
       note_awaited(number);
       if (operations_[number].result) position = std::min(position, operations_[number].position);
     }
-    discard_lost_waits(numbers);
+    prepare_wait(numbers);
     for (std::set<std::size_t> open(numbers.begin(), numbers.end());; ++position) {
       if (position == settled_.size()) require_unstopped(numbers);
       while (position == settled_.size()) take_result();
@@ -203,7 +279,7 @@ class Replay final {
       require_undiscarded(number);
       if (operations_[number].result) position = std::min(position, operations_[number].position);
     }
-    discard_lost_waits(numbers);
+    prepare_wait(numbers);
     for (const std::size_t number : numbers) {
       if (operations_[number].kind != OperationKind::event) continue;
       for (const std::string& key : event_waits_[number].keys) raced_waits_[key].insert(number);
@@ -314,6 +390,7 @@ class Replay final {
   }
   [[nodiscard]] std::size_t results_taken() const { return taken_; }
   [[nodiscard]] bool should_continue() {
+    keeps_state_ = true;
     return memo_.should_continue(taken_, turn_.should_continue && is_live());
   }
   /// Leaves the function as if it had returned these arguments of its successor.
@@ -326,6 +403,7 @@ class Replay final {
   [[nodiscard]] const std::optional<std::string>& successor() const { return successor_; }
   [[nodiscard]] Memo& memo() { return memo_; }
   [[nodiscard]] const std::string& instance() const { return turn_.instance; }
+  [[nodiscard]] const JsonText& state() const { return turn_.state; }
 
   /// Stops the turn because the function does not fit its history.
   [[noreturn]] void changed(const std::string& difference) {
@@ -446,7 +524,11 @@ class Replay final {
     if (!turn_.origins.empty()) append_field(answer, "origins", "true");
     if (!cancellation_.skipped().empty())
       append_field(answer, "skipped", json_text_of(cancellation_.skipped()));
-    const JsonFields changes = memo_.changes(is_suspended_ ? drawn_ : memo_.draws());
+    JsonFields changes = memo_.changes(is_suspended_ ? drawn_ : memo_.draws());
+    if (is_suspended_) answers_.append_to(changes);
+    if (!bad_events_.empty() && !set_aside_.empty()) {
+      changes.emplace("set_aside", JsonText(json_text_of(set_aside_)));
+    }
     if (!changes.empty()) append_field(answer, "memo", json_text_of(changes));
   }
   /// Returns the operations that are not over, as far as the function has taken their results.
@@ -462,6 +544,7 @@ class Replay final {
 
  private:
   static constexpr std::size_t portion_bytes_max = 8U << 20U;
+  static constexpr const char* in_race_field = R"("in_race":true,)";
 
   /// A replay counts a recorded operation as open from the start, even if it was queued at first.
   /// The queue keeps its order, so the same operations are left in it at the end of the history.
@@ -488,6 +571,22 @@ class Replay final {
     } else if (!is_in_history_ || number >= recorded_count()) {
       discards_.push_back(number);
     }
+  }
+
+  /// Call it before the function blocks on these operations.
+  void prepare_wait(std::span<const std::size_t> awaited) {
+    discard_lost_waits(awaited);
+    if (!commit_ || !keeps_state_ || cancellation_.has_begun()) return;
+    const auto is_next_request = [this](std::size_t number) {
+      const State& wait = operations_[number];
+      return wait.kind == OperationKind::event && !wait.is_read &&
+             answers_.has_uncommitted(event_waits_.at(number).keys);
+    };
+    const auto is_open_step = [](const State& one) {
+      return one.is_started && one.kind == OperationKind::work && !one.result && !one.is_discarded;
+    };
+    if (std::ranges::none_of(awaited, is_next_request)) return;
+    if (std::ranges::none_of(operations_, is_open_step)) commit_();
   }
 
   /// A lost wait would take the event of a wait that the function is about to block on. Only
@@ -518,10 +617,29 @@ class Replay final {
     require_start(OperationKind::event, {});
     const EventWait& wait = event_waits_.at(number);
     const std::size_t next = start(name, OperationKind::event, [&] {
-      return R"({"name":")" + name + R"(","digest":"0",)" + field + wait.fields + '}';
+      return R"({"name":")" + name + R"(","digest":")" + wait.digest + "\"," + field +
+             (wait.is_in_race ? in_race_field : "") + wait.fields + '}';
     });
-    event_waits_[next] = wait;
-    return next;
+    return describe_wait(next, wait);
+  }
+  /// The host gives a wait with this field the rest of the other's timeout.
+  [[nodiscard]] static std::string replaces(std::size_t number) {
+    return "\"replaces\":" + std::to_string(number) + ',';
+  }
+
+  [[nodiscard]] static std::string wider_name(std::size_t number) {
+    return "stepd.events#wider-" + std::to_string(number);
+  }
+  /// Replaces a wait that has no result by one with all of today's keys.
+  std::size_t widen(std::size_t number) {
+    discard(number);
+    return wait_again(number, wider_name(number), replaces(number));
+  }
+  void widen_open_waits() {
+    if (cancellation_.has_begun()) return;
+    for (const auto& [number, wait] : event_waits_) {
+      if (wait.has_new_keys && is_pending(number)) widen(number);
+    }
   }
 
   struct State {
@@ -530,6 +648,7 @@ class Replay final {
     OperationKind kind = OperationKind::work;
     bool is_awaited = false;
     bool is_read = false;
+    bool was_read_in_history = false;
     bool is_discarded = false;
     bool is_lost = false;                // The SDK has discarded this wait for another one.
     bool cleans_up = false;              // It is a step of Flow::cleanup or of a destructor.
@@ -557,16 +676,16 @@ class Replay final {
 
   /// Returns false for an event that fits. Stops the turn at one that no retry has set aside.
   [[nodiscard]] bool is_set_aside(std::size_t number) {
+    const EventWait& wait = event_waits_.at(number);
+    if (wait.is_multi) return !set_aside_.empty() && events_of(number).empty();
+    if (wait.misfit == nullptr) return false;
     const auto output = read_leniently<EventOutput>(result_of(number).output.text());
-    const std::string misfit = event_waits_.at(number).misfit(output.data);
+    const std::string misfit = wait.misfit(output.data);
     if (misfit.empty()) return false;
-    const std::vector<std::string>& accepted = turn_.accepted;
-    if (std::count(accepted.begin(), accepted.end(), "event " + name_of(number)) != 0) return true;
-    fault_ =
-        Retry{"bad_result",
-              "the result of operation " + name_of(number) + " does not fit its type: " + misfit,
-              {{"event", name_of(number)}}};
-    throw Suspended{};
+    fault_ = refusal_of_event(number, misfit);
+    if (fault_) throw Suspended{};
+    if (output.id) bad_events_.emplace(*output.id, bad_event_reply(misfit));
+    return true;
   }
 
   void note_awaited(std::size_t number) {
@@ -609,8 +728,12 @@ class Replay final {
       take_cancel(*turn_.cancel);
     }
     if (is_in_history_) require_recorded_draws();
+    if (is_in_history_ && !turn_.cancel) answers_.compare(taken_);
     if (is_in_history_ && taken_ == old.size()) leave_history();
-    if (taken_ == old.size() + turn_.results.size()) suspend();
+    if (taken_ == old.size() + turn_.results.size()) {
+      widen_open_waits();
+      suspend();
+    }
     const TurnResult& result =
         taken_ < old.size() ? old[taken_] : turn_.results[taken_ - old.size()];
     ++taken_;
@@ -697,12 +820,18 @@ class Replay final {
 
   Turn turn_;
   Memo memo_;
+  Answers answers_;
+  JsonFields bad_events_;
+  std::set<std::string> set_aside_;  // These events of multi-waits are not given to the function.
+  std::function<void()> commit_;
+  bool keeps_state_ = false;
   ChangedArguments changes_;
   std::vector<State> operations_;
   std::map<std::string, std::size_t> numbers_;
   std::map<std::size_t, EventWait> event_waits_;
   std::map<std::string, std::set<std::size_t>> raced_waits_;  // Flow::next has had these, by key.
-  std::map<std::size_t, std::size_t> renewals_;  // A lost wait has started again as another.
+  std::map<std::size_t, std::size_t> renewals_;      // A lost wait has started again as another.
+  std::map<std::size_t, std::size_t> replacements_;  // A wait's events were all set aside.
   Cancellation cancellation_;
   std::map<std::string, bool> patches_;
   std::vector<std::string> missed_patches_;
@@ -710,6 +839,7 @@ class Replay final {
   std::uint32_t checksum_before_ = 0;
   std::vector<std::size_t> settled_;
   std::size_t recorded_started_ = 0;
+  std::size_t reached_ = 0;  // The function has started all operations before this one.
   std::size_t open_ = 0;     // These have started, and have had no result.
   std::size_t dropped_ = 0;  // The cancel has dropped so many new operations.
   std::size_t taken_ = 0;

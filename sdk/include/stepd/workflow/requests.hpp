@@ -47,7 +47,7 @@ template <class T>
 }
 
 /// Checks and encodes what a function asks of the host in one turn: operations, deferred steps,
-/// values and replies. Only the function's thread may call it.
+/// values, replies, and a method's state and sends. Only the function's thread may call it.
 class FlowRequests final {
  public:
   enum class Target : std::uint8_t { step, workflow };
@@ -79,21 +79,11 @@ class FlowRequests final {
     const std::string_view title = parallel ? map_type : type;
     const OperationKind kind = kind_of_operation(title);
     replay_->require_start(kind, options.id.empty() ? title : options.id);
-    const std::string name = next_name(counts_, title, options.id);
+    const auto single_key =
+        title == multi_wait_type && options.id.empty() ? recorded_key(given) : std::nullopt;
+    const std::string name = next_name(counts_, single_key ? "wait.event" : title, options.id);
     const OperationArguments arguments = written("operation ", name, given);
-    std::string settings = policy_fields(options);
-    if (const std::string& fields = options.compensate.fields_; !fields.empty()) {
-      settings += ",\"compensate\":{" + fields + "}";
-    }
-    if (target == Target::workflow && (arguments.has_secrets() || !settings.empty())) {
-      refuse("operation " + name + " is a workflow, which takes no secret and no option but id, " +
-             "within and runs_on; set them on its steps");
-    }
-    if (options.within) {
-      settings += ",\"within\":" + json_text(bounded_duration_text(*options.within));
-    }
-    settings += runs_on_field(options, target == Target::step ? type : "");
-    if (type == submit_type) check_submit(name, arguments, settings);
+    std::string settings = settings_of(target, type, name, arguments, options);
     if (parallel) settings += map_field(name, arguments, *parallel);
     const std::string subject = subject_of(target, title);
     const std::string digest = digest_of(subject, arguments, options.id);
@@ -102,19 +92,25 @@ class FlowRequests final {
     const std::size_t number = replay_->start(name, kind, [&] {
       return request_of(name, digest, subject_of(target, type) + arguments.fields() + settings);
     });
-    if (const std::string* recorded = replay_->digest_of(number); recorded && *recorded != digest) {
+    bool has_new_keys = single_key.has_value();
+    const std::string* const recorded = replay_->digest_of(number);
+    if (recorded != nullptr && *recorded != digest && !single_key) {
       if (!options.id.empty()) replay_->refuse_arguments(number);
       const JsonText* const record = replay_->arguments_to_compare(number);
       if (record != nullptr && !fits(subject, given, *record, *recorded)) {
-        replay_->changes().add(name, kind, {*recorded, JsonView(record->text())},
-                               {digest, JsonView(arguments.text())});
+        const JsonView before(record->text());
+        const JsonView now(arguments.text());
+        replay_->changes().add(name, kind, {*recorded, before}, {digest, now});
+        has_new_keys = type == multi_wait_type && ChangedArguments::gains_keys(before, now);
       }
     }
-    if (kind == OperationKind::event) {
-      replay_->event_wait(number) = {subject + arguments.fields() + settings, keys_in(arguments),
-                                     type == multi_wait_type};
-    }
-    return number;
+    if (kind != OperationKind::event) return number;
+    return replay_->describe_wait(number, {.fields = subject + arguments.fields() + settings,
+                                           .digest = digest,
+                                           .keys = keys_in(arguments),
+                                           .is_multi = type == multi_wait_type,
+                                           .has_new_keys = has_new_keys,
+                                           .recorded_key = single_key.value_or("")});
   }
 
   [[nodiscard]] Compensation compensation(std::string_view type, const AnyArguments& given,
@@ -123,6 +119,7 @@ class FlowRequests final {
       refuse("the compensation " + std::string(type) +
              " cannot have id, compensate or within; remove the option");
     }
+    if (type == call_type) require_function("flow.compensating_call", "name a step");
     Compensation made;
     made.fields_ = subject_of(Target::step, type) +
                    written("the compensation ", type, given).fields() + policy_fields(options) +
@@ -186,25 +183,53 @@ class FlowRequests final {
   }
 
   void reply(const std::string& id, const std::function<std::string()>& write) {
-    add_reply(replies_, id, write);
+    add_reply(id, write, nullptr);
   }
   void reply_error(const std::string& id, const std::string& code, const std::string& message) {
-    if (!replay_->is_live()) return;
-    if (code.empty()) refuse("flow.reply_error has an empty code; pass one such as \"declined\"");
-    add_reply(error_replies_, id, [&] {
+    if (code.empty() && replay_->is_live()) {
+      refuse("flow.reply_error has an empty code; pass one such as \"declined\"");
+    }
+    const auto write = [&] {
       return json_text(boost::json::object{{"code", code}, {"message", message}});
-    });
+    };
+    add_reply(id, write, &code);
   }
 
   void commit() {
-    if (replay_->is_running()) commit_results();
+    if (!replay_->is_running()) return;
+    require_function("flow.commit", "remove it, because a request commits when it returns");
+    commit_results();
   }
   void commit_results() {
     committed_results_ = replay_->results_taken();
     committed_replies_.merge(replies_);
+    replay_->answers().note_commit();
+  }
+
+  void begin_method() { is_method_ = true; }
+  [[nodiscard]] bool is_method() const { return is_method_; }
+
+  /// Adds to the sends that are committed with a method's state.
+  void add_send(const AnyArguments& send) {
+    constexpr std::size_t count_max = 1000;
+    if (!replay_->is_running()) return;
+    sends_.push_back(checked_value("flow.send", {}, send.write));
+    if (sends_.size() > count_max) {
+      refuse("the method sends more than 1000 times; send the rest from a workflow function");
+    }
+  }
+  void clear_state() {
+    if (!replay_->is_running()) return;
+    if (!is_method_) refuse("flow.clear_state is called outside a method; remove it");
+    state_ = JsonText();
+  }
+  /// Takes the state that a method has left, unless it has cleared that.
+  void end_method(const std::function<std::string()>& write_state) {
+    if (!state_) state_ = checked_value("the state", {}, write_state);
   }
 
   [[noreturn]] void continue_as_new(const std::function<std::string()>& write) {
+    require_function("flow.continue_as_new", "return, because stepd stores the state");
     std::string arguments = checked_value("flow.continue_as_new", {}, write).text();
     if (!arguments.starts_with('{')) {
       refuse("the arguments of flow.continue_as_new are no object; pass the function's struct");
@@ -229,10 +254,18 @@ class FlowRequests final {
     if (!values_.empty()) append_field(answer, "values", json_text(values_));
     if (!unset_.empty()) append_field(answer, "unset", json_text(unset_));
     if (committed_results_) append_field(answer, "commit", std::to_string(*committed_results_));
-    if (!error_replies_.empty()) append_field(answer, "error_replies", json_text(error_replies_));
+    JsonFields errors = replay_->bad_events();
+    errors.insert(error_replies_.begin(), error_replies_.end());
+    if (!errors.empty()) append_field(answer, "error_replies", json_text(errors));
     if (deferred_.empty()) return;
     append_field(answer, "defer", deferred_ + ']');
     append_field(answer, "deferred_before", std::to_string(deferred_before_));
+  }
+  /// Returns the open answer of a function that has returned, with a method's state and sends.
+  [[nodiscard]] std::string with_state(std::string answer) const {
+    if (state_) append_field(answer, "state", state_->text());
+    if (!sends_.empty()) append_field(answer, "sends", json_text(sends_));
+    return answer;
   }
   /// Returns the open answer of a turn that does not fail, with all replies.
   [[nodiscard]] std::string with_replies(std::string answer) {
@@ -252,21 +285,85 @@ class FlowRequests final {
     replay_->fail("bad_operation", std::move(message));
   }
 
-  /// A recorded turn has already delivered the replies that a replay makes again.
-  void add_reply(JsonFields& to, const std::string& id, const std::function<std::string()>& write) {
+  void require_function(const char* call, const char* remedy) {
+    if (is_method_) refuse(std::string(call) + " cannot be used in a method; " + remedy);
+  }
+
+  /// Returns the fields of an operation's options, each after a comma.
+  [[nodiscard]] std::string settings_of(Target target, std::string_view type,
+                                        const std::string& name,
+                                        const OperationArguments& arguments,
+                                        const OperationOptions& options) {
+    std::string settings = policy_fields(options);
+    if (type == call_type) {
+      require_function("flow.call", "use flow.send, or call from a workflow function");
+      if (!settings.empty() || options.within || !options.runs_on.empty()) {
+        refuse("operation " + name + " takes no option but id and compensate; remove the others");
+      }
+    }
+    if (const std::string& fields = options.compensate.fields_; !fields.empty()) {
+      settings += ",\"compensate\":{" + fields + "}";
+    }
+    if (target == Target::workflow && (arguments.has_secrets() || !settings.empty())) {
+      refuse("operation " + name + " is a workflow, which takes no secret and no option but id, " +
+             "within and runs_on; set them on its steps");
+    }
+    if (options.within) {
+      settings += ",\"within\":" + json_text(bounded_duration_text(*options.within));
+    }
+    settings += runs_on_field(options, target == Target::step ? type : "");
+    if (type == submit_type) check_submit(name, arguments, settings);
+    return settings;
+  }
+
+  /// Returns the key of the wait.event that the history has in place of this multi-wait, if it has
+  /// one. Its result does not name the key, so that is found by the digest.
+  [[nodiscard]] std::optional<std::string> recorded_key(const AnyArguments& given) {
+    const RecordedOperation* const next = replay_->next_recorded();
+    if (next == nullptr || !next->name.starts_with("wait.event#")) return std::nullopt;
+    const OperationArguments wait = written("operation ", multi_wait_type, given);
+    const auto fields = fields_in(JsonView(wait.text()));
+    std::vector<std::string> timeouts{""};
+    if (const auto timeout = fields.find("timeout"); timeout != fields.end()) {
+      timeouts.push_back(",\"timeout\":" + std::string(timeout->second.text()));
+    }
+    const std::uint64_t subject = hash_of(subject_of(Target::step, "wait.event"));
+    for (const std::string& key : keys_in(wait)) {
+      for (const std::string& timeout : timeouts) {
+        std::string canonical = "{\"key\":" + key;
+        canonical.append(R"(,"on_timeout":"go_on")").append(timeout) += '}';
+        if (hex_of(hash_of(canonical, subject)) == next->digest) return JsonView(key).string();
+      }
+    }
+    return std::nullopt;
+  }
+
+  /// A recorded turn has already delivered the replies that a replay makes again, so only an
+  /// instance writes them, to compare them. `code` is that of an error reply, or null.
+  void add_reply(const std::string& id, const std::function<std::string()>& write,
+                 const std::string* code) {
     constexpr std::size_t count_max = 1000;
     constexpr std::size_t bytes_max = 1U << 20U;
-    if (!replay_->is_live()) return;
+    const bool is_instance = !replay_->instance().empty();
+    if (!(is_instance ? replay_->is_running() : replay_->is_live())) return;
+    require_function("flow.reply", "return the reply, or throw stepd::Refused");
     if (id.empty()) refuse("flow.reply has an empty id; pass the event, or its id");
     const std::string what = "the reply to " + json_text(id);
     JsonText value = checked_value(what, id, write);
     if (value.text().size() > bytes_max) {
       refuse(what + " has more than 1 MiB; store the value elsewhere and reply with a reference");
     }
+    if (is_instance) {
+      const std::string content =
+          code != nullptr ? *code
+                          : OperationArguments("{\"\":" + value.text() + '}', {}).canonical();
+      replay_->answers().add(id, content, code == nullptr, replay_->results_taken());
+    }
+    if (!replay_->is_live()) return;
     if (replies_.contains(id) || committed_replies_.contains(id) || error_replies_.contains(id)) {
       return;
     }
-    to.emplace(id, std::move(value));
+    (code != nullptr ? error_replies_ : replies_).emplace(id, std::move(value));
     if (replies_.size() + committed_replies_.size() + error_replies_.size() > count_max) {
       refuse(what + " exceeds the limit of 1000 replies in one turn; wait between them");
     }
@@ -418,6 +515,9 @@ class FlowRequests final {
   std::optional<std::size_t> committed_results_;
   std::set<std::string> unset_;
   std::size_t values_bytes_ = 0;
+  bool is_method_ = false;
+  std::optional<JsonText> state_;  // It is null after Flow::clear_state.
+  std::vector<JsonText> sends_;
 };
 
 }  // namespace stepd::detail

@@ -38,6 +38,7 @@ inline void append_field(std::string& object, std::string_view name, std::string
 
 inline constexpr std::string_view submit_type = "stepd.submit";
 inline constexpr std::string_view send_type = "stepd.send";
+inline constexpr std::string_view call_type = "stepd.call";
 inline constexpr std::string_view multi_wait_type = "stepd.events";
 
 enum class OperationKind : std::uint8_t { work, timer, event };
@@ -55,11 +56,28 @@ struct EventOutput {
 };
 BOOST_DESCRIBE_STRUCT(EventOutput, (), (timed_out, id, data))
 
+struct MultiWaitEvent {
+  std::string id{};
+  std::string key{};
+  JsonText data = JsonText();
+};
+BOOST_DESCRIBE_STRUCT(MultiWaitEvent, (), (id, key, data))
+
+struct MultiWaitOutput {
+  bool timed_out = false;
+  std::vector<MultiWaitEvent> events{};
+};
+BOOST_DESCRIBE_STRUCT(MultiWaitOutput, (), (timed_out, events))
+
 /// What a wait needs to check its event, and to start again.
 struct EventWait {
   std::string fields{};  // These are the fields of its operation, after the name and the digest.
+  std::string digest{};  // This is the digest of these fields, which its record may not have.
   std::vector<std::string> keys{};  // Each is JSON.
   bool is_multi = false;
+  bool has_new_keys = false;   // It was recorded with fewer keys.
+  std::string recorded_key{};  // It was recorded as a wait.event for this key.
+  bool is_in_race = false;
   std::string (*misfit)(const JsonText& data) = nullptr;  // It returns an empty text for good data.
 };
 
@@ -129,6 +147,9 @@ struct TurnCancel {
 };
 BOOST_DESCRIBE_STRUCT(TurnCancel, (), (after, operations, more, at_ms, code, message))
 
+/// This stands for a turn without the field `state`, because null is an instance without one.
+inline constexpr std::string_view no_state = "false";
+
 struct Turn {
   std::int64_t started_at_ms = 0;
   std::size_t operations = 0;
@@ -143,9 +164,10 @@ struct Turn {
   std::string instance{};
   bool should_continue = false;
   std::optional<TurnCancel> cancel{};
+  JsonText state{no_state};
 };
 BOOST_DESCRIBE_STRUCT(Turn, (),
                       (started_at_ms, operations, patches, results, history, more, memo, arguments,
-                       origins, accepted, instance, should_continue, cancel))
+                       origins, accepted, instance, should_continue, cancel, state))
 
 }  // namespace stepd::detail

@@ -1,0 +1,96 @@
+#pragma once
+
+#include <algorithm>
+#include <boost/describe.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <stepd/json_writer.hpp>
+#include <stepd/outcome.hpp>
+#include <stepd/workflow/digest.hpp>
+#include <stepd/workflow/turn.hpp>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace stepd::detail {
+
+/// An instance has answered `count` events, the last one when it had `results` results.
+struct ReplyDigest {
+  std::size_t count = 0;
+  std::size_t results = 0;
+  std::string digest{};
+
+  bool operator==(const ReplyDigest&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(ReplyDigest, (), (count, results, digest))
+
+/// Knows what an instance has answered, in its history and in this turn, so that neither a rollback
+/// nor a deploy takes an answer back. Only the function's thread may call this class.
+class Answers final {
+ public:
+  explicit Answers(const JsonFields& memo) {
+    if (const auto found = memo.find("replies"); found != memo.end()) {
+      recorded_ = read_leniently<ReplyDigest>(found->second.text());
+    }
+  }
+
+  /// `key` is JSON.
+  void note_event(const std::string& id, std::string key) { keys_.emplace(id, std::move(key)); }
+
+  /// `content` is the canonical form of a value, or the code of an error.
+  void add(const std::string& id, std::string_view content, bool is_value, std::size_t results) {
+    if (!ids_.insert(id).second) return;
+    sum_ += hash_of(content, hash_of(id, is_value ? 0U : 1U));
+    results_ = results;
+    const auto key = keys_.find(id);
+    if (is_value && key != keys_.end()) uncommitted_keys_.insert(key->second);
+  }
+
+  /// Returns whether an event with one of these keys has had a value since the last commit.
+  [[nodiscard]] bool has_uncommitted(const std::vector<std::string>& keys) const {
+    return std::ranges::any_of(keys, [&](const auto& key) { return uncommitted_keys_.count(key); });
+  }
+  void note_commit() { uncommitted_keys_.clear(); }
+
+  /// Call it whenever a replay blocks after so many results.
+  void compare(std::size_t results) {
+    if (recorded_.count == 0 || recorded_.results != results) return;
+    differs_ = recorded_.digest != hex_of(sum_);
+  }
+
+  /// The change is named by the record, so that an operator can also accept replies that differ in
+  /// every replay.
+  [[nodiscard]] std::optional<Retry> refusal(const std::vector<std::string>& accepted) const {
+    if (!differs_) return std::nullopt;
+    const std::string name = "replies " + recorded_.digest;
+    if (std::ranges::count(accepted, name) != 0) return std::nullopt;
+    return Retry{"workflow_changed",
+                 "the function gives other replies than the " + std::to_string(recorded_.count) +
+                     " that it has sent, so its state would change; restore the old code or " +
+                     "guard the change with flow.patched(), and take times and random numbers " +
+                     "from the flow",
+                 {{"change", name}}};
+  }
+
+  /// Adds the digest to the changes of the memo, if it is another.
+  void append_to(JsonFields& changes) const {
+    if (ids_.empty() && recorded_.count == 0) return;
+    const ReplyDigest present{ids_.size(), results_, hex_of(sum_)};
+    if (present != recorded_) changes.emplace("replies", JsonText(json_text_of(present)));
+  }
+
+ private:
+  ReplyDigest recorded_;
+  std::map<std::string, std::string> keys_;  // These are the keys of the read events, by id.
+  std::set<std::string> ids_;
+  std::set<std::string> uncommitted_keys_;
+  std::uint64_t sum_ = 0;  // A sum does not depend on the order of the replies.
+  std::size_t results_ = 0;
+  bool differs_ = false;
+};
+
+}  // namespace stepd::detail

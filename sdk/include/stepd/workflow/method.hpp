@@ -1,0 +1,81 @@
+#pragma once
+
+#include <exception>
+#include <stepd/json_reader.hpp>
+#include <stepd/step.hpp>
+#include <stepd/stored_state.hpp>
+#include <stepd/workflow/memo.hpp>
+#include <stepd/workflow/replay.hpp>
+#include <string>
+#include <type_traits>
+
+namespace stepd {
+class Flow;
+}  // namespace stepd
+
+/// The methods of a class of instances, and the state that they work on.
+namespace stepd::detail {
+
+/// A method as a step class. It is empty for anything else.
+template <auto Method, class Signature = decltype(Method)>
+struct MethodStep {};
+template <auto Method, class C, class O, class A>
+struct MethodStep<Method, O (C::*)(Flow&, const A&)> : Step<A, std::remove_cvref_t<O>> {
+  static O call(C& state, Flow& flow, const A& arguments) {
+    return (state.*Method)(flow, arguments);
+  }
+};
+template <auto Method, class C, class O>
+struct MethodStep<Method, O (C::*)(Flow&)> : Step<void, std::remove_cvref_t<O>> {
+  static O call(C& state, Flow& flow, const Nothing&) { return (state.*Method)(flow); }
+};
+template <auto Method, class C, class O, class... A>
+struct MethodStep<Method, O (C::*)(Flow&, A...) const> : MethodStep<Method, O (C::*)(Flow&, A...)> {
+};
+
+/// A method of this class, which may have inherited it.
+template <class State, auto Method>
+struct RequestStep : MethodStep<Method> {};
+
+template <auto Method>
+using MethodArguments = typename MethodStep<Method>::Arguments;
+
+/// A field that the class does not know would be lost with the next write.
+inline constexpr ReadRules rules_of_state{nullptr, false, true};
+
+/// Makes the object on which one run of a method works. A missing field keeps the default that it
+/// got in the request's first turn.
+template <class State>
+[[nodiscard]] State loaded_state(Replay& replay) {
+  const std::string& stored = replay.state().text();
+  if (stored == no_state) {
+    throw Refused{"not_an_instance", "a method cannot be started by name; send it a request"};
+  }
+  try {
+    const std::string json = stored == "null" ? "{}" : migrated_state<State>(stored);
+    auto state = JsonReader(rules_of_state).from_text<State>(json);
+    AbsentFields(replay.memo(), "defaults/state").restore(state, JsonView(json), {});
+    return state;
+  } catch (const std::exception& error) {
+    replay.fail("workflow_changed", "the stored state of the instance \"" + replay.instance() +
+                                        "\" does not fit its class (" + error.what() +
+                                        "); convert it in the class's migrate, or replace it " +
+                                        "with stepctl instance set");
+  }
+}
+
+/// Returns the state as JSON. One that the next request could not read is a bug.
+template <class State>
+[[nodiscard]] std::string saved_state(Replay& replay, const State& state) {
+  try {
+    std::string json = json_text_of(state);
+    static_cast<void>(JsonReader(rules_of_state).from_text<State>(migrated_state<State>(json)));
+    return json;
+  } catch (const std::exception& error) {
+    replay.fail("bad_state", std::string("the new state cannot be stored and read back (") +
+                                 error.what() + "); use finite numbers and UTF-8 strings, and " +
+                                 "let migrate accept a current state");
+  }
+}
+
+}  // namespace stepd::detail
