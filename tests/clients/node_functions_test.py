@@ -30,6 +30,12 @@ def _(daemon):
     run_script(daemon, "node_plain_kit.mjs")
 
 
+@case("I11: the Node test kit runs classes, and no state is lost in silence", ())
+def _(daemon):
+    require_node_modules()
+    run_script(daemon, "node_instances.mjs")
+
+
 @case("H1: a Node function runs and rolls back and survives deploys and bugs",
       ("wait", "message", "sqlite"), CONFIG)
 def _(daemon):

@@ -44,6 +44,28 @@ async function logged(id, pattern) {
 }
 
 const tests = {
+  async "an open wait gets the keys of each deploy, and keeps its deadline"() {
+    const versions = ["a", ["a", "b"], ["a", "b", "c"], ["a", "b", "c"]];
+    for (const [count, keys] of versions.entries()) {
+      await stopWorkers();
+      await deploy("t.keys", async (flow) => {
+        for (const seen = []; ;) {
+          const { id, key = "a" } = await flow.event(keys, "1h");
+          await flow.event("approve", 1);
+          flow.reply(id, (seen.push(key), seen.join("")));
+        }
+      }, { workflowCache: count, build: `${count}` });
+      const reply = await client.call("t.keys", "one", "abca"[count], null, { wait: 60_000 });
+      assert.equal(reply, "abca".slice(0, count + 1));
+    }
+    const { job } = await client.instance("t.keys", "one");
+    const history = await client.request("GET", `/v1/jobs/${job}/history?step=keys`);
+    const widened = history.workflow.history.operations.findIndex(({ name }) => /after/.test(name));
+    const { args } = history.workflow.arguments.find(({ operation }) => operation === widened);
+    assert.ok(Number.parseInt(args.timeout) < 3_600_000, args.timeout);
+    await client.cancel(job);
+  },
+
   async "a subscription continues in a new job, and a failure refunds only its own month"() {
     const subscription = await deploy("t.subscription", async (flow, { month }) => {
       flow.set("month/n", month);

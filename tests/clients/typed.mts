@@ -166,6 +166,50 @@ export async function use(client: stepd.Client, postgres: pg.Pool, single: pg.Cl
   return done.output?.text.length;
 }
 
+// A method may name its class's handle, and still have an inferred result.
+class Wallet {
+  balance = 0;
+  seen = new Map<string, Date>();
+  topUp(_: worker.Flow, { cents }: { cents: number }) { return this.balance += cents; }
+  async give(flow: worker.Flow, { to }: { to: string }) {
+    flow.send(wallet.topUp, to, { cents: 1 }, { delay: "1m" });
+    return { at: flow.now() };
+  }
+  close(flow: worker.Flow) { flow.clearState(); }
+  helper() { return this.balance; }
+}
+const cents = z.object({ cents: z.number().default(1) });
+const wallet = new worker.Worker().instance("shop.wallet", Wallet,
+  { requests: { topUp: { argsSchema: cents }, give: {}, close: {} } });
+const listed = new worker.Worker().instance("shop.wallet", Wallet, { requests: ["topUp"] });
+// @ts-expect-error: the class has no such method
+new worker.Worker().instance("shop.wallet", Wallet, { requests: ["topup"] });
+// @ts-expect-error: the schema lacks `to`
+new worker.Worker().instance("shop.wallet", Wallet, { requests: { give: { argsSchema: cents } } });
+
+export async function requests(client: stepd.Client, flow: worker.Flow, kit: testing.WorkflowKit) {
+  await client.call(wallet.topUp, "ada") satisfies number;
+  (await client.reply(await client.send(wallet.give, "ada", { to: "bob" }))).at satisfies string;
+  (await client.instance(wallet, "ada")).saved.seen satisfies Map<string, Date>;
+  await client.send(wallet.close, "ada");
+  // @ts-expect-error: `cents` is missing
+  await client.send(listed.topUp, "ada");
+  // @ts-expect-error: `to` is a string
+  await flow.send(wallet.give, "ada", { to: 1 });
+  // @ts-expect-error: a helper is no request
+  await flow.call(wallet.helper, "ada");
+  await flow.call(listed.topUp, "ada", { cents: 5 },
+    { compensate: { request: wallet.give, args: { to: "bob" } } }) satisfies number;
+  const compensate = { request: wallet.give, args: { to: 1 } };
+  // @ts-expect-error: the compensation's arguments are typed
+  await flow.call(wallet.close, "ada", {}, { compensate });
+  (await kit.call(wallet.topUp, "ada")).output satisfies number | undefined;
+  kit.state(wallet, "ada")?.balance satisfies number | undefined;
+  (await flow.event("pay", { schema: cents })).data.cents satisfies number;
+  (await flow.events(["pay"], { schema: cents, limit: 9 }))[0].data.cents satisfies number;
+  (await flow.event<{ n: 1 }>(["pay"], { schema: { type: "object" } })).data.n satisfies 1;
+}
+
 // The generated types cover every filter and response.
 for await (const job of new stepd.Client().search({ notice: "in_doubt", hasRerun: false })) {
   job.waits_code satisfies string | null | undefined;

@@ -15,7 +15,7 @@ SDK = Path(__file__).resolve().parents[2] / "sdk"
 PYTHON_MODULES = ("__init__", "steps", "testing", "django", "django_tasks", "pydantic_ai")
 NODE_FILES = {"index": "The client and its errors", "jobs": "Jobs", "worker": "Workers",
               "steps": "Steps and step servers", "workflow": "Workflow functions",
-              "values": "Values", "testing": "Testing"}
+              "instances": "Instances", "values": "Values", "testing": "Testing"}
 # A declaration begins with its comment, and reaches to the next one that is exported.
 NODE_DECLARATION = re.compile(
     r"(?ms)^((?:/\*\*(?:(?!\*/).)*\*/\n)?"

@@ -34,7 +34,7 @@ The options replace those in the module.
 usage: stepd-node replay FILE[:EXPORT] [--server ADDRESS] [--token-file FILE] [--tenant NAME]
 
 Replays the running jobs against the functions of FILE, and checks pending steps and schedules
-against its step types. Lists those that would stop.`;
+against its step types, and stored states against its classes. Lists those that would stop.`;
 const RELOAD_GRACE_MS = 2000;
 const PROCESSES_MAX = 256;
 const REPLAY_FLAGS = ["server", "tenant", "token-file", "ca-file"];

@@ -4,12 +4,13 @@
 const { submitMany } = require("./batch.js");
 const { NotFound, Refused } = require("./errors.js");
 const { newId } = require("./ids.js");
+const { fieldsOf } = require("./instances/state.js");
 const { checkDefaults, checkOptions, limitArguments, refuseExtra } = require("./options.js");
 const { escaped } = require("./references.js");
 const { prepare, transact, warnOfUnknownTypes, withKey } = require("./transactions.js");
 const { Transport, jobPath } = require("./transport.js");
 const { jobOf, replyTo, valueOf, wait, watch } = require("./watch.js");
-const { isChecked, jobToStart, originOf } = require("./workflow/handles.js");
+const { CLASS, addressOf, isChecked, jobToStart, originOf } = require("./workflow/handles.js");
 
 /** @typedef {import("../types/index.js").Client} Declared */
 
@@ -28,8 +29,8 @@ const snakeCase = (name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowe
 function instancesPath(workflow) {
   const name = workflow?.stepType ?? workflow;
   if (typeof name === "string" && name) return `/v1/sagas/${encodeURIComponent(name)}`;
-  throw new Refused("this is not a workflow function: pass its name, or what worker.workflow() has "
-    + "returned", "not_a_workflow");
+  throw new Refused("this is not a workflow function or a class: pass its name, or what "
+    + "worker.workflow() or worker.instance() has returned", "not_a_workflow");
 }
 
 class Client {
@@ -183,16 +184,29 @@ class Client {
     return this.#transport.call("POST", "/v1/events", { id, key, data, job }, { key: id });
   }
 
-  /** @type {Declared["send"]} */
-  async send(workflow, instance, key, data, options = {}) {
+  /** @type {(...given: any[]) => Promise<any>} */
+  async send(...given) {
+    const { recipient, instance, key, data, options } = addressOf("client.send", given);
     checkOptions("send", options, ["id"]);
     const { id = newId() } = options;
-    return this.#transport.call("POST", `${instancesPath(workflow)}:send`,
+    return this.#transport.call("POST", `${instancesPath(recipient)}:send`,
       { id, instance, key, data }, { key: id });
   }
 
-  /** @type {Declared["reply"]} */
-  async reply(id, options = {}) {
+  /** @type {(...given: any[]) => Promise<any>} */
+  async call(...given) {
+    const { recipient, instance, key, data, options } = addressOf("client.call", given);
+    checkOptions("call", options, ["id", "wait"]);
+    const { id, wait: timeout = Infinity } = options;
+    if (typeof timeout !== "number" || !(timeout >= 0)) {
+      throw new TypeError("the option wait of client.call must be a number of milliseconds");
+    }
+    return this.reply(await this.send(recipient, instance, key, data, { id }), { wait: timeout });
+  }
+
+  /** @type {(sent: any, options?: { wait?: number }) => Promise<any>} */
+  async reply(sent, options = {}) {
+    const id = sent?.id ?? sent;
     checkOptions("reply", options, ["wait"]);
     const { wait: timeout = 0 } = options;
     const isValid = typeof timeout === "number" && timeout >= 0;
@@ -202,10 +216,11 @@ class Client {
     return replyTo(this.#transport, id, timeout);
   }
 
-  /** @type {Declared["instance"]} */
+  /** @type {(workflow: any, instance: string) => Promise<any>} */
   async instance(workflow, instance) {
-    return this.#transport.call("GET",
+    const found = await this.#transport.call("GET",
       `${instancesPath(workflow)}?correlation=${encodeURIComponent(instance)}`);
+    return workflow[CLASS] ? { ...found, saved: fieldsOf(workflow[CLASS], found.saved) } : found;
   }
 
   /** @type {Declared["publish"]} */
@@ -323,6 +338,7 @@ limitArguments(Client, ["client.run(job, options)", "client.submit(job)",
   "client.wait(id, options)", "client.value(id, name, options)", "client.follow(id, options)",
   "client.search(options)", "client.sendEvent(key, data, options)",
   "client.send(workflow, instance, key, data, options)", "client.reply(id, options)",
+  "client.call(name, instance, key, data, options)",
   "client.instance(workflow, instance)", "client.publish(type, body, options)",
   "client.cancel(id, options)", "client.pause(id, options)", "client.resume(id, options)",
   "client.retry(id, options)", "client.abandon(id, step, options)",

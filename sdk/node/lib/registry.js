@@ -11,8 +11,8 @@ const { JOB_SETTINGS, Step, settingsOf } = require("./workflow/handles.js");
 /** @typedef {import("../types/steps.js").Hook} Hook */
 /** @typedef {(flow: any, args: any) => unknown} WorkflowFunction */
 /**
- * @typedef {{ step: StepDefinition & { workflow?: WorkflowFunction }, hooks: Hook[],
- *   hasHandle?: boolean }} Entry
+ * @typedef {{ step: StepDefinition & { workflow?: WorkflowFunction, hasParameters?: boolean },
+ *   hooks: Hook[], hasHandle?: boolean }} Entry
  */
 
 const STEP_TYPE = /^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$/;
@@ -41,6 +41,18 @@ function described(step) {
     output_schema: step.outputSchema,
     retry: { attempts_max: attemptsMax, initial_ms: initialMs, max_ms: maxMs, multiplier, jitter },
   };
+}
+
+/**
+ * Whether a workflow function takes arguments. Its `length` omits a parameter with a default.
+ * @param {{ execute: Function, argsSchema?: any }} step
+ */
+function hasParameters({ execute, argsSchema: schema }) {
+  if (schema) {
+    return Object.keys({ ...schema.properties }).length > 0 || schema.additionalProperties === true;
+  }
+  const source = `${execute}`.replace(/\/\*[^]*?\*\/|\/\/.*/g, "");
+  return execute.length > 1 || /^[^(=]*\(\s*[^\s,()]+\s*,\s*[^\s)]/.test(source);
 }
 
 /** @param {any} definition It may be an instance of a class. */
@@ -240,7 +252,8 @@ class Registry {
     /** @type {WorkflowFunction} */
     const workflow = (flow, args) => execute(flow, /** @type {any} */ (
       parsedArguments(args, argsSchema)));
-    return (entry.step = { ...entry.step, workflow: argsSchema ? workflow : execute });
+    return (entry.step = { ...entry.step, workflow: argsSchema ? workflow : execute,
+      hasParameters: hasParameters(entry.step) });
   }
 
   /**

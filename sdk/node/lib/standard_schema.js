@@ -76,9 +76,15 @@ function convertedSchemas(type, definition, { recordsDefaults }) {
  * @type {(args: unknown, schema?: object) => { value?: unknown, why?: string } | undefined}
  */
 function validated(args, schema) {
+  const library = schema && libraries.get(schema);
+  return library && validatedBy(library, args, "args");
+}
+
+/** @type {(library: any, value: unknown, root: string) => { value?: unknown, why?: string }} */
+function validatedBy(library, value, root) {
   let result;
   try {
-    result = schema && libraries.get(schema)?.validate(args);
+    result = library.validate(value);
   } catch (error) {
     return { why: `the schema threw ${error}` };
   }
@@ -89,7 +95,7 @@ function validated(args, schema) {
   if (!result?.issues) return result;
   const [{ path = [], message }] = result.issues;
   const names = path.map((/** @type {any} */ part) => String(part?.key ?? part));
-  return { why: `${["args", ...names].join(".")}: ${message}` };
+  return { why: `${[root, ...names].join(".")}: ${message}` };
 }
 
 /**
@@ -102,4 +108,6 @@ function parsedArguments(args, schema) {
   return result ? result.value : args;
 }
 
-module.exports = { convertedSchemas, hasDefault, parsedArguments, validated };
+module.exports = {
+  convertedSchemas, hasDefault, isStandard, parsedArguments, validated, validatedBy,
+};

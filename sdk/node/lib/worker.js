@@ -6,6 +6,7 @@ const os = require("node:os");
 const { isGeneratorFunction } = require("node:util/types");
 const { currentCall } = require("./current_call.js");
 const { StepdError } = require("./errors.js");
+const { defineClass } = require("./instances/classes.js");
 const { checkDefaults, checkOptions, limitArguments, refuseExtra } = require("./options.js");
 const {
   Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled,
@@ -171,6 +172,11 @@ class Worker extends Registry {
     return new Workflow(name, this, Registry.markWorkflow(this, name));
   }
 
+  /** @type {(name: string, Class: unknown, options: unknown) => any} */
+  instance(name, Class, options) {
+    return defineClass(this, name, Class, options);
+  }
+
   /** @param {import("../types/steps.js").Hook} hook */
   around(hook) {
     this.#requireStopped("add its hooks before it starts");
@@ -255,7 +261,8 @@ class Worker extends Registry {
 
 limitArguments(Worker, ["worker.step(type, definition, options)",
   "worker.workflow(name, definition, options)", "worker.lifespan(lifespan)", "worker.around(hook)",
-  "worker.include(other)", "worker.start(options)", "worker.run(options)", "worker.stop(options)"]);
+  "worker.include(other)", "worker.start(options)", "worker.run(options)", "worker.stop(options)",
+  "worker.instance(name, Class, options)"]);
 
 module.exports = {
   Worker, Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, StepFailed,

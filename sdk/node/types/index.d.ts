@@ -7,6 +7,7 @@ import type {
   Reference, Remark, ScheduleOptions, StreamUpdate, Submitted, Update, ValuesUpdate,
 } from "./jobs.js";
 import type * as api from "./api.js";
+import type { ClassHandle, RequestHandle, SentRequest } from "./instances.js";
 import type { Received } from "./values.js";
 import type { ArgsAnd, Overrides, StartOptions, Startable, TypedJob, Workflow } from "./workflow.js";
 
@@ -182,15 +183,28 @@ export class Client {
   /** Sends an event to the step that waits for `key`, now or later; with `job`, only to that. */
   sendEvent(key: string, data?: unknown, options?: { job?: string; id?: string }):
     Promise<EventSent>;
+  /** Sends a request to an instance of a class. A repeat with the same `id` does nothing. */
+  send<Args, Reply>(request: RequestHandle<Args, Reply>, instance: string,
+    ...rest: ArgsAnd<Args, { id?: string }>): Promise<SentRequest<Reply>>;
   /** Sends an event to the live job of this function and instance, or starts one for it. */
   send(workflow: Pick<Workflow, "stepType" | "~kind"> | string, instance: string, key: string,
     data?: unknown, options?: { id?: string }): Promise<api.InstanceSent>;
+  /** Sends a request and resolves like `reply`, but waits without a limit by default. */
+  call<Args, Reply>(request: RequestHandle<Args, Reply>, instance: string,
+    ...rest: ArgsAnd<Args, { id?: string; wait?: number }>): Promise<Received<Reply>>;
+  call<Reply = unknown>(name: Pick<Workflow, "stepType" | "~kind"> | string, instance: string,
+    key: string, data?: unknown, options?: { id?: string; wait?: number }):
+    Promise<Received<Reply>>;
   /**
-   * Resolves to what `flow.reply` has answered to the event with this id, or rejects with
-   * `Refused` and the code and message of `flow.replyError`. Without a reply, it
-   * throws NotFound, or WaitTimeout after `wait` milliseconds.
+   * Resolves to what the method has returned for this send, or `flow.reply` has answered. It
+   * rejects with `Refused` and the code and message of a failure or of `flow.replyError`. Without a
+   * reply, it throws NotFound, or WaitTimeout after `wait` milliseconds.
    */
-  reply<Value = unknown>(id: string, options?: { wait?: number }): Promise<Received<Value>>;
+  reply<Value = unknown>(id: string | SentRequest<Value>, options?: { wait?: number }):
+    Promise<Received<Value>>;
+  /** Resolves to the instance's fields as `saved`, and their `version`. It needs no worker. */
+  instance<State>(type: ClassHandle<State>, instance: string):
+    Promise<Omit<api.Saga, "saved"> & { saved: State; version: number }>;
   /** Resolves to the instance's newest `job`, its `state`, and its values as `saved`. */
   instance(workflow: Pick<Workflow, "stepType" | "~kind"> | string, instance: string):
     Promise<api.Saga>;

@@ -1,6 +1,7 @@
 // For an application's tests: a private stepd, and test kits for tasks and workflow functions.
 
 import type { Client, Connection, JobToSubmit } from "./index.js";
+import type { ClassHandle, RequestHandle } from "./instances.js";
 import type { ActiveCall, Registry, StepDefinition, StepOptions, Steps } from "./steps.js";
 import type { Received } from "./values.js";
 import type { Worker } from "./worker.js";
@@ -97,7 +98,12 @@ export interface WorkflowRun<Output = unknown> {
   /** The arguments of `flow.continueAsNew`, if that has ended the function. */
   continued?: Record<string, unknown>;
   /** The events of `flow.send`, which the kit does not deliver. */
-  sent: { function: string; instance: string; key: string; data?: unknown; id?: string }[];
+  sent: { function: string; instance: string; key: string; data?: unknown; id?: string;
+    delay?: string }[];
+  /** After `kit.call`, the instance's stored fields, or null if it has none. */
+  state?: Record<string, unknown> | null;
+  /** The stored fields of all instances after the run, by class and name. */
+  states: Record<string, Record<string, Record<string, unknown>>>;
   /** The jobs of `flow.submit` and `call.submit`, which the kit does not run. */
   submitted: JobToSubmit[];
   /** The names of the deferred steps, in the order in which they ran. */
@@ -118,6 +124,8 @@ export class WorkflowKit {
   readonly files: string;
   stub<Args, Output>(step: StepHandle<Args, Output>, stub: Stub<Args, Output>,
     options?: Pick<StepOptions<Args, Output>, "compensate">): this;
+  stub<Args, Reply>(request: RequestHandle<Args, Reply>,
+    stub: (args: Args) => Reply | Promise<Reply>): this;
   /** `type` is a step type or the name of a workflow. */
   stub<Args = Record<string, unknown>>(type: string, stub: Stub<Args, unknown>,
     options?: Pick<StepOptions<Args, unknown>, "compensate">): this;
@@ -133,6 +141,13 @@ export class WorkflowKit {
    * compensations and deferred steps. A skipped step or a failed clean-up is a warning.
    */
   cancel(options: { after: Duration } | { during: { stepType: string } | string }): this;
+  /** Stores an instance's state, which may also be one of an earlier version of its class. */
+  setState(type: ClassHandle<unknown> | string, instance: string, fields: object | null): this;
+  /** The fields that `setState` or the last request has stored, or null. */
+  state<State>(type: ClassHandle<State> | string, instance: string): State | null;
+  /** Runs a request as `run` runs a function. The kit keeps the new state, as for `flow.call`. */
+  call<Args, Reply>(request: RequestHandle<Args, Reply>, instance: string,
+    ...args: ArgsAnd<Args, never>): Promise<WorkflowRun<Received<Reply>>>;
   /**
    * Runs the function, and replays it after every result. It rejects if the function has a bug or
    * is not deterministic, if a step throws anything but an `Outcome`, or if a compensation fails.
@@ -143,9 +158,12 @@ export class WorkflowKit {
   /**
    * Yields one run for each operation of a plain run, in which that operation fails with the code
    * "injected". Each run that succeeds, also the plain one, is compensated before the next begins.
+   * All runs begin with the kit's states, and change none of them.
    */
   failEach<Args, Output>(workflow: Workflow<Args, Output>, ...args: ArgsAnd<Args, never>):
     AsyncGenerator<WorkflowRun<Received<Output>>, void>;
+  failEach<Args, Reply>(request: RequestHandle<Args, Reply>, instance: string,
+    ...args: ArgsAnd<Args, never>): AsyncGenerator<WorkflowRun<Received<Reply>>, void>;
   /**
    * Rejects with `WorkflowChanged` if the worker's function does not fit what `stepctl job operations`
    * has printed. It runs no step.

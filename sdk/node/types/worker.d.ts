@@ -1,6 +1,7 @@
 // A worker connects to stepd and runs functions as steps. It needs the package `ws`.
 
 import type { ClientOptions } from "./index.js";
+import type { InstanceClass, Requests, Serving } from "./instances.js";
 import type {
   InputOf, ParsedBy, Registry, StandardSchema, StepDefinition, WithSchema,
 } from "./steps.js";
@@ -13,6 +14,7 @@ export type {
 export {
   CallRefused, Cancelled, EffectUnknown, Failed, Outcome, Refused, Retry, Suspend, currentCall,
 } from "./steps.js";
+export type { ClassHandle, InstanceClass, RequestHandle, StateOf } from "./instances.js";
 export type { Received } from "./values.js";
 export type {
   Duration, Event, Flow, KeyedEvent, Operation, RunOptions, Secret, StartOptions, StepHandle, Task,
@@ -84,6 +86,16 @@ export class Worker extends Registry {
     definition: WorkflowFunction<Args, Output> | WorkflowDefinition<Args, Output>,
     options?: Omit<WorkflowDefinition<Args, Output>, "execute">,
   ): Workflow<Args, Output>;
+  /**
+   * Adds the class `name`, such as "shop.wallet". Its fields are an instance's stored state, and
+   * `new Class()` has their defaults. Only the methods in `requests` can be sent or called. A
+   * static method `migrate` gets the fields of each stored state, and returns those to load.
+   */
+  instance<const List extends Requests, Instance extends Serving<List>>(
+    name: string,
+    Class: new () => Instance,
+    options: { requests: List },
+  ): InstanceClass<Instance, List>;
   /**
    * Works until SIGTERM or SIGINT, and then ends the process: with status 1 after a failure. A
    * second signal skips the grace period. With `exits: false`, it settles like `ended` instead.

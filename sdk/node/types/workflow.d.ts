@@ -1,7 +1,10 @@
 // Workflow functions. `stepd/worker` exports all of this.
 
+import type { RequestHandle } from "./instances.js";
 import type { JobToSubmit } from "./jobs.js";
-import type { JobSettings, Logger, StepDefinition } from "./steps.js";
+import type {
+  JobSettings, Logger, ParsedBy, StandardSchema, StepDefinition, WithSchema,
+} from "./steps.js";
 import type { Received, Sendable } from "./values.js";
 
 /** Milliseconds, or a string such as "200ms", "1h 30m" or "7d". */
@@ -119,6 +122,32 @@ export interface RunOptions<UndoArgs = object> extends BoundedOptions, CallOptio
   compensate?: CallOptions & { step: StepHandle<UndoArgs> | string; args?: Fixed<UndoArgs> };
 }
 
+export interface SendOptions extends OperationOptions {
+  messageId?: string;
+  /** Only a method can delay a send. One to its own `flow.instance` is the instance's timer. */
+  delay?: Duration;
+}
+
+export interface RequestOptions<UndoArgs = object> extends OperationOptions {
+  /**
+   * It runs only if the request has succeeded: a step, or another request. That goes to the same
+   * instance by default, and a string is a key of the same class.
+   */
+  compensate?: RunOptions<UndoArgs>["compensate"] | { request: RequestHandle<UndoArgs> | string;
+    instance?: string; args?: NoInfer<UndoArgs | Sendable<UndoArgs>> };
+}
+
+export interface EventOptions extends OperationOptions {
+  /**
+   * A JSON Schema, or one of a library such as zod, for each event's data. An event that misses it
+   * stops the function, until an operator's retry sets it aside with the error reply "bad_event".
+   */
+  schema?: object;
+}
+
+/** The function gets each event's data as this schema has parsed it. */
+type Parsing<Schema> = OperationOptions & { schema: WithSchema<Schema>["argsSchema"] };
+
 export interface MapOptions extends BoundedOptions {
   /** So many items run at a time, from 1 to 1,000. Default: 10. */
   parallel?: number;
@@ -187,28 +216,53 @@ export interface Flow {
   sleep(duration: Duration, options?: OperationOptions): Operation<void>;
   /** Ends at once if the time has passed. A string needs a zone, as in "2027-01-01T09:00:00Z". */
   sleepUntil(time: Date | string, options?: OperationOptions): Operation<void>;
+  event<Schema extends StandardSchema, Keys extends string | readonly string[]>(keys: Keys,
+    options: Parsing<Schema> & { timeout?: never }):
+    Operation<Keys extends string ? Event<ParsedBy<Schema>> : KeyedEvent<ParsedBy<Schema>>>;
+  event<Schema extends StandardSchema, Keys extends string | readonly string[]>(keys: Keys,
+    options: Parsing<Schema> & { timeout?: Duration }): Operation<undefined
+      | (Keys extends string ? Event<ParsedBy<Schema>> : KeyedEvent<ParsedBy<Schema>>)>;
   /** Waits for the event with this key. Resolves to undefined after the timeout. */
-  event<Data = unknown>(key: string, options?: OperationOptions & { timeout?: never }):
+  event<Data = unknown>(key: string, options?: EventOptions & { timeout?: never }):
     Operation<Event<Received<Data>>>;
   event<Data = unknown>(key: string,
-    timeout: Duration | OperationOptions & { timeout?: Duration }):
+    timeout: Duration | EventOptions & { timeout?: Duration }):
     Operation<Event<Received<Data>> | undefined>;
   /** Waits for the oldest event with any of these keys. */
-  event<Data = unknown>(keys: readonly string[], options?: OperationOptions & { timeout?: never }):
+  event<Data = unknown>(keys: readonly string[], options?: EventOptions & { timeout?: never }):
     Operation<KeyedEvent<Received<Data>>>;
   event<Data = unknown>(keys: readonly string[],
-    timeout: Duration | OperationOptions & { timeout?: Duration }):
+    timeout: Duration | EventOptions & { timeout?: Duration }):
     Operation<KeyedEvent<Received<Data>> | undefined>;
+  events<Schema extends StandardSchema, Keys extends string | readonly string[]>(keys: Keys,
+    options: Parsing<Schema> & { limit: number; linger?: Duration; timeout?: Duration }):
+    Operation<KeyedEvent<ParsedBy<Schema>>[]>;
   /**
    * Waits for 1 to `limit` events, oldest first. It collects further ones until `linger` after the
    * first has arrived. The list is empty if none has arrived within `timeout`.
    */
   events<Data = unknown>(keys: string | readonly string[],
-    options: OperationOptions & { limit: number; linger?: Duration; timeout?: Duration }):
+    options: EventOptions & { limit: number; linger?: Duration; timeout?: Duration }):
     Operation<KeyedEvent<Received<Data>>[]>;
-  /** Like `client.send`. It cannot be compensated, and resolves to the event's id. */
+  /**
+   * Like `client.send`. It cannot be compensated, and resolves to the event's id. In a method it is
+   * no operation and needs no `await`: it commits with the state, and resolves to `messageId`,
+   * or else to "".
+   */
+  send<Args>(request: RequestHandle<Args>, instance: string, ...rest: ArgsAnd<Args, SendOptions>):
+    Operation<string>;
   send(workflow: Pick<Workflow, "stepType" | "~kind"> | string, instance: string, key: string,
-    data?: unknown, options?: OperationOptions & { messageId?: string }): Operation<string>;
+    data?: unknown, options?: SendOptions): Operation<string>;
+  /**
+   * Sends a request to an instance of a class, and resolves to its reply. It rejects with
+   * `StepFailed` if the request fails. Neither a method nor its sub-workflows can call.
+   */
+  call<Args, Reply, UndoArgs = object>(request: RequestHandle<Args, Reply>, instance: string,
+    ...rest: ArgsAnd<Args, RequestOptions<UndoArgs>>): Operation<Received<Reply>>;
+  call<Reply = unknown, UndoArgs = object>(className: string, instance: string, key: string,
+    args?: object, options?: RequestOptions<UndoArgs>): Operation<Received<Reply>>;
+  /** Makes a method's success delete the state, so that the next request has the defaults. */
+  clearState(): void;
   /** Resolves to the message's id. A message cannot be compensated. */
   publish(type: string, body?: object,
     options?: OperationOptions & { messageId?: string; correlation?: string; to?: string }):

@@ -4,7 +4,7 @@
 const { parse } = require("../json.js");
 const { textOfThrown } = require("../outcomes.js");
 const { FunctionCancelled, WorkflowBug } = require("../workflow/errors.js");
-const { EVENT_WAITS, MULTI_WAIT } = require("../workflow/operations.js");
+const { CALL, EVENT_WAITS, MULTI_WAIT } = require("../workflow/operations.js");
 const { millisecondsOf, pathOf, putAt } = require("../workflow/values.js");
 const { unstableOperation } = require("./keys.js");
 const { itemBody, mapFunction } = require("./maps.js");
@@ -13,6 +13,7 @@ const { StepRun, isReadOnly, recorded } = require("./step_run.js");
 
 /** @typedef {import("./world.js").Ending} Ending */
 /** @typedef {import("./world.js").Body} Body */
+/** @typedef {import("./states.js").Address} Address */
 /** @typedef {import("../workflow/execution.js").Result} Result */
 /** @typedef {import("../workflow/operations.js").Operation} Operation */
 /**
@@ -54,15 +55,19 @@ class FunctionRun {
   #prefix;
   #onEnd;
   #map;
+  #request;
 
   /**
    * @param {import("./world.js").World} world
    * @param {import("../registry.js").WorkflowFunction} run
-   * @param {{ type: string, args: unknown, path: string[], isTyped?: boolean, map?: Body }} place
-   *   With `map`, the function stands for that operation, and its operations are the items.
+   * @param {{ type: string, args: unknown, path: string[], isTyped?: boolean, map?: Body,
+   *   hasParameters?: boolean, request?: Address, isMethod?: boolean }} place
+   *   With `map`, the function stands for that operation, and its operations are the items. With
+   *   `request`, it is that request's method, or runs below it.
    * @param {(ending: Ending, error?: Error) => unknown} onEnd
    */
-  constructor(world, run, { type, args, path, isTyped, map }, onEnd) {
+  constructor(world, run, place, onEnd) {
+    const { type, args, path, isTyped, map, hasParameters, request, isMethod } = place;
     if (path.length > LEVELS_MAX && !map) {
       throw new RangeError(`${path.join("/")} nests more than ${LEVELS_MAX} workflows`);
     }
@@ -72,13 +77,21 @@ class FunctionRun {
     this.#run = run;
     this.#onEnd = onEnd;
     this.#map = map;
+    this.#request = request;
     this.exported = {
       step_type: type, job: world.job, step: type, tenant: world.tenant, args,
       idempotency_key: `${world.job}/${this.#prefix}`,
       workflow: { started_at_ms: world.time, operations: 0, patches: [], results: [],
-        history: this.#history, instance: world.setup.instance },
+        history: this.#history, instance: request?.instance ?? world.setup.instance },
     };
-    this.#execution = executionOf(run, this.exported, { isTyped });
+    // The replays of a method's first turn need the defaults that this run gives to the state.
+    const defaults = /** @type {Record<string, unknown>} */ ({});
+    if (request && isMethod) {
+      this.exported.workflow.state = world.states.read(request);
+      this.exported.workflow.memo = { defaults };
+    }
+    this.#execution = executionOf(run, this.exported,
+      { isTyped, hasParameters, defaults, isNested: path.length > 0 });
     world.schedule(0, () => this.#turn([]));
   }
 
@@ -186,6 +199,11 @@ class FunctionRun {
     if (workflow.cancel && "error" in end) return this.#endCleanup(end.error);
     if (fields.commit !== undefined && !workflow.cancel) this.#commit(fields.commit);
     if (fields.continue && "output" in end) this.#continue(end.output);
+    if (this.#request && fields.sends && "text" in end) {
+      const error = this.#world.states.commit(this.#request, fields.state, end.text);
+      if (error) return this.#finish({ error });
+      this.#world.report.sent.push(...fields.sends);
+    }
     if (!("start" in end)) return this.#finish(end);
     if (fields.memo) workflow.memo = { ...workflow.memo, ...fields.memo };
     this.#open += end.start.length;
@@ -356,21 +374,48 @@ class FunctionRun {
     const entry = world.entry(report.type);
     if (body.map) {
       const place = { type: report.type, args: {}, path: [...this.path, name], isTyped: body.typed,
-        map: body };
+        map: body, request: this.#request };
       world.limits.checkArguments(body.args, report.name);
       child.run = new FunctionRun(world, mapFunction(body), place,
         (ending) => this.#settle(child, ending));
     } else if (entry?.step.workflow) {
       const place = { type: report.type, args: world.argsOf(entry, body, report.name),
-        path: [...this.path, name], isTyped: body.typed };
+        path: [...this.path, name], isTyped: body.typed, request: this.#request };
       child.run = new FunctionRun(world, entry.step.workflow, place,
         (ending) => this.#settle(child, ending));
     } else if (entry) {
       const isCleanup = child.operation.number < 0;
       await this.#call(child, new StepRun(world, entry, body, { name: report.name, isCleanup }));
+    } else if (report.type === CALL) {
+      this.#settle(child, await this.#callInstance(body, name));
     } else {
       this.#wait(child);
     }
+  }
+
+  /**
+   * Runs a request to its end, because not even a cancel interrupts a call.
+   * @type {(body: Body, name: string) => Promise<Ending>}
+   */
+  async #callInstance({ args: request }, name) {
+    const [world, type] = [this.#world, `${request.function}.${request.key}`];
+    if (this.#request) {
+      throw new WorkflowBug(`${this.#prefix}${name} is a call below a method: use flow.send`);
+    }
+    const entry = world.entry(type);
+    if (!entry) {
+      throw new TypeError(`the kit has no code for ${type}: stub it, or give the kit its worker`);
+    }
+    const args = world.argsOf(entry, { args: request.data ?? {} }, type);
+    const run = entry.step.workflow;
+    if (!run) return new StepRun(world, entry, { step: type, args }, { name }).finish();
+    /** @type {Ending | undefined} */
+    let ending;
+    const place = { type, args, path: [...this.path, name], request, isMethod: true };
+    await world.runApart(() => new FunctionRun(world, run, place, (end) => (ending = end)),
+      () => ending !== undefined);
+    if (!ending) throw new Error(`${type} waits forever`);
+    return ending.error ? { ...ending, state: "failed" } : ending;
   }
 
   /**
@@ -497,14 +542,15 @@ class FunctionRun {
       builtIn[1]();
       return true;
     }
-    if (!entry || entry.step.workflow) {
+    if (entry ? entry.step.workflow : undoType !== CALL) {
       throw new TypeError(`the kit has no step for the compensation of ${name}: call `
         + `kit.stub("${undoType}", …)`);
     }
-    const step = body.compensate
+    const step = entry && (body.compensate
       ? new StepRun(world, entry, body.compensate, { name: `${name}/compensate`, isCleanup: true })
-      : new StepRun(world, entry, body, { name, phase: "compensate", output, isCleanup: true });
-    const { state, error } = await step.finish();
+      : new StepRun(world, entry, body, { name, phase: "compensate", output, isCleanup: true }));
+    const { state, error } = await (step?.finish()
+      ?? this.#callInstance(body.compensate ?? body, `${child.operation.name}/compensate`));
     if (state === "succeeded") return true;
     throw new Error(`the compensation of ${name} has failed (${error?.code}): ${error?.message}`);
   }

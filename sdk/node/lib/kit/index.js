@@ -5,16 +5,18 @@ const { temporaryFiles } = require("../job_files.js");
 const { parse } = require("../json.js");
 const { checkOptions, limitArguments, refuseExtra } = require("../options.js");
 const { toSend, warnProcess } = require("../inferred.js");
+const { encodedFields, revived } = require("../instances/state.js");
 const { Registry, STEP_FIELDS, schemaOf, withOptions } = require("../registry.js");
 const { whyUnreadable } = require("../worker/arguments.js");
 const { whyRenamed } = require("../worker/renamed_fields.js");
 const { WorkflowChanged } = require("../workflow/errors.js");
-const { Step } = require("../workflow/handles.js");
+const { Step, classOf } = require("../workflow/handles.js");
 const { EVENT_WAITS, SUBMIT, WAITS, eventKeys, typeOf } = require("../workflow/operations.js");
 const { millisecondsOf } = require("../workflow/values.js");
 const { FunctionRun } = require("./function_run.js");
 const { Limits } = require("./limits.js");
 const { SILENT, copyOf, exactCopyOf, executionOf, takeTurn } = require("./replays.js");
+const { States } = require("./states.js");
 const { World, emptyReport } = require("./world.js");
 
 /** @typedef {import("./world.js").Setup} Setup */
@@ -35,9 +37,14 @@ function entryOf(workflow) {
  * @param {any} workflow
  * @param {unknown} given
  * @param {Setup} setup
+ * @param {string} [instance] It gets the request that `workflow` stands for.
  */
-async function simulate(workflow, given, setup) {
+async function simulate(workflow, given, setup, instance) {
   const { entry, run } = entryOf(workflow);
+  const request = instance ? { function: workflow.className, instance } : undefined;
+  if (Boolean(classOf(entry.step)) !== (typeof instance === "string" && instance !== "")) {
+    throw new TypeError("write kit.call(request, instance, args), or kit.run(workflow, args)");
+  }
   const world = new World(setup);
   const [type, startedAt] = [workflow.stepType, world.time];
   world.learn(workflow);
@@ -46,7 +53,9 @@ async function simulate(workflow, given, setup) {
   const sent = toSend("arguments", type, given ?? {},
     { form: () => "numbers", log: (message) => world.log("warn", message) });
   const args = world.argsOf(entry, { args: copyOf(sent) }, type);
-  const root = new FunctionRun(world, run, { type, args, path: [] }, ({ output }, error) => {
+  const { hasParameters } = entry.step;
+  const place = { type, args, path: [], hasParameters, request, isMethod: true };
+  const root = new FunctionRun(world, run, place, ({ output }, error) => {
     end = { succeeded: !error, output: world.report.continued ? undefined : output,
       error: /** @type {any} */ (error) };
   });
@@ -77,14 +86,15 @@ async function simulate(workflow, given, setup) {
   root.exported.workflow.arguments = root.recordedArguments();
   /** @type {Report} */
   const report = { .../** @type {Report} */ (end), ...world.report, injected: setup.injected,
-    elapsedMs: world.time - startedAt, history: exactCopyOf(root.exported) };
+    elapsedMs: world.time - startedAt, history: exactCopyOf(root.exported),
+    states: world.states.report(), ...request && { state: revived(world.states.read(request)) } };
   // A later rollback of this run must not change its report.
   world.report = emptyReport();
-  return { report, root };
+  return { report, root, states: world.states };
 }
 
 class WorkflowKit {
-  /** @type {Setup} */
+  /** @type {Setup & { states: States }} */
   #setup;
 
   /**
@@ -100,7 +110,7 @@ class WorkflowKit {
     checkOptions("WorkflowKit", options, ["secrets", "now", "tenant", "instance", "limits",
       "continueAfter"]);
     this.#setup = { ...options, worker, stubs: new Map(), delays: new Map(), events: [],
-      files: temporaryFiles(), limits: new Limits(options.limits) };
+      files: temporaryFiles(), limits: new Limits(options.limits), states: new States() };
   }
 
   get files() {
@@ -160,22 +170,47 @@ class WorkflowKit {
     return this;
   }
 
+  /** @type {(type: unknown, instance: string, fields: object | null) => this} */
+  setState(type, instance, fields) {
+    this.#setup.states.write({ function: typeOf(type), instance },
+      fields && encodedFields(fields, "state"));
+    return this;
+  }
+
+  /** @type {(type: unknown, instance: string) => any} */
+  state(type, instance) {
+    return revived(this.#setup.states.read({ function: typeOf(type), instance }));
+  }
+
   /** @type {(workflow: unknown, args?: unknown) => Promise<Report>} */
-  async run(workflow, args) {
-    const { report, problem } = await simulate(workflow, args, this.#setup);
+  run(workflow, args) {
+    return this.call(workflow, undefined, args);
+  }
+
+  /** @type {(request: unknown, instance?: string, args?: unknown) => Promise<Report>} */
+  async call(request, instance, args) {
+    const { report, problem, states } = await simulate(request, args, this.#setup, instance);
     if (!report) throw new Error(problem);
+    this.#setup.states = states;
     return report;
   }
 
-  /** @type {(workflow: unknown, args?: unknown) => AsyncGenerator<Report>} */
-  async* failEach(workflow, args) {
-    const { report, root, problem } = await simulate(workflow, args, this.#setup);
+  /** @type {(workflow: any, ...rest: any[]) => AsyncGenerator<Report>} */
+  failEach(workflow, ...rest) {
+    const instance = workflow?.className ? rest.shift() : undefined;
+    refuseExtra("kit.failEach(workflow, args)", rest.slice(1));
+    return this.#failEach(workflow, rest[0], instance);
+  }
+
+  /** @type {(workflow: unknown, args: unknown, instance?: string) => AsyncGenerator<Report>} */
+  async* #failEach(workflow, args, instance) {
+    const { report, root, problem } = await simulate(workflow, args, this.#setup, instance);
     if (!report) throw new Error(problem);
     await root.rollBack(); // The first run only finds the operations, and must leave nothing.
     const setup = { ...this.#setup, plainNames: report.operations.map(({ name }) => name) };
     for (const { name, type } of report.operations) {
       if (type === SUBMIT || /(^|\/)deferred /.test(name)) continue;
-      const failure = await simulate(workflow, args, { ...setup, injected: name });
+      const failure = await simulate(workflow, args, { ...setup, injected: name }, instance);
       // Without its timer, `first(event, sleep)` never ends. But stepd never fails a timer.
       if (failure.report) yield failure.report;
       else if (!WAITS.includes(type)) throw new Error(failure.problem);
@@ -216,6 +251,7 @@ class WorkflowKit {
 
 limitArguments(WorkflowKit, ["kit.stub(step, stub, options)", "kit.takes(step, duration)",
   "kit.event(key, data, options)", "kit.stop(options)", "kit.run(workflow, args)",
-  "kit.cancel(options)", "kit.failEach(workflow, args)", "kit.replay(history)"]);
+  "kit.cancel(options)", "kit.call(request, instance, args)", "kit.replay(history)",
+  "kit.setState(type, instance, fields)", "kit.state(type, instance)"]);
 
 module.exports = { WorkflowKit };

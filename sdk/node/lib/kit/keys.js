@@ -54,7 +54,7 @@ async function unstableOperation(run, exported, operations) {
   const open = new Map();
   /** @type {import("./replays.js").Turn} */
   const turn = { started_at_ms: exported.workflow.started_at_ms + SHIFT_MS, operations: 0,
-    results: [], instance: exported.workflow.instance };
+    results: [], instance: exported.workflow.instance, state: exported.workflow.state };
   for (let isOrdered = true, time = turn.started_at_ms; ;) {
     const end = await takeTurn(execution, turn, SILENT).catch((error) => ({ error }));
     if (!("start" in end)) return undefined;

@@ -76,14 +76,15 @@ function exactCopyOf(value) {
 
 /**
  * @param {import("../registry.js").WorkflowFunction} run
- * @param {Omit<Export, "workflow">} exported
+ * @param {Export} exported
  * @param {Partial<import("../workflow/execution.js").Identity>} [more]
  */
 function executionOf(run, exported, more) {
   const { step_type: stepType, job, outermost_job: outermostJob = job, tenant } = exported;
   const { first_job: firstJob = outermostJob, idempotency_key: idempotencyKey } = exported;
   return new Execution(run, exactCopyOf(exported.args),
-    { stepType, job, outermostJob, firstJob, tenant, idempotencyKey, startsAll: true, ...more });
+    { stepType, job, outermostJob, firstJob, tenant, idempotencyKey, startsAll: true,
+      defaults: { ...exported.workflow.memo?.defaults }, ...more });
 }
 
 /**
@@ -111,7 +112,10 @@ function takeTurn(execution, turn, call, skew) {
 
 /** @param {End} end */
 function summaryOf(end) {
-  if ("text" in end) return `returns ${canonical("output", parse(end.text))}`;
+  if ("text" in end) {
+    const stored = end.stored ? ` with {${end.stored.slice(1)}}` : "";
+    return `returns ${canonical("output", parse(end.text))}${stored}`;
+  }
   if ("error" in end) return `fails with ${end.error.code} (${end.error.message})`;
   const parts = [`starts [${end.start.map(({ text }) => parse(text)).map(
     ({ name, args }) => `${name} ${name.includes("#") ? stringify(args) : ""}`).join(", ")}]`];

@@ -4,12 +4,15 @@
 
 const { Client } = require("../client.js");
 const { NotAllowed, NotFound } = require("../errors.js");
+const { loadState } = require("../instances/request.js");
 const { Registry } = require("../registry.js");
 const { descriptionsOf } = require("../worker/descriptions.js");
 const { WorkflowChanged } = require("../workflow/errors.js");
+const { classOf } = require("../workflow/handles.js");
 const { WorkflowKit } = require("./index.js");
 
 const UNDER_WAY = ["ready", "running", "retrying", "suspended", "parked"];
+const STATES_MAX = 1000;
 
 /**
  * Resolves to the answer, or to undefined after the expected error.
@@ -107,6 +110,43 @@ async function checkPending(client, worker, replaced, reported) {
 }
 
 /**
+ * Yields the first stored states of a class.
+ * @type {(client: Client, name: string) => AsyncGenerator<{ correlation: string, saved: any }>}
+ */
+async function* storedStates(client, name) {
+  for (let count = 0, after = ""; count < STATES_MAX;) {
+    const page = await find(client, `/v1/sagas?name=${name}&with_state=true&limit=100${after}`);
+    yield* page?.sagas ?? [];
+    if (!page?.next) return;
+    count += page.sagas.length;
+    after = `&after=${encodeURIComponent(page.next)}`;
+  }
+}
+
+/**
+ * Prints the stored states that this code could not read, and counts them.
+ * @param {Client} client
+ * @param {Registry} worker
+ */
+async function checkStates(client, worker) {
+  const classes = new Map(Registry.entries(worker).filter(([, { step }]) => classOf(step))
+    .map(([type, { step }]) => [type.slice(0, type.lastIndexOf(".")), classOf(step)]));
+  let found = 0;
+  for (const [name, Class] of classes) {
+    for await (const { correlation, saved } of storedStates(client, name)) {
+      try {
+        loadState(Class, saved);
+      } catch (error) {
+        found += 1;
+        console.log(name, correlation, `would park: ${/** @type {Error} */ (error).message}`);
+      }
+    }
+  }
+  if (found > 0) console.error(`${found} stored states would not be read`);
+  return found;
+}
+
+/**
  * Prints the jobs that would stop, and resolves to the exit status. It changes no job.
  * @param {Registry} worker
  * @param {ConstructorParameters<typeof Client>[0]} options
@@ -124,6 +164,7 @@ async function replayRunningJobs(worker, options) {
   }
   console.error(`${stopped} of ${replayed} running functions would stop`);
   stopped += await checkPending(client, worker, replaced, reported);
+  stopped += await checkStates(client, worker);
   await new Promise((resolve) => process.stdout.write("", resolve));
   return stopped > 0 ? 1 : 0;
 }

@@ -10,12 +10,13 @@ const { Step } = require("../workflow/handles.js");
 const { MULTI_WAIT, SEND, SUBMIT, eventKeys } = require("../workflow/operations.js");
 const { canonical, millisecondsOf, pathOf, putAt, timeText } = require("../workflow/values.js");
 const { exactCopyOf } = require("./replays.js");
+const { States } = require("./states.js");
 
 /**
  * @typedef {Omit<import("../../types/testing.js").KitOptions, "limits"> & { worker?: Registry,
  *   injected?: string, limits: import("./limits.js").Limits,
  *   stubs: Map<string, Entry["step"]>, delays: Map<string, number>, plainNames?: string[],
- *   files: () => string,
+ *   files: () => string, states?: States,
  *   stopAfterMs?: number, cancel?: { afterMs?: number, during?: string },
  *   events: { key: string, data: unknown, afterMs: number, id?: string }[] }} Setup
  */
@@ -69,6 +70,7 @@ class World {
   constructor(setup) {
     this.setup = setup;
     this.limits = setup.limits;
+    this.states = new States(setup.states);
     this.tenant = setup.tenant ?? "default";
     this.time = setup.now?.getTime() ?? Date.now();
     this.#events = setup.events.map(({ key, data, afterMs, id = randomUUID() }) => (

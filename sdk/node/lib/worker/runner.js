@@ -7,6 +7,7 @@ const { calls } = require("../current_call.js");
 const { returned } = require("../outcomes.js");
 const { FUNCTIONS, invoke } = require("../registry.js");
 const { validated } = require("../standard_schema.js");
+const { classOf } = require("../workflow/handles.js");
 const { UNMET, whyUnreadable } = require("./arguments.js");
 const { parseCall } = require("./call_line.js");
 const { now } = require("./cells.js");
@@ -213,6 +214,11 @@ class Runner {
     const gaps = [];
     const message = whyUnavailable(entry, request, defaults, gaps);
     const invalid = validated(request.args, entry?.step.argsSchema)?.why;
+    if ((message || invalid) && classOf(entry?.step) && request.workflow?.operations === 0) {
+      // A request that waited for another worker would block its instance.
+      return this.#end(waiting, running.end(
+        { outcome: "refused", code: "bad_arguments", message: message ?? invalid }, 0));
+    }
     if (!entry || message || invalid) {
       const isBadInput = Boolean(invalid) || message?.endsWith(`${UNMET} pattern`) || undefined;
       return this.#end(waiting, running.end({ outcome: "not_started", code: "step_unavailable",

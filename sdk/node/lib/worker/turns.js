@@ -96,10 +96,10 @@ class Turns {
     }
     this.forget(idempotencyKey);
     if (!cached) {
-      const run = /** @type {WorkflowFunction} */ (this.#entries.get(stepType)?.step.workflow);
+      const { workflow, argsSchema, hasParameters } = this.#entries.get(stepType)?.step ?? {};
+      const run = /** @type {WorkflowFunction} */ (workflow);
       const identity = { stepType, job, outermostJob, firstJob, tenant, idempotencyKey, defaults,
-        schemaOf: this.#schemaOf, isTyped: typed, gaps: placesOf(gaps),
-        argsSchema: this.#entries.get(stepType)?.step.argsSchema };
+        schemaOf: this.#schemaOf, isTyped: typed, gaps: placesOf(gaps), argsSchema, hasParameters };
       cached = { execution: new Execution(run, args, identity), size: 0 };
       cached.execution.onStray = this.#wake.bind(this, cached, call.step);
       if (turn.operations > 0) {
@@ -137,7 +137,7 @@ class Turns {
    */
   async #compare({ changes }, call) {
     while (changes?.pending.length) {
-      const operations = changes.pending.map(({ operation }) => operation.number);
+      const operations = changes.pending.map(({ number }) => number);
       const records = parse(await this.#runner.ask(call, { operations })).history?.arguments;
       if (!records?.length) return false;
       changes.compare(records, records.length);

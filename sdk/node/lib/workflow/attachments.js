@@ -106,6 +106,12 @@ class Attachments {
     }
   }
 
+  /** @type {(id: string, code: string, message: string) => void} The package refuses an event. */
+  refuse(id, code, message) {
+    if (this.#replies.size + this.#errorReplies.size === REPLIES_MAX) return;
+    this.reply(id, { code, message }, "error");
+  }
+
   /** The function has done what earlier turns have recorded. */
   endHistory() {
     this.checksums.before = this.checksums.after;

@@ -2,12 +2,13 @@
 // Judges the arguments that differ from their records in a replay, as "Changed arguments" in
 // docs/reference/workflow-protocol.md of stepd's source says (rule H3).
 
-const { digestOf } = require("./operations.js");
+const { digestOf, eventKeys } = require("./operations.js");
 const { argumentsOf, fitsRecord } = require("./recorded_arguments.js");
 const { changed } = require("./replay.js");
 const { canonical } = require("./values.js");
 
 const SHOWN_MAX = 5;
+const PENDING_BYTES_MAX = 8 << 20;
 
 /** @type {(value: unknown) => boolean} */
 const isObject = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
@@ -41,15 +42,16 @@ function listed(parts, separator) {
  */
 function isRetimed({ eventKey, isWait }, record, args) {
   if (eventKey === undefined) return isWait;
-  return Boolean(record) && record.key === args.key && record.on_timeout === args.on_timeout
-    && JSON.stringify(record.keys) === JSON.stringify(args.keys) && !(record.limit > args.limit)
-    && ("timeout" in args || !("timeout" in record));
+  return Boolean(record) && eventKeys(record).every((key) => eventKeys(args).includes(key))
+    && (record.on_timeout ?? "go_on") === (args.on_timeout ?? "go_on")
+    && !(record.limit > args.limit) && ("timeout" in args || !("timeout" in record));
 }
 
 class Changes {
   /** @type {import("./recorded_arguments.js").Mismatch[]} These wait for their records. */
   pending = [];
-  pendingBytes = 0;
+  #pendingBytes = 0;
+  #lacksKey = false;
   /** @type {{ name: string, digest: string, isRetimed: boolean, text: string }[]} */
   #found = [];
   /** @type {Set<string>} */
@@ -58,7 +60,17 @@ class Changes {
   /** @param {import("./recorded_arguments.js").Mismatch} mismatch */
   add(mismatch) {
     this.pending.push(mismatch);
-    this.pendingBytes += mismatch.text.length;
+    this.#pendingBytes += mismatch.text.length;
+    const { name, type } = mismatch.operation;
+    this.#lacksKey ||= !name.startsWith(type);
+  }
+
+  /**
+   * Whether the replay must compare before it goes on. The result of a wait for one key does not
+   * name that key, which a wait for a list needs.
+   */
+  get isDue() {
+    return this.#pendingBytes > PENDING_BYTES_MAX || this.#lacksKey;
   }
 
   /**
@@ -68,16 +80,24 @@ class Changes {
   compare(records, count = this.pending.length) {
     const recorded = new Map(records.map(({ operation, args }) => [operation, args]));
     for (const mismatch of this.pending.splice(0, count)) {
-      const { name, number, digest } = mismatch.operation;
+      const { operation, name, number } = mismatch;
+      /** @type {any} */
       const record = recorded.get(number);
-      this.pendingBytes -= mismatch.text.length;
+      this.#pendingBytes -= mismatch.text.length;
       if (record && fitsRecord(mismatch, record)) continue;
       const { args } = argumentsOf(mismatch.text);
+      const fits = isRetimed(operation, record, args);
+      const isWider = fits && eventKeys(args).some((key) => !eventKeys(record).includes(key));
+      if (args.keys && operation.keys && operation.number === number) {
+        Object.assign(operation, { isNarrow: isWider, recordedKey: record?.key });
+      }
+      if (isWider) continue;
       const shown = listed(differences("args", record, args), "; ");
       this.#recordedDigests.add(mismatch.digest);
-      this.#found.push({ name, digest, isRetimed: isRetimed(mismatch.operation, record, args),
+      this.#found.push({ name, digest: operation.digest, isRetimed: fits,
         text: `${name} with other arguments (${shown})` });
     }
+    this.#lacksKey &&= this.pending.length > 0;
   }
 
   /**

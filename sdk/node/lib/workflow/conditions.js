@@ -1,13 +1,22 @@
 "use strict";
 // The calls of `flow.condition` and `flow.next` in which one run of a function waits.
 
+/** @typedef {import("./replies.js").Cause} Cause */
+
 class Conditions {
-  /** @type {Set<{ test: () => unknown, resolve: Function, reject: Function }>} */
-  #waiting = new Set();
+  /** @type {Set<{ test: () => unknown, resolve: Function, reject: Function, cause?: Cause }>} */
+  waiting = new Set();
+  #running;
+
+  /** @param {{ cause?: Cause }} [running] It has the cause of the code that runs. */
+  constructor(running = {}) {
+    this.#running = running;
+  }
 
   /** @param {() => unknown} test */
   until(test) {
-    return new Promise((resolve, reject) => this.#waiting.add({ test, resolve, reject }));
+    const { cause } = this.#running;
+    return new Promise((resolve, reject) => this.waiting.add({ test, resolve, reject, cause }));
   }
 
   /**
@@ -15,14 +24,15 @@ class Conditions {
    * that then goes on may make the other tests false again.
    */
   endOne() {
-    for (const each of this.#waiting) {
+    for (const each of this.waiting) {
       try {
         if (!each.test()) continue;
         each.resolve();
       } catch (error) {
         each.reject(error);
       }
-      return this.#waiting.delete(each);
+      this.#running.cause = each.cause;
+      return this.waiting.delete(each);
     }
     return false;
   }

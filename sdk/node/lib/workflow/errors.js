@@ -46,6 +46,18 @@ class WorkflowBug extends Error {
 /** The promise of a discarded operation rejects with this. */
 class Discarded extends WorkflowBug {}
 
+/** An operator's retry sets the event aside. */
+class MistypedEvent extends WorkflowBug {
+  /**
+   * @param {string} wait
+   * @param {string} message
+   */
+  constructor(wait, message) {
+    super(message);
+    this.details = { event: wait };
+  }
+}
+
 class WorkflowChanged extends Error {
   name = "WorkflowChanged";
   /** @type {{ change: string } | undefined} An operator can accept the change under this name. */
@@ -112,9 +124,9 @@ function answerTo(error, call) {
     return { outcome: "failed", code: "cancelled", message: error.message };
   }
   if (isPermanent(error)) return thrown(error);
-  if (error instanceof WorkflowChanged) {
-    const { message, details } = error;
-    return { outcome: "retry", code: "workflow_changed", message, details };
+  if (error instanceof WorkflowChanged || error instanceof MistypedEvent) {
+    const code = error instanceof WorkflowChanged ? "workflow_changed" : "bad_result";
+    return { outcome: "retry", code, message: error.message, details: error.details };
   }
   console.error(`stepd: the workflow function ${call.stepType} has a bug:`, error);
   call.log.error("the workflow function has a bug", { stack: error });
@@ -125,6 +137,6 @@ function answerTo(error, call) {
 }
 
 module.exports = {
-  Discarded, FunctionCancelled, StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged, answerTo,
-  errorOf, explained, gravestOf, isPermanent,
+  Discarded, FunctionCancelled, MistypedEvent, StepFailed, StepInDoubt, WorkflowBug,
+  WorkflowChanged, answerTo, errorOf, explained, gravestOf, isPermanent,
 };

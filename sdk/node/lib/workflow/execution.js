@@ -14,13 +14,15 @@ const {
 } = require("./errors.js");
 const { Flow } = require("./flow.js");
 const { ForgottenSteps } = require("./forgotten_steps.js");
-const { LostWaits } = require("./lost_waits.js");
+const { LostWaits, isAwaited } = require("./lost_waits.js");
 const { Memo } = require("./memo.js");
-const { OPERATION, SUBMIT } = require("./operations.js");
+const { MULTI_WAIT, OPERATION, SUBMIT } = require("./operations.js");
 const { Patches } = require("./patches.js");
 const { watchReading } = require("./reading.js");
 const { Rejections } = require("./rejections.js");
+const { ReplacedWaits, eventsIn } = require("./replaced_waits.js");
 const { Replay } = require("./replay.js");
+const { Replies } = require("./replies.js");
 const { jsonOf } = require("./values.js");
 const { Waits } = require("./waits.js");
 
@@ -40,6 +42,8 @@ const { Waits } = require("./waits.js");
  * @property {string[]} [gaps] The other places at which the arguments and their schema differ.
  * @property {(operation: Operation) => object | undefined} [schemaOf]
  * @property {any} [argsSchema] That of the function itself.
+ * @property {boolean} [hasParameters]
+ * @property {boolean} [isNested] In the test kit, a sub-workflow has no job of its own.
  * @property {boolean} [isTyped] Another function has run this one by its handle.
  * @property {boolean} [startsAll] An answer keeps no operation back, which suits the test kit.
  */
@@ -65,6 +69,7 @@ const { Waits } = require("./waits.js");
  * @property {Result[]} results
  * @property {History} [history]
  * @property {string} [instance]
+ * @property {object | null} [state] Only the turns of a method have it.
  * @property {boolean} [should_continue]
  * @property {boolean} [more] The last answer has kept operations back.
  * @property {import("./memo.js").Recorded} [memo]
@@ -79,14 +84,21 @@ const { Waits } = require("./waits.js");
  */
 /** @typedef {{ start: Operation[], discard: number[], patches: string[] }} Blocked */
 /**
- * `text` is the output's JSON, and `open` has the operations that are not over.
- * @typedef {{ output: unknown, text: string, open: number[] }} Returned
+ * `text` is the output's JSON, and `open` has the operations that are not over. `stored` has the
+ * JSON fields of a method's state and sends.
+ * @typedef {{ output: unknown, text: string, open: number[], stored?: string }} Returned
  */
 
 const OPEN_MAX = 1000;
 const PORTION_BYTES = 8 << 20;
 const ANSWERS = ["reply", "replyError", "commit"];
-const RECORDS = ["set", "unset", "defer"];
+const RECORDS = ["set", "unset", "defer", "clearState"];
+/** @type {Record<string, string | undefined>} What a method does instead. */
+const NOT_IN_METHODS = {
+  reply: "return the reply", replyError: "throw a Refused",
+  commit: "each request commits when it returns", continueAsNew: "the state is stored, so return",
+  call: "two instances could wait for each other, so use flow.send, or call from a function",
+};
 const ONLY_THE_FLOW = "await only the flow: use flow.sleep for a timer, and move I/O into a step";
 
 class Execution {
@@ -105,6 +117,12 @@ class Execution {
   cleanups = new Cleanups();
   /** @type {LostWaits | undefined} It exists once the function has waited for an event. */
   lostWaits;
+  /** @type {ReplacedWaits | undefined} It exists once such a wait has started. */
+  #replaced;
+  /** @type {Replies | undefined} It exists only in an instance's own function. */
+  replies;
+  /** @type {import("../instances/request.js").Request | undefined} It exists only in a method. */
+  request;
   /** @type {ForgottenSteps | undefined} It exists once an operation has failed. */
   #forgotten;
   /** @type {Conditions | undefined} */
@@ -118,7 +136,7 @@ class Execution {
   /** @type {Set<unknown> | undefined} The errors and event keys that have been logged. */
   #reported;
   #memo;
-  /** @type {Pick<Turn, "more" | "memo" | "origins" | "instance" | "should_continue" | "cancel">} */
+  /** @type {Partial<Turn>} It has no results, which may be large. */
   #turn = {};
   /** @type {(() => unknown) | undefined} It is gone once the function has been called. */
   #main;
@@ -167,8 +185,8 @@ class Execution {
    */
   * take(turn, call) {
     if (this.#bug) throw this.#bug;
-    const { more, memo, origins, instance, should_continue, cancel } = turn;
-    this.#turn = { more, memo, origins, instance, should_continue, cancel };
+    const { more, memo, origins, instance, should_continue, cancel, state, accepted } = turn;
+    this.#turn = { more, memo, origins, instance, should_continue, cancel, state, accepted };
     this.#call = call;
     this.#rejections.beginTurn();
     try {
@@ -182,6 +200,7 @@ class Execution {
         this.#blocked();
         if (this.#isCancelDue) yield* this.#cancel();
       }
+      if (turn.history && !this.#end && !this.cancellation) this.#widenWaits();
       return this.#answer();
     } finally {
       this.#rejections.endTurn();
@@ -226,13 +245,14 @@ class Execution {
     const [unread, read] = [this.waits.unread(), this.waits.readLosers];
     fields += `,"unread":[${unread}]`;
     if (read.length > 0) fields += `,"read":[${read.splice(0)}]`;
+    if (this.#end && "output" in this.#end && this.request) return fields + this.request.fields;
     if (this.#end) return "continues" in this.#end ? `${fields},"continue":true` : fields;
     if (this.#toStart.length > 0) fields += ',"more":true';
-    return fields + this.#memo.changes(this.#turn.memo);
+    return fields + this.#memo.changes(this.#turn.memo, this.replies?.record);
   }
 
   get conditions() {
-    return (this.#conditions ??= new Conditions());
+    return (this.#conditions ??= new Conditions(this.replies));
   }
 
   get attachments() {
@@ -246,6 +266,15 @@ class Execution {
 
   get instance() {
     return this.#turn.instance || undefined;
+  }
+
+  get storedState() {
+    return this.#turn.state;
+  }
+
+  /** These are recorded with the next answer, and gain those that the run uses. */
+  get defaults() {
+    return this.#memo.defaults;
   }
 
   get isInTurn() {
@@ -277,9 +306,17 @@ class Execution {
 
   commit() {
     this.attachments.commit(this.#results);
+    this.replies?.answeredKeys.clear();
+  }
+
+  /** @type {(id: any, value: unknown, kind?: "error") => void} It throws for bad input. */
+  reply(id, value, kind) {
+    if (!this.#replay) this.attachments.reply(id, value, kind);
+    this.replies?.noteReply(id, value, kind, this.#results);
   }
 
   get shouldContinue() {
+    if (this.replies) this.replies.hasState = true;
     const { memo, should_continue: isLong = false } = this.#turn;
     return this.#memo.isSet("should_continue", memo, this.#results,
       isLong && !this.isReplaying && !this.cancellation);
@@ -287,6 +324,7 @@ class Execution {
 
   /** @param {unknown} args They are ready to be sent, and become the function's output. */
   continueAsNew(args) {
+    if (this.replies && !this.#endOfCode) this.replies.lastCause = this.replies.cause;
     this.#endOfCode ??= { output: args, continues: true };
   }
 
@@ -296,6 +334,8 @@ class Execution {
    */
   admits(method) {
     if (!this.#call) this.#stray(`flow.${method} was called`);
+    const remedy = this.#call && this.request && NOT_IN_METHODS[method];
+    if (remedy) throw this.bug(`a method cannot use flow.${method}: ${remedy}`);
     if (this.isClosing && ANSWERS.includes(method)) return false;
     return this.#call !== undefined && !(this.isMuted && RECORDS.includes(method));
   }
@@ -341,6 +381,14 @@ class Execution {
     return toSend(role, type, value, { form, log: this.#warn, isSilent: this.isReplaying });
   }
 
+  /** @param {Operation} operation The function's code has requested it. */
+  add(operation) {
+    operation.cause = this.replies?.cause;
+    if (this.replies?.beginsRequest(operation) && !this.#endOfCode
+      && this.#unfinished().every(({ isWait }) => isWait)) this.commit();
+    this.enqueue(operation);
+  }
+
   /** @param {Operation} operation */
   enqueue(operation) {
     if (!operation.name.includes("#")) this.attachments.addToChecksum(operation);
@@ -380,11 +428,12 @@ class Execution {
     return operation.over;
   }
 
-  /** @type {(operation: Operation, digest: string) => void} */
-  #noteMismatch(operation, digest) {
+  /** @type {(operation: Operation, number: number, digest: string) => void} */
+  #noteMismatch(operation, number, digest) {
     const [schema, { defaults }] = [this.identity.schemaOf?.(operation), this.#memo];
+    const { name, text } = operation;
     this.changes ??= new Changes();
-    this.changes.add({ operation, digest, schema, defaults, text: operation.text });
+    this.changes.add({ operation, name, number, digest, schema, defaults, text });
   }
 
   /**
@@ -397,6 +446,10 @@ class Execution {
     this.time = time;
     this.sent = operations;
     if (patches?.length) this.patches = new Patches(patches);
+    const { job, outermostJob, isNested, hasParameters = false } = this.identity;
+    if (turn.instance && turn.state === undefined && job === outermostJob && !isNested) {
+      this.replies = new Replies(hasParameters);
+    }
     const recorded = history?.operations ?? [];
     if (history && operations > 0) {
       const untilCancel = recorded.slice(0, cancel?.operations);
@@ -410,11 +463,11 @@ class Execution {
       this.#blocked();
       if (hasCleanup && this.#isCancelDue) yield* this.#cancel(recorded);
       for (const result of history?.results ?? []) {
+        if (this.changes?.isDue) yield* this.#compare(turn);
         this.#handOver(result);
         do yield; while (this.#goesOn());
         this.#blocked();
         if (hasCleanup && this.#isCancelDue) yield* this.#cancel(recorded);
-        if (this.changes && this.changes.pendingBytes > PORTION_BYTES) yield* this.#compare(turn);
       }
       this.#replay?.finish();
     } catch (error) {
@@ -425,6 +478,7 @@ class Execution {
       if (this.changes) yield* this.#compare(turn);
       this.changes?.requireAccepted(turn.accepted);
     }
+    if (!cancel) this.replies?.requireSame(turn.memo?.replies, turn.accepted);
     this.#replay = this.changes = undefined;
   }
 
@@ -472,6 +526,7 @@ class Execution {
     if (!this.#conditions && this.#open.size + this.#undoing.size === 0
       && this.#unfinished().next().done) return false;
     this.#endOfCode = "error" in end ? end : { ...end, ...this.#returned(end, true) };
+    if ("continues" in end && !this.#replay) this.#interruptRequests(end.output);
     this.#rejections.collect();
     this.#rejections.counts = (error) => this.cleanups.errors.has(gravestOf(error));
     this.waits.freeze();
@@ -479,6 +534,17 @@ class Execution {
     this.#raise({ after: this.#results, code: "cancelled", message: "the function has ended" },
       ({ cleansUp, isWait }) => cleansUp && !isWait);
     return true;
+  }
+
+  /** @param {unknown} args The successor can answer the events whose ids are in these. */
+  #interruptRequests(args) {
+    const awaited = [...this.#unfinished().filter(isAwaited), ...this.#conditions?.waiting ?? []];
+    const text = stringify(args);
+    for (const id of this.replies?.underWay(awaited) ?? []) {
+      if (text.includes(stringify(id))) continue;
+      this.attachments.refuse(id, "interrupted", "the instance has continued as new while it was "
+        + "serving this request: send it again with a new id");
+    }
   }
 
   /**
@@ -554,26 +620,37 @@ class Execution {
     const { operation: number, state } = result;
     const operation = this.#open.get(number) ?? this.#undoing.get(number);
     const needsDiscard = state === "cancelled" || state === "undone";
-    if (operation && state === "cancelled" && !operation.over && !this.#replay) {
+    const isDiscarded = operation?.over || operation?.isWidening;
+    if (operation && state === "cancelled" && !isDiscarded && !this.#replay) {
       throw new WorkflowChanged(`${operation.name} did not succeed before the timeout of an `
         + "enclosing block; raise that timeout if the function needs more time");
     }
-    if (!operation || (needsDiscard && !operation.over)) {
+    if (!operation || (needsDiscard && !isDiscarded)) {
       throw this.#replay?.unexpected(number) ?? new WorkflowChanged(
         `operation ${number} has the result ${state}, which the function does not wait for`);
     }
     this.time = result.at_ms;
     this.#results += 1;
     if (state === "returned") return; // A rerun has started this wait again.
-    if (operation.over && state === "succeeded") return;
+    if (isDiscarded && state === "succeeded") return;
     this.#open.delete(number);
     this.#undoing.delete(number);
+    const events = state === "succeeded" ? this.#eventsFor(operation, result.output) : [];
+    if (!events || (needsDiscard && !operation.over)) {
+      operation.startAgain(this.time);
+      this.#queue.push(operation);
+      return;
+    }
+    this.replies?.noteResult(operation, events);
     if (operation.order < 0) operation.order = this.#results;
     if (!needsDiscard) operation.state = state === "succeeded" ? state : "failed";
     if (operation.over) {
       operation.markOver();
     } else if (state === "succeeded") {
-      const output = result.output ?? null;
+      /** @type {any} */
+      let output = result.output ?? null;
+      if (operation.type === MULTI_WAIT) output = { timed_out: output?.timed_out, events };
+      else if (operation.schema && events.length > 0) output = { ...output, data: events[0].data };
       operation.isTimer = operation.isWait && Object(output).timed_out !== false;
       if (operation.isWait && !operation.isTimer) this.waits.noteEvent(operation);
       guardGetters("result", operation.type, output);
@@ -586,6 +663,33 @@ class Execution {
     }
   }
 
+  /**
+   * Returns the events that the function gets, or nothing if all are set aside.
+   * @param {Operation} operation
+   * @param {unknown} output
+   */
+  #eventsFor(operation, output) {
+    const [taken, replaced] = [eventsIn(operation, output), this.#replaced];
+    if (taken.length === 0 || !replaced) return taken;
+    const events = replaced.screen(operation, taken, this.#replay ? undefined : this.#turn,
+      (id, message) => this.attachments.refuse(id, "bad_event", message));
+    if (events.length < taken.length) (this.#memo.added ??= {}).set_aside = [...replaced.setAside];
+    return events.length > 0 ? events : undefined;
+  }
+
+  /**
+   * Discards each open wait that is recorded with fewer keys than it has now. It starts again only
+   * when it is over, because later events would overtake one that it takes and returns meanwhile.
+   */
+  #widenWaits() {
+    for (const wait of this.#open.values()) {
+      if (!wait.isNarrow || wait.isWidening || wait.over) continue;
+      wait.isWidening = true;
+      (this.#memo.added ??= {})[`widened/${wait.number}`] = true;
+      this.#toDiscard.push(wait);
+    }
+  }
+
   /** The function has run as far as it can, so the operations that it has requested may start. */
   #blocked() {
     if (this.#bug) throw this.#bug;
@@ -595,6 +699,7 @@ class Execution {
     if (end) return;
     // The recorded draws after this result may include those of the clean-up.
     if (this.#replay && !this.#isCancelDue) this.#memo.checkDraws(this.#turn.memo, this.#results);
+    if (this.#replay) this.replies?.compare(this.#turn.memo?.replies, this.#results);
     this.#discardLostWaits();
     if (this.isClosing && this.#discardStopped()) return;
     while (this.#queueHead < this.#queue.length && this.#open.size < OPEN_MAX) {
@@ -634,10 +739,18 @@ class Execution {
 
   /** @param {Operation} operation */
   #start(operation) {
+    if (operation.keys) {
+      operation.startedAt ||= this.time;
+      this.#replaced ??= new ReplacedWaits(this.#turn.memo?.set_aside);
+      this.#replaced.place(operation, this.#replay, () => this.#unfinished());
+    }
     operation.state = "open";
     const { more } = (!this.#isCancelled && this.#turn.cancel) || this.#turn;
     if (this.#replay && !(more && this.#replay.isComplete)) {
       operation.number = this.#replay.match(operation);
+      if (operation.keys && this.#turn.memo?.[`widened/${operation.number}`]) {
+        operation.isWidening = true;
+      }
     } else {
       operation.number = this.sent + this.#toStart.length;
       this.#toStart.push(operation);
@@ -672,7 +785,8 @@ class Execution {
     }
     if ("error" in this.#end) throw this.#end.error;
     const { output, text } = this.#end;
-    return { ...text ? { output, text } : this.#returned(this.#end), open: this.openNumbers() };
+    return { ...text ? { output, text } : this.#returned(this.#end), open: this.openNumbers(),
+      stored: this.request?.fields };
   }
 
   /**
@@ -693,6 +807,11 @@ class Execution {
     const output = end.continues ? end.output
       : this.toSend("result", this.identity.stepType, end.output,
         () => (this.identity.isTyped ? "notes" : "json"));
+    try {
+      this.request?.end();
+    } catch (error) {
+      throw this.bug(`the state is not saved: ${/** @type {Error} */ (error).message}`);
+    }
     try {
       const text = jsonOf("output", output);
       const isRepaired = text.includes("\uFFFD") && stringify(output).includes("\\ud");

@@ -10,9 +10,9 @@ const { escaped } = require("../references.js");
 const { Registry } = require("../registry.js");
 const { messageOf } = require("../transport.js");
 const { Discarded } = require("./errors.js");
-const { Step, Workflow, origins, withoutSettings } = require("./handles.js");
+const { Step, Workflow, addressOf, origins, withoutSettings } = require("./handles.js");
 const {
-  CALL_OPTIONS, MULTI_WAIT, OPERATION, Operation, SEND, SUBMIT, WAITS, typeOf, typeOfRequest,
+  CALL, CALL_OPTIONS, MULTI_WAIT, OPERATION, Operation, SEND, SUBMIT, WAITS, typeOf, typeOfRequest,
 } = require("./operations.js");
 const { markRead, withoutReading } = require("./reading.js");
 const { Secret, argumentFields, durationText, timeText } = require("./values.js");
@@ -32,7 +32,8 @@ const SIGNATURES = ["flow.run(step, args, options)", "flow.workflow(workflow, ar
   "flow.unset(name)", "flow.reply(event, value)", "flow.replyError(event, error)",
   "flow.continueAsNew(args)", "flow.condition(test, timeout)", "flow.defer(step, args, options)",
   "flow.patched(name)", "flow.secret(name)", "flow.map(step, items, options)",
-  "flow.next(operations)", "flow.cleanup(work)"];
+  "flow.next(operations)", "flow.cleanup(work)",
+  "flow.call(name, instance, key, data, options)"];
 const RUN_OPTIONS = ["id", ...CALL_OPTIONS, "within", "compensate"];
 const WORKFLOW_OPTIONS = ["id", "within", "runsOn"];
 
@@ -71,6 +72,34 @@ function itemsOf(given) {
 /** @param {{ timed_out: boolean, id: string, data?: unknown }} output */
 function eventOf({ timed_out: hasTimedOut, id, data }) {
   return hasTimedOut ? undefined : { id, data };
+}
+
+/**
+ * Returns the arguments of a send or a call as stepd takes them.
+ * @param {Omit<ReturnType<typeof addressOf>, "options">} address
+ */
+function sendOf({ recipient, instance, key, data }) {
+  return { function: typeOf(recipient), instance: requireText("the instance", instance),
+    key: requireText("the key", key), data };
+}
+
+/**
+ * @param {any} compensate A step as usual, or a request.
+ * @param {ReturnType<typeof addressOf>} call Its instance is the default of such a request.
+ */
+function compensationOf(compensate, call) {
+  if (compensate?.request === undefined) return compensate;
+  checkOptions("compensate", compensate, ["request", "instance", "args"]);
+  const { request, instance = call.instance, args: data } = compensate;
+  const [recipient, key] = typeof request === "string" ? [call.recipient, request]
+    : [request?.className, request?.key];
+  return { step: CALL, args: sendOf({ recipient, instance, key, data }) };
+}
+
+/** @param {unknown} schema */
+function requireSchema(schema) {
+  if (schema === undefined || Object(schema) === schema) return /** @type {any} */ (schema);
+  throw new TypeError("the schema must be a JSON Schema, or one of a library such as zod");
 }
 
 /** Gives each operation its id, or else its type and count. */
@@ -121,6 +150,11 @@ class Flow {
     this.#execution = execution;
     this.tenant = execution.identity.tenant;
     this.instance = execution.instance;
+  }
+
+  /** @param {Flow} flow This is static so that it is no method of a flow. */
+  static executionOf(flow) {
+    return flow.#execution;
   }
 
   get job() {
@@ -196,37 +230,67 @@ class Flow {
       : { timeout: timeoutOrOptions };
     if (Array.isArray(key)) {
       return this.#start("event", MULTI_WAIT, () => {
-        requireOptions(options, ["id", "timeout"]);
+        requireOptions(options, ["id", "timeout", "schema"]);
         return this.#multiWait(key, { ...options, limit: 1 });
       }, (output) => output.events[0]);
     }
     return this.#start("event", "wait.event", (target) => {
-      requireOptions(options, ["id", "timeout"]);
+      requireOptions(options, ["id", "timeout", "schema"]);
       const args = { key: requireText("the key", key), timeout: durationText(options.timeout),
         on_timeout: "go_on" };
-      return { kind: "step", target, args, options: { id: options.id } };
+      return { kind: "step", target, args, options: { id: options.id },
+        schema: requireSchema(options.schema) };
     }, eventOf);
   }
 
   /** @type {(keys: string | string[], options: any) => Promise<any[]>} */
   events(keys, options) {
     return this.#start("events", MULTI_WAIT, () => {
-      requireOptions(options, ["limit", "linger", "timeout", "id"]);
+      requireOptions(options, ["limit", "linger", "timeout", "id", "schema"]);
       return this.#multiWait([keys].flat(), options);
     }, (output) => output.events);
   }
 
-  /**
-   * @type {(workflow: unknown, instance: string, key: string, data?: unknown, options?: any)
-   *   => Promise<string>}
-   */
-  send(workflow, instance, key, data, options = {}) {
-    return this.#start("send", SEND, (target) => {
-      requireOptions(options, ["id", "messageId"]);
-      const args = { function: typeOf(workflow), instance: requireText("the instance", instance),
-        key: requireText("the key", key), data, id: options.messageId };
-      return { kind: "step", target, args, options: { id: options.id } };
-    }, (output) => output.id);
+  /** @type {(...given: any[]) => Promise<string>} */
+  send(...given) {
+    const { request } = this.#execution;
+    /** @type {() => Request & { args: { id?: string } }} */
+    const describe = () => {
+      const { options, ...address } = addressOf("flow.send", given);
+      requireOptions(options, ["id", "messageId", "delay"]);
+      const { id, messageId, delay } = options;
+      if (delay !== undefined && !request) {
+        throw new TypeError("only a method can send with a delay: await flow.sleep first");
+      }
+      const args = { ...sendOf(address), id: messageId, delay: durationText(delay) };
+      return { kind: "step", target: SEND, args, options: { id } };
+    };
+    if (!request) return this.#start("send", SEND, describe, (output) => output.id);
+    if (!this.#execution.admits("send") || this.#execution.isMuted) return Promise.resolve("");
+    return this.#checked("flow.send: ", () => {
+      const { args } = describe();
+      request.send(args);
+      return Promise.resolve(args.id ?? "");
+    });
+  }
+
+  /** @type {(...given: any[]) => Promise<any>} */
+  call(...given) {
+    return this.#start("call", CALL, (target) => {
+      const address = addressOf("flow.call", given);
+      requireOptions(address.options, ["id", "compensate"]);
+      const { id, compensate } = address.options;
+      return { kind: "step", target, args: sendOf(address),
+        handles: [given[0], compensate?.request],
+        options: { id, compensate: compensationOf(compensate, address) } };
+    });
+  }
+
+  clearState() {
+    if (!this.#execution.admits("clearState")) return;
+    const { request } = this.#execution;
+    if (!request) throw this.#execution.bug("only a method of a class can use flow.clearState");
+    request.clearsState = true;
   }
 
   /** @type {(type: string, body?: object, options?: any) => Promise<string>} */
@@ -271,17 +335,16 @@ class Flow {
 
   /** @type {(event: any, value: unknown) => void} */
   reply(event, value) {
-    if (!this.#execution.admits("reply") || this.#execution.isReplaying) return;
-    this.#checked("flow.reply: ",
-      () => this.#execution.attachments.reply(event?.id ?? event, value));
+    if (!this.#execution.admits("reply")) return;
+    this.#checked("flow.reply: ", () => this.#execution.reply(event?.id ?? event, value));
   }
 
   /** @type {(event: any, error: any) => void} */
   replyError(event, error) {
-    if (!this.#execution.admits("replyError") || this.#execution.isReplaying) return;
+    if (!this.#execution.admits("replyError")) return;
     this.#checked("flow.replyError: ", () => {
       const code = requireText("the error's code", error?.code);
-      this.#execution.attachments.reply(event?.id ?? event,
+      this.#execution.reply(event?.id ?? event,
         { code, message: String(error.message || code) }, "error");
     });
   }
@@ -360,7 +423,8 @@ class Flow {
     markRead(winner.promise);
     const losers = operations.filter((operation) => operation !== winner);
     await Promise.all(losers.map((loser) => this.#execution.discard(loser)));
-    const { isReplaying, isMuted } = this.#execution;
+    const { isReplaying, isMuted, replies } = this.#execution;
+    if (replies) replies.cause = winner.cause;
     if (!isReplaying && !isMuted) this.#execution.attachments.lose(winner, losers);
     return { index: operations.indexOf(winner), value: winner.value };
   }
@@ -380,6 +444,7 @@ class Flow {
     const first = ended.reduce((left, right) => (right.order < left.order ? right : left));
     if (first.state === "stopped") return this.#execution.cancellation?.raise();
     markRead(first.promise);
+    if (this.#execution.replies) this.#execution.replies.cause = first.cause;
     return operations.indexOf(first);
   }
 
@@ -439,7 +504,7 @@ class Flow {
   }
 
   /** @type {(keys: unknown[], options: any) => Request} */
-  #multiWait(keys, { limit, linger, timeout, id }) {
+  #multiWait(keys, { limit, linger, timeout, id, schema }) {
     if (keys.length === 0 || keys.length > KEYS_MAX) {
       throw new TypeError(`it has ${keys.length} keys: pass 1 to ${KEYS_MAX}`);
     }
@@ -448,7 +513,8 @@ class Flow {
     }
     const args = { keys: keys.map((key) => requireText("a key", key)), limit,
       linger: durationText(linger), timeout: durationText(timeout) };
-    return { kind: "step", target: MULTI_WAIT, args, options: { id } };
+    return { kind: "step", target: MULTI_WAIT, args, options: { id },
+      schema: requireSchema(schema) };
   }
 
   /** @param {"uuid" | "random"} method */
@@ -480,7 +546,7 @@ class Flow {
       operation.cleansUp = cleansUp;
       if (isRefused && !operation.isWait && !this.#execution.isMuted) cancellation.skip(operation);
       if (isRefused) cancellation.refuse(operation);
-      else this.#execution.enqueue(operation);
+      else this.#execution.add(operation);
       return Object.defineProperty(operation.promise, OPERATION, { value: operation });
     } catch (error) {
       throw this.#execution.bug(`${label}: ${messageOf(error)}`);

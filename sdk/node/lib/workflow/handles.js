@@ -4,7 +4,7 @@
 const { Refused } = require("../errors.js");
 const { toSend } = require("../inferred.js");
 const { isPlain, parse } = require("../json.js");
-const { checkOptions, limitArguments } = require("../options.js");
+const { checkOptions, limitArguments, refuseExtra } = require("../options.js");
 const { escaped, own } = require("../references.js");
 const { validated } = require("../standard_schema.js");
 const { encode } = require("../transport.js");
@@ -27,6 +27,8 @@ const START_OPTIONS = ["name", "key", "on_settled", "idempotency", "tags", "expr
   "deadline", "queue", "run_at", "delay", "pin", "runs_on", "expected_errors", "priority",
   "transaction", "finally", "defaults"];
 const NEVER_NULL = ["queue", "priority", "tags", "expected_errors", "delay"];
+/** The handle of a class and the functions of its requests have the class under this key. */
+const CLASS = Symbol.for("stepd.class");
 /** @type {WeakMap<object, Origin>} */
 const origins = new WeakMap();
 
@@ -160,6 +162,45 @@ limitArguments(Step, ["step.job(args, options)"]);
 
 class Workflow extends Step {}
 
+/** The handle of a request. */
+class Method extends Step {
+  /**
+   * @param {string} className
+   * @param {string} key
+   * @param {Registry} registry
+   */
+  constructor(className, key, registry) {
+    super(`${className}.${key}`, registry, /** @type {any} */ ({}));
+    this.className = className;
+    this.key = key;
+  }
+
+  /** @returns {never} */
+  job() {
+    throw new Refused(`${this.stepType} is a request: use send or call`, "not_a_job");
+  }
+}
+
+/**
+ * Returns the class whose request a step is, if it is one.
+ * @type {(step: { execute: any } | undefined) => import("../instances/state.js").StateClass}
+ */
+function classOf(step) {
+  return step?.execute[CLASS];
+}
+
+/**
+ * Reads the arguments of a send or a call, in which a request's handle also stands for the key.
+ * @param {string} method Such as "flow.send".
+ * @param {any[]} given
+ */
+function addressOf(method, [target, instance, ...rest]) {
+  const isRequest = typeof target?.key === "string";
+  if (isRequest) refuseExtra(`${method}(request, instance, args, options)`, rest.slice(2));
+  const [key, data, options = {}] = isRequest ? [target.key, ...rest] : rest;
+  return { recipient: isRequest ? target.className : target, instance, key, data, options };
+}
+
 /**
  * @param {any} workflow A handle, which may come from another copy of this package, or a name.
  * @param {object} [args]
@@ -177,6 +218,6 @@ function jobToStart(workflow, args = {}, options = {}) {
 }
 
 module.exports = {
-  JOB_SETTINGS, Step, Workflow, isChecked, jobToStart, originOf, origins, settingsOf,
-  withoutSettings,
+  CLASS, JOB_SETTINGS, Method, Step, Workflow, addressOf, classOf, isChecked, jobToStart, originOf,
+  origins, settingsOf, withoutSettings,
 };

@@ -89,4 +89,4 @@ class LostWaits {
   }
 }
 
-module.exports = { LostWaits };
+module.exports = { LostWaits, isAwaited };

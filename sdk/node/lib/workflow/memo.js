@@ -8,7 +8,9 @@ const { changed } = require("./replay.js");
 /** @typedef {{ uuid: number, random: number, results: number }} Draws */
 /**
  * @typedef {{ draws?: Draws | null, defaults?: Record<string, unknown>,
- *   should_continue?: number, lost_waits?: number, gaps?: string[] }} Recorded
+ *   should_continue?: number, lost_waits?: number, gaps?: string[], set_aside?: string[],
+ *   replies?: import("./replies.js").Record | null,
+ *   [widened: `widened/${number}`]: true }} Recorded
  */
 /** @typedef {"should_continue" | "lost_waits"} Flag It is true from a count of results on. */
 
@@ -18,6 +20,8 @@ class Memo {
   /** @type {Map<Flag, number> | undefined} The count of results at which this run has set each. */
   #flags;
   #gaps;
+  /** @type {Recorded | undefined} The next answer records these fields. */
+  added;
 
   /**
    * @param {Record<string, unknown>} defaults These include the recorded ones.
@@ -67,15 +71,17 @@ class Memo {
   /**
    * Returns the answer's field after a comma, or nothing if the record is up to date.
    * @param {Recorded | undefined} recorded
+   * @param {Recorded["replies"]} replies
    */
-  changes(recorded) {
-    /** @type {Recorded | undefined} */
-    let changes;
+  changes(recorded, replies) {
+    let changes = this.added;
+    this.added = undefined;
     const { results } = this.#draws;
     if (results !== (recorded?.draws?.results ?? -1) || (recorded?.draws
       && stringify(recorded.draws) !== stringify(this.#draws))) {
       changes = { draws: results < 0 ? null : this.#draws };
     }
+    if (replies?.digest !== recorded?.replies?.digest) (changes ??= {}).replies = replies ?? null;
     this.#flags?.forEach((from, flag) => {
       if (from !== recorded?.[flag]) (changes ??= {})[flag] = from;
     });

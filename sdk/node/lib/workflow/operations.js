@@ -6,7 +6,7 @@ const { checkOptions } = require("../options.js");
 const { RETRY_SETTINGS } = require("../registry.js");
 const { follow } = require("./awaiting.js");
 const { Step } = require("./handles.js");
-const { argumentFields, durationText } = require("./values.js");
+const { argumentFields, durationText, millisecondsOf } = require("./values.js");
 
 /** @typedef {import("../../types/workflow.js").RunOptions<any>} RunOptions */
 /**
@@ -16,6 +16,8 @@ const { argumentFields, durationText } = require("./values.js");
  * @property {unknown} args
  * @property {unknown} [digested] The digest covers this in place of `args`.
  * @property {RunOptions} options
+ * @property {unknown[]} [handles] The test kit finds the code of a call through these.
+ * @property {object} [schema] The data of a wait's events must meet it.
  * @property {number} [parallel] The target runs for each of `args.items`, so many at a time.
  */
 /** @typedef {(target: any, args: any) => unknown} Prepare Returns the arguments to write. */
@@ -23,6 +25,7 @@ const { argumentFields, durationText } = require("./values.js");
 const CALL_OPTIONS = ["retry", "timeout", "heartbeat", "runsOn"];
 const SUBMIT = "stepd.submit";
 const SEND = "stepd.send";
+const CALL = "stepd.call";
 /** The type of a `flow.map` is that of its items after this. */
 const MAP = "map ";
 const MULTI_WAIT = "stepd.events";
@@ -126,6 +129,16 @@ class Operation {
   isTimer = false;
   /** @type {string[] | undefined} The JSON pointers of the Sets in its arguments. */
   sets;
+  /** Whether this wait is recorded with fewer keys than it has now. */
+  isNarrow = false;
+  /** Whether it was discarded for that, and starts again when it is over. */
+  isWidening = false;
+  /** The function's time at the first start of this wait. */
+  startedAt = 0;
+  /** @type {string | undefined} This wait for a list of keys is recorded as one for this key. */
+  recordedKey;
+  /** @type {import("./replies.js").Cause | undefined} */
+  cause;
   /** @type {unknown} The output or the error. */
   value;
   /** @type {Promise<void> | undefined} It exists once the operation is discarded. */
@@ -142,6 +155,7 @@ class Operation {
     this.reject = reject;
   });
   #request;
+  #isInRace = false;
 
   /**
    * Encodes the request at once, because the function may go on to change its arguments.
@@ -164,7 +178,8 @@ class Operation {
     this.fullDigest = options.id === undefined
       ? this.digest : digestOfRequest({ ...request, options: {} });
     this.text = `{"name":${JSON.stringify(name)},"digest":"${this.digest}",${fields}}`;
-    this.handles = [target, options.compensate?.step];
+    this.handles = [target, options.compensate?.step, ...request.handles ?? []];
+    this.schema = request.schema;
     this.convert = convert;
     this.#request = this.keys && request;
     if (!this.isWait) follow(this.promise);
@@ -180,11 +195,46 @@ class Operation {
 
   /** Tells stepd that a multi-wait, unless it has been sent, competes in `flow.first`. */
   enterRace() {
-    if (this.type === MULTI_WAIT && this.text) this.text = `{"in_race":true,${this.text.slice(1)}`;
+    this.#isInRace = this.type === MULTI_WAIT;
+    if (this.#isInRace && this.text) this.text = `{"in_race":true,${this.text.slice(1)}`;
+  }
+
+  /** @param {string} name */
+  rename(name) {
+    this.text = this.text.replace(`"name":"${this.name}"`, `"name":"${name}"`);
+    this.name = name;
+  }
+
+  /**
+   * Makes this wait a new operation with the rest of its timeout. stepd computes that for one with
+   * `replaces`, but then reports that an event was set aside.
+   * @param {number} now
+   */
+  startAgain(now) {
+    const request = /** @type {Request} */ (this.#request);
+    const args = { ...Object(request.args) };
+    if (this.isWidening && args.timeout) {
+      args.timeout = durationText(Math.max(this.startedAt + millisecondsOf(args.timeout) - now, 1));
+    }
+    const replaces = this.isWidening ? "" : `"replaces":${this.number},`;
+    this.name = `${this.type} after#${this.number}`;
+    this.text = `{"name":"${this.name}","digest":"${this.digest}",${replaces}`
+      + `${fieldsOf(request, () => args)}}`;
+    this.state = "queued";
+    this.isNarrow = this.isWidening = false;
+    this.recordedKey = undefined;
+    if (this.#isInRace) this.enterRace();
+  }
+
+  /** @param {string} digest Returns the key of this multi-wait whose `wait.event` would have it. */
+  keyWithDigest(digest) {
+    const { timeout } = Object(this.#request?.args);
+    return this.keys?.find((key) => digest === digestOfRequest({ kind: "step", target: "wait.event",
+      args: { key, timeout, on_timeout: "go_on" }, options: {} }));
   }
 }
 
 module.exports = {
-  CALL_OPTIONS, EVENT_WAITS, MAP, MULTI_WAIT, OPERATION, Operation, SEND, SUBMIT, WAITS, digestOf,
-  digestOfRequest, eventKeys, typeOf, typeOfRequest,
+  CALL, CALL_OPTIONS, EVENT_WAITS, MAP, MULTI_WAIT, OPERATION, Operation, SEND, SUBMIT, WAITS,
+  digestOf, digestOfRequest, eventKeys, typeOf, typeOfRequest,
 };

@@ -10,6 +10,8 @@ const { Secret, canonical, pathOf, pointerOf, putAt } = require("./values.js");
 /**
  * @typedef {object} Mismatch
  * @property {import("./operations.js").Operation} operation
+ * @property {string} name A wait that starts again gets another name and number.
+ * @property {number} number
  * @property {string} text The operation's JSON.
  * @property {string} digest The recorded one.
  * @property {object | undefined} schema That of the step's arguments, if this worker knows it.

@@ -21,8 +21,8 @@ class Replay {
 
   /**
    * @param {import("./execution.js").History["operations"]} recorded
-   * @param {(operation: Operation, digest: string) => void} onMismatch It gets each operation whose
-   *   arguments have another digest, and the recorded one.
+   * @param {(operation: Operation, number: number, digest: string) => void} onMismatch It gets each
+   *   operation whose arguments have another digest, and the recorded one.
    * @param {number} from The function has requested the operations before this number.
    */
   constructor(recorded, onMismatch, from) {
@@ -35,6 +35,11 @@ class Replay {
   /** Whether the function has requested all recorded operations. */
   get isComplete() {
     return this.#missing.size === 0;
+  }
+
+  /** This is the first recorded operation that the function has not requested. */
+  get nextRecord() {
+    return this.#recorded.at(this.#missing.values().next().value ?? Infinity);
   }
 
   /**
@@ -52,7 +57,9 @@ class Replay {
       throw changed(`the function starts ${name}, where the history has ${name} with another step `
         + "type or workflow");
     }
-    if (recorded !== digest) this.#onMismatch(operation, recorded);
+    if (recorded !== digest && !operation.recordedKey) {
+      this.#onMismatch(operation, number, recorded);
+    }
     this.#missing.delete(name);
     operation.text = ""; // A history may have gigabytes of arguments.
     this.#matched.push(operation);
@@ -75,17 +82,17 @@ class Replay {
   /** Checks that nothing is left over, once the function has had the history's last result. */
   finish() {
     for (const number of this.#missing.values()) throw this.unexpected(number);
-    for (const { name, number, state, over } of this.#matched) {
+    for (const { name, number, state, over, isWidening } of this.#matched) {
       // An operation may have failed before its discard arrived, which then was not recorded.
       const isDiscarded = Boolean(this.#recorded[number].discarded);
-      if (state === "failed" || isDiscarded === Boolean(over)) continue;
+      if (state === "failed" || isDiscarded === Boolean(over || isWidening)) continue;
       throw isDiscarded ? this.unexpected(number)
         : changed(`the function discards ${name}, the history not`);
     }
   }
 
   #next() {
-    return this.#missing.keys().next().value ?? "no further operation";
+    return this.nextRecord?.name ?? "no further operation";
   }
 
   #awaited() {
