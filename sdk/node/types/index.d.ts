@@ -205,9 +205,12 @@ export class Client {
   /** Resolves to the instance's fields as `saved`, and their `version`. It needs no worker. */
   instance<State>(type: ClassHandle<State>, instance: string):
     Promise<Omit<api.Saga, "saved"> & { saved: State; version: number }>;
-  /** Resolves to the instance's newest `job`, its `state`, and its values as `saved`. */
+  /**
+   * Resolves to the instance's newest `job`, its `state`, and its values as `saved`. For the name
+   * of a class, `saved` is the stored JSON, and `job` is null between requests.
+   */
   instance(workflow: Pick<Workflow, "stepType" | "~kind"> | string, instance: string):
-    Promise<api.Saga>;
+    Promise<api.Saga & { job: string }>;
   /** Publishes a message to the subscribers of its type; with `to`, only to that one. */
   publish(type: string, body?: object, options?: {
     correlation?: string; to?: string; headers?: Record<string, string>; id?: string;
