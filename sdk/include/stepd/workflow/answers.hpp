@@ -1,7 +1,6 @@
 #pragma once
 
 #include <algorithm>
-#include <boost/describe.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -17,16 +16,6 @@
 #include <vector>
 
 namespace stepd::detail {
-
-/// An instance has answered `count` events, the last one when it had `results` results.
-struct ReplyDigest {
-  std::size_t count = 0;
-  std::size_t results = 0;
-  std::string digest{};
-
-  bool operator==(const ReplyDigest&) const = default;
-};
-BOOST_DESCRIBE_STRUCT(ReplyDigest, (), (count, results, digest))
 
 /// Knows what an instance has answered, in its history and in this turn, so that neither a rollback
 /// nor a deploy takes an answer back. Only the function's thread may call this class.

@@ -338,28 +338,33 @@ class FlowRequests final {
     return std::nullopt;
   }
 
-  /// A recorded turn has already delivered the replies that a replay makes again, so only an
-  /// instance writes them, to compare them. `code` is that of an error reply, or null.
+  /// As in arguments, the order of fields and those that are null do not count.
+  void note_answer(const std::string& id, const std::function<std::string()>& write,
+                   const std::string* code) {
+    if (replay_->instance().empty()) return;
+    std::string content = code != nullptr ? *code : write();
+    if (code == nullptr && content.find('{') != std::string::npos) {
+      content = OperationArguments("{\"\":" + content + '}', {}).canonical();
+    }
+    replay_->answers().add(id, content, code == nullptr, replay_->results_taken());
+  }
+
+  /// A recorded turn has already delivered the replies that a replay makes again. `code` is that of
+  /// an error reply, or null.
   void add_reply(const std::string& id, const std::function<std::string()>& write,
                  const std::string* code) {
     constexpr std::size_t count_max = 1000;
     constexpr std::size_t bytes_max = 1U << 20U;
-    const bool is_instance = !replay_->instance().empty();
-    if (!(is_instance ? replay_->is_running() : replay_->is_live())) return;
+    if (!replay_->is_running()) return;
     require_function("flow.reply", "return the reply, or throw stepd::Refused");
+    if (!replay_->is_live()) return note_answer(id, write, code);
     if (id.empty()) refuse("flow.reply has an empty id; pass the event, or its id");
     const std::string what = "the reply to " + json_text(id);
     JsonText value = checked_value(what, id, write);
     if (value.text().size() > bytes_max) {
       refuse(what + " has more than 1 MiB; store the value elsewhere and reply with a reference");
     }
-    if (is_instance) {
-      const std::string content =
-          code != nullptr ? *code
-                          : OperationArguments("{\"\":" + value.text() + '}', {}).canonical();
-      replay_->answers().add(id, content, code == nullptr, replay_->results_taken());
-    }
-    if (!replay_->is_live()) return;
+    note_answer(id, write, code);
     if (replies_.contains(id) || committed_replies_.contains(id) || error_replies_.contains(id)) {
       return;
     }

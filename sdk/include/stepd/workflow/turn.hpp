@@ -136,6 +136,16 @@ struct Draws {
 };
 BOOST_DESCRIBE_STRUCT(Draws, (), (count, results))
 
+/// An instance has answered `count` events, the last one when it had `results` results.
+struct ReplyDigest {
+  std::size_t count = 0;
+  std::size_t results = 0;
+  std::string digest{};
+
+  bool operator==(const ReplyDigest&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(ReplyDigest, (), (count, results, digest))
+
 /// The cancel comes after so many results and recorded operations.
 struct TurnCancel {
   std::size_t after = 0;
