@@ -2,6 +2,7 @@
 
 #include "base/json/json_cursor.hpp"
 #include "model/flow.hpp"
+#include "model/function_instance.hpp"
 #include "model/http_connection.hpp"
 #include "model/notice.hpp"
 
@@ -54,7 +55,7 @@ std::vector<std::pair<std::string, std::string>> named_tags(const JobDefinition&
     }
   }
   if (job.workflow) tags.emplace_back(workflow_tag, job.workflow->name);
-  if (job.message && job.message->is_function_instance) {
+  if (job.message && (job.message->is_function_instance || job.message->request)) {
     tags.emplace_back(instance_tag, job.message->correlation);
   }
   if (!job.admission) return tags;
@@ -70,8 +71,8 @@ std::vector<std::string> tags_of(const JobDefinition& job) {
   if (job.submitter.starts_with(job_submitter_prefix)) {
     tags.push_back(tag_text(submitter_tag, job.submitter));
   }
-  if (job.first_id != JobId{} && !job.enclosure && job.origin &&
-      job.origin->kind == Origin::Kind::rerun) {
+  if (job.first_id != JobId{} && !job.enclosure &&
+      (job.origin ? job.origin->kind == Origin::Kind::rerun : is_continuation(job))) {
     tags.push_back(tag_text(first_id_tag, to_text(job.first_id)));
   }
   return tags;

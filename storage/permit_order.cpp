@@ -109,6 +109,15 @@ void Permits::assign_rounds(std::vector<Permit>& passing) {
   }
 }
 
+std::int64_t Permits::last_round(const Permit& permit) {
+  const SemaphoreName name{permit.owner, permit.key};
+  if (open(name).state.counts.waiting == 0) return 0;
+  const std::vector<Permit> last =
+      rows_.line_ends({{.name = name, .state = PermitState::waiting_for_key, .is_back = true}})
+          .at(0);
+  return last.empty() ? 0 : last.front().round;
+}
+
 void Permits::grant_overall() {
   std::int64_t budget = grants_max;
   for (auto& [name, semaphore] : semaphores_) {

@@ -129,7 +129,8 @@ void Permits::apply(engine::JobId job, const engine::PermitChanges& changes,
   }
   for (engine::PermitRequest asked : changes.requests) {
     if (asked.permit.slot == engine::order_slot) {
-      asked.permit.round = static_cast<std::int64_t>(message.value);
+      asked.permit.round =
+          asked.is_late ? last_round(asked.permit) : static_cast<std::int64_t>(message.value);
     }
     request(std::move(asked));
   }

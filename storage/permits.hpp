@@ -88,6 +88,8 @@ class Permits {
   void displace_passed();
   /// Moves the waiters that their keys allow to the overall semaphores.
   void pass_keys();
+  /// Returns the round that puts a delayed request behind those that wait at its key (I12).
+  [[nodiscard]] std::int64_t last_round(const Permit& permit);
   void assign_rounds(std::vector<Permit>& passing);
   void grant_overall();
   /// Whether permits of the owner waited at its overall semaphore when the commit began.

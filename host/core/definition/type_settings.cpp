@@ -101,6 +101,11 @@ void declare_settings(StepType& type, const boost::json::value& settings) {
   reject_problems("settings", type, check_tag_names(job.definition.tags));
 }
 
+bool is_method(const StepType& type) {
+  return type.is_function && type.declared && !type.declared->settings.empty() &&
+         text::child(type.declared->settings.view(), "method") == "true";
+}
+
 text::JsonText job_settings_of(const StepType& type) {
   if (!type.declared || type.declared->settings.empty()) return {};
   const std::string_view all = type.declared->settings.view();

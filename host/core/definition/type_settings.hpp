@@ -19,6 +19,9 @@ struct BadSetting : std::runtime_error {
 /// a worker or step server have the fields for jobs apart, under `job`.
 void declare_settings(StepType& type, const boost::json::value& settings);
 
+/// Says whether the type is a method of a class, which only sends can start (I10).
+[[nodiscard]] bool is_method(const StepType& type);
+
 /// Returns the object of the fields for the type's jobs, or an empty text.
 [[nodiscard]] text::JsonText job_settings_of(const StepType& type);
 

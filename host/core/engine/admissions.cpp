@@ -13,6 +13,7 @@
 #include "model/checksum.hpp"
 #include "model/codec.hpp"
 #include "model/damage.hpp"
+#include "model/function_instance.hpp"
 #include "model/tags.hpp"
 
 namespace stepd::engine {
@@ -65,6 +66,18 @@ CallHealth health_of_last_call(const Entries& entries, StepIndex step) {
     if (ended != nullptr && ended->step == step) return health_of(ended->outcome);
   }
   return CallHealth::unknown;
+}
+
+/// The jobs of one `target` and correlation id take turns with such permits (M34).
+Permit order_permit(JobId job, const JobDefinition& definition, std::string target,
+                    JobIdSource& ids, TimePoint now) {
+  return {.job = job,
+          .slot = order_slot,
+          .ticket = ids.next(now).value,
+          .owner = {definition.tenant, DefinitionKind::subscription, std::move(target)},
+          .key = definition.message ? definition.message->correlation : "",
+          .since = now,
+          .turn = turn_of(now, 0)};
 }
 
 }  // namespace
@@ -181,16 +194,26 @@ bool Admissions::hold_in_order(NewJob& made, const JobDefinition& definition,
     return false;
   }
   const std::string& target = definition.workflow ? definition.workflow->name : link.subscriber;
-  Permit permit{.job = made.id,
-                .slot = order_slot,
-                .ticket = ids_.next(host_.now.wall).value,
-                .owner = {definition.tenant, DefinitionKind::subscription, target},
-                .key = link.correlation,
-                .since = host_.now.wall,
-                .turn = turn_of(host_.now.wall, 0)};
+  Permit permit = order_permit(made.id, definition, target, ids_, host_.now.wall);
   made.permits = PermitChanges{.now = host_.now.wall, .requests = {{std::move(permit)}}};
   wait_on_disk(made, deadline_from(host_.now.wall, definition), JobWord::waiting);
   return true;
+}
+
+void Admissions::hold_request(NewJob& made, const JobDefinition& definition) {
+  const std::string name = class_of_method(definition.steps.front().type);
+  Permit permit = order_permit(made.id, definition, name, ids_, host_.now.wall);
+  made.permits = PermitChanges{.now = host_.now.wall, .requests = {{std::move(permit)}}};
+  wait_on_disk(made, std::nullopt, JobWord::waiting);
+}
+
+void Admissions::ask_for_instance(ActiveJob& active) {
+  const JobState& job = active.state();
+  if (job.gate || job.backward || job.settled || active.permits.find(order_slot) != nullptr) return;
+  const std::string name = class_of_method(job.definition->steps.front().type);
+  active.permits.request(
+      {.permit = order_permit(job.id, *job.definition, name, ids_, host_.now.wall),
+       .is_late = true});
 }
 
 void Admissions::wait_on_disk(NewJob& made, std::optional<Due> due, JobWord word) {

@@ -54,7 +54,7 @@ class Admissions final {
   /// Likewise lets a message's job wait for the earlier ones of its correlation id (M34).
   bool hold_in_order(NewJob& made, const JobDefinition& definition,
                      const Subscription& subscription);
-  /// Does the same for a request to an instance, unless it is delayed (I10).
+  /// Does the same for a request to an instance that is not delayed (I10).
   void hold_request(NewJob& made, const JobDefinition& definition);
   /// Lets a delayed request ask for its instance once its time has come (I12).
   void ask_for_instance(ActiveJob& active);

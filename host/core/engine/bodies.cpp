@@ -64,6 +64,9 @@ void take_flow_outcome(ActiveJob& active, StepIndex step, const Outcome& answer,
   if (goes_on || answer.kind == OutcomeKind::succeeded || is_run_by_host(active.state(), step)) {
     draft.returned.insert(draft.returned.end(), outcome.returned.begin(), outcome.returned.end());
   }
+  if (outcome.request_end && answer.kind == OutcomeKind::succeeded) {
+    draft.request_end = outcome.request_end;
+  }
   if (!outcome.failed_type.empty()) draft.failed_types.ensure()[step] = outcome.failed_type;
   if (!outcome.values.empty() && (goes_on || outcome.has_last_values)) {
     draft.blobs.push_back({.step = step, .phase = values_phase, .bytes = outcome.values.text()});

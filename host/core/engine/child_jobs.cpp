@@ -16,6 +16,7 @@
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/step_bodies.hpp"
 #include "host/core/rules/why.hpp"
+#include "model/built_in_operation.hpp"
 #include "model/cause_digest.hpp"
 #include "model/codec.hpp"
 #include "model/submit_child.hpp"
@@ -105,6 +106,7 @@ JobDefinition ChildJobs::define(const JobState& job, StepIndex step, const Spawn
   }
   if (const auto trace = trace_of(job, host_))
     definition.trace = trace->call(job.steps[step].last_call);
+  if (calls_instance(definition)) return definition;  // It always awaits its reply (I13).
   if (definition.enclosure && !host_.settings.simulates_waits &&
       inherits_timeout(job, step, definition)) {
     const Duration left =

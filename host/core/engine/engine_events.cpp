@@ -2,6 +2,7 @@
 
 #include "host/core/engine/bodies.hpp"
 #include "host/core/engine/engine_state.hpp"
+#include "host/core/engine/instance_jobs.hpp"
 #include "host/core/engine/job_ids.hpp"
 #include "host/core/engine/job_traces.hpp"
 #include "host/core/engine/spare_slots.hpp"
@@ -12,6 +13,7 @@
 #include "host/core/rules/sick_workers.hpp"
 #include "host/core/rules/step_bodies.hpp"
 #include "host/core/rules/why.hpp"
+#include "model/built_in_operation.hpp"
 #include "model/cause_digest.hpp"
 #include "model/codec.hpp"
 #include "model/tags.hpp"
@@ -53,7 +55,7 @@ void keep_checkpoint(ActiveJob& active, const Entry& entry, const std::string& b
   const auto* moved = std::get_if<StepMoved>(&entry);
   const bool goes_on = moved && (std::holds_alternative<Suspended>(moved->to) ||
                                  std::holds_alternative<Succeeded>(moved->to));
-  if (!goes_on) return;
+  if (!goes_on && !(moved && calls_instance(*active.state().definition))) return;
   // The phase that the call was of; a probe that succeeds moves its step on.
   const Phase phase = active.state().steps[moved->step].phase;
   active.draft().blobs.push_back({StepBlob::Kind::checkpoint, moved->step, phase, {}, bytes});
@@ -372,13 +374,16 @@ void Engine::State::take_report(ActiveJob& active, const CallReported& reported)
       goes_on = goes_on_with(active.state(), ended->step, outcome);
       is_void_turn = !goes_on && is_function(active.state(), ended->step);
       // A function's commit and replies outlast its permanent failure, but not a rollback that has
-      // begun before its return (H15).
+      // begun before its return (H15). A resume keeps a hand-over, so that has them anyway (I21).
       const bool has_failed = is_void_turn && (outcome.kind == OutcomeKind::failed ||
                                                outcome.kind == OutcomeKind::refused ||
                                                (outcome.flow && outcome.flow->ends_cleanup));
-      if ((goes_on || has_failed) && !outcome.messages.empty())
+      const bool stands =
+          has_failed || (is_void_turn && ended->outcome == OutcomeKind::succeeded &&
+                         is_hand_over(*active.state().definition, outcome.output.view()));
+      if ((goes_on || stands) && !outcome.messages.empty())
         messages.publish(active, ended->step, outcome);
-      if (has_failed && outcome.checkpoint) {
+      if (stands && outcome.checkpoint) {
         active.draft().blobs.push_back({.step = ended->step, .bytes = *outcome.checkpoint});
       }
       if (outcome.flow) take_flow_outcome(active, ended->step, outcome, goes_on);

@@ -10,6 +10,7 @@
 #include "host/core/rules/failure_message.hpp"
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/step_bodies.hpp"
+#include "model/function_instance.hpp"
 
 /// Timers fire, and each touched job is decided until its ready steps wait for slots.
 namespace stepd::engine {
@@ -98,6 +99,7 @@ void Engine::State::follow_up(ActiveJob& active) {
   }
   if (active.state().gate) pass_gates(active);
   if (definition.admission) {
+    if (is_request(definition)) admissions.ask_for_instance(active);
     if (active.permits.end_vacancy()) write_what_follows(active);
     admissions.vacate_or_return(active);
   }

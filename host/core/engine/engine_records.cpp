@@ -190,6 +190,8 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
   if (head) active.owes_marks = false;
   const bool settled = active.state().settled.has_value();
   const bool goes_on = head && !settled;
+  Rare<StateWrite> state;
+  if (active.draft().request_end) state = messages.commit_request(active);
   if (head && settled && active.state().definition->message) messages.end_for_message(active);
   const bool keeps_events = active.state().definition->dtm != DtmType::none;  // (Y4)
   std::vector<StepWait> waits = active.waits(
@@ -215,7 +217,8 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
                 .permits = active.permits.take_changes(host.now.wall, goes_on),
                 .replacement = std::move(draft.replacement),
                 .discarded = std::move(draft.discarded),
-                .returned = std::move(draft.returned)};
+                .returned = std::move(draft.returned),
+                .state = std::move(state)};
   if (change.permits) change.permits->awaits_quota = active.awaits_quota();
   if (active.tallies || active.admitted_in != 0) state_assumptions(active, change);
   if (host.now.wall < change.at) change.clock = host.now.wall;

@@ -208,9 +208,10 @@ void MessageRouter::send(MessageSent& event) {
 void MessageRouter::replay(LetterAsked& event) {
   Redelivery redelivery{.tenant = event.tenant, .letter = event.letter, .at = host_.now.wall};
   if (event.recipient) {
-    SentMessage message =
-        message_of(std::move(event.message), {.tenant = event.tenant}, &*event.recipient);
-    redelivery.to = std::move(message.deliveries.front());
+    event.message.is_unheard = true;
+    const SentMessage message = message_of(std::move(event.message), {.tenant = event.tenant});
+    redelivery.to = delivery_of(message, subscriber_of(*event.recipient), &event);
+    window_.note_store_grew();
   } else if (!event.forget) {
     const auto meant = subscribers_.of(event.message.type, event.tenant, event.subscriber);
     if (meant.empty()) {
@@ -251,7 +252,8 @@ SentMessage MessageRouter::message_of(Publish wish, const Publisher& from,
   if (message.correlation.empty()) message.correlation = from.correlation;
   if (message.correlation.empty()) message.correlation = message.id;
   if (recipient != nullptr) {
-    message.deliveries.push_back(delivery_of(message, subscriber_of(*recipient)));
+    const Publish send{.request = wish.request, .delay = wish.delay};
+    message.deliveries.push_back(delivery_of(message, subscriber_of(*recipient), nullptr, &send));
   } else if (!wish.is_unheard) {
     for (const Subscriber* to : subscribers_.of(message.type, message.tenant, message.to)) {
       message.deliveries.push_back(delivery_of(message, *to));
@@ -275,7 +277,7 @@ bool MessageRouter::continues_own_job(const SentMessage& message, const Subscrib
 }
 
 Delivery MessageRouter::delivery_of(const SentMessage& message, const Subscriber& to,
-                                    const LetterAsked* replay) {
+                                    const LetterAsked* replay, const Publish* send) {
   Delivery delivery{.subscriber = to.as.subscriber,
                     .to_instance = to.as.saga,
                     .name = message.correlation,
@@ -295,6 +297,10 @@ Delivery MessageRouter::delivery_of(const SentMessage& message, const Subscriber
     return delivery;
   }
   JobDefinition definition = job_for(message, to, delivery.name);
+  if (to.as.is_of_method()) {
+    make_request(delivery, std::move(definition), message, to, send, replay);
+    return delivery;
+  }
   if (auto error = to.is_damaged ? damage_of(to.as).error()
                                  : bind_message(definition, message, host_.settings.limits)) {
     delivery.bad_arguments = std::make_shared<const BadArguments>(
@@ -453,11 +459,13 @@ void MessageRouter::end_for_message(ActiveJob& active) {
   const JobState& job = active.state();
   if (undone_job(*job.definition)) return;  // The message was handled, and stays so.
   const MessageLink& link = *job.definition->message;
+  if (link.request) return end_request(active, link);
   if (link.is_function_instance) {
     InstanceEnd end{.tenant = job.definition->tenant,
                     .saga = link.subscriber,
                     .correlation = link.correlation,
-                    .first_message = link.id};
+                    .first_message = link.id,
+                    .awaits_resume = awaits_resume(job, *host_.catalogue)};
     if (auto next = successor_of(job, link, host_)) end.next = job_made(*next);
     active.draft().instance_end = std::move(end);
     return;

@@ -74,10 +74,11 @@ class MessageRouter final {
                                        const Subscription* recipient = nullptr);
   /// `replay` is null for a message that is published for the first time.
   [[nodiscard]] Delivery delivery_of(const SentMessage& message, const Subscriber& to,
-                                     const LetterAsked* replay = nullptr);
+                                     const LetterAsked* replay = nullptr,
+                                     const Publish* send = nullptr);
   // These are defined in request_routing.cpp.
-  [[nodiscard]] Delivery request_for(const SentMessage& message, const Subscription& to,
-                                     const Publish& wish, const LetterAsked* replay);
+  void make_request(Delivery& delivery, JobDefinition definition, const SentMessage& message,
+                    const Subscriber& to, const Publish* send, const LetterAsked* replay);
   void end_request(ActiveJob& active, const MessageLink& link);
   [[nodiscard]] bool continues_own_job(const SentMessage& message, const Subscriber& to) const;
   [[nodiscard]] BadArguments bad_arguments(const SentMessage& message, const Subscriber& to,

@@ -14,6 +14,7 @@
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/step_bodies.hpp"
 #include "host/core/rules/unfit_arguments.hpp"
+#include "model/built_in_operation.hpp"
 #include "model/damage.hpp"
 #include "model/flow.hpp"
 #include "model/notice.hpp"
@@ -171,6 +172,7 @@ class CallEnd {
   /// are effects, whatever was declared.
   [[nodiscard]] bool is_declared_without_effect() const {
     if (outcome_.kind == OutcomeKind::retry && outcome_.no_effect) return true;
+    if (calls_instance(*job_.definition)) return true;  // Only its success has an effect (I13).
     return outcome_.spawns.empty() && outcome_.messages.empty() && only_reads(job_, index_);
   }
 

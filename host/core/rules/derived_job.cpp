@@ -75,6 +75,12 @@ class Deriving {
           "again",
           {{"list_dead_letters"}});
     }
+    if (is_request(old_)) {
+      return refuse(
+          "is a request to an instance, whose state has moved on; send a new request, or queue "
+          "this one again with message replay if it has a dead letter",
+          {{"list_dead_letters"}});
+    }
     if (const std::string_view why = dtm_objection(job_, verb_); !why.empty()) {
       return refuse(std::string(why), see());
     }
@@ -130,9 +136,11 @@ class Deriving {
     link_to_message();
     const JobId first = old_.first_id != JobId{} ? old_.first_id : job_.id;
     made_.definition.first_id = prepared().resumed || from ? first : JobId{};
-    // The previous release can read a job that has no use for this (D17).
-    made_.definition.reads_first_id =
-        made_.definition.first_id != JobId{} && encode(made_.definition).contains("job");
+    // The previous release can read a job that has no use for this (D17). After a hand-over, the
+    // first id is that of an earlier job than the origin (I21).
+    made_.definition.reads_first_id = made_.definition.first_id != JobId{} &&
+                                      !is_continuation(old_) &&
+                                      encode(made_.definition).contains("job");
     begin(from);
     if (prepared().resumed) {
       resume(*prepared().resumed);

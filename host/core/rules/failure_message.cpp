@@ -6,6 +6,7 @@
 #include "base/json/json_cursor.hpp"
 #include "base/json/json_value.hpp"
 #include "host/core/rules/why.hpp"
+#include "model/function_instance.hpp"
 #include "model/name_check.hpp"
 #include "model/names.hpp"
 #include "model/tags.hpp"
@@ -40,6 +41,8 @@ bool publishes_failure(const JobState& job) {
   const bool has_failed = job.settled == SettledState::failed ||
                           (job.settled == SettledState::compensated && !undone_job(definition));
   if (!has_failed || definition.is_own || is_instance(job)) return false;
+  // A request that is rolled back is an answer to its sender, or else a dead letter (I10).
+  if (is_request(definition) && job.settled == SettledState::compensated) return false;
   return (!definition.parent || definition.from_outbox) && !handles_failure(definition);
 }
 

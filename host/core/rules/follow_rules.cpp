@@ -32,6 +32,7 @@ namespace {
 const StepType* built_in_type(std::string_view name) {
   static const std::array types{StepType{.name = std::string(submit_step_type)},
                                 StepType{.name = std::string(send_step_type)},
+                                StepType{.name = std::string(call_step_type)},
                                 StepType{.name = std::string(multi_wait_type)}};
   const auto* const found = std::ranges::find(types, name, &StepType::name);
   return found == types.end() ? nullptr : found;
@@ -149,6 +150,20 @@ const StepType* bound_build(const JobState& job, StepIndex step, const Catalogue
   });
 }
 
+/// An instance's open wait may lack keys that another build of its function reads (I20). While the
+/// build of its last turn is deployed, that build could get the turn again, without end.
+bool awaits_turn_of_new_build(const JobState& job, StepIndex step, const Catalogue& catalogue) {
+  const std::optional<MessageLink>& link = job.definition->message;
+  if (!link || !link->is_function_instance || !is_between_turns(job, step)) return false;
+  const ModuleHash last = job.steps[step].module;
+  const auto is_last = [&](const StepType& type, bool) {
+    return type.module == last && is_deployed(type, catalogue);
+  };
+  if (first_build(catalogue, job.definition->steps[step].type, is_last) != nullptr) return false;
+  const StepType* next = pinned_build(job, step, catalogue);
+  return next != nullptr && next->module != last;
+}
+
 /// Another build releases a step that crashed too often on the one before (A7), or whose function
 /// had changed (H3), or whose input was refused (U4). A step type ends the wait for it (H4).
 void release_by_build(Entries& entries, const JobState& job, StepIndex step,
@@ -158,6 +173,9 @@ void release_by_build(Entries& entries, const JobState& job, StepIndex step,
     const auto type = missing_type_of(state);
     if (type && rules.catalogue.find(*type) != nullptr)
       entries.emplace_back(moved(job, step, Ready{}));
+  }
+  if (awaits_turn_of_new_build(job, step, rules.catalogue)) {
+    entries.emplace_back(moved(job, step, Ready{}));
   }
   const auto* parked = std::get_if<Parked>(&state.condition);
   if (parked == nullptr) return;

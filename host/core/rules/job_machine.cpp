@@ -10,6 +10,7 @@
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/step_bodies.hpp"
 #include "host/core/rules/wait_rules.hpp"
+#include "model/built_in_operation.hpp"
 #include "model/damage.hpp"
 #include "model/submit_child.hpp"
 
@@ -269,7 +270,8 @@ bool may_turn_back(const JobState& job) {
 
 bool may_follow_parent_back(const JobState& job) {
   return !job.backward && !has_passed_own_pivot(job) && !job.cancel_wanted &&
-         !is_cleanup_body(*job.definition) && !submits_for_call(*job.definition);
+         !is_cleanup_body(*job.definition) && !submits_for_call(*job.definition) &&
+         !calls_instance(*job.definition);
 }
 
 bool pivot_is_undecided(const JobState& job) {

@@ -13,6 +13,7 @@
 #include "host/core/rules/resolution.hpp"
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/step_bodies.hpp"
+#include "model/function_instance.hpp"
 #include "model/names.hpp"
 #include "model/notice.hpp"
 
@@ -345,6 +346,12 @@ class VerbRules {
         "is a message saga: retry it, or abandon its current message, which you can replay later");
   }
 
+  [[nodiscard]] Decision refuse_of_request(StepIndex step) const {
+    return refuse_step(step,
+                       "is a request, which succeeds only together with its new state; retry it, "
+                       "or cancel the job");
+  }
+
   Decision skip(StepIndex step) {
     if (is_instance(job_)) return refuse_of_instance(step);
     const StepState& state = job_.steps[step];
@@ -360,6 +367,7 @@ class VerbRules {
       entries_.push_back(end_of_compensation(job_, moved(job_, step, Left{})));
       return std::move(entries_);
     }
+    if (is_request(*job_.definition)) return refuse_of_request(step);
     if (job_.definition->steps[step].pivot && state.effect == Effect::possible) {
       return refuse_step(step, "is a pivot in doubt and cannot be skipped; resolve it");
     }
@@ -390,6 +398,7 @@ class VerbRules {
       return refuse_step(step, "is not being compensated; resolve it with its output or as none");
     }
     if (verb_.truth == Verb::Truth::none) return resolve_none(step);
+    if (is_request(*job_.definition)) return refuse_of_request(step);
     if (auto refused = output_missing(step)) return *std::move(refused);
     StepMoved entry = moved(job_, step, Succeeded{});
     entry.phase = Phase::execute;

@@ -21,6 +21,7 @@
 #include "host/core/rules/request_rules.hpp"
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/step_bodies.hpp"
+#include "model/built_in_operation.hpp"
 #include "model/flow.hpp"
 #include "model/function_instance.hpp"
 #include "model/left_out.hpp"
@@ -215,6 +216,7 @@ class StepReason {
     if (wait.takes_event && is_dtm_transaction(*job_.definition)) {
       return reason("waiting_for_event", "waiting for the DTM client to submit or abort", until);
     }
+    if (calls_instance(*job_.definition) && wait.takes_event) return of_call();
     if (wait.takes_event) return of_event(wait, until);
     if (has_bodies(job_, index_)) return of_flow(wait, until);
     if (wait.children) {
@@ -286,6 +288,11 @@ class StepReason {
  private:
   [[nodiscard]] Reason of_permit() const {
     const std::string& owner = awaited_->owner.name;
+    if (awaited_->slot == order_slot && is_request(*job_.definition)) {
+      return reason("waiting_for_predecessor", "waiting until " + owner + ' ' +
+                                                   text::in_quotes(awaited_->key.value_or("")) +
+                                                   " has answered its earlier requests");
+    }
     if (awaited_->slot == order_slot) {
       return reason("waiting_for_predecessor",
                     "waiting until " + owner +
@@ -446,6 +453,13 @@ class StepReason {
             ? Hint{"send_to_instance", instance->subscriber, {instance->correlation, wait.key}}
             : Hint{"send_event", wait.key};
     return reason("waiting_for_event", message, until, {send});
+  }
+
+  [[nodiscard]] Reason of_call() const {
+    const auto [name, instance, key] =
+        text::fields_named(args_of(job_, index_).view(), "function", "instance", "key");
+    return reason("waiting_for_event", "waiting for the reply of " + text::unquoted(name) + ' ' +
+                                           std::string(instance) + " to " + text::unquoted(key));
   }
 
   [[nodiscard]] Reason of_flow(const Wait& wait, std::optional<TimePoint> until) const {

@@ -40,7 +40,8 @@ class FlowCaller final : public StepCaller {
  private:
   [[nodiscard]] static bool is_submit(const engine::CallRequest& request) {
     return request.module == engine::ModuleHash{} &&
-           (request.type == engine::submit_step_type || request.type == engine::send_step_type);
+           (request.type == engine::submit_step_type || request.type == engine::send_step_type ||
+            request.type == engine::call_step_type);
   }
   /// Runs a call that is no flow's, with its parts filled in (Z5).
   [[nodiscard]] engine::Outcome run_whole(const engine::CallRequest& request,

@@ -96,7 +96,8 @@ engine::QueueLookup stored_queues(storage::Reader& reader, const std::string& te
 
 bool offers_function(const engine::Catalogue& catalogue, const std::string& name) {
   const engine::StepType* type = catalogue.find(name);
-  return type != nullptr && type->is_function && type->pool != engine::PoolState::vacant;
+  return type != nullptr && type->is_function && type->pool != engine::PoolState::vacant &&
+         !engine::is_method(*type);
 }
 
 }  // namespace stepd::runtime

@@ -155,7 +155,7 @@ void add_declarations(engine::StepType& type, const DescribedFields& fields) try
   if (const auto* settings = fields.find("settings"))
     return engine::declare_settings(type, *settings);
   boost::json::object settings;
-  for (const char* name : {"limit", "queue", "job"}) {
+  for (const char* name : {"limit", "queue", "job", "method"}) {
     if (const auto* value = fields.find(name)) settings[name] = *value;
   }
   if (settings.empty()) return;

@@ -62,6 +62,7 @@ Snapshots step_types_of(const engine::JobDefinition& job) {
 }
 
 Snapshots step_types_of(const std::string& encoded) {
+  if (encoded.empty()) return {};  // A method has no stored job.
   return step_types_of(engine::decode_definition(encoded));
 }
 
@@ -137,7 +138,8 @@ bool Deployment::remove_subscription(const Subscription& subscription) {
     end_subscription(*std::move(row));
     return true;
   }
-  auto row = subscription.is_of_function() ? other_row_of(subscription, "") : std::nullopt;
+  const bool has_instances = subscription.is_of_function() || subscription.is_of_method();
+  auto row = has_instances ? other_row_of(subscription, "") : std::nullopt;
   if (row) end_subscription(*row);
   return row.has_value();
 }

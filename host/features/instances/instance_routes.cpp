@@ -6,9 +6,12 @@
 #include <utility>
 
 #include "base/json/json_cursor.hpp"
+#include "host/core/flow/functions/instance_classes.hpp"
+#include "host/core/rules/request_reply.hpp"
 #include "host/core/rules/why.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
 #include "host/features/job_wait.hpp"
+#include "host/features/jobs/explain/awaited_resume.hpp"
 #include "host/features/json_body.hpp"
 #include "host/features/messages/subscription_body.hpp"
 #include "host/features/posting.hpp"
@@ -28,13 +31,21 @@ struct ReplyWait {
   engine::SteadyPoint end{};
 };
 
-/// A send has one delivery. Of a published message's, only that to a function can be answered.
+bool is_to_method(storage::Reader& reader, const storage::LetterLine& letter) {
+  const storage::MessageLine& message = letter.message;
+  if (!message.to.empty()) return letter.subscriber == message.to + '.' + message.type;
+  return !runtime::function_row(reader, {.name = letter.subscriber}) &&
+         flow::instance_class(reader, engine::class_of_method(letter.subscriber));
+}
+
+/// A send has one delivery. Of a published message's, only that to an instance can be answered.
 std::optional<storage::LetterLine> delivery_of(storage::Reader& reader, const std::string& tenant,
                                                const std::string& message) {
   auto letters = reader.letters(tenant, message, engine::message_limits::letters_told_max);
   if (letters.empty()) return std::nullopt;
   const auto is_to_function = [&reader](const storage::LetterLine& letter) {
-    return runtime::function_row(reader, {.name = letter.subscriber}).has_value();
+    return runtime::function_row(reader, {.name = letter.subscriber}) ||
+           is_to_method(reader, letter);
   };
   const auto found =
       letters.size() == 1 ? letters.end() : std::ranges::find_if(letters, is_to_function);
@@ -107,7 +118,15 @@ std::optional<Answer> answer_if_replied(const ReplyWait& wait, const Scope& scop
 [[noreturn]] void refuse_as_unread(storage::Reader& reader, const storage::LetterLine& letter,
                                    const std::string& fact) {
   // A replay would start the instance without its state, so the resume comes first (I4).
-  const std::string cause = letter.job ? cause_of_end(state_of(reader, *letter.job)) : "";
+  const auto ended = letter.job ? state_of(reader, *letter.job) : std::nullopt;
+  const std::string cause = cause_of_end(ended);
+  if (ended && awaited_resume(reader, *ended)) {
+    const std::string job = engine::to_text(ended->id);
+    refuse(404, "no_such_value",
+           fact + " yet, because its instance awaits a resume: job " + job + " has ended" + cause +
+               "; the message is kept for that resume, so do not send it under another id (see: " +
+               "GET /v1/jobs/" + job + ")");
+  }
   std::string resume;
   if (letter.job && !cause.empty()) {
     resume =
@@ -116,6 +135,32 @@ std::optional<Answer> answer_if_replied(const ReplyWait& wait, const Scope& scop
   refuse(404, "no_such_value",
          fact + ", because nobody has read it: " + resume + "replay or discard dead letter " +
              std::to_string(letter.number.value) + " (see: GET /v1/dead-letters)");
+}
+
+/// The reply to a request is the outcome of its job (I10).
+Eventual<api::InstanceReply> await_request(const Scope& scope, const ReplyWait& wait,
+                                           engine::JobId job) {
+  const auto answer =
+      [fact = "the message " + text::in_quotes(wait.message) + " has no reply", job](
+          const Scope& kept,
+          const std::optional<engine::JobState>& state) -> Eventual<api::InstanceReply> {
+    require_access(kept);
+    const std::string id = engine::to_text(job);
+    if (!state) refuse(404, "no_such_value", fact + " any more, because job " + id + " is removed");
+    if (!state->settled)
+      refuse(404, "value_not_set", fact + " from job " + id + " yet; wait for it");
+    return answer_with(engine::reply_of_request(*state));
+  };
+  const auto settles = [](const engine::Entry& entry) {
+    return std::holds_alternative<engine::Settled>(entry);
+  };
+  return respond_after_job<api::InstanceReply>(
+      scope,
+      {.job = job,
+       .longest = std::max(wait.end - scope.host.now().steady, engine::Duration{}),
+       .is_as_wanted = [](const engine::JobState& state) { return state.settled.has_value(); },
+       .is_news = settles},
+      answer);
 }
 
 /// The job `settled` is known to have settled. The delivery is read after that, so it names the
@@ -128,6 +173,9 @@ Eventual<api::InstanceReply> await_reply(const Scope& scope, const ReplyWait& wa
     refuse(404, "no_such_message",
            "there is no message " + text::in_quotes(wait.message) +
                "; use the id of a send (see: GET /v1/messages)");
+  }
+  if (letter && letter->job && is_to_method(reader, *letter)) {
+    return await_request(scope, wait, *letter->job);
   }
   if (const text::JsonText reply = reply_to(reader, wait); !reply.empty()) {
     return answer_with(reply);
@@ -198,12 +246,28 @@ engine::Publish send_in(const Scope& scope, const api::SendToInstanceRequest& re
   return send;
 }
 
+engine::Subscription recipient_of(const Scope& scope, const std::string& tenant,
+                                  engine::Publish& send) {
+  storage::Reader& reader = scope.host.reader();
+  const auto row = runtime::offers_function(*scope.host.catalogue(), send.to)
+                       ? std::nullopt
+                       : flow::instance_class(reader, send.to);
+  if (!row) return recipient_of_send(scope, tenant, {.function = send.to});
+  // A repeated send gets its first answer, whatever has been deployed since.
+  const auto error = flow::check_request(reader, tenant, *row, send);
+  if (error && !reader.message(tenant, send.id)) {
+    refuse(error->code == flow::name_taken_code ? 409 : 422, error->code, error->message);
+  }
+  send.request.has_listener = true;
+  return flow::method_of(tenant, send);
+}
+
 }  // namespace
 
 api::WithStatus<api::InstanceSent> send_to_instance(const Scope& scope,
                                                     const api::SendToInstanceRequest& request) {
-  const engine::Publish send = send_in(scope, request);
-  engine::Subscription function = recipient_of_send(scope, request.tenant, {.function = send.to});
+  engine::Publish send = send_in(scope, request);
+  engine::Subscription function = recipient_of(scope, request.tenant, send);
   const auto reservation = reserve_instance(scope, request.tenant, send);
   const runtime::EventAnswer answer = scope.host.send_to(std::move(function), send);
   refuse_unrecorded(scope.host, answer);

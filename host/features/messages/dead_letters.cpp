@@ -6,6 +6,7 @@
 
 #include "base/http/text.hpp"
 #include "base/time/span.hpp"
+#include "host/core/flow/functions/instance_classes.hpp"
 #include "host/core/runtime/postings/letter_replay.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
 #include "host/features/instant_or_date.hpp"
@@ -48,7 +49,7 @@ std::optional<engine::JobId> job_to_rerun(storage::Reader& reader,
   if (!job || engine::damage_of(*job)) return std::nullopt;
   const engine::JobDefinition definition = engine::decode_definition(job->definition);
   const auto& link = definition.message;
-  const bool is_instance = link && (link->instance || link->is_function_instance);
+  const bool is_instance = link && (link->instance || link->is_function_instance || link->request);
   return is_instance || engine::is_written_off(definition) ? std::nullopt : letter.job;
 }
 
@@ -140,6 +141,9 @@ engine::LetterAsked redelivery_of(const Scope& scope, const std::string& tenant,
       runtime::function_row(scope.host.reader(), {letter.subscriber})) {
     asked.recipient = recipient_of_send(scope, tenant, {.function = letter.subscriber});
   }
+  engine::Subscription method =
+      flow::method_of(tenant, {.type = letter.message.type, .to = letter.message.to});
+  if (method.subscriber == letter.subscriber) asked.recipient = std::move(method);
   return asked;
 }
 

@@ -14,11 +14,13 @@
 #include "host/core/definition/arguments.hpp"
 #include "host/core/definition/job_parser.hpp"
 #include "host/core/definition/message_check.hpp"
+#include "host/core/flow/functions/instance_classes.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
 #include "host/core/runtime/workflow_cache.hpp"
 #include "host/features/definitions/workflow_calls.hpp"
 #include "host/features/job_refused.hpp"
 #include "model/codec.hpp"
+#include "model/function_instance.hpp"
 
 namespace stepd::http {
 namespace {
@@ -153,6 +155,29 @@ std::string_view kind_in(const api::SubscriptionToAdd& body) {
   return found;
 }
 
+/// Returns false unless the route names a class or one of its methods.
+bool take_method(engine::Subscription& subscription, storage::Reader& reader,
+                 const InstanceRoute& route) {
+  const std::string& name = route.function;
+  if (flow::instance_class(reader, name)) {
+    invalid("not_allowed", route.pointer,
+            "names the class " + name + "; name one of its methods, as " + name + ".KEY");
+  }
+  const auto row = route.pointer.empty()
+                       ? std::nullopt
+                       : flow::instance_class(reader, engine::class_of_method(name));
+  const std::string key = name.substr(name.rfind('.') + 1);
+  if (!row || text::child(text::child(row->content.view(), "methods"), key).empty()) return false;
+  if (!route.starts) {
+    invalid("not_allowed", route.pointer,
+            "names a method, whose instance needs no start; use start instead");
+  }
+  subscription.subscriber = name;
+  subscription.hears.starts = true;
+  subscription.hears.named_by = route.named_by;
+  return true;
+}
+
 }  // namespace
 
 void take_workflow(SubscriptionWanted& wanted, const Scope& scope, const SubscribedJob& workflow,
@@ -219,9 +244,11 @@ void take_function(SubscriptionWanted& wanted, const Scope& scope, const Instanc
             "must be a JSON pointer into the message's body, such as /order_id");
   }
   if (!lookup({.name = route.function})) {
-    refuse_function("unknown_workflow",
-                    ", which is no known workflow function; correct the name, or start the worker "
-                    "or plugin that has it (see: GET /v1/workflows)");
+    if (take_method(wanted.subscription, scope.host.reader(), route)) return;
+    refuse_function(
+        "unknown_workflow",
+        ", which is no known class or workflow function; correct the name, or start the worker "
+        "or plugin that has it (see: GET /v1/workflows)");
   }
   const std::string job = R"({"workflow":)" + name + '}';
   take_workflow(wanted, scope,

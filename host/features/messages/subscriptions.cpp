@@ -39,7 +39,9 @@ api::SubscriptionsSubscription subscription_fields(const Subscription& subscript
                                         .once = subscription.once,
                                         .ordered = subscription.ordered,
                                         .by_plugin = subscription.by_plugin};
-  if (subscription.is_of_function()) fields.starts = subscription.hears.starts;
+  if (subscription.is_of_function() || subscription.is_of_method()) {
+    fields.starts = subscription.hears.starts;
+  }
   if (!has_job || engine::is_damaged(subscription.workflow)) return fields;
   auto& steps = fields.steps.emplace();
   for (const auto& step : engine::decode_definition(subscription.workflow).steps) {
@@ -53,7 +55,8 @@ void edit(const Scope& scope, const engine::SubscriptionEdit& edit, const std::s
           std::string_view job = {}) {
   const Subscription& subscription = edit.subscription;
   bool is_definition = !job.empty();
-  if (is_definition || (edit.ends && !subscription.workflow.empty())) {
+  if (is_definition ||
+      (edit.ends && (!subscription.workflow.empty() || subscription.is_of_method()))) {
     DeploymentPlan plan =
         deploy(scope, subscription.tenant, Storing::store, [&](Deployment& deployment) {
           deployment.force();  // These routes never replace a subscription.

@@ -22,6 +22,7 @@ namespace {
 constexpr std::uint32_t patch_check_mask = 3;
 constexpr std::uint32_t has_more_flag = 4;
 constexpr std::uint32_t cleans_up_flag = 8;
+constexpr std::uint32_t inherited_values_flag = 16;
 /// A function should continue as new from here on, while its replay is still cheap (I7).
 constexpr std::uint32_t long_history_operations = 500;
 constexpr std::uint64_t long_history_bytes = std::uint64_t{2} << 20U;
@@ -89,6 +90,23 @@ std::string opening_of(const FunctionState& state) {
   return json;
 }
 
+std::string stored_request(const RequestState& request) {
+  std::string json = R"(,"request":{"version":)" + std::to_string(request.version);
+  if (!request.state.empty()) json.append(R"(,"state":)") += request.state.view();
+  if (!request.next.empty()) json.append(R"(,"next":)") += request.next.view();
+  if (!request.sends.empty()) json.append(R"(,"sends":)") += request.sends.view();
+  return json + '}';
+}
+
+RequestState request_in(std::string_view json) {
+  const auto [version, state, next, sends] =
+      text::fields_named(json, "version", "state", "next", "sends");
+  return {.version = static_cast<std::uint64_t>(stored_number(version)),
+          .state = text::JsonText(std::string(state)),
+          .next = text::JsonText(std::string(next)),
+          .sends = text::JsonText(std::string(sends))};
+}
+
 text::JsonText stored_json(const FunctionState& state) {
   std::string json = opening_of(state);
   if (!state.key.empty()) json.append(R"(,"key":)").append(text::in_quotes(state.key));
@@ -114,6 +132,7 @@ text::JsonText stored_json(const FunctionState& state) {
     json.append(R"(,"unread":)").append(json_of_numbers(cancel->unread));
     json.append(R"(,"told":)").append(cancel->json.view()) += '}';
   }
+  if (const auto& request = state.request) json += stored_request(*request);
   if (const auto& end = state.end) {
     json.append(R"(,"end":{"seen":)").append(std::to_string(end->seen));
     json.append(R"(,"discarded":)").append(json_of_numbers(end->discarded));
@@ -193,6 +212,7 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
                       .patch_check = static_cast<PatchCheck>(checkpoint.flags & patch_check_mask),
                       .has_more = (checkpoint.flags & has_more_flag) != 0,
                       .cleans_up = (checkpoint.flags & cleans_up_flag) != 0,
+                      .has_inherited_values = (checkpoint.flags & inherited_values_flag) != 0,
                       .memo = text::JsonText(checkpoint.memo),
                       .held = HeldOperations::from(checkpoint.held),
                       .committed = CommittedResults::from(checkpoint.committed)};
@@ -211,8 +231,9 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
   // Most functions have none of the other fields, which are stored after the key.
   if (!key.empty() && key.data() + key.size() == &json.back()) return state;
   state.keys = OperationKeys::from(json);
-  const auto [patch_record, kept, singly, unread, event_keys, cancel] = text::fields_named(
-      json, "patch_record", "kept", "singly_until", "unread", "event_keys", "cancel");
+  const auto [patch_record, kept, singly, unread, event_keys, cancel, request] = text::fields_named(
+      json, "patch_record", "kept", "singly_until", "unread", "event_keys", "cancel", "request");
+  if (!request.empty()) state.request = request_in(request);
   if (!cancel.empty()) state.cancel = stored_cancellation(cancel);
   state.event_keys = parse_patches(event_keys);
   if (!patch_record.empty()) {
@@ -239,7 +260,8 @@ Checkpoint FunctionState::stored() const {
                         .json = stored_json(*this),
                         .saved_by = worker,
                         .flags = static_cast<std::uint32_t>(patch_check) |
-                                 (has_more ? has_more_flag : 0) | (cleans_up ? cleans_up_flag : 0),
+                                 (has_more ? has_more_flag : 0) | (cleans_up ? cleans_up_flag : 0) |
+                                 (has_inherited_values ? inherited_values_flag : 0),
                         .memo = std::string(memo.view()),
                         .held = held.stored(),
                         .committed = committed.stored()};
@@ -378,6 +400,10 @@ text::JsonText turn_json(const engine::JobDefinition& job, const FunctionState& 
   json.append(R"(,"features":)").append(turn_features);
   if (const engine::MessageLink* instance = engine::function_instance_of(job)) {
     json.append(R"(,"instance":)").append(text::in_quotes(instance->correlation));
+  }
+  if (const auto& request = state.request; request && job.message) {
+    json.append(R"(,"instance":)").append(text::in_quotes(job.message->correlation));
+    json.append(R"(,"state":)").append(request->state.empty() ? "null" : request->state.view());
   }
   if (!state.memo.empty()) json.append(R"(,"memo":)").append(state.memo.view());
   if (!state.accepted.empty()) json.append(R"(,"accepted":)").append(state.accepted.view());

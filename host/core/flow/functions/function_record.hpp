@@ -53,6 +53,14 @@ struct Cancellation {
   text::JsonText json{};             // This is the field `cancel` of its turns.
 };
 
+/// A method sees one state in all its turns, and commits only if that is still stored (I11).
+struct RequestState {
+  std::uint64_t version = 0;
+  text::JsonText state{};  // It is empty if the instance has none.
+  text::JsonText next{};   // This and the next are those of the answer that has returned.
+  text::JsonText sends{};
+};
+
 /// What the host remembers of a function between its turns.
 struct FunctionState {
   std::uint32_t operations = 0;
@@ -63,7 +71,8 @@ struct FunctionState {
   PatchCheck patch_check = PatchCheck::unknown;
   bool has_more = false;   // The last turn has sent only a portion of its operations (H5).
   bool cleans_up = false;  // The SDK that has answered the last turn can take a cancel (H17).
-  text::JsonText memo{};   // This is the SDK's own data for its replays. It may be empty.
+  bool has_inherited_values = false;  // Its stored values are still its predecessor's (I21).
+  text::JsonText memo{};  // This is the SDK's own data for its replays. It may be empty.
   HeldOperations held{};
   CommittedResults committed{};
 
@@ -90,6 +99,7 @@ struct FunctionState {
   std::vector<RerunOrigin> origins{};
   std::uint32_t kept_results = 0;  // It has had so many results before those that `seen` counts.
   engine::Rare<Cancellation> cancel{};
+  engine::Rare<RequestState> request{};
 
   /// This is not stored. Whoever needs the history sets it to `kept_operations` of the job.
   const engine::KeptOperations* kept = nullptr;

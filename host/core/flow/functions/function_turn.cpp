@@ -15,6 +15,7 @@
 #include "host/core/rules/wait_rules.hpp"
 #include "model/codec.hpp"
 #include "model/damage.hpp"
+#include "model/function_instance.hpp"
 
 namespace stepd::flow {
 namespace {
@@ -63,7 +64,9 @@ std::optional<Outcome> FunctionTurn::begin() {
     if (recorded_.key.empty() && recorded_.started_at_ms == 0) {
       recorded_.started_at_ms = call_.now.time_since_epoch() / std::chrono::milliseconds(1);
       recorded_.key = engine::idempotency_key(call_.request, engine::Phase::execute);
+      recorded_.has_inherited_values = engine::is_continuation(*call_.request.flow_job);
       keep_first_id();
+      if (engine::is_request(*call_.request.flow_job)) read_instance_state();
     }
     recorded_.kept = kept_operations(*call_.request.flow_job, call_.request.step_index);
     recorded_.accepted = call_.request.accepted;
@@ -78,8 +81,8 @@ std::optional<Outcome> FunctionTurn::begin() {
     std::string results = order ? read_results(*order) : read_results();
     if (recorded_.kept != nullptr && recorded_.operations == 0) results = take_kept_history();
     if (state_.end) {
-      ended = unseen_events_.returned_with(
-          state_.open.empty() ? Outcome{.output = state_.end->output} : suspend());
+      ended = unseen_events_.returned_with(state_.open.empty() ? success(state_.end->output)
+                                                               : suspend());
       if (state_.open.empty()) note_unused_events(*ended);
       if (!notices_.empty()) ended->flow.ensure().notices = std::move(notices_);
       return;
@@ -133,7 +136,8 @@ Outcome FunctionTurn::end(const Outcome& answer, std::uint64_t worker) {
     if (is_answer(answer.kind)) take_notes();
     if (recorded_.cancel) take_cleanup_answer();
     take_commit(answer.kind);
-    text::JsonText values = values_after(call_, answer_);
+    text::JsonText values = values_after(call_, answer_, state_.has_inherited_values);
+    if (!values.empty()) state_.has_inherited_values = false;
     std::vector<engine::Publish> replies = replies_in(answer_, call_.limits);
     if (recorded_.cancel && is_answer(answer.kind) &&
         (answer.kind != OutcomeKind::suspended || !answer_.cleans_up)) {
@@ -221,9 +225,9 @@ Outcome FunctionTurn::go_on() {
     refuse_as_bug("the answer announces more operations, but starts none");
   }
   // A wait has no effect, so its key need not survive a restore.
-  std::string_view replaced;
+  std::string_view asked;
   const auto complete = [&](engine::JobDefinition& body, std::string_view operation) {
-    if (!replaced.empty()) continue_wait(body.steps.front(), replaced);
+    if (engine::is_event_wait(body.steps.front())) continue_wait(body.steps.front(), asked);
     if (body.enclosure) {
       body.enclosure->turn = mark();
       body.enclosure->is_cleanup = static_cast<bool>(state_.cancel);
@@ -235,7 +239,7 @@ Outcome FunctionTurn::go_on() {
     }
   };
   for (const std::string_view operation : operations) {
-    replaced = call_.request.accepted.empty() ? "" : text::child(operation, "replaces");
+    asked = operation;
     spawns_.push_back(start_operation(call_, check_, state_.operations, operation, complete));
     const engine::JobDefinition& body = *spawns_.back().definition;
     if (const auto& work = work_of(body); !work.workflow && !work.steps.front().snapshot) {
@@ -270,7 +274,8 @@ Outcome FunctionTurn::finish(const Outcome& answer) {
         call_.parent(), {.step = call_.request.step_index, .key = std::to_string(operation)});
     if (child) unseen_events_.add_body(child->job);
   }
-  if (state_.open.empty()) return {.output = output};
+  if (state_.request) take_method_answer(output);
+  if (state_.open.empty()) return success(output);
   for (const auto& open : state_.open) discard(open.first);
   note_cancelled_work();
   FunctionState::End end{.output = output, .seen = recorded_.seen};

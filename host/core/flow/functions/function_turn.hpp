@@ -54,8 +54,8 @@ class FunctionTurn {
   // These are defined in turn_deploys.cpp.
   void check_patches();
   void merge_memo();
-  /// The new wait replaces the operation with this number, whose event was set aside (H14).
-  void continue_wait(engine::StepDefinition& wait, std::string_view replaced);
+  /// The operation may replace a wait whose event was set aside, or that lacks keys (I20, I23).
+  void continue_wait(engine::StepDefinition& wait, std::string_view operation);
   [[nodiscard]] RecordedArguments read_arguments(std::span<const std::uint32_t> operations) const;
   [[nodiscard]] std::optional<text::JsonText> json_with(std::vector<std::uint32_t> operations);
 
@@ -73,6 +73,13 @@ class FunctionTurn {
   void save_last_commit(engine::Outcome& outcome) const;
   /// Returns the output of a function that has returned or continued as new.
   [[nodiscard]] text::JsonText output_of(const engine::Outcome& answer) const;
+
+  // These are defined in turn_requests.cpp.
+  void read_instance_state();
+  /// The method has returned this reply.
+  void take_method_answer(const text::JsonText& reply);
+  /// Returns the step's success, with what a method commits.
+  [[nodiscard]] engine::Outcome success(text::JsonText output) const;
 
   // These are defined in turn_notices.cpp.
   void note_near_limit();
@@ -106,6 +113,7 @@ class FunctionTurn {
   FlowCall call_;
   const CheckJob check_;
   FunctionState recorded_;
+  engine::Rare<engine::StateWrite> state_now_;  // This turn has read the instance's state.
   text::JsonText json_;
   std::optional<engine::Outcome> history_failure_;
   std::vector<std::string> late_;  // These successes came after the job's timeout (E14).

@@ -221,7 +221,12 @@ std::shared_ptr<JobDefinition> body_of_operation(const FlowCall& call, const Che
     return body;
   }
   auto body = built_in_body(call, check, operation, subject);
-  return body ? body : checked_body(check, job_of_operation(call, operation, subject), subject);
+  if (body) return body;
+  body = checked_body(check, job_of_operation(call, operation, subject), subject);
+  if (!body->steps.front().snapshot || body->steps.front().compensation) {
+    complete_calls(*body, call, check, operation, subject);
+  }
+  return body;
 }
 
 std::optional<engine::Duration> within_of(std::string_view operation, const std::string& subject) {

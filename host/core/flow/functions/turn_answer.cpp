@@ -85,13 +85,13 @@ bool is_answer(OutcomeKind kind) {
 TurnAnswer parse_answer(const engine::Outcome& outcome, std::uint32_t count) {
   const auto [start, discard, patches, cache, defer, deferred_before, read, unread, lost,
               lost_to_timer, failed, missed, checksums, memo, values, more, origins, unset,
-              cancelled, replies, error_replies, commit, continues, operations, cleans_up,
-              skipped] =
+              cancelled, replies, error_replies, commit, continues, operations, cleans_up, skipped,
+              state, sends] =
       text::fields_named(outcome.turn.view(), "start", "discard", "patches", "cache", "defer",
                          "deferred_before", "read", "unread", "lost", "lost_to_timer", "failed",
                          "missed_patches", "checksums", "memo", "values", "more", "origins",
                          "unset", "cancelled", "replies", "error_replies", "commit", "continue",
-                         "operations", "cleans_up", "skipped");
+                         "operations", "cleans_up", "skipped", "state", "sends");
   if (!is_answer(outcome.kind)) return {.failed = operation_number(failed, count)};
   TurnAnswer answer{
       .defer = elements_of_field(defer, "defer"),
@@ -107,6 +107,8 @@ TurnAnswer parse_answer(const engine::Outcome& outcome, std::uint32_t count) {
       .values = object_of_field(values, "values"),
       .replies = object_of_field(replies, "replies"),
       .error_replies = object_of_field(error_replies, "error_replies"),
+      .state = state,
+      .sends = sends,
       .unset = elements_of_field(unset, "unset"),
       .skipped = skipped.starts_with('[') ? parse_patches(skipped) : std::vector<std::string>(),
       .operations = operation_number(operations, UINT32_MAX).value_or(0),

@@ -40,6 +40,8 @@ struct TurnAnswer {
   std::string_view values{};
   std::string_view replies{};
   std::string_view error_replies{};
+  std::string_view state{};  // Only a method answers this and the next.
+  std::string_view sends{};
   std::vector<std::string_view> unset{};
   std::vector<std::string> skipped{};  // These steps were refused after a cancel (H17).
   /// The function has so many, including the queued ones. Only C++ counts them, and beyond 1,000.

@@ -12,6 +12,9 @@ namespace stepd::flow {
 /// A replay repeats its commits, so code that gains one also commits what it has done before.
 void FunctionTurn::take_commit(engine::OutcomeKind kind) {
   if (!answer_.commit) return;
+  if (state_.request) {
+    refuse_as_bug("flow.commit is called in a method, which commits when it returns; remove it");
+  }
   if (call_.request.flow_job->enclosure) {
     refuse_as_bug(
         "flow.commit is called in a sub-workflow or in a step with control flow, whose caller must "

@@ -9,6 +9,7 @@
 #include "base/system/sha256.hpp"
 #include "host/core/definition/function_job.hpp"
 #include "host/core/definition/type_settings.hpp"
+#include "host/core/flow/functions/instance_classes.hpp"
 #include "host/core/rules/failure_message.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
 #include "model/built_in_operation.hpp"
@@ -189,16 +190,16 @@ engine::Outcome FunctionSubmits::submit(const engine::CallRequest& call) const {
 }
 
 engine::Outcome FunctionSubmits::send(const engine::CallRequest& call) const {
-  const auto [function, instance, key, id, data] =
-      text::fields_named(call.args.view(), "function", "instance", "key", "id", "data");
-  const std::string own_key = engine::idempotency_key(call, engine::Phase::execute);
-  const engine::Publish message{
-      .id = id.empty() ? engine::cause_digest({"send", own_key}) : text::unquoted(id),
-      .type = text::unquoted(key),
-      .correlation = text::unquoted(instance),
-      .to = text::unquoted(function),
-      .body = text::JsonText(std::string(data.empty() ? "null" : data))};
-  Checked checked = check(call.tenant, R"({"workflow":)" + std::string(function) + '}',
+  engine::Publish message = flow::send_in(call.args.view());
+  if (message.id.empty()) {
+    message.id =
+        engine::cause_digest({"send", engine::idempotency_key(call, engine::Phase::execute)});
+  }
+  if (!offers_function(*host_.catalogue(), message.to) &&
+      flow::instance_class(host_.reader(), message.to)) {
+    return send_request(call, std::move(message));
+  }
+  Checked checked = check(call.tenant, R"({"workflow":)" + text::in_quotes(message.to) + '}',
                           engine::Sender::knows_code);
   if (checked.problems.empty() && !engine::runs_only_function(checked.job, message.to)) {
     checked.problems = message.to + " is no workflow function any more; deploy it";
@@ -211,14 +212,26 @@ engine::Outcome FunctionSubmits::send(const engine::CallRequest& call) const {
   if (starts_job && !reservation && !host_.reader().message(call.tenant, message.id)) {
     return submit_beyond_quota(call);
   }
-  checked.job.name = message.to;
-  engine::Subscription recipient{.tenant = call.tenant, .subscriber = message.to};
-  recipient.workflow = engine::encode(checked.job);
-  recipient.saga = recipient.hears.starts = recipient.hears.restarts = recipient.hears.joins = true;
-  return outcome_of_send(host_.send_to(std::move(recipient), message), message.id);
+  return outcome_of_send(host_.send_to(flow::loop_of(std::move(checked.job), message.to), message),
+                         message.id);
+}
+
+engine::Outcome FunctionSubmits::send_request(const engine::CallRequest& call,
+                                              engine::Publish message) const {
+  storage::Reader& reader = host_.reader();
+  const auto row = flow::instance_class(reader, message.to);
+  const auto error =
+      row ? flow::check_request(reader, call.tenant, *row, message)
+          : engine::Error{.message = message.to + " is no class any more; deploy it"};
+  const Reservation reservation = reserve_(call.tenant, submit_quota_factor);
+  if ((error || !reservation) && !reader.message(call.tenant, message.id)) {
+    return error ? parked_submit(error->message) : submit_beyond_quota(call);
+  }
+  return outcome_of_send(host_.send_to(flow::method_of(call.tenant, message), message), message.id);
 }
 
 engine::Outcome FunctionSubmits::run(const engine::CallRequest& call) const try {
+  if (call.type == engine::call_step_type) return call_instance(call);
   return call.type == engine::send_step_type ? send(call) : submit(call);
 } catch (const engine::UnreadableRecord& error) {
   return parked_submit(error.what());

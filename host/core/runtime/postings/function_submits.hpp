@@ -35,7 +35,8 @@ class FunctionSubmits {
   [[nodiscard]] plugin::CheckedJob body_for(const engine::CallRequest& turn,
                                             std::string_view job) const;
 
-  /// Runs a call of stepd.submit or stepd.send. It blocks until the job or event is on disk.
+  /// Runs a call of stepd.submit, stepd.send or stepd.call. It blocks until the job or event is on
+  /// disk.
   [[nodiscard]] engine::Outcome run(const engine::CallRequest& call) const;
 
  private:
@@ -44,6 +45,10 @@ class FunctionSubmits {
                               engine::Sender sender) const;
   [[nodiscard]] engine::Outcome submit(const engine::CallRequest& call) const;
   [[nodiscard]] engine::Outcome send(const engine::CallRequest& call) const;
+  [[nodiscard]] engine::Outcome send_request(const engine::CallRequest& call,
+                                             engine::Publish message) const;
+  /// This is defined in instance_calls.cpp.
+  [[nodiscard]] engine::Outcome call_instance(const engine::CallRequest& call) const;
 
   Host& host_;
   const engine::Limits& limits_;

@@ -23,7 +23,8 @@ constexpr auto bundled_operations =
                                      {"wait.sleep", "sleep", "time"},
                                      {"wait.until", "sleep until", "time"},
                                      {"message.publish", "publish", "type"},
-                                     {engine::send_step_type, "send", "key"}});
+                                     {engine::send_step_type, "send", "key"},
+                                     {engine::call_step_type, "call", "key"}});
 
 std::string label_of_multi_wait(std::string_view args) {
   const auto wait = std::get<engine::MultiWait>(engine::parse_multi_wait(args));

@@ -7,9 +7,12 @@
 #include <utility>
 #include <variant>
 
+#include "base/json/json_cursor.hpp"
 #include "host/config/log.hpp"
 #include "host/core/definition/type_settings.hpp"
+#include "host/core/flow/functions/instance_classes.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
+#include "model/function_instance.hpp"
 
 namespace stepd::daemon {
 namespace {
@@ -52,6 +55,32 @@ FunctionRegistry::Documents declared_by(const engine::Catalogue& catalogue) {
   return documents;
 }
 
+/// The methods are listed by name, so that every host writes the same row.
+using Methods = std::map<std::string, const engine::StepType*>;
+
+Methods offered_methods(const engine::Catalogue& catalogue) {
+  Methods methods;
+  for (const auto& [name, type] : catalogue.types) {
+    if (type.pool != engine::PoolState::vacant && engine::is_method(type)) methods[name] = &type;
+  }
+  return methods;
+}
+
+/// A function that is offered keeps its name, and so a class of that name has no row (I10).
+void add_classes(FunctionRegistry::Documents& documents, const Methods& methods,
+                 const engine::Catalogue& catalogue) {
+  std::map<std::string, std::string> members;
+  for (const auto& [name, type] : methods) {
+    std::string& json = members[engine::class_of_method(name)];
+    json.append(json.empty() ? "" : ",") += text::in_quotes(name.substr(name.rfind('.') + 1));
+    json.append(":") += type->args_schema.empty() ? "{}" : type->args_schema.view();
+  }
+  for (const auto& [name, json] : members) {
+    if (runtime::offers_function(catalogue, name)) continue;
+    documents[flow::class_key(name)] = text::JsonText(R"({"methods":{)" + json + "}}");
+  }
+}
+
 /// A limit or setting goes when the newest build no longer declares it. A queue stays, since jobs
 /// may name it.
 FunctionRegistry::Documents documents_of(const engine::Catalogue& catalogue) {
@@ -59,11 +88,13 @@ FunctionRegistry::Documents documents_of(const engine::Catalogue& catalogue) {
   for (const auto& [name, type] : catalogue.types) {
     if (runtime::offers_function(catalogue, name)) {
       documents.emplace(runtime::function_key(name), runtime::workflow_of_function(type));
+      documents.emplace(flow::class_key(name), text::JsonText());
     }
     if (!is_served_here(type)) continue;
     documents.emplace(limit_key_of(type), text::JsonText());
     documents.emplace(settings_key_of(type), text::JsonText());
   }
+  add_classes(documents, offered_methods(catalogue), catalogue);
   return documents;
 }
 
@@ -119,6 +150,7 @@ void FunctionRegistry::wake() {
 FunctionRegistry::Documents FunctionRegistry::missing(std::span<const engine::StepType> types) {
   const auto catalogue = host_.catalogue();
   Documents documents;
+  Methods methods;
   const std::scoped_lock lock(mutex_);
   for (const engine::StepType& type : types) {
     const auto is_its_build = [&type](const engine::EarlierBuild& build) {
@@ -126,9 +158,14 @@ FunctionRegistry::Documents FunctionRegistry::missing(std::span<const engine::St
     };
     if (std::ranges::any_of(catalogue->earlier_builds(type.name), is_its_build)) continue;
     add_declared(documents, type);
-    if (!type.is_function) continue;
-    documents[runtime::function_key(type.name)] = runtime::workflow_of_function(type);
+    if (engine::is_method(type)) {
+      methods[type.name] = &type;
+    } else if (type.is_function) {
+      documents[runtime::function_key(type.name)] = runtime::workflow_of_function(type);
+    }
   }
+  if (!methods.empty()) methods.merge(offered_methods(*catalogue));
+  add_classes(documents, methods, *catalogue);
   std::erase_if(documents, [&](const auto& document) {
     const auto row = stored_.find(document.first);
     // A name that nobody offers may have been deleted since it was read.

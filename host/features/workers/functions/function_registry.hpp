@@ -18,7 +18,8 @@ namespace stepd::daemon {
 /// function's `args_schema` changes. It never removes a row. A host writes only after a change of
 /// its own catalogue, so hosts with different builds do not keep overwriting each other.
 ///
-/// In the same way it stores the queues, limits and settings that step types declare (U19).
+/// In the same way it stores the queues, limits and settings that step types declare (U19), and
+/// the methods of each class (I10).
 ///
 /// It has a thread of its own, because a write may wait. `start` and `stop` are for the main
 /// thread, and the rest for any.
