@@ -33,7 +33,7 @@ class Instances(Stories):
 
     def outcome(self, sent: Any) -> tuple[int, Any]:
         status, reply = self.reply(sent)
-        if status == 404 and reply["error"]["code"] == "value_not_set":
+        if status == 404 and reply["code"] == "value_not_set":
             raise OutOfTime(f"{sent} has no reply:\n{self.why(sent['job'])}")
         return status, reply
 
@@ -48,9 +48,9 @@ class Instances(Stories):
 
     def refuses(self, sent: Any, code: str, *words: str) -> None:
         status, reply = self.outcome(sent)
-        require(status == 422 and reply["error"]["code"] == code,
+        require(status == 422 and reply["code"] == code,
                 f"{sent} is not refused with {code}, but answered {status}: {reply}")
-        require_in(words, reply["error"]["message"])
+        require_in(words, reply["message"])
 
     def shown(self, address: str) -> Any:
         """Returns an empty object if stepd does not know the instance."""
