@@ -233,8 +233,7 @@ func (e *execution) checkReplay() {
 	e.require(e.notes.checkDraws(e.turn.Memo, e.results))
 	if e.results == len(e.replay.Results) {
 		e.require(e.replay.finish())
-		e.require(e.replay.judgeArguments(e.turn.Accepted))
-		e.require(e.judgeReplies())
+		e.require(e.judgeChanges())
 		e.require(e.findNarrowWaits())
 		e.leaveHistory()
 	}

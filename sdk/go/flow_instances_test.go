@@ -89,6 +89,25 @@ func TestADeployCannotRewriteAReply(t *testing.T) {
 	})
 }
 
+func TestOneRetryAcceptsOtherArgumentsAndReplies(t *testing.T) {
+	function := func(cents int) func(*Flow) error {
+		return func(flow *Flow) error {
+			flow.Reply(Event{ID: "earlier"}, cents)
+			_, err := flowTestStep.Run(flow, map[string]any{"cents": cents})
+			return err
+		}
+	}
+	play(t, function(1), func(s *script) {
+		s.next.Instance = "ada"
+		s.turn("+test.step#1")
+		s.deploy(function(2))
+		s.turn("workflow_changed")
+		s.next.Accepted = []string{s.end.err.(*turnFault).details["change"].(string)}
+		s.turn("")
+		s.turn("returns", succeeded(0, "1"))
+	})
+}
+
 func TestALongerListOfKeysFitsAndReachesTheOpenWait(t *testing.T) {
 	version := func(wait func(*Flow) (Event, error)) func(*Flow) error {
 		return adding(0, func(flow *Flow) (Event, error) {

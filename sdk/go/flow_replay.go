@@ -158,7 +158,7 @@ func (r *replay) judgeArguments(accepted []string) error {
 			listed(differences("args", record, each.tree), "; ")))
 	}
 	change := name + " " + digestOf("", digests)
-	if len(texts) == 0 || slices.Contains(accepted, change) {
+	if len(texts) == 0 || slices.ContainsFunc(accepted, func(each string) bool { return strings.HasPrefix(each, change) }) {
 		return nil
 	}
 	fault := changed("starts %s", listed(texts, ", and "))

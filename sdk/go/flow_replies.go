@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // This file keeps what an instance has answered from being undone or rewritten.
@@ -57,20 +58,26 @@ func (e *execution) commitAnswered(awaited []*operation) {
 	}
 }
 
-// judgeReplies returns an error if the replay has given other replies than the history, unless an
-// operator has accepted that. The change is named after the recorded digest, so that it can also be
-// accepted if the replies differ in every replay.
-func (e *execution) judgeReplies() error {
-	recorded := e.turn.Memo.Replies
-	if !e.replay.hasOtherReplies || e.turn.Cancel != nil {
-		return nil
+// judgeChanges returns an error if the replay has other arguments or replies than the history, unless
+// an operator has accepted them. One name covers both. It ends with a tag of the recorded replies, so
+// that replies which differ in every replay can be accepted too.
+func (e *execution) judgeChanges() error {
+	err := e.replay.judgeArguments(e.turn.Accepted)
+	if !e.replay.hasOtherReplies || e.turn.Cancel != nil || err == errNoHistory {
+		return err
 	}
-	change := fmt.Sprint("replies ", recorded.Digest, "/", recorded.Results)
-	if slices.Contains(e.turn.Accepted, change) {
-		return nil
+	tag := " " + digestOf(e.turn.Memo.Replies.Digest, e.turn.Memo.Replies.Results)[:12]
+	if slices.ContainsFunc(e.turn.Accepted, func(change string) bool { return strings.HasSuffix(change, tag) }) {
+		return err
 	}
-	fault := changed("gives other replies to earlier events than their senders have got, so its state may differ too")
-	fault.details = map[string]any{"change": change}
+	const fact = "gives other replies to earlier events than their senders have got, so its state may differ too"
+	if fault, hasOtherArguments := err.(*turnFault); hasOtherArguments {
+		fault.message += ". It also " + fact
+		fault.details["change"] = fmt.Sprint(fault.details["change"], tag)
+		return fault
+	}
+	fault := changed(fact)
+	fault.details = map[string]any{"change": "replies" + tag}
 	return fault
 }
 
