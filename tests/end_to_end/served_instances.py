@@ -50,7 +50,7 @@ class Instances(Stories):
         status, reply = self.outcome(sent)
         require(status == 422 and reply["code"] == code,
                 f"{sent} is not refused with {code}, but answered {status}: {reply}")
-        require_in(words, reply["message"])
+        require_in(words, reply["detail"])
 
     def shown(self, address: str) -> Any:
         """Returns an empty object if stepd does not know the instance."""
@@ -83,4 +83,4 @@ class Instances(Stories):
             job = self.daemon.get(f"/v1/jobs/{line['id']}")
             require(not job["attention"] and not job.get("notices"), job)
             lines = self.daemon.get(f"/v1/jobs/{line['id']}/logs")["lines"]
-            require(not [each for each in lines if each["level"] in ("warn", "error")], lines)
+            require(not [each for each in lines if each["level"] not in ("debug", "info")], lines)
