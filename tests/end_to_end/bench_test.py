@@ -168,6 +168,13 @@ def _(daemon):
     require_in(['"chunks": 150,', '"p99_ms"', '"more_memory_mb"'], ran.stdout)
 
 
+@case("the benchmark of instances has a rate for one and for many", ())
+def _(daemon):
+    ran = run(sys.executable, TREE / "tools/bench/instances.py", daemon.build, "--requests", 20)
+
+    require(re.findall(r'"instances":(\d+)', ran.stdout) == ["1", "1", "1000"], ran.stdout)
+
+
 @case("the benchmark of Go has a rate for three steps and for each load of tasks", ())
 def _(daemon):
     ran = run(sys.executable, TREE / "tools/bench/go_tasks.py", daemon.build, "--scale", 0.01,

@@ -46,6 +46,7 @@ PAGE_RUN_BY = {
     "guides/other-languages.md": "tests/manual/steps_test.py",
     "reference/python-functions.md": "tests/clients/python_flow_test.py",
     "reference/node-functions.md": "tests/clients/node_functions_test.py",
+    "guides/event-loops.md": "tests/manual/chat_test.py",
     "guides/instances.md": "tests/manual/chat_test.py",
     "recipes/agent-loop/README.md": "tests/manual/chat_test.py",
     "guides/streams.md": "tests/end_to_end/streams_test.py",

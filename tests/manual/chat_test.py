@@ -107,23 +107,58 @@ def _(daemon):
         require(not daemon.get(f"/v1/jobs/{job['id']}").get("notices"), "the job has a notice")
 
 
-@case("I1 I2 I5: the guide's wallet takes sends and messages", ("wait",))
+def save(daemon, **programs):
+    for name, text in programs.items():
+        (daemon.place / f"{name}.py").write_text(text, "utf-8")
+
+
+@case("I1 I2 I5: the guide's event loops take sends and messages", ("wait",))
 def _(daemon):
-    function, client, expected, send, views, test, printed, subscribe = (
-        block.text for block in blocks_of(TREE / "docs/guides/instances.md"))
-    (daemon.place / "wallets.py").write_text(function, "utf-8")
-    (daemon.place / "client.py").write_text(client, "utf-8")
-    (daemon.place / "views.py").write_text(views, "utf-8")
-    (daemon.place / "try_views.py").write_text(test, "utf-8")
+    quiz, client, expected, views, test, printed, subscribe = (
+        block.text for block in blocks_of(TREE / "docs/guides/event-loops.md"))
+    save(daemon, quiz=quiz, client=client, views=views, try_views=test)
     require(shell(daemon, "python3 try_views.py") == printed, "the kit records other sends")
     daemon.start()
-    with worker(daemon, "python3 -m stepd worker wallets"):
+    with worker(daemon, "python3 -m stepd worker quiz"):
+        require(shell(daemon, "python3 client.py") == expected, "the client prints another reply")
+        shell(daemon, subscribe)
+        daemon.stepctl("message", "publish", "quiz.begun", "{}", "--correlation", "bob")
+        daemon.stepctl("message", "publish", "quiz.hinted", '{"player": "bob"}')
+        letters = daemon.get("/v1/sagas/quiz.round?correlation=bob")["letters"]
+        require([letter["type"] for letter in letters] == ["quiz.begun", "quiz.hinted"], letters)
+
+
+@case("I10 I12 I13: the guide's account takes requests, messages and a loop's balance", ("wait",))
+def _(daemon):
+    accounts, client, expected, send, carts, test, printed, subscribe, loop, move = (
+        block.text for block in blocks_of(TREE / "docs/guides/instances.md"))
+    save(daemon, accounts=accounts, client=client, carts=carts, try_it=test, wallets=loop)
+    require(shell(daemon, "python3 try_it.py") == printed, "the kit gives other results")
+    daemon.start()
+
+    def balance():
+        return daemon.get("/v1/sagas/shop.account?correlation=customer-7")["saved"]["balance"]
+
+    def tell_wallet(key, data):
+        return daemon.stepctl("instance", "send", "shop.wallet", "customer-7", key, "--data", data,
+                              "--id", key)
+
+    with worker(daemon, "python3 -m stepd worker carts"):
         require(shell(daemon, "python3 client.py") == expected, "the client prints another reply")
         require_in(["\n300\n", "customer-7"], shell(daemon, send))
         shell(daemon, subscribe)
-        daemon.stepctl("message", "publish", "shop.paid", '{"customer": "customer-7"}')
-        letter, = daemon.get("/v1/sagas/shop.wallet?correlation=customer-7")["letters"]
-        require(letter["type"] == "shop.paid", letter)
+        wait_for("the message tops the account up", lambda: balance() == 350)
+    with worker(daemon, "python3 -m stepd worker wallets"):
+        tell_wallet("top_up", '{"cents": 7}')
+        daemon.stepctl("message", "reply", "top_up", "--wait", "20s")
+    wait = '        event = await flow.event(["top_up", "buy"])\n'
+    save(daemon, wallets=loop.replace(wait, wait.replace('"buy"', '"buy", "move"') + move))
+    with worker(daemon, "python3 -m stepd worker wallets"):
+        tell_wallet("move", "null")
+        wait_for("the loop ends", lambda: daemon.get("/v1/jobs?name=shop.wallet&state=succeeded"
+                                                     "&child=false")["jobs"])
+    with worker(daemon, "python3 -m stepd worker carts"):
+        wait_for("the account gets the loop's balance", lambda: balance() == 357)
 
 
 if __name__ == "__main__":
