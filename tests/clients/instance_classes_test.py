@@ -138,7 +138,7 @@ def call_from_a_function(test: Instances) -> None:
     require(test.ends(job, "succeeded", "lamp ship")["output"] == 300, "another balance")
 
     job = test.start("shop.order", {"wallet": "ada", "cents": 900})
-    error = test.ends(job, "compensated", "lamp -lamp")["error"]
+    error = test.ends(job, "failed", "lamp -lamp")["error"]
     require(error["code"] == "no_funds", error)
 
     # The request has succeeded, so its step stands, and only the refund undoes it.
@@ -184,7 +184,7 @@ def keep_answered_requests(test: Instances) -> None:
     for cents, balance in ((1, -1), (2, -3)):
         test.replies(test.request("loop/failing", "buy", cents=cents), balance)
     job = test.request("loop/failing", "buy", cents=3)["job"]
-    wait_for_state(test.daemon, job, "failed", "compensated")
+    wait_for_state(test.daemon, job, "failed")
     test.has_called("pay1 pay2 pay3")
 
 
