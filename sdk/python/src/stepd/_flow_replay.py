@@ -434,8 +434,8 @@ class Replay(WarningLog):
         name, request = operation.name, operation._request
         try:
             if operation._target == MULTI_WAIT and self._adopt(
-                    record, cast(EventWait, operation),
-                    self.next_name("wait.event") if has_count else name):
+                    record, cast(EventWait, operation), self.next_name("wait.event") if has_count
+                    else name.replace(f"{MULTI_WAIT}#", "wait.event#")):
                 return "wait.event"
             number, digest = self._expected.get(name, (0, request["digest"]))
             if "#" in name and digest != request["digest"]:
@@ -799,7 +799,7 @@ class Replay(WarningLog):
         if "timeout" in args:
             end_ms = wait._started_at_ms + round(seconds_of(args["timeout"]) * 1000)
             args["timeout"] = f"{max(end_ms - self.now_ms, 1)}ms"
-        wait.name, wait._recorded_key = f"wait.event#after-{wait._number}", None
+        wait.name, wait._recorded_key = f"{wait._target}#after-{wait._number}", None
         wait._request.pop("replaces", None)
         wait._request = wait._request | fields | {
             "name": wait.name, "args": args,
