@@ -42,6 +42,8 @@ void require_same_record(Reader& found, Reader& expected) {
   REQUIRE(found.messages({"default"}, {}, all) == expected.messages({"default"}, {}, all));
   REQUIRE(found.dead_letters({"default"}, {}, all) == expected.dead_letters({"default"}, {}, all));
   REQUIRE(found.instances({"default"}, {}, all) == expected.instances({"default"}, {}, all));
+  const auto states = expected.instance_states({"default"}, {}, all);
+  REQUIRE(found.instance_states({"default"}, {}, all) == states);
   REQUIRE(found.subscriptions() == expected.subscriptions());
   const auto queue = RandomBatches::queue();
   REQUIRE(found.semaphore({queue}) == expected.semaphore({queue}));

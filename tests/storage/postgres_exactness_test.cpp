@@ -12,6 +12,7 @@
 
 #include "tests/storage/permit_builders.hpp"
 #include "tests/storage/postgres_host.hpp"
+#include "tests/storage/state_builders.hpp"
 #include "tests/support/chance.hpp"
 
 using namespace stepd::storage;
@@ -151,6 +152,10 @@ class RandomHost {
       while (!awaits_events(id_of(number))) number = cluster_.next_job();
       return send_to_function(id, std::to_string(number / 60), job(number));
     }
+    if (one_in(3)) {
+      const std::uint64_t version = chance_.below(2);
+      return state_write("contended", version, version == 0 ? R"({"by":)" + id + "}" : "");
+    }
     SentEvent event = event_of_key(one_in(4) ? std::to_string(chance_.below(9)) : id, "k");
     if (one_in(4)) event.job = id_of(cluster_.last_job() - static_cast<int>(chance_.below(8)));
     return event;
@@ -182,6 +187,7 @@ class RandomHost {
     }
     if (one_in(parent ? 2 : 8)) {
       change.head = settled(JobWord::succeeded);
+      if (one_in(4)) change.state = state_write(std::to_string(id.value), 0, "{}");
       if (parent) change.for_parent->outcome = {.word = JobWord::succeeded};
       return change;
     }
@@ -339,6 +345,8 @@ void check_exactness(std::uint64_t seed) {
   REQUIRE(found.semaphore({the_queue()}) == expected.semaphore({the_queue()}));
   REQUIRE(events_in_order(found) == events_in_order(expected));
   REQUIRE(found.instances({"default"}, {}, all) == expected.instances({"default"}, {}, all));
+  REQUIRE(found.instance_states({"default"}, {}, all) ==
+          expected.instance_states({"default"}, {}, all));
   REQUIRE(follower.store.highest_id() == replay.memory.store().highest_id());
   for (const JobLine& job : jobs) {
     REQUIRE(comparable(found.find(job.id)) == comparable(expected.find(job.id)));

@@ -26,6 +26,7 @@ INSERT INTO message SELECT n, tenant, name, 't', name, '{}', '', 0, NULL, '', 0,
 INSERT INTO letter SELECT n, n, 's', false, CASE WHEN old THEN 3 ELSE 0 END, 2, NULL, old::integer,
   '', '', '', '', NULL, false, false, tenant FROM made;
 INSERT INTO instance SELECT 'new', tenant, name, n FROM made;
+INSERT INTO instance_state SELECT 1, 0, 0, 'new', tenant, name, '{}' FROM made;
 INSERT INTO semaphore SELECT 'new', 2, 'q', true, name, 0, 0, 0, 0, 0, 0, 0, 0, 0, n > 4990, 0, n
   FROM made;
 INSERT INTO permit SELECT n, 0, n, 'new', 2, 'q', true, name, 1 + (n > 4990)::integer, 0, n, false,
@@ -49,7 +50,7 @@ class CountedReads {
   void analyze() {
     connection_.query(
         "ANALYZE job, journal, job_key, job_tag, child, event, message, letter, instance, "
-        "semaphore, permit");
+        "instance_state, semaphore, permit");
   }
 
   /// Runs `read`, which must return `lines` lines and read no more than `rows_max` rows.
@@ -117,6 +118,9 @@ void check_other_lists(CountedReads& reads) {
   for (const char* saga : {"", "new"}) {
     reads.check("instances", 10, [saga](Reader& reader) {
       return reader.instances({"new", saga}, InstancePlace{"new", "4000"}, 10);
+    });
+    reads.check("states", 10, [saga](Reader& reader) {
+      return reader.instance_states({"new", saga}, InstancePlace{"new", "4000"}, 10);
     });
   }
   const engine::SemaphoreOwner queue{"new", engine::DefinitionKind::queue, "q"};

@@ -3,6 +3,7 @@
 
 #include "tests/storage/operation_builders.hpp"
 #include "tests/storage/postgres_host.hpp"
+#include "tests/storage/state_builders.hpp"
 
 using namespace stepd::storage;
 using namespace stepd::storage::testing;
@@ -182,6 +183,39 @@ TEST_CASE("N21: a send holds up no other jobs even in a batch that waits for its
   CHECK((events[0].id.starts_with("b") && events[0].job == id_of(1)));
   CHECK(reader.counts() == std::vector<Count>{{JobWord::queued, 3}});
   CHECK(second.store.lock_use().repeated == 0);
+}
+
+TEST_CASE("N21 I16: requests on two hosts send to each other without an exclusive write",
+          "[postgres]") {
+  const PostgresSchema schema;
+  JoinedHost first(schema.url());
+  JoinedHost second(schema.url());
+  warm_up({&first, &second, &first});
+  const auto exclusive = [&] {
+    const LockUse one = first.store.lock_use();
+    const LockUse other = second.store.lock_use();
+    return std::pair(one.acquisitions - one.shared + other.acquisitions - other.shared,
+                     one.repeated + other.repeated);
+  };
+  const auto before = exclusive();
+
+  first.post(send_to_method(1, "ada"));
+  second.post(send_to_method(2, "bob"));
+  first.post(send_to_method(3, "bob"));
+  std::ignore = second.news();
+  REQUIRE(first.claim(1) == JobNumbers{1});
+  REQUIRE(second.claim() == JobNumbers{2});
+  Change ada = request_end(1, state_write("ada", 0, "{}"));
+  ada.messages = {send_to_method(4, "bob")};
+  Change bob = request_end(2, state_write("bob", 0, "{}"));
+  bob.messages = {send_to_method(5, "ada")};
+  CHECK(first.change(ada) == committed);
+  CHECK(second.change(bob) == committed);
+  CHECK(first.post(state_write("bob", 1, "")).postings.at(0) == EventResult{Committed{}});
+  CHECK(second.claim() == JobNumbers{3, 5});
+  CHECK(second.change(request_end(3, state_write("bob", 1, "{}"))) == conflict);
+
+  CHECK(exclusive() == before);
 }
 
 TEST_CASE("N21: a host stops sharing when no other one writes", "[postgres]") {

@@ -118,6 +118,14 @@ class RandomBatches {
     return sent;
   }
 
+  engine::StateWrite state_write() {
+    engine::StateWrite write{"default", "class", name(3), 0, {}, now_};
+    const auto stored = reader_.instance_state(write.tenant, {write.saga, write.correlation});
+    write.version = (stored ? stored->version : 0) + (one_in(6) ? 1 : 0);
+    if (!one_in(4)) write.state = json();
+    return write;
+  }
+
   Change change() {
     const auto instance = reader_.instance("default", {"saga", name(4)});
     Change change{.job = instance && one_in(3) ? instance->job : recent_job(), .at = now_};
@@ -137,6 +145,7 @@ class RandomBatches {
     if (one_in(4)) {
       change.blobs.push_back({StepBlob::Kind::memo, 0, Phase::compensate, name(3), name(9)});
     }
+    if (one_in(12)) change.state = state_write();
     if (one_in(6)) change.messages.push_back(message(change.job));
     for (const engine::GivenEvent& post : job.mail.posts) {
       if (!one_in(4)) change.taken.push_back(post.event.number);
@@ -203,6 +212,7 @@ class RandomBatches {
   }
 
   Posting posting() {
+    if (one_in(8)) return state_write();
     if (one_in(2)) return message(std::nullopt);
     if (one_in(2)) {
       SentEvent event{"default", name(40), name(3), {}, json(), now_, now_ - 20s};
