@@ -72,12 +72,21 @@ void print_definition(const engine::DefinitionKey& key, std::string_view fact) {
   std::cout << previous_stepd() << " cannot read these:\n";
   for (const auto& [group, jobs] : found.jobs) print_jobs(group, jobs);
   for (const auto& [key, feature] : found.definitions) print_definition(key, feature);
+  for (const auto& [group, count] : found.instances) {
+    std::cout << "  instances of " << group.name << " of tenant " << group.tenant << ": "
+              << group.feature << " (" << count << ")\n";
+  }
   std::string remedy = "With this stepd running, remove these features from your programs.";
   if (!found.definitions.empty()) {
     remedy += " Apply the definitions without them, and delete the listed versions of workflows.";
   }
   if (!found.jobs.empty()) {
     remedy += " Let the jobs settle or cancel them, and delete them (stepctl job delete).";
+  }
+  if (!found.instances.empty()) {
+    remedy +=
+        " Delete the stored states (stepctl instance delete). Resume the instances that wait for"
+        " it, or reset them (stepctl instance reset).";
   }
   std::cout.flush();
   throw std::runtime_error("the store uses features that " + previous_stepd() +

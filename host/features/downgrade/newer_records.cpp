@@ -13,9 +13,12 @@
 #include "host/core/rules/step_bodies.hpp"
 #include "host/core/runtime/stored_workflows.hpp"
 #include "host/features/doctor/integrity/job_scan.hpp"
+#include "model/built_in_operation.hpp"
 #include "model/checksum.hpp"
 #include "model/codec.hpp"
+#include "model/function_instance.hpp"
 #include "model/previous_release.hpp"
+#include "storage/instance_pages.hpp"
 
 namespace stepd::daemon {
 namespace {
@@ -52,6 +55,7 @@ std::string newer_in_definition(std::string_view encoded) {
   const bool may_be_newer = !newer.empty() || names_newer_function(encoded);
   const auto job = may_be_newer ? definition_if_readable(encoded) : std::nullopt;
   if (!job) return newer;
+  if (engine::request_of(*job) != nullptr) return "a request to an instance of a class";
   if (job->escapes_insertions) return "a value that is escaped where it is inserted";
   if (job->reads_first_id) return "a resume that keeps job.id";
   return newer.empty() && job->expressions ? "raw(), url_path() or html_escape()" : newer;
@@ -74,11 +78,13 @@ std::string newer_in_checkpoints(storage::Reader& reader, const engine::JobState
 }
 
 /// No package of the previous release can replay such a function.
-bool is_map_of_running_function(storage::Reader& reader, const engine::JobState& job) {
-  const engine::JobDefinition& body = *job.definition;
-  if (!body.enclosure || !body.enclosure->turn || !body.parent || !flow::is_map(body)) return false;
+std::string newer_operation(storage::Reader& reader, const engine::JobDefinition& body) {
+  if (!body.enclosure || !body.enclosure->turn || !body.parent) return {};
+  const bool is_call = engine::calls_instance(body);
+  if (!is_call && !flow::is_map(body)) return {};
   const auto function = reader.find(body.parent->job);
-  return function && !engine::is_settled(function->head.word);
+  if (!function || engine::is_settled(function->head.word)) return {};
+  return std::string(is_call ? "flow.call" : "flow.map") + " in a running function";
 }
 
 std::string newer_in_job(storage::Reader& reader, const engine::LoadedJob& job) try {
@@ -88,8 +94,8 @@ std::string newer_in_job(storage::Reader& reader, const engine::LoadedJob& job) 
   }
   if (!found.empty()) return found;
   const engine::JobState state = engine::fold(job);
-  return is_map_of_running_function(reader, state) ? "flow.map in a running function"
-                                                   : newer_in_checkpoints(reader, state);
+  found = newer_operation(reader, *state.definition);
+  return found.empty() ? newer_in_checkpoints(reader, state) : found;
 } catch (const engine::UnreadableRecord&) {
   return {};  // The formats are old, so the job is damaged.
 }
@@ -127,7 +133,25 @@ std::vector<NewerDefinition> newer_definitions(storage::Reader& reader,
     }
   }
   for (const engine::Subscription& each : reader.subscriptions()) {
-    note({each.tenant, subscription, each.subscriber}, newer_in_definition(each.workflow));
+    note({each.tenant, subscription, each.subscriber},
+         each.is_of_method() ? "a method as its subscriber" : newer_in_definition(each.workflow));
+  }
+  return found;
+}
+
+std::map<JobGroup, std::size_t> newer_instances(storage::Reader& reader) {
+  std::map<JobGroup, std::size_t> found;
+  for (auto page = reader.tenants({}, storage::lines_per_read); !page.empty();
+       page = reader.tenants(page.back().name, storage::lines_per_read)) {
+    for (const storage::TenantLine& tenant : page) {
+      visit_instances(reader, &storage::Reader::instance_states, tenant.name,
+                      [&](const auto& line) {
+                        ++found[{"stored state", tenant.name, line.saga}];
+                      });
+      visit_instances(reader, &storage::Reader::instances, tenant.name, [&](const auto& line) {
+        if (line.awaits_resume) ++found[{"a wait for a resume", tenant.name, line.saga}];
+      });
+    }
   }
   return found;
 }
@@ -156,7 +180,8 @@ NewerRecords find_newer_records(storage::Reader& reader,
                                 const std::set<engine::JobId>& jobs_with_pieces,
                                 const engine::Limits& limits,
                                 const std::function<void()>& after_job) {
-  NewerRecords found{.definitions = newer_definitions(reader, limits)};
+  NewerRecords found{.definitions = newer_definitions(reader, limits),
+                     .instances = newer_instances(reader)};
   found.jobs_read = read_each_job(reader, [&](engine::JobId id) {
     note_if_newer(reader, id, jobs_with_pieces.contains(id), found);
     after_job();

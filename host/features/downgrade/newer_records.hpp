@@ -13,7 +13,7 @@
 
 namespace stepd::daemon {
 
-/// Jobs of one name that use the same newer feature.
+/// Jobs or instances of one name that use the same newer feature.
 struct JobGroup {
   std::string feature{};
   std::string tenant{};
@@ -36,12 +36,15 @@ struct NewerRecords {
   std::size_t jobs_read = 0;
   std::map<JobGroup, GroupedJobs> jobs{};
   std::vector<NewerDefinition> definitions{};
+  std::map<JobGroup, std::size_t> instances{};  // The name is that of their class or function.
 
-  [[nodiscard]] bool empty() const { return jobs.empty() && definitions.empty(); }
+  [[nodiscard]] bool empty() const {
+    return jobs.empty() && definitions.empty() && instances.empty();
+  }
 };
 
-/// Reads every job and definition, and calls `after_job` for each job. Damaged records are left
-/// out, because both releases treat them alike (D10). Throws StoreError.
+/// Reads every job, instance and definition, and calls `after_job` for each job. Damaged records
+/// are left out, because both releases treat them alike (D10). Throws StoreError.
 [[nodiscard]] NewerRecords find_newer_records(storage::Reader& reader,
                                               const std::set<engine::JobId>& jobs_with_pieces,
                                               const engine::Limits& limits,

@@ -46,10 +46,10 @@ api::RecordsLeft records_left(const ErasurePlan::Records& records) {
 /// The summary goes into the audit and the log, so it must not have the subject's value.
 std::string erasure_summary(const DataSubject& subject, const api::DataErased& erased) {
   const char* const by = subject.correlation.empty() ? "tenant" : "correlation";
-  return std::format("by={} jobs={} messages={} events={} dead_letters={} left={}",
+  return std::format("by={} jobs={} messages={} events={} dead_letters={} left={} states={}",
                      subject.tag.empty() ? by : "tag", erased.jobs.value, erased.messages.value,
                      erased.events.value, erased.dead_letters.value,
-                     erased.unsettled.count + erased.shared.count);
+                     erased.unsettled.count + erased.shared.count, erased.states.value);
 }
 
 class ErasureRequest final : public Pending {
@@ -102,6 +102,7 @@ class ErasureRequest final : public Pending {
                            .jobs = counts[storage::RecordKind::job],
                            .messages = counts[storage::RecordKind::message],
                            .events = counts[storage::RecordKind::event],
+                           .states = counts[storage::RecordKind::state],
                            .dead_letters = dead_letters,
                            .keys_kept = keys,
                            .unsettled = records_left(plan_.unsettled),

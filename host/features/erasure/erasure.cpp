@@ -33,14 +33,23 @@ bool Erasure::erase_more() {
 /// Returns false once nothing is left, not even the bodies of the last job.
 bool Erasure::erase_portion() {
   constexpr std::size_t rows_max = 200;
+  const auto is_state = [this](std::size_t at) {
+    return at < plan_.erased.size() && plan_.erased[at]->id.kind == storage::RecordKind::state;
+  };
   std::vector<storage::RecordId> portion;
   for (std::size_t at = next_, rows = 0; at < plan_.erased.size() && rows < rows_max; ++at) {
+    if (is_state(at) != is_state(next_)) break;
     portion.push_back(plan_.erased[at]->id);
     rows += 1 + plan_.erased[at]->recipients.size();
   }
   storage::ErasureProgress progress;
-  write(
-      [&](storage::Eraser& store, engine::Epoch epoch) { progress = store.erase(epoch, portion); });
+  if (is_state(next_)) {
+    progress = erase_states(portion);
+  } else {
+    write([&](storage::Eraser& store, engine::Epoch epoch) {
+      progress = store.erase(epoch, portion);
+    });
+  }
   for (const storage::RecordId kept : progress.kept) {
     plan_.unsettled.push_back(&graph_.nodes().at(kept));
     std::erase(plan_.erased, plan_.unsettled.back());
@@ -49,6 +58,31 @@ bool Erasure::erase_portion() {
   next_ += erased;
   *settings_.erased_records += erased;
   return !portion.empty() || !progress.was_clean;
+}
+
+/// A state that a request has changed since it was read is kept, like other work in progress.
+storage::ErasureProgress Erasure::erase_states(std::span<const storage::RecordId> states) {
+  std::vector<engine::Posting> deletions;
+  deletions.reserve(states.size());
+  for (const storage::RecordId id : states) {
+    const RecordNode& node = graph_.nodes().at(id);
+    const std::size_t slash = node.name.find('/');
+    deletions.emplace_back(engine::StateWrite{.tenant = subject_.tenant,
+                                              .saga = node.name.substr(0, slash),
+                                              .correlation = node.name.substr(slash + 1),
+                                              .version = node.version});
+  }
+  std::vector<storage::EventResult> results;
+  write([&](storage::Eraser& store, engine::Epoch epoch) {
+    results = store.erase_states(epoch, deletions);
+  });
+  storage::ErasureProgress progress{.done = states.size()};
+  for (std::size_t at = 0; at < states.size(); ++at) {
+    if (std::holds_alternative<storage::NothingThere>(results.at(at))) {
+      progress.kept.push_back(states[at]);
+    }
+  }
+  return progress;
 }
 
 void Erasure::claim_job_files() {

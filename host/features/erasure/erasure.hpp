@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <span>
 #include <string>
 
 #include "host/features/erasure/erasure_plan.hpp"
@@ -25,6 +26,7 @@ class Erasure {
 
  private:
   [[nodiscard]] bool erase_portion();
+  [[nodiscard]] storage::ErasureProgress erase_states(std::span<const storage::RecordId> states);
   void claim_job_files();
   void delete_job_files();
   void write(const ApiSettings::ErasureWork& work);

@@ -6,6 +6,7 @@
 #include "host/features/erasure/erasure.hpp"
 #include "host/features/erasure/erasure_marks.hpp"
 #include "model/cause_digest.hpp"
+#include "storage/instance_pages.hpp"
 #include "storage/pages.hpp"
 
 /// A mark does not reveal its subject. The restored store has it, and it is found by its digest.
@@ -60,6 +61,9 @@ class SubjectSearch {
       check({.correlation = event.key});
       return event.number;
     });
+    visit_instances(
+        host_.reader(), &storage::Reader::instance_states, tenant_,
+        [this](const storage::StateLine& state) { check({.correlation = state.correlation}); });
     return std::move(found_);
   }
 

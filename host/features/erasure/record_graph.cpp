@@ -1,10 +1,12 @@
 #include "host/features/erasure/record_graph.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "model/codec.hpp"
 #include "model/function_instance.hpp"
 #include "model/tags.hpp"
+#include "storage/pages.hpp"
 
 namespace stepd::http {
 namespace {
@@ -41,15 +43,23 @@ void share_creators(const RecordNode& job) {
   }
 }
 
-}  // namespace
-
-std::string correlation_of_job(storage::Reader& reader, engine::JobId id) try {
+engine::MessageLink message_link_of(storage::Reader& reader, engine::JobId id) try {
   const auto job = reader.find(id);
   if (!job) return {};
-  const auto message = engine::decode_definition(job->definition).message;
-  return message ? message->correlation : std::string();
+  return engine::decode_definition(job->definition).message.value_or(engine::MessageLink{});
 } catch (const engine::UnreadableRecord&) {
   return {};  // A damaged job is found only through its links.
+}
+
+bool has_instance_tag(const storage::JobLinks& job) {
+  const std::string name = engine::tag_text(engine::instance_tag, "");
+  return std::ranges::any_of(job.tags, [&name](const auto& tag) { return tag.starts_with(name); });
+}
+
+}  // namespace
+
+std::string correlation_of_job(storage::Reader& reader, engine::JobId id) {
+  return message_link_of(reader, id).correlation;
 }
 
 RecordGraph::RecordGraph(storage::LinkReader& links, storage::Reader& reader, DataSubject subject)
@@ -65,13 +75,31 @@ bool RecordGraph::add_page(const std::vector<Links>& page) {
 }
 
 bool RecordGraph::read_more() {
-  if (reading_ == RecordKind::event) return add_page(links_.event_links(range_));
-  const bool reads_jobs = reading_ == RecordKind::job;
-  const bool has_more =
-      reads_jobs ? add_page(links_.job_links(range_)) : add_page(links_.message_links(range_));
+  if (reading_ == RecordKind::state) return subject_.tag.empty() && read_states();
+  const bool has_more = reading_ == RecordKind::job       ? add_page(links_.job_links(range_))
+                        : reading_ == RecordKind::message ? add_page(links_.message_links(range_))
+                                                          : add_page(links_.event_links(range_));
   if (has_more) return true;
-  reading_ = reads_jobs ? RecordKind::message : RecordKind::event;
+  reading_ = static_cast<RecordKind>(std::to_underlying(reading_) + 1);
   range_.after = 0;
+  return true;
+}
+
+/// For one correlation id it reads the next class's first state, and then looks that name up.
+bool RecordGraph::read_states() {
+  const auto page = reader_.instance_states({.tenant = subject_.tenant}, last_state_,
+                                            subject_.is_tenant() ? storage::lines_per_read : 1);
+  if (page.empty()) return false;
+  const std::string& saga = page.back().saga;
+  if (subject_.is_tenant()) {
+    for (const storage::StateLine& state : page) add(state);
+    last_state_ = storage::InstancePlace{saga, page.back().correlation};
+    return true;
+  }
+  if (const auto own = reader_.instance_state(subject_.tenant, {saga, subject_.correlation})) {
+    add(*own);
+  }
+  last_state_ = storage::InstancePlace{saga, "\xFF"};  // This is above all UTF-8.
   return true;
 }
 
@@ -111,6 +139,12 @@ void RecordGraph::add(const storage::JobLinks& job) {
   node.is_body = job.is_body;
   node.has_key = job.has_key;
   node.first_id = first_id_of(job);
+  if (!job.is_settled && (job.has_text || (subject_.is_tenant() && has_instance_tag(job)))) {
+    const engine::MessageLink link = message_link_of(reader_, job.id);
+    if (link.request) {
+      busy_instances_.insert(engine::class_of_method(link.subscriber) + '/' + link.correlation);
+    }
+  }
   const std::string submitted =
       engine::tag_text(engine::submitter_tag, engine::job_submitter_prefix);
   for (const std::string& tag : job.tags) {
@@ -179,6 +213,15 @@ void RecordGraph::add(const storage::EventLinks& event) {
     link_recipient(node, node_of(job));
     node_of(job).needs.push_back(&node);
   }
+}
+
+void RecordGraph::add(const storage::StateLine& state) {
+  if (is_later(state.changed_at)) return;
+  RecordNode& node = add_node({RecordKind::state, ++range_.after});
+  node.name = state.saga + '/' + state.correlation;
+  node.owner = RecordNode::Owner::subject;
+  node.is_unsettled = busy_instances_.contains(node.name);
+  node.version = state.version;
 }
 
 }  // namespace stepd::http

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -20,13 +21,13 @@ struct DataSubject {
   [[nodiscard]] bool is_tenant() const { return tag.empty() && correlation.empty(); }
 };
 
-/// A job, message or event, with pointers to its neighbours in the same graph.
+/// A job, message, event or instance's state, with pointers to its neighbours in the same graph.
 struct RecordNode {
   /// A record belongs to `other` if it has another value of the tag, or another correlation id.
   enum class Owner : std::uint8_t { unknown, subject, other };
 
   storage::RecordId id{};
-  std::string name{};        // This is the id of a message or an event.
+  std::string name{};        // This is the id of a message or an event, or CLASS/NAME.
   engine::JobId first_id{};  // It names a job's folder (J19).
   bool is_stored = false;    // Links may name jobs that have been removed.
   Owner owner = Owner::unknown;
@@ -35,6 +36,7 @@ struct RecordNode {
   bool is_saga = false;
   bool has_key = false;
   std::uint32_t dead_letters = 0;
+  std::uint64_t version = 0;                    // This is the version of a state.
   RecordNode* creator = nullptr;                // This is a job's parent or submitter.
   std::vector<const RecordNode*> products{};    // These were made from this record.
   std::vector<const RecordNode*> inputs{};      // The job has received these messages and events.
@@ -64,6 +66,8 @@ class RecordGraph {
   void add(const storage::JobLinks& job);
   void add(const storage::MessageLinks& message);
   void add(const storage::EventLinks& event);
+  void add(const storage::StateLine& state);
+  [[nodiscard]] bool read_states();
   [[nodiscard]] RecordNode& add_node(storage::RecordId id);
   [[nodiscard]] RecordNode& node_of(engine::JobId job);
   [[nodiscard]] bool is_later(engine::TimePoint at) const {
@@ -76,6 +80,8 @@ class RecordGraph {
   const DataSubject subject_;
   storage::RecordKind reading_ = storage::RecordKind::job;
   storage::LinkRange range_;
+  std::optional<storage::InstancePlace> last_state_;
+  std::set<std::string> busy_instances_;  // These have unsettled requests. Each is CLASS/NAME.
   std::map<storage::RecordId, RecordNode> nodes_;
 };
 

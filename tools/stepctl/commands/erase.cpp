@@ -8,8 +8,11 @@ namespace stepd::stepctl {
 namespace {
 
 std::string erased_text(const api::DataErased& result) {
-  return counted(result.jobs, "job") + ", " + counted(result.messages, "message") + ", " +
-         counted(result.events, "event") + " and " + counted(result.dead_letters, "dead letter");
+  const std::int64_t states = result.states;
+  return counted(result.jobs, "job") + ", " +
+         (states == 0 ? "" : counted(states, "instance state") + ", ") +
+         counted(result.messages, "message") + ", " + counted(result.events, "event") + " and " +
+         counted(result.dead_letters, "dead letter");
 }
 
 std::string left_records_text(const api::RecordsLeft& left, std::string_view why) {

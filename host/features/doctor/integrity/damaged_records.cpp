@@ -6,10 +6,12 @@
 #include <utility>
 #include <vector>
 
+#include "base/encoding/utf8.hpp"
 #include "host/core/rules/job_state.hpp"
 #include "host/core/values/parts.hpp"
 #include "host/features/doctor/integrity/job_scan.hpp"
 #include "model/checksum.hpp"
+#include "storage/instance_pages.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::daemon {
@@ -18,6 +20,13 @@ namespace {
 constexpr std::size_t page_size = storage::lines_per_read;
 
 using PartNames = std::set<std::pair<engine::PieceOwner, std::string>>;
+
+engine::DamagedRecord damage_of_state(const storage::StateLine& state) {
+  constexpr std::size_t bytes_max = 512;
+  const std::string name = text::readable(state.saga + '/' + state.correlation, bytes_max);
+  return {"the stored state of the instance " + name + " is damaged",
+          "replace it with stepctl instance set, or delete it with stepctl instance delete"};
+}
 
 class RecordSearch {
  public:
@@ -39,7 +48,10 @@ class RecordSearch {
         [this](const storage::TenantLine* last) {
           return reader_.tenants(last != nullptr ? last->name : "", page_size);
         },
-        [this](const storage::TenantLine& line) { events_and_messages(line.name); });
+        [this](const storage::TenantLine& line) {
+          events_and_messages(line.name);
+          states(line.name);
+        });
   }
 
  private:
@@ -129,6 +141,14 @@ class RecordSearch {
         [this](const storage::MessageLine& message) {
           if (message.damaged) found_(engine::damage_of_message(message.id));
         });
+  }
+
+  void states(const std::string& tenant) {
+    visit_instances(reader_, &storage::Reader::instance_states, tenant,
+                    [this](const storage::StateLine& state) {
+                      if (state.damaged) found_(damage_of_state(state));
+                      between_pages_();
+                    });
   }
 
   storage::Reader& reader_;

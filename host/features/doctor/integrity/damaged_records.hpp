@@ -15,8 +15,8 @@ using OnDamage = std::function<void(const engine::DamagedRecord&)>;
 void find_damaged_definitions(storage::Reader& reader, const OnDamage& found);
 
 /// Checks every job with its checkpoints, memos, large values and the results of its children,
-/// and every event and message. It calls `between_pages` after each page, and returns the number of
-/// jobs.
+/// and every event, message and instance's state. It calls `between_pages` after each page, and
+/// returns the number of jobs.
 std::size_t find_damaged_records(storage::Reader& reader, const OnDamage& found,
                                  const std::function<void()>& between_pages);
 
