@@ -73,7 +73,7 @@ access::Deed deed_of(const Scope& scope, Request& request) {
                            "correlation", "early",  "steps",
                            "run_at",      "delay",  "error",
                            "since",       "until",  "even_if_cancelled",
-                           "every",       "source"}) {
+                           "every",       "source", "version"}) {
     const std::string value = said(name);
     if (!value.empty()) deed.details += (deed.details.empty() ? "" : " ") + (name + ('=' + value));
   }

@@ -38,6 +38,7 @@ def ask(port, route, fields, tenant=None):
     needed = {"/v1/sagas/{saga}": "?correlation=1", "/v1/jobs/{id}/value": "?name=1",
               "/v1/jobs/{id}/part": "?pointer=/args",
               "/v1/subscriptions/{message_type}": "?subscriber=1"}.get(path, "")
+    needed += "&version=1" * (route == ("DELETE", "/v1/sagas/{saga}"))
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
     try:
         connection.request(method, re.sub("{.*}", "1", path) + needed,

@@ -98,7 +98,7 @@ def _(daemon):
         require(wait_for_state(daemon, first["job"], "succeeded")["output"] == list("abc"), "lost")
         require_in("ended without one", refusal(daemon, "message", "reply", "c", "--wait", "1m"))
         require_in("--failed", refusal(daemon, "job", "rerun", first["job"]))
-        wait_for("why advises a send", lambda: "saga send app.cart bob add" in
+        wait_for("why advises a send", lambda: "instance send app.cart bob add" in
                  daemon.stepctl("job", "why", other["job"]).stdout)
         tagged = daemon.stepctl("-q", "job", "list", "--tag", "instance=bob").stdout.split()
         require(tagged == [other["job"]], f"the jobs with the instance's tag are {tagged}")

@@ -44,7 +44,7 @@ def _(daemon):
     require(completed == {"parcel": "a parcel with a cup"}, completed)
     listed = told(daemon, "message", "list", "--type", "orders.place", "--correlation", "order-1")
     require(len(listed["messages"]) == 1, listed)
-    require_in("stepctl saga list", daemon.stepctl("step", "show", "orders.order").stdout)
+    require_in("stepctl instance list", daemon.stepctl("step", "show", "orders.order").stdout)
 
 
 @case("M13: an order whose payment is given up is cancelled with the reason", plugins=("orders",))

@@ -58,9 +58,9 @@ TEST_CASE("the command tree holds every command of the command line") {
       "job message\njob value\njob part\n"
       "event send\nevent list\nmessage publish\nmessage list\nmessage show\nmessage reply\n"
       "message dead\nmessage replay\nmessage replay-all\nmessage discard-all\n"
-      "message discard\nsaga list\n"
-      "saga show\nsaga send\ninstance list\ninstance show\ninstance send\ntenant list\nquota "
-      "list\ndatabase list\n"
+      "message discard\ninstance list\ninstance show\ninstance set\ninstance delete\n"
+      "instance reset\ninstance send\nsaga list\nsaga show\nsaga set\nsaga delete\nsaga reset\n"
+      "saga send\ntenant list\nquota list\ndatabase list\n"
       "database test\ndatabase tidy\ndatabase table\nbroker list\nbroker rewind\nconnection list\n"
       "subscription list\nsubscription add\n"
       "subscription delete\napply\nworkflow list\nworkflow show\nworkflow delete\n"
@@ -82,13 +82,14 @@ TEST_CASE("the command tree holds every command of the command line") {
 TEST_CASE("bash completes commands and flags and values") {
   CHECK(
       offered("stepctl ") ==
-      "job event message saga instance tenant quota database broker connection subscription apply "
+      "job event message instance saga tenant quota database broker connection subscription apply "
       "workflow "
       "queue limit schedule webhook plugin step status host worker top dashboard token audit erase "
       "backup config doctor health init dev completion\n");
   CHECK(offered("stepctl plugin s") == "show sign\n");
   CHECK(offered("stepctl plugin sign a.so --k") == "--key\n");
   CHECK(offered("stepctl job re") == "resume retry resolve rerun reschedule\n");
+  CHECK(offered("stepctl instance set a b --st") == "--state\n");
   CHECK(offered("stepctl job o") == "operations\n");
   CHECK(offered("stepctl job operations a --st") == "--step\n");
   CHECK(offered("stepctl job cancel --sta") == "--state\n");

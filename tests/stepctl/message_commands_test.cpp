@@ -203,7 +203,7 @@ TEST_CASE("instances of sagas are listed by name and correlation id") {
   const ChildEnd names = stepctl(daemon.address(), {"--quiet", "saga", "list"});
 
   CHECK(daemon.requests().at(0).target == "/v1/sagas?limit=50&name=x.order&live=true");
-  CHECK(has(end.out, "x.order  4711         parked  J-1\n"));
+  CHECK(has(end.out, "x.order  4711      parked  J-1\n"));
   CHECK(has(end.err, "--after x.order/4711"));
   CHECK(names.out == "x.order 4711\n");
 }

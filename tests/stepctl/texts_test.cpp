@@ -176,7 +176,7 @@ TEST_CASE("requests in what the daemon says are told as commands") {
        {R"(braces: POST /v1/events {"key":"a}\"b"}, too)",
         R"(braces: stepctl event send 'a}"b', too)"},
        {R"(waits (POST /v1/sagas/cart:send {"instance":"a b","key":"add"}))",
-        "waits (stepctl saga send cart 'a b' add)"},
+        "waits (stepctl instance send cart 'a b' add)"},
        {"broken: POST /v1/events {\"key\"", "broken: stepctl event send {\"key\""},
        {"GET /v1/nothing stays", "GET /v1/nothing stays"}}));
 

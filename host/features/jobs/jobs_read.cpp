@@ -139,7 +139,9 @@ void add_details(ListedJob& job, runtime::Host& host, LineDetails wanted) try {
   if (!wanted.summary) return;
   job.summary = argument_summary(definition, *host.catalogue());
   const std::optional<engine::MessageLink>& link = definition.message;
-  if (link && (link->instance || link->is_function_instance)) job.instance = link->correlation;
+  if (link && (link->instance || link->is_function_instance || link->request)) {
+    job.instance = link->correlation;
+  }
   if (!job.error) return;
   // The user has not chosen the id of a task's or function's only step.
   const engine::StepDefinition& first = definition.steps.front();

@@ -9,6 +9,7 @@
 #include "host/core/rules/step_bodies.hpp"
 #include "host/features/jobs/render.hpp"
 #include "host/features/jobs/search/dtm_secrets.hpp"
+#include "model/function_instance.hpp"
 #include "model/job_key.hpp"
 #include "model/left_out.hpp"
 #include "model/names.hpp"
@@ -176,6 +177,11 @@ void add_sources(api::Job& shown, const JobState& job) {
                      .type = unless_empty(message->type),
                      .correlation = message->correlation,
                      .subscriber = message->subscriber};
+    if (message->request) {
+      shown.message->instance_of = engine::class_of_method(message->subscriber);
+    } else if (message->instance || message->is_function_instance) {
+      shown.message->instance_of = message->subscriber;
+    }
   }
 }
 

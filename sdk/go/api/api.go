@@ -272,7 +272,7 @@ type JobLine struct {
 	// Only with `with_summary`, like the next two: up to three short top-level fields of the
 	// arguments, for people. Which fields it has may change.
 	Summary json.RawMessage `json:"summary,omitzero"`
-	// The name of a function's instance, or the correlation id of a message saga.
+	// The name of the instance of a class or a function, or the correlation id of a message saga.
 	Instance string `json:"instance,omitzero"`
 	// Whether the key has the mark of one that a client has generated.
 	GeneratedKey bool `json:"generated_key,omitzero"`
@@ -310,6 +310,9 @@ type JobMessageField struct {
 	Type        string `json:"type"`
 	Correlation string `json:"correlation"`
 	Subscriber  string `json:"subscriber"`
+	// Only for the job of an instance: its class, function or saga. `correlation` is then the
+	// instance's name.
+	InstanceOf string `json:"instance_of,omitzero"`
 }
 
 // JobOrigin belongs to [Job.Origin].
@@ -413,10 +416,21 @@ type Remark struct {
 type Saga struct {
 	Name        string `json:"name"`
 	Correlation string `json:"correlation"`
-	Job         string `json:"job"`
-	// That of its job; null once that has been removed.
+	// For a class, it is the job of the current request, or null.
+	Job string `json:"job"`
+	// That of its job; null without one, or once that has been removed.
 	State   string    `json:"state"`
 	EndedAt time.Time `json:"ended_at"`
+	// The function has ended without success, and no send starts it afresh.
+	AwaitsResume bool `json:"awaits_resume"`
+	// Only for a class: the version of the stored state, or 0 if there is none yet.
+	Version int64 `json:"version,omitzero"`
+	// Only for a class with a stored state.
+	ChangedAt time.Time `json:"changed_at,omitzero"`
+	// Only for a class with a current request: its method.
+	Method string `json:"method,omitzero"`
+	// Only for a class: the number of requests that wait behind the current one.
+	Waiting int64 `json:"waiting,omitzero"`
 	// The instance's state as last saved; null: no state yet, or not JSON.
 	Saved json.RawMessage `json:"saved"`
 	// The pending time-outs, earliest first.

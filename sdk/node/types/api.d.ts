@@ -222,12 +222,14 @@ export type Dashboard = {
 export type DataErased = {
   /** False: the records were only counted. */
   carried_out: boolean;
-  /** The sum of `jobs`, `messages` and `events`. */
+  /** The sum of `jobs`, `messages`, `events` and `states`. */
   matched: number;
   /** Includes saga instances, children and bodies. */
   jobs: number;
   messages: number;
   events: number;
+  /** The stored states of instances. */
+  states: number;
   dead_letters: number;
   /** How many of the jobs leave their key behind. */
   keys_kept: number;
@@ -333,7 +335,10 @@ export type DeployPlan = {
   step_types?: Array<string>;
   /** With `replay`: the number of running functions that were checked. */
   replayed?: number;
-  /** With `replay`: the functions that the build cannot continue. */
+  /**
+   * With `replay`: the functions that the build cannot continue, and the stored states that it
+   * cannot read. A state has an empty `job` and `step`, and its class as `step_type`.
+   */
   unfit?: Array<{
     job: string;
     tenant: string;
@@ -672,6 +677,20 @@ export type InstanceSent = {
   repeated: boolean;
 };
 
+export type InstanceStateChanged = {
+  name: string;
+  correlation: string;
+  /** The new version; 0 after a deletion. */
+  version: number;
+};
+
+export type InstanceWasReset = {
+  name: string;
+  correlation: string;
+  /** The job that awaited the resume. */
+  job: JobId;
+};
+
 export type Job = {
   id: JobId;
   name: string;
@@ -785,6 +804,11 @@ export type Job = {
     type: string | null;
     correlation: string;
     subscriber: string;
+    /**
+     * Only for the job of an instance: its class, function or saga. `correlation` is then the
+     * instance's name.
+     */
+    instance_of?: string;
   } | null;
   /** How many jobs its steps have started, undos of those included; null: none. */
   children: {
@@ -932,7 +956,9 @@ export type JobLine = {
    * arguments, for people. Which fields it has may change.
    */
   summary?: Record<string, unknown>;
-  /** The name of a function's instance, or the correlation id of a message saga. */
+  /**
+   * The name of the instance of a class or a function, or the correlation id of a message saga.
+   */
   instance?: string | null;
   /** Whether the key has the mark of one that a client has generated. */
   generated_key?: boolean;
@@ -1421,7 +1447,8 @@ export type RecordsLeft = {
   count: number;
   /** The first 1,000. */
   records: Array<{
-    kind: "job" | "message" | "event";
+    kind: "job" | "message" | "event" | "state";
+    /** The id of a state is CLASS/NAME. */
     id: string;
   }>;
 };
@@ -1504,10 +1531,21 @@ export type Row = {
 export type Saga = {
   name: string;
   correlation: string;
-  job: JobId;
-  /** That of its job; null once that has been removed. */
+  /** For a class, it is the job of the current request, or null. */
+  job: string | null;
+  /** That of its job; null without one, or once that has been removed. */
   state: string | null;
   ended_at: MaybeTime;
+  /** The function has ended without success, and no send starts it afresh. */
+  awaits_resume: boolean;
+  /** Only for a class: the version of the stored state, or 0 if there is none yet. */
+  version?: number;
+  /** Only for a class with a stored state. */
+  changed_at?: Time;
+  /** Only for a class with a current request: its method. */
+  method?: string;
+  /** Only for a class: the number of requests that wait behind the current one. */
+  waiting?: number;
   /** The instance's state as last saved; null: no state yet, or not JSON. */
   saved: unknown;
   /** The pending time-outs, earliest first. */
@@ -1527,13 +1565,23 @@ export type Saga = {
 export type SagaPage = {
   sagas: Array<{
     tenant: string;
-    /** The saga: its step type. */
+    /** The class, function or saga. */
     name: string;
     correlation: string;
-    job: JobId;
-    /** That of its job; null once that has been removed. */
+    /** For a class, it is the job of the current request, or null. */
+    job: string | null;
+    /** That of its job; null without one, or once that has been removed. */
     state: string | null;
     ended_at: MaybeTime;
+    /** The function has ended without success, and no send starts it afresh. */
+    awaits_resume: boolean;
+    /** Only for a class, like the next three: the version of the stored state. */
+    version?: number;
+    changed_at?: Time;
+    /** Only if the stored state fails its checksum. */
+    damaged?: boolean;
+    /** The stored state; only with `with_state`, and unless it is damaged. */
+    saved?: unknown;
   }>;
   /** Give it as `after` for the next page. */
   next: string | null;
@@ -2181,6 +2229,11 @@ export type Submitted = {
     type: string | null;
     correlation: string;
     subscriber: string;
+    /**
+     * Only for the job of an instance: its class, function or saga. `correlation` is then the
+     * instance's name.
+     */
+    instance_of?: string;
   } | null;
   /** How many jobs its steps have started, undos of those included; null: none. */
   children?: {

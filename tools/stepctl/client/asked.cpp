@@ -58,6 +58,7 @@ std::string repeat_of(const Asked& asked) {
   }
   const std::string& path = asked.operation->path;
   if (path.starts_with("/v1/tokens")) return "see: stepctl token list";
+  if (path.starts_with("/v1/sagas/")) return "see: stepctl instance show";
   if (path == "/v1/dashboard") return "repeat the command";
   if (path == "/v1/subscriptions") {
     return "repeat the command (that there is one already then means that it is done)";

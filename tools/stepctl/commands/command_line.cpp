@@ -116,7 +116,7 @@ Parser::Parser(std::span<char* const> arguments) {
   }
   add_what_asks_nothing();
   add_worker_wait();
-  group("saga")->alias("instance");
+  group("instance")->alias("saga");
   group_help(root);
   group_help(*group("job"));
 }
@@ -151,7 +151,7 @@ CLI::App* Parser::group(const std::string& name) {
       {"limit", "Inspect, pause and delete limits on calls of steps; `apply` stores them"},
       {"schedule", "Inspect, pause, run, backfill and delete schedules; `apply` stores them"},
       {"webhook", "Inspect and delete inbound webhooks; `apply` stores them"},
-      {"saga", "Inspect the instances of functions and message sagas, and send to them"},
+      {"instance", "Inspect and repair instances and their state, and send to them"},
       {"subscription", "Manage message subscriptions"},
       {"database", "List and test application databases"},
       {"broker", "List message brokers, and rewind their sources"},

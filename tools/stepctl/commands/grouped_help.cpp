@@ -66,10 +66,9 @@ class GroupedHelp final : public CLI::Formatter {
 
   [[nodiscard]] static std::string help_line(const std::string& name, const CLI::App& command) {
     constexpr std::size_t name_width = 14;
-    const std::vector<std::string>& aliases = command.get_aliases();
-    const bool prefers_alias = name == command.get_name() && !aliases.empty();
+    const bool is_alias = name != command.get_name();
     return "  " + name + std::string(name_width - std::min(name.size(), name_width - 2), ' ') +
-           (prefers_alias ? "The same as " + aliases.front() : command.get_description()) + '\n';
+           (is_alias ? "The same as " + command.get_name() : command.get_description()) + '\n';
   }
 };
 

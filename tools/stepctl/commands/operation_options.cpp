@@ -69,7 +69,7 @@ CLI::Option* add_option(CLI::App* app, const Flag& flag, Asked& asked) {
   const std::string name = flag.words.substr(0, blank);
   const std::string value = flag.words.substr(std::min(blank + 1, flag.words.size()));
   CLI::Option* option = nullptr;
-  if (value == "FILE") {
+  if (value == "FILE" || name == "FILE") {
     option = app->add_option(name, asked.files[flag.member], flag.help);
   } else if (member.type() == "array") {
     option = app->add_option(name, given, flag.help)->take_all()->allow_extra_args(false);
@@ -81,7 +81,8 @@ CLI::Option* add_option(CLI::App* app, const Flag& flag, Asked& asked) {
         name, [&given](const std::string& text) { given = {text}; }, flag.help);
   }
   option->type_name(value);
-  option->required(member.required);
+  const std::vector<std::string>& choices = asked.operation->command.one_of;
+  option->required(member.required && !std::ranges::contains(choices, name));
   if (const json::value* words = one_of_many(member).if_contains("enum")) {
     std::vector<std::string> known;
     for (const json::value& word : words->as_array()) known.emplace_back(word.as_string());

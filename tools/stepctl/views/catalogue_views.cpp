@@ -81,7 +81,8 @@ ExitCode view_step_type(const Session& session, const Answered& answered) {
   add_line(table, "about", type.description.value_or(""));
   add_line(table, "version", std::to_string(type.version));
   add_line(table, "kind", kind_of_type(type));
-  if (type.message_saga == true) add_line(table, "message saga", "yes (see: stepctl saga list)");
+  if (type.message_saga == true)
+    add_line(table, "message saga", "yes (see: stepctl instance list)");
   add_line(table, type.workers.has_value() ? "served by" : "plugin", plugin_of_type(type));
   add_line(table, "time-out", type.timeout.value_or(""));
   add_line(table, "heartbeat", type.heartbeat.value_or(""));

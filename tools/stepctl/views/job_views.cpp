@@ -66,6 +66,9 @@ void add_kin(const Session& session, Table& table, const api::Job& job) {
   if (const auto& message = job.message; message && message->id) {
     add_line(table, "message",
              or_empty(message->type) + " " + *message->id + ", for " + message->subscriber);
+    if (const auto& owner = message->instance_of) {
+      add_line(table, "instance", *owner + " " + message->correlation);
+    }
   } else if (message) {
     add_line(table, "saga", message->subscriber + " " + message->correlation);
   }
@@ -418,7 +421,7 @@ std::string reasons_text(const Session& session, const api::Why& why, std::optio
     std::string advice = "once the cause is fixed, resume it where it failed";
     if (latest) advice = "its workflow has changed since; resume it with the new version";
     if (why.state == "cancelled") {
-      advice = "the next send starts the instance without its state; to keep that, resume the job";
+      advice = "to keep the state of its instance, resume the job";
     }
     table.add({{"  job", Tone::strong}, {std::move(advice)}});
     const std::string resume = "job rerun " + why.id + " --failed";

@@ -97,6 +97,9 @@ void note_more_before(const Session& session, std::optional<std::int64_t> next);
 [[nodiscard]] ExitCode view_letter_answer(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_sagas(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_saga(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_instance_state_changed(const Session& session,
+                                                   const Answered& answered);
+[[nodiscard]] ExitCode view_instance_reset(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_subscriptions(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_definition_changes(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_workflows(const Session& session, const Answered& answered);

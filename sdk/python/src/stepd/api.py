@@ -281,6 +281,9 @@ class Submitted_message(TypedDict):
     type: str | None
     correlation: str
     subscriber: str
+    # Only for the job of an instance: its class, function or saga. `correlation` is then the
+    # instance's name.
+    instance_of: NotRequired[str]
 
 
 class Submitted_children(TypedDict):
@@ -643,7 +646,7 @@ class JobLine(TypedDict):
     # Only with `with_summary`, like the next two: up to three short top-level fields of the
     # arguments, for people. Which fields it has may change.
     summary: NotRequired[dict[str, Any]]
-    # The name of a function's instance, or the correlation id of a message saga.
+    # The name of the instance of a class or a function, or the correlation id of a message saga.
     instance: NotRequired[str | None]
     # Whether the key has the mark of one that a client has generated.
     generated_key: NotRequired[bool]
@@ -728,6 +731,9 @@ class Job_message(TypedDict):
     type: str | None
     correlation: str
     subscriber: str
+    # Only for the job of an instance: its class, function or saga. `correlation` is then the
+    # instance's name.
+    instance_of: NotRequired[str]
 
 
 class Job_children(TypedDict):
@@ -1410,13 +1416,23 @@ class LettersReplayed(TypedDict):
 
 class SagaPage_sagas(TypedDict):
     tenant: str
-    # The saga: its step type.
+    # The class, function or saga.
     name: str
     correlation: str
-    job: JobId
-    # That of its job; null once that has been removed.
+    # For a class, it is the job of the current request, or null.
+    job: str | None
+    # That of its job; null without one, or once that has been removed.
     state: str | None
     ended_at: MaybeTime
+    # The function has ended without success, and no send starts it afresh.
+    awaits_resume: bool
+    # Only for a class, like the next three: the version of the stored state.
+    version: NotRequired[int]
+    changed_at: NotRequired[Time]
+    # Only if the stored state fails its checksum.
+    damaged: NotRequired[bool]
+    # The stored state; only with `with_state`, and unless it is damaged.
+    saved: NotRequired[Any]
 
 
 class SagaPage(TypedDict):
@@ -1433,10 +1449,21 @@ class Saga_timeouts(TypedDict):
 class Saga(TypedDict):
     name: str
     correlation: str
-    job: JobId
-    # That of its job; null once that has been removed.
+    # For a class, it is the job of the current request, or null.
+    job: str | None
+    # That of its job; null without one, or once that has been removed.
     state: str | None
     ended_at: MaybeTime
+    # The function has ended without success, and no send starts it afresh.
+    awaits_resume: bool
+    # Only for a class: the version of the stored state, or 0 if there is none yet.
+    version: NotRequired[int]
+    # Only for a class with a stored state.
+    changed_at: NotRequired[Time]
+    # Only for a class with a current request: its method.
+    method: NotRequired[str]
+    # Only for a class: the number of requests that wait behind the current one.
+    waiting: NotRequired[int]
     # The instance's state as last saved; null: no state yet, or not JSON.
     saved: Any
     # The pending time-outs, earliest first.
@@ -1446,6 +1473,20 @@ class Saga(TypedDict):
     # Deliveries to the instance, among the newest 100 messages with its correlation id, newest
     # first. Pending ones are `waiting` or `given`.
     letters: list[Letter]
+
+
+class InstanceStateChanged(TypedDict):
+    name: str
+    correlation: str
+    # The new version; 0 after a deletion.
+    version: int
+
+
+class InstanceWasReset(TypedDict):
+    name: str
+    correlation: str
+    # The job that awaited the resume.
+    job: JobId
 
 
 class InstanceSent(TypedDict):
@@ -1999,7 +2040,8 @@ class DeployPlan(TypedDict):
     step_types: NotRequired[list[str]]
     # With `replay`: the number of running functions that were checked.
     replayed: NotRequired[int]
-    # With `replay`: the functions that the build cannot continue.
+    # With `replay`: the functions that the build cannot continue, and the stored states that it
+    # cannot read. A state has an empty `job` and `step`, and its class as `step_type`.
     unfit: NotRequired[list[DeployPlan_unfit]]
 
 
@@ -2484,7 +2526,8 @@ class AuditVerdict(TypedDict):
 
 
 class RecordsLeft_records(TypedDict):
-    kind: Literal["job", "message", "event"]
+    kind: Literal["job", "message", "event", "state"]
+    # The id of a state is CLASS/NAME.
     id: str
 
 
@@ -2497,12 +2540,14 @@ class RecordsLeft(TypedDict):
 class DataErased(TypedDict):
     # False: the records were only counted.
     carried_out: bool
-    # The sum of `jobs`, `messages` and `events`.
+    # The sum of `jobs`, `messages`, `events` and `states`.
     matched: int
     # Includes saga instances, children and bodies.
     jobs: int
     messages: int
     events: int
+    # The stored states of instances.
+    states: int
     dead_letters: int
     # How many of the jobs leave their key behind.
     keys_kept: int
