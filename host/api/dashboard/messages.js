@@ -34,9 +34,8 @@ export function jobLinkOf(row, id, text = say("message.open_job")) {
 
 /** The line on a job's page that says which message started it. */
 export function startedBy(message, job) {
-  const isInstance = job.message?.id === null;
-  const saga = isInstance && linkFrom(job, "/sagas",
-    { name: job.message.subscriber, id: job.message.correlation }, say("message.open_saga"));
+  const saga = job.message?.instance_of && linkFrom(job, "/sagas",
+    { name: job.message.instance_of, id: job.message.correlation }, say("message.open_saga"));
   if (!message) return saga && make("p", { id: "origin" }, saga);
   return make("p", { id: "origin" },
     say(message.job === job.id ? "message.started" : "message.led_to"), " ",

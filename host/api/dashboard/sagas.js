@@ -1,7 +1,8 @@
-// Message sagas: their instances, and one instance with its state, time-outs and messages.
+// The instances of classes, functions and message sagas, and one instance with its state.
 
 import { address, ofTenant, read, readChosen } from "./access.js";
 import { make } from "./dom.js";
+import { instanceButtons } from "./instance_verbs.js";
 import { valueBlock } from "./job_facts.js";
 import { say } from "./language.js";
 import { stateMark } from "./marks.js";
@@ -13,10 +14,11 @@ import { clamped } from "./texts.js";
 import { distance, moment } from "./times.js";
 
 /**
- * @typedef {{name: string, correlation: string, tenant: string, job: string, state: ?string,
- *   ended_at: ?string}} SagaLine
+ * @typedef {{name: string, correlation: string, tenant: string, job: ?string, state: ?string,
+ *   ended_at: ?string, awaits_resume: boolean, version?: number, changed_at?: string,
+ *   damaged?: boolean}} SagaLine
  * @typedef {SagaLine & {saved: unknown, timeouts: {name: string, due: string}[],
- *   letters: object[]}} Saga
+ *   letters: object[], method?: string, waiting?: number}} Saga
  */
 
 /** @returns {import("./tables.js").Field[]} */
@@ -25,14 +27,25 @@ function fields() {
     { name: "live", choices: [["", say("filter.all")], ["true", say("saga.live")]] }];
 }
 
+/** An instance of a class has a job only while it has a request. @param {SagaLine} saga */
+function sagaMark({ state, version, damaged, awaits_resume: awaitsResume }) {
+  if (damaged) return stateMark("fault", say("instance.damaged"));
+  if (awaitsResume) return stateMark("parked", say("instance.awaits_resume"));
+  if (state) return stateMark(state);
+  return version !== undefined && stateMark("idle", say("instance.idle"));
+}
+
 /** @param {SagaLine[]} rows @param {import("./tables.js").Filter} filter */
 export function sagasTable(rows, filter) {
-  return dataTable({ rows, idOf: (saga) => saga.job, columns: [
-    ["state", "", (saga) => saga.state && stateMark(saga.state)],
-    ["correlation", "key", ({ tenant, name, correlation: id }) =>
+  const hasClasses = rows.some((saga) => saga.version);
+  const idOf = (/** @type {SagaLine} */ saga) => `${saga.tenant}/${saga.name}/${saga.correlation}`;
+  return dataTable({ rows, idOf, columns: [
+    ["state", "", sagaMark],
+    ["instance", "key", ({ tenant, name, correlation: id }) =>
       clamped(make("a", { href: ofTenant(tenant, "/sagas", { name, id }) }, id))],
-    ["saga", "name", (saga) => saga.name], tenantColumn("/sagas", filter),
+    ["name", "name", (saga) => saga.name], tenantColumn("/sagas", filter),
     ["", "nowrap", (saga) => saga.state && jobLinkOf(saga, saga.job)],
+    hasClasses && ["changed", "when", (saga) => saga.changed_at && distance(saga.changed_at)],
     ["ended", "when", (saga) => saga.ended_at && distance(saga.ended_at)]] });
 }
 
@@ -50,8 +63,19 @@ function pending({ timeouts, letters }) {
       ["published", "when", (letter) => distance(letter.at)]] }))];
 }
 
-/** @param {string} name @param {string} correlation */
-function oneSaga(name, correlation) {
+/** @param {Saga} saga */
+function facts(saga) {
+  return factList([["column.instance", saga.correlation],
+    saga.method && ["instance.request", saga.method],
+    saga.state && ["column.job", jobLinkOf(saga, saga.job, saga.job)],
+    Boolean(saga.waiting) && ["instance.waiting", String(saga.waiting)],
+    saga.changed_at && ["instance.version", String(saga.version)],
+    saga.changed_at && ["column.changed", moment(saga.changed_at)],
+    saga.ended_at && ["column.ended", moment(saga.ended_at)]]);
+}
+
+/** @param {string} name @param {string} correlation @param {import("./tables.js").Page} page */
+function oneSaga(name, correlation, page) {
   return {
     title: () => `${name} ${correlation}`,
     every: () => 3000,
@@ -60,14 +84,14 @@ function oneSaga(name, correlation) {
       read(address("/v1/messages", { correlation, limit: PAGE_ROWS }))]),
     /** @param {[Saga, {messages: object[], next: ?number}]} given */
     draw: ([saga, { messages, next }]) => [
-      make("h1", {}, name, " ", saga.state && stateMark(saga.state)),
+      make("h1", {}, name, " ", sagaMark(saga)),
+      saga.awaits_resume && make("p", { id: "awaits-resume" }, say("instance.resume_about")),
+      instanceButtons(saga, page),
       make("div", { class: "columns" },
-        make("section", { id: "saga" }, factList([["column.correlation", correlation],
-          saga.state && ["column.job", jobLinkOf(saga, saga.job, saga.job)],
-          saga.ended_at && ["column.ended", moment(saga.ended_at)]])),
+        make("section", { id: "saga" }, facts(saga)),
         make("section", { id: "saved" }, valueBlock(say("saga.saved"), saga.saved, true) ??
           make("p", { class: "quiet" }, say("saga.nothing_saved")))),
-      pending(saga),
+      saga.version === undefined && pending(saga),
       make("section", { id: "messages" }, make("h2", {}, say("saga.messages")),
         messages.length === 0 ? emptyNote(say("message.none")) : messagesTable(messages, {}),
         next !== null && make("p", {},
@@ -80,7 +104,7 @@ export function sagas(page) {
   const { query } = page;
   const filter = filterIn(query, fields());
   const id = query.get("id");
-  if (id && filter.name) return oneSaga(filter.name, id);
+  if (id && filter.name) return oneSaga(filter.name, id, page);
   return {
     title: () => say("nav.sagas"),
     every: () => 5000,

@@ -27,6 +27,9 @@ function freshId() {
 function control(name, choices) {
   const own = { name, id: `field-${name}`, autocomplete: "off" };
   if (name === "priority") return make("input", { ...own, type: "number", min: -100, max: 100 });
+  if (name === "state") {
+    return make("textarea", { ...own, rows: 10, class: "json", spellcheck: "false" });
+  }
   if (name === "output" || name === "event") {
     return make("textarea", { ...own, rows: 3, placeholder: '{"receipt": "R-1"}', class: "json" });
   }
@@ -42,9 +45,10 @@ function control(name, choices) {
     choices.map((choice) => make("option", { value: choice }, say(`${name}.${choice}`))));
 }
 
-function field(text, choices) {
+function field(text, { choices, initial = {} }) {
   const name = text.replace("!", "");
   const input = control(name, choices);
+  if (name in initial) input.value = initial[name];
   input.required = text.endsWith("!");
   return make("label", {}, say(`field.${name}`),
     !input.required && make("small", {}, say("field.optional")), input);
@@ -73,7 +77,7 @@ function faultText(fault) {
  * `asked`: {title, does, fields, choices, command, outcome, unsure}. `outcome(answer)` tells what
  * is to be read, or nothing where the page itself shows it. `unsure` is for a request that is not
  * safe to repeat. `reword(values)` gives `title`, `does` and `details` where they depend on the
- * fields. `details` are elements that show what the action reaches.
+ * fields. `details` are elements that show what the action reaches. `initial` fills in fields.
  */
 export function ask(asked) {
   const id = asked.id ?? freshId();
@@ -83,7 +87,7 @@ export function ask(asked) {
   const heading = make("h2", {}, asked.title);
   const does = make("p", {}, asked.does);
   const details = make("div", {}, asked.details);
-  const fields = make("fieldset", {}, asked.fields.map((each) => field(each, asked.choices)));
+  const fields = make("fieldset", {}, asked.fields.map((each) => field(each, asked)));
   const dialog = make("dialog", {});
   const values = () => Object.fromEntries(
     [...fields.querySelectorAll("[name]")].map((each) =>

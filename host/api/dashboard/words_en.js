@@ -59,7 +59,7 @@ export default {
   "column.step": "Step", "column.type": "Type",
   "column.subscriber": "Subscriber", "column.correlation": "Correlation id",
   "column.reason": "Reason",
-  "column.died": "Since", "column.saga": "Saga", "column.letters": "Deliveries",
+  "column.died": "Since", "column.instance": "Instance", "column.letters": "Deliveries",
   "column.by": "Published by", "column.tenant": "Tenant", "job.tenant": "tenant",
 
   "job.steps": ["{n} step", "{n} steps"], "job.more_steps": "Show more steps",
@@ -276,7 +276,8 @@ export default {
 
   "nav.search": "Search", "nav.menu": "Menu", "nav.skip": "Skip to content",
   "nav.messaging": "Messaging", "nav.definitions": "Definitions", "nav.operations": "Operations",
-  "nav.dead_letters": "Dead letters", "nav.sagas": "Sagas", "nav.subscriptions": "Subscriptions",
+  "nav.dead_letters": "Dead letters", "nav.sagas": "Instances",
+  "nav.subscriptions": "Subscriptions",
   "nav.doctor": "Doctor", "nav.connections": "Connections", "nav.audit": "Audit log",
   "nav.tokens": "Tokens", "tenant.all": "All tenants",
   "tenant.choose": "This page shows one tenant at a time. Choose one:",
@@ -341,7 +342,7 @@ export default {
   "hint.pause": "Start no new calls", "hint.rerun": "Run settled jobs again",
   "hint.cancel": "Stop unsettled jobs, and roll them back",
   "hint.undo": "Compensate successful jobs", "hint.delete": "Remove settled jobs permanently",
-  "list.search_all": "Search messages and sagas too",
+  "list.search_all": "Search messages and instances too",
   "list.body": "body",
   "filter.time_since": "Submitted from", "filter.time_until": "Submitted before",
   "filter.time_unsettled_at": "In the backlog at",
@@ -388,7 +389,7 @@ export default {
   "message.no_body": "The body was erased, or removed after its retention period.",
   "message.no_deliveries": "No deliveries are on record.",
   "message.started": "Started by the message", "message.led_to": "Goes back to the message",
-  "message.open_job": "Open job", "message.open_saga": "Saga state and time-outs",
+  "message.open_job": "Open job", "message.open_saga": "Open instance",
   "delivery.waiting": "waiting", "delivery.given": "being delivered", "delivery.taken": "delivered",
   "delivery.dead": "dead letter", "letters.n": ["{n} dead letter", "{n} dead letters"],
   "letters.none": "No such dead letters.", "letters.early": "Waiting for a saga",
@@ -397,10 +398,25 @@ export default {
   "dialog.new_keys": ["{n} job has new idempotency keys, so its effects are repeated.",
     "{n} jobs have new idempotency keys, so their effects are repeated."],
   "letter.dead_again": ["{n} became a dead letter again.", "{n} became dead letters again."],
-  "letter_verb.replay": "Replay", "saga.none": "No such saga instances.", "saga.live": "not ended",
+  "letter_verb.replay": "Replay", "saga.none": "No such instances.", "saga.live": "not ended",
   "saga.saved": "Saved state", "saga.nothing_saved": "No state is saved.",
   "saga.timeouts": "Pending time-outs", "saga.no_timeouts": "No time-out is set.",
   "saga.pending": "Messages not yet handled", "saga.messages": "Messages with this correlation id",
+  "instance.idle": "idle", "instance.damaged": "damaged", "instance.awaits_resume": "awaits resume",
+  "instance.request": "Current request", "instance.waiting": "Waiting requests",
+  "instance.version": "Version", "column.changed": "Changed", "field.state": "State, as JSON",
+  "instance.resume_about": "Its job has ended without success, and what is sent to it is kept. " +
+    "Resume the job to keep the state, or reset the instance to start without it.",
+  "instance.unsure": "There was no response, but the change may have been made. Close this " +
+    "dialog and look at the instance.",
+  "instance_verb.set": "Set state", "instance_verb.delete": "Delete state",
+  "instance_verb.reset": "Reset",
+  "instance_does.set": "Replaces the whole state, if it still has version {version}. The fields " +
+    "are not checked against the class. A request that has read the old state is rolled back.",
+  "instance_does.delete": "Deletes the state for good, if it still has version {version}. The " +
+    "next request begins with the defaults. A request that has read the old state is rolled back.",
+  "instance_does.reset": "The next send starts this instance without its state. What was sent " +
+    "meanwhile stays among the dead letters.",
   "subscription.none": "No such subscriptions. Add one with stepctl subscription add.",
   "subscription.consumer": "consumer", "subscription.saga": "saga",
   "subscription.workflow": "workflow", "subscription.by_plugin": "from a plugin",
