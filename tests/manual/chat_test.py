@@ -5,6 +5,7 @@ import contextlib
 import re
 import signal
 import sys
+import textwrap
 from pathlib import Path
 
 sys.dont_write_bytecode = True
@@ -152,7 +153,8 @@ def _(daemon):
         tell_wallet("top_up", '{"cents": 7}')
         daemon.stepctl("message", "reply", "top_up", "--wait", "20s")
     wait = '        event = await flow.event(["top_up", "buy"])\n'
-    save(daemon, wallets=loop.replace(wait, wait.replace('"buy"', '"buy", "move"') + move))
+    moving = wait.replace('"buy"', '"buy", "move"') + textwrap.indent(move, " " * 8)
+    save(daemon, wallets=loop.replace(wait, moving))
     with worker(daemon, "python3 -m stepd worker wallets"):
         tell_wallet("move", "null")
         wait_for("the loop ends", lambda: daemon.get("/v1/jobs?name=shop.wallet&state=succeeded"
