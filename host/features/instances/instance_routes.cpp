@@ -151,16 +151,8 @@ Eventual<api::InstanceReply> await_request(const Scope& scope, const ReplyWait& 
       refuse(404, "value_not_set", fact + " from job " + id + " yet; wait for it");
     return answer_with(engine::reply_of_request(*state));
   };
-  const auto settles = [](const engine::Entry& entry) {
-    return std::holds_alternative<engine::Settled>(entry);
-  };
-  return respond_after_job<api::InstanceReply>(
-      scope,
-      {.job = job,
-       .longest = std::max(wait.end - scope.host.now().steady, engine::Duration{}),
-       .is_as_wanted = [](const engine::JobState& state) { return state.settled.has_value(); },
-       .is_news = settles},
-      answer);
+  const engine::Duration longest = std::max(wait.end - scope.host.now().steady, engine::Duration{});
+  return respond_after_job<api::InstanceReply>(scope, {.job = job, .longest = longest}, answer);
 }
 
 /// The job `settled` is known to have settled. The delivery is read after that, so it names the
