@@ -194,8 +194,10 @@ func (e *execution) require(fault error) {
 // takeResult starts the queued operations, and blocks until there is another result.
 func (e *execution) takeResult() *operation {
 	e.require(e.startQueued(e.hasKeptBack()))
-	if e.replay != nil {
+	if e.compareReplies(); e.replay != nil {
 		e.checkReplay()
+	} else { // A rerun gets its last kept results after its history.
+		e.require(e.judgeReplies(nil))
 	}
 	for e.replay == nil && len(e.turn.Results) == 0 && !e.isCancelDue() {
 		if e.narrow != nil {
@@ -221,9 +223,6 @@ func (e *execution) takeResult() *operation {
 
 // checkReplay is called whenever a replay blocks, and ends it after the history's last result.
 func (e *execution) checkReplay() {
-	if recorded := e.turn.Memo.Replies; recorded != nil && recorded.Results == e.results {
-		e.replay.hasOtherReplies = recorded.Digest != e.answers.digest()
-	}
 	if recorded := len(e.replay.Operations); e.isCancelDue() && recorded > e.turn.Cancel.Operations {
 		// The draws are checked later, because their count may include those of the clean-up.
 		e.require(e.replay.finish())
@@ -233,7 +232,7 @@ func (e *execution) checkReplay() {
 	e.require(e.notes.checkDraws(e.turn.Memo, e.results))
 	if e.results == len(e.replay.Results) {
 		e.require(e.replay.finish())
-		e.require(e.judgeChanges())
+		e.require(e.judgeReplies(e.replay.judgeArguments(e.turn.Accepted)))
 		e.require(e.findNarrowWaits())
 		e.leaveHistory()
 	}

@@ -80,6 +80,10 @@ func TestADeployCannotRewriteAReply(t *testing.T) {
 		s.turn("")
 
 		s.deploy(adding(30, anyOf("a")))
+		recorded := s.past
+		s.past, s.next.Operations = history{Operations: recorded.Operations[:1]}, 1 // So a resume begins.
+		s.turn("workflow_changed", recorded.Results...)
+		s.past, s.next.Operations = recorded, 2
 		s.turn("workflow_changed", batch(1, "a=200"))
 		s.next.Accepted = []string{s.end.err.(*turnFault).details["change"].(string)}
 		s.turn("+stepd.events#3", batch(1, "a=200"))
@@ -171,6 +175,10 @@ func TestARetrySetsMistypedEventsAside(t *testing.T) {
 		retried("+wait.event#after-1", batch(1, "a=[]", "a={}"))
 		s.expect([]any{s.started[2].Replaces, len(s.end.answer.ErrorReplies), s.end.answer.Unread}, "[1,2,[]]")
 
+		s.deploy(function(Expect[int]()))
+		s.past.Results, s.past.Operations, s.started = s.past.Results[:1], s.past.Operations[:2], s.started[:2]
+		s.next.Operations = 2 // A resume gives the results of the last turn again.
+		s.turn("+wait.event#after-1", batch(1, "a=[]", "a={}"))
 		s.deploy(function())
 		s.turn("+stepd.events#3", batch(2, "a=3"))
 		s.expect(s.end.answer.Values, `{"count":3}`)

@@ -22,26 +22,12 @@ type turnNotes struct {
 	longFrom       *int
 	fields         map[string][]string // These are the fields of the types that the function reads, by source.
 	hasNewFields   bool
-	aside          map[string][]int // See turnMemo.SetAside.
-	hasNewAside    bool
 }
 
 // restore takes what earlier turns have recorded.
 func (n *turnNotes) restore(first turn) {
 	n.patches, n.missedPatches = first.Patches, slices.Clone(first.Patches)
 	n.longFrom, n.fields = first.Memo.LongFrom, maps.Clone(first.Memo.Fields)
-	n.aside = maps.Clone(first.Memo.SetAside)
-}
-
-// recordAside also removes the entry of another operation that had this number before a rerun.
-func (n *turnNotes) recordAside(operation int, places []int) {
-	if number := strconv.Itoa(operation); places != nil {
-		setEntry(&n.aside, number, places)
-		n.hasNewAside = true
-	} else if n.aside[number] != nil {
-		delete(n.aside, number)
-		n.hasNewAside = true
-	}
 }
 
 func (n *turnNotes) leaveHistory() {
@@ -118,15 +104,14 @@ func (n *turnNotes) takeAnswer(current turn, keepsReplies bool) *turnAnswer {
 
 // addMemo adds the fields in which the recorded memo is out of date.
 func (n *turnNotes) addMemo(answer *turnAnswer, recorded turnMemo) {
-	answer.Memo = map[string]any{}
+	if answer.Memo == nil {
+		answer.Memo = map[string]any{}
+	}
 	if n.longFrom != nil && recorded.LongFrom == nil {
 		answer.Memo["should_continue"] = *n.longFrom
 	}
 	if n.hasNewFields {
 		answer.Memo["fields"], n.hasNewFields = maps.Clone(n.fields), false
-	}
-	if n.hasNewAside {
-		answer.Memo["set_aside"], n.hasNewAside = maps.Clone(n.aside), false
 	}
 	if n.draws.Count > 0 && (recorded.Draws == nil || *recorded.Draws != n.draws) {
 		answer.Memo["draws"] = n.draws

@@ -34,11 +34,11 @@ type turnCancel struct {
 
 // A turnMemo is what this package has recorded for its replays.
 type turnMemo struct {
-	Draws    *drawCount          `json:"draws,omitempty"`
-	LongFrom *int                `json:"should_continue,omitempty"` // This is a count of results.
-	Fields   map[string][]string `json:"fields,omitempty"`
-	Replies  *replyDigest        `json:"replies,omitempty"`
-	SetAside map[string][]int    `json:"set_aside,omitempty"` // It has the places of events, by operation.
+	Draws    *drawCount                 `json:"draws,omitempty"`
+	LongFrom *int                       `json:"should_continue,omitempty"` // This is a count of results.
+	Fields   map[string][]string        `json:"fields,omitempty"`
+	Replies  *replyDigest               `json:"replies,omitempty"`
+	Others   map[string]json.RawMessage `json:",embed"` // It has the fields of single operations.
 }
 
 // A drawCount says that the function made its last random draw when it had had so many results.

@@ -11,12 +11,11 @@ import (
 // A replay compares the operations that a function starts with those of its history (rule H3).
 type replay struct {
 	history
-	missing         map[string]int // These are the numbers of the operations that are still to start.
-	matched         []*operation
-	mismatches      []mismatch
-	read            func(argumentsOf []int) *history // It returns the records of at least the first of them.
-	keys            map[int][]string                 // These are the keys of the recorded waits that have been read.
-	hasOtherReplies bool
+	missing    map[string]int // These are the numbers of the operations that are still to start.
+	matched    []*operation
+	mismatches []mismatch
+	read       func(argumentsOf []int) *history // It returns the records of at least the first of them.
+	keys       map[int][]string                 // These are the keys of the recorded waits that have been read.
 }
 
 // A mismatch is an operation whose arguments have another digest than the recorded ones.

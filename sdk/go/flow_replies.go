@@ -16,6 +16,7 @@ type answers struct {
 	keyOf     map[string]string // It has the key of each event that was read and not answered.
 	keys      map[string]bool   // These were answered with a value since the last automatic commit.
 	ids       map[string]bool
+	differ    bool   // The sum is not the recorded one, and that has not been judged.
 	sum       uint64 // It adds the digests, because replies may come in the order of a map.
 }
 
@@ -58,14 +59,21 @@ func (e *execution) commitAnswered(awaited []*operation) {
 	}
 }
 
-// judgeChanges returns an error if the replay has other arguments or replies than the history, unless
-// an operator has accepted them. One name covers both. It ends with a tag of the recorded replies, so
-// that replies which differ in every replay can be accepted too.
-func (e *execution) judgeChanges() error {
-	err := e.replay.judgeArguments(e.turn.Accepted)
-	if !e.replay.hasOtherReplies || e.turn.Cancel != nil || err == errNoHistory {
+// compareReplies is called whenever the function blocks.
+func (e *execution) compareReplies() {
+	if recorded := e.turn.Memo.Replies; recorded != nil && recorded.Results == e.results {
+		e.answers.differ = recorded.Digest != e.answers.digest()
+	}
+}
+
+// judgeReplies adds other replies to the error of judgeArguments, unless an operator has accepted
+// them. One name covers both changes. It ends with a tag of the recorded replies, so that replies
+// which differ in every replay can be accepted too.
+func (e *execution) judgeReplies(err error) error {
+	if !e.answers.differ || e.turn.Cancel != nil || err == errNoHistory {
 		return err
 	}
+	e.answers.differ = false
 	tag := " " + digestOf(e.turn.Memo.Replies.Digest, e.turn.Memo.Replies.Results)[:12]
 	if slices.ContainsFunc(e.turn.Accepted, func(change string) bool { return strings.HasSuffix(change, tag) }) {
 		return err

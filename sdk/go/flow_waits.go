@@ -67,10 +67,15 @@ func (e *execution) setAside(op *operation) {
 		return
 	}
 	w.isChecked = true
-	if e.replay == nil {
-		e.notes.recordAside(op.number, e.misfits(op))
+	field := "set_aside/" + strconv.Itoa(op.number) // A rerun keeps such a field with its operation.
+	if places := e.turn.Memo.Others[field]; places != nil {
+		e.require(json.Unmarshal(places, &w.aside))
+	} else if e.replay == nil {
+		if w.aside = e.misfits(op); w.aside != nil {
+			setEntry[any](&e.notes.answer.Memo, field, w.aside)
+		}
 	}
-	if w.aside = e.notes.aside[strconv.Itoa(op.number)]; w.aside == nil || len(eventsIn(op)) > 0 {
+	if w.aside == nil || len(eventsIn(op)) > 0 {
 		return
 	}
 	e.withEvent = slices.DeleteFunc(e.withEvent, func(each *operation) bool { return each == op })

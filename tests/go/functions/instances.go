@@ -69,6 +69,7 @@ func handleInstances(w *stepd.Worker) {
 }
 
 func (s *storedWallet) topUp(_ *stepd.Flow, a amount) (int, error) {
+	s.Items = append([]string{}, s.Items...) // A nil slice is stored as null, unlike the others' default.
 	s.Balance += a.Cents
 	return s.Balance, nil
 }
