@@ -66,6 +66,9 @@ constexpr auto notice_catalogue = std::to_array<NoticeKind>({
     {NoticeCode::near_limit, "near_limit",
      "the function has used 80 % of its {}, and parks beyond that limit; let an instance "
      "continue_as_new when should_continue is true, or divide the function into sub-workflows"},
+    {NoticeCode::value_dropped, "value_dropped",
+     "the value {} had more than 64 KiB, so flow.set has removed it; set a summary of it, or reply "
+     "with it"},
 });
 static_assert(std::ranges::is_sorted(notice_catalogue, {}, &NoticeKind::code));
 static_assert(static_cast<std::size_t>(notice_catalogue.back().code) + 1 ==

@@ -35,6 +35,7 @@ enum class NoticeCode : std::uint8_t {
   event_set_aside,
   submits_dropped,  // Only the jobs of 1.4 have it.
   near_limit,
+  value_dropped,
 };
 
 /// A row of the catalogue.

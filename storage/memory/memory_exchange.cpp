@@ -251,7 +251,7 @@ class Edited final : public ExchangeRows {
     }
     auto heir = std::make_shared<MemoryRecord::Job>(*record_.jobs.at(successor));
     std::ranges::copy_if(record_.jobs.at(job)->blobs, std::back_inserter(heir->blobs),
-                         [](const StepBlob& blob) { return blob.phase == engine::values_phase; });
+                         [](const auto& blob) { return blob.phase == engine::values_phase; });
     record_.jobs[successor] = std::move(heir);
   }
 

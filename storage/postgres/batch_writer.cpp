@@ -8,6 +8,7 @@
 #include "model/flow.hpp"
 #include "model/function_instance.hpp"
 #include "model/source_message.hpp"
+#include "storage/postgres/columns.hpp"
 #include "storage/postgres/failures/claimed_jobs.hpp"
 #include "storage/postgres/job_loading.hpp"
 #include "storage/storable.hpp"

@@ -146,7 +146,7 @@ class Written final : public ExchangeRows {
 
   void add_tag(JobId job, const std::string& tag) override { jobs_.add_tag(job, tag); }
 
-  void clear_attention(JobId job) override { jobs_.clear_attention(job); }
+  void clear_attention(JobId job) override { derivations().clear_attention(job); }
 
   bool make(const NewJob& child) override {
     return std::holds_alternative<Committed>(accept_job(jobs_, letters_, child));
@@ -243,7 +243,7 @@ class Written final : public ExchangeRows {
   }
 
   void hand_on(JobId job, JobId successor) override {
-    jobs_.move_events(job, successor);
+    derivations().move_events(job, successor);
     move_letters_.run(job.value, successor.value);
     copy_values_.run(job.value, successor.value, static_cast<std::int64_t>(engine::values_phase));
   }
@@ -309,6 +309,8 @@ class Written final : public ExchangeRows {
   }
 
  private:
+  [[nodiscard]] DerivationRows& derivations() const { return jobs_; }
+
   Database& database_;
   JobWriter& jobs_;
   JobRows& rows_;

@@ -84,6 +84,11 @@ class Wallet:
         marker.touch()
         return marker
 
+    def reset(self):
+        body = json.dumps({"correlation": self.name})
+        status, answer = self.daemon.ask("POST", f"/v1/sagas/{self.function}:reset", body)
+        require(status == 200, answer)
+
     def job(self):
         return self.client.instance(self.function, self.name)["job"]
 
@@ -137,6 +142,7 @@ def cancel_and_fail(daemon):
     daemon.stepctl("job", "cancel", job)
     wait_for_state(daemon, job, "cancelled")
     wallet.require_effects("+a +b +c -c")
+    wallet.reset()
 
     # The turn that fails permanently keeps its commit, with the reply before it.
     wallet.client.send(WALLET, wallet.name, "other", id="uncommitted")
@@ -146,10 +152,12 @@ def cancel_and_fail(daemon):
     require(daemon.ask("GET", "/v1/messages/uncommitted/reply")[0] == 404, "it has a reply")
 
     # A turn with a bug keeps neither.
+    wallet.reset()
     job = wallet.send("e", "bug")
     wait_for("the bug is seen", lambda: shown(daemon, job)["attention"])
     daemon.stepctl("job", "cancel", job)
     require_in("cancelled", str(wallet.error("e")))
+    wallet.reset()
     wallet.require_effects("+a +b +c -c +d +e -e")
 
 

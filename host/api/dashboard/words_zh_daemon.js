@@ -92,6 +92,8 @@ export default {
   "why.waiting_for_process": "等待插件的进程（{error}），不消耗尝试次数。",
   "why.waiting_for_login": "连接无法登录（{error}），将再次尝试，不消耗尝试次数。",
   "why.waiting_for_secret": "无法读取所需的密钥（{error}），将再次尝试。",
+  "why.awaits_resume": "实例的状态保存在此任务中，因此新的请求会作为死信保留。请从失败处继续此任务，或重置实例以丢弃其状态。",
+  "waits.awaits_resume": "实例正在等待此任务继续",
   "why.period_open": "定时计划的下一个任务不会覆盖此任务的时段。请排除原因后重新运行，或删除该任务。",
   "waits.period_open": "此任务的时段尚未处理",
   "why.failed_after_commit": "应用的事务已提交，但任务未成功。请排除原因后重新运行，或删除该任务。",

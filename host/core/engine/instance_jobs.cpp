@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "base/json/json_cursor.hpp"
 #include "model/cause_digest.hpp"
 #include "model/function_instance.hpp"
 
@@ -31,6 +32,13 @@ JobDefinition continuation_of(const JobState& job, MessageLink link, std::string
   return next;
 }
 
+bool has_parameters(std::string_view args_schema) {
+  if (!args_schema.starts_with('{')) return false;
+  const auto [named, others] =
+      text::fields_named(args_schema, "properties", "additionalProperties");
+  return named.contains('"') || others == "true" || others.starts_with('{');
+}
+
 }  // namespace
 
 JobDefinition function_instance(JobDefinition definition, const std::string& name,
@@ -53,7 +61,27 @@ std::optional<JobDefinition> successor_of(const JobState& job, const MessageLink
   if (args.empty()) return function_instance(*job.definition, link.correlation, host);
   JobDefinition next = continuation_of(job, link, args);
   renew(next, *host.catalogue);
+  // The successor keeps the folder of its files (J19).
+  next.first_id = job.definition->first_id != JobId{} ? job.definition->first_id : job.id;
   return next;
+}
+
+bool is_hand_over(const JobDefinition& job, std::string_view output) {
+  return !job.enclosure && function_instance_of(job) != nullptr &&
+         !successor_arguments(output).empty();
+}
+
+/// The function may have gained its parameters since the job has started, or lost them.
+bool awaits_resume(const JobState& job, const Catalogue& catalogue) {
+  const JobDefinition& definition = *job.definition;
+  if (job.settled == SettledState::succeeded || definition.enclosure ||
+      function_instance_of(definition) == nullptr || undone_job(definition)) {
+    return false;
+  }
+  const StepType* deployed = catalogue.find(definition.steps.front().type);
+  return is_continuation(definition) ||
+         (definition.workflow && has_parameters(definition.workflow->args_schema.view())) ||
+         (deployed != nullptr && has_parameters(deployed->args_schema.view()));
 }
 
 }  // namespace stepd::engine

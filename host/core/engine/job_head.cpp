@@ -5,6 +5,7 @@
 #include <string>
 
 #include "host/core/engine/call_quotas.hpp"
+#include "host/core/engine/instance_jobs.hpp"
 #include "host/core/rules/function_rules.hpp"
 #include "host/core/rules/label_choice.hpp"
 #include "host/core/rules/label_rules.hpp"
@@ -61,7 +62,8 @@ JobHead head_of(const ActiveJob& active, bool is_held, const WorkerSteps& worker
       .word = word_of(job), .attention = is_flagged_for_effect(job), .priority = job.priority};
   if (job.settled) {
     head.settled_at = job.last_at;
-    head.attention = is_flagged_once_settled(active, head.attention);
+    head.attention =
+        is_flagged_once_settled(active, head.attention || awaits_resume(job, *host.catalogue));
     return head;
   }
   bool can_go_on = is_held || active.permits.awaits_answer();  // in a moment

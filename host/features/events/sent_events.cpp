@@ -31,7 +31,7 @@ engine::SentEvent event_in(const Scope& scope, const api::SendEventRequest& requ
   return event;
 }
 
-/// Returns the newest job that continues this one by a resume or a partial rerun (J17).
+/// Returns the newest job that continues this one by a resume, partial rerun or hand-over (J17).
 std::optional<engine::JobId> successor_of(storage::Reader& reader, const std::string& tenant,
                                           engine::JobId job) {
   const auto loaded = engine::unless_damaged(reader.find(job));
@@ -75,7 +75,12 @@ class Refusing {
                "id (see: GET /v1/events)");
   }
   void operator()(const runtime::NoAddressee& missed) const {
-    const std::string job = "job " + engine::to_text(event_.job.value_or(engine::JobId{}));
+    if (!event_.job) {
+      refuse(409, "event_ambiguous",
+             "several instances wait for the key " + in_quotes(event_.key) +
+                 ", and the event names none of them; send it to one instance, or name its job");
+    }
+    const std::string job = "job " + engine::to_text(*event_.job);
     if (missed.settled) {
       refuse(409, "job_settled", job + " has settled and waits for no event any more");
     }

@@ -12,6 +12,7 @@
 #include "host/core/rules/step_bodies.hpp"
 #include "host/core/rules/why.hpp"
 #include "host/features/hosts/host_reasons.hpp"
+#include "host/features/jobs/explain/awaited_resume.hpp"
 #include "host/features/jobs/explain/body_trouble.hpp"
 #include "host/features/jobs/explain/permit_reason.hpp"
 #include "host/features/jobs/labels/error_class.hpp"
@@ -101,7 +102,8 @@ void look_at(runtime::Host& host, ListedJob& job, bool explained) {
     }
     if (word == JobWord::running || word == JobWord::compensating) return;
     if (engine::is_settled(word) && !job.line.head.attention) return;
-    const auto reasons = why_on_any_host(state, *host.catalogue(), loaded->mail);
+    auto reasons = why_on_any_host(state, *host.catalogue(), loaded->mail);
+    if (auto resume = awaited_resume(host.reader(), state)) reasons.push_back(*std::move(resume));
     if (reasons.empty()) return;
     // A settled job's first reason is that it has settled; the last is why it needs attention.
     const engine::Reason& reason = engine::is_settled(word) ? reasons.back() : reasons.front();

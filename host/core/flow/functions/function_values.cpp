@@ -37,6 +37,22 @@ void check_value(const NamedValues::value_type& value, const engine::Limits& lim
   }
 }
 
+/// A value only reports an instance's state, so one that has outgrown the limit must not stop the
+/// instance's requests (H7). Its old content goes too, and the result says whether there was any.
+bool drop_large_values(const FlowCall& call, NamedValues& given, NamedValues& stored) {
+  const engine::JobDefinition& job = *call.request.flow_job;
+  if (!engine::function_instance_of(job) && !engine::request_of(job)) return false;
+  const std::size_t count = stored.size();
+  std::erase_if(given, [&](const NamedValues::value_type& value) {
+    if (value.second.size() <= one_value_bytes_max) return false;
+    call.notice(engine::NoticeCode::value_dropped,
+                text::in_quotes(text::readable(value.first, value_name_bytes_max)));
+    stored.erase(value.first);
+    return true;
+  });
+  return stored.size() != count;
+}
+
 engine::Publish reply_message(const NamedValues::value_type& reply, const std::string& field,
                               const engine::Limits& limits) {
   const auto& [id, json] = reply;
@@ -108,18 +124,17 @@ std::string stored_values(storage::Reader& reader, storage::StepOfJob function) 
   return {};
 }
 
-text::JsonText values_after(const FlowCall& call, const TurnAnswer& answer) {
+text::JsonText values_after(const FlowCall& call, const TurnAnswer& answer, bool are_inherited) {
   if (answer.values.empty() && answer.unset.empty()) return {};
   NamedValues given;
   merge_values(given, text::without_blanks(answer.values));
-  for (const auto& value : given) check_value(value, call.limits);
-
   NamedValues values;
-  if (call.request.has_blobs) {
+  if (call.request.has_blobs && !are_inherited) {
     const storage::StepOfJob step{.job = call.request.id.job, .step = call.request.step_index};
     merge_values(values, stored_values(call.reader, step));
   }
-  bool has_changed = false;
+  bool has_changed = drop_large_values(call, given, values) || are_inherited;
+  for (const auto& value : given) check_value(value, call.limits);
   for (const std::string_view name : answer.unset) {
     if (name.starts_with('"') && values.erase(text::unquoted(name)) != 0) has_changed = true;
   }

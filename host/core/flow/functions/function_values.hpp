@@ -29,8 +29,9 @@ void merge_values(NamedValues& values, std::string_view object);
 [[nodiscard]] std::string stored_values(storage::Reader& reader, storage::StepOfJob function);
 
 /// Returns what to store for an answer's values, or an empty text if that changes no value. Throws
-/// like `stored_values`, and TurnRefused.
-[[nodiscard]] text::JsonText values_after(const FlowCall& call, const TurnAnswer& answer);
+/// like `stored_values`, and TurnRefused. The answer's values replace all inherited ones.
+[[nodiscard]] text::JsonText values_after(const FlowCall& call, const TurnAnswer& answer,
+                                          bool are_inherited);
 
 /// Has the result of `values_after` committed with the turn's outcome, unless the turn is repeated.
 void attach_values(engine::Outcome& outcome, text::JsonText values);

@@ -21,6 +21,13 @@ constexpr std::size_t memo_bytes_max = std::size_t{1} << 20U;
 constexpr std::size_t arguments_bytes_max = std::size_t{8} << 20U;
 constexpr std::size_t patch_names_bytes_max = 1000;  // A message shows so much.
 
+/// Names the event in the output of a `wait.event`, or the first one in that of a multi-wait.
+std::string event_in_words(std::string_view output) {
+  const std::string_view events = text::child(output, "events");
+  const std::string_view id = text::child(events.empty() ? output : text::child(events, "0"), "id");
+  return id.empty() ? "an event" : "the event " + std::string(id);
+}
+
 }  // namespace
 
 /// A package of release 1.0 repeats the patches and does not say which it has reached. That counts
@@ -63,17 +70,17 @@ void FunctionTurn::merge_memo() {
   }
 }
 
-void FunctionTurn::continue_wait(engine::StepDefinition& wait, std::string_view replaced) {
+void FunctionTurn::continue_wait(engine::StepDefinition& wait, std::string_view operation) {
+  const std::string_view replaced = text::child(operation, "replaces");
+  if (replaced.empty()) return;
   const auto numbers = operation_numbers("[" + std::string(replaced) + "]", recorded_.operations);
-  if (numbers.empty() || wait.type != engine::event_step_type) {
-    refuse_as_bug("only a wait.event can replace an operation, and only a recorded one");
-  }
+  if (numbers.empty()) refuse_as_bug("a wait can replace only a recorded operation");
   const auto child = call_.reader.child(
       call_.parent(), {.step = call_.request.step_index, .key = std::to_string(numbers.front())});
-  const std::string_view id =
-      child && child->outcome ? text::child(child->outcome->output.view(), "id") : "";
-  call_.notice(engine::NoticeCode::event_set_aside,
-               id.empty() ? "an event" : "the event " + std::string(id));
+  if (!state_.open.contains(numbers.front())) {
+    call_.notice(engine::NoticeCode::event_set_aside,
+                 event_in_words(child && child->outcome ? child->outcome->output.view() : ""));
+  }
   const std::string recorded = read_arguments(numbers).json;
   const auto timeout = text::parse_span(string_field(text::child(recorded, "args"), "timeout"));
   if (!child || !timeout) return;

@@ -10,6 +10,7 @@
 #include "host/core/flow/functions/kept_history.hpp"
 #include "host/core/rules/wait_rules.hpp"
 #include "model/codec.hpp"
+#include "model/function_instance.hpp"
 
 /// A turn marks its operations for a later rerun, and a rerun's turns go on from such a mark (H12).
 namespace stepd::flow {
@@ -46,7 +47,12 @@ void FunctionTurn::keep_first_id() {
   constexpr std::uint32_t all_results = std::numeric_limits<std::int32_t>::max();
   const engine::JobDefinition& job = *call_.request.flow_job;
   if (job.first_id == engine::JobId{} || job.enclosure) return;
-  recorded_.origins.push_back({all_results, recorded_.key, engine::to_text(job.first_id)});
+  std::string first = engine::to_text(job.first_id);
+  if (engine::is_continuation(job)) {  // Each job of an instance has an id of its own (I21).
+    if (recorded_.origins.empty()) return;
+    first = recorded_.origins.front().job;
+  }
+  recorded_.origins.push_back({all_results, recorded_.key, std::move(first)});
 }
 
 std::string FunctionTurn::take_kept_history() {

@@ -14,6 +14,7 @@
 #include "host/core/rules/deferred_steps.hpp"
 #include "host/core/runtime/verbs/step_path.hpp"
 #include "host/features/hosts/host_reasons.hpp"
+#include "host/features/jobs/explain/awaited_resume.hpp"
 #include "host/features/jobs/explain/body_doubts.hpp"
 #include "host/features/jobs/explain/body_trouble.hpp"
 #include "host/features/jobs/explain/permit_reason.hpp"
@@ -404,6 +405,7 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
   for (Reason& unseen : unseen_events_of(scope.host.reader(), job)) {
     reasons.push_back(std::move(unseen));
   }
+  if (auto resume = awaited_resume(scope.host.reader(), job)) reasons.push_back(*std::move(resume));
   explain_failed_starts(scope, reasons);
   return with_quota_wait(scope, *job.definition, std::move(reasons));
 }

@@ -1,0 +1,49 @@
+"""The loops of safe_loops_test.py."""
+
+import time
+from pathlib import Path
+
+from stepd import Flow, Worker
+from stepd.steps import Refused
+
+worker = Worker()
+KEYS = ["add", "fail", "hand_over"]
+
+
+def hold_turn(name: str) -> None:
+    """Keeps the turn running while a file of this name exists, and reports that with another."""
+    while Path(f"hold-{name}").exists():
+        Path(f"held-{name}").touch()
+        time.sleep(0.02)
+
+
+@worker.step("app.fail")
+def fail() -> None:
+    if not Path("repaired").exists():
+        raise Refused("broken")
+
+
+@worker.workflow("app.tally")
+async def tally(flow: Flow, total: int = 0) -> None:
+    while True:
+        event = await flow.event(KEYS)
+        if event.key == "fail":
+            await flow.run(fail)
+        elif event.key != "hand_over":
+            total += 1
+            flow.set(event.id, event.data)
+        flow.reply(event, {"total": total, "job": flow.job, "first_job": flow.first_job})
+        flow.commit()
+        if event.key == "hand_over":
+            hold_turn(event.id)
+            await flow.continue_as_new(total=total)
+
+
+@worker.workflow("app.stateless")
+async def stateless(flow: Flow) -> None:
+    flow.reply(await flow.event("ask"), flow.job)
+    await flow.event("end")
+
+
+if __name__ == "__main__":
+    worker.run()
