@@ -155,7 +155,6 @@ class FlowRequests final {
 
   void set(const std::string& name, const std::function<std::string()>& write) {
     constexpr std::size_t name_bytes_max = 200;
-    constexpr std::size_t value_bytes_max = 65'536;
     constexpr std::size_t total_bytes_max = 262'144;
     if (!replay_->is_running()) return;
     const std::string what = "flow.set(" + json_text(name) + ")";
@@ -163,12 +162,12 @@ class FlowRequests final {
       refuse(what + " needs a name of 1 to 200 bytes without control characters");
     }
     JsonText value = checked_value(what, name, write);
-    if (value.text().size() > value_bytes_max) {
+    if (counted_bytes(name, value) == 0 && replay_->instance().empty()) {
       refuse(what + " has more than 65536 bytes; store the value elsewhere and set a reference");
     }
     remove_value(name);
     unset_.erase(name);
-    values_bytes_ += name.size() + value.text().size();
+    values_bytes_ += counted_bytes(name, value);
     values_.emplace(name, std::move(value));
     if (values_bytes_ > total_bytes_max) {
       refuse(what + " makes the function's values exceed 262144 bytes; reuse names, or remove " +
@@ -389,9 +388,14 @@ class FlowRequests final {
     return value;
   }
 
+  /// A value that is too large counts as 0. In an instance, the host removes it with a notice.
+  [[nodiscard]] static std::size_t counted_bytes(const std::string& name, const JsonText& value) {
+    constexpr std::size_t value_bytes_max = 65'536;
+    return value.text().size() > value_bytes_max ? 0 : name.size() + value.text().size();
+  }
+
   void remove_value(const std::string& name) {
-    if (const auto old = values_.extract(name))
-      values_bytes_ -= name.size() + old.mapped().text().size();
+    if (const auto old = values_.extract(name)) values_bytes_ -= counted_bytes(name, old.mapped());
   }
 
   [[nodiscard]] std::string runs_on_field(const OperationOptions& options, std::string_view type) {

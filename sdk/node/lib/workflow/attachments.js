@@ -61,15 +61,17 @@ class Attachments {
    * Throws for bad input.
    * @param {unknown} name
    * @param {unknown} value
+   * @param {boolean} isInstance There stepd removes a value that is too large, with a notice.
    */
-  set(name, value) {
+  set(name, value, isInstance) {
     if (typeof name !== "string" || !/^[^\p{Cc}\p{Surrogate}]+$/u.test(name)
       || Buffer.byteLength(name) > NAME_BYTES_MAX) {
       throw new TypeError(`the name must be a string of 1 to ${NAME_BYTES_MAX} bytes without `
         + "control characters");
     }
-    const text = boundedJsonOf(value, VALUE_BYTES_MAX);
-    const bytes = Buffer.byteLength(name) + Buffer.byteLength(text);
+    const text = boundedJsonOf(value, isInstance ? Infinity : VALUE_BYTES_MAX);
+    const size = Buffer.byteLength(text);
+    const bytes = size > VALUE_BYTES_MAX ? 0 : Buffer.byteLength(name) + size;
     this.#valuesBytes += bytes - (this.#bytesByName.get(name) ?? 0);
     if (this.#valuesBytes > VALUES_BYTES_MAX) {
       throw new RangeError(`the function's values have more than ${VALUES_BYTES_MAX} bytes: reuse `

@@ -323,7 +323,8 @@ class Flow {
   set(name, value) {
     if (!this.#execution.admits("set")) return;
     const label = typeof name === "string" ? `flow.set("${name.slice(0, 200)}")` : "flow.set";
-    this.#checked(`${label}: `, () => this.#execution.attachments.set(name, value));
+    const { attachments, instance } = this.#execution;
+    this.#checked(`${label}: `, () => attachments.set(name, value, Boolean(instance)));
   }
 
   /** @param {unknown} name */

@@ -553,7 +553,7 @@ class Flow(Operations):
         """Stores a value with the job, for `client.value`. It is committed with the turn."""
         try:
             if self._replay.accepts("flow.set"):
-                self._replay.additions.set(name, value)
+                self._replay.additions.set(name, value, in_instance=bool(self.instance))
         except ValueError as error:
             self._replay.refuse(f"flow.set({ascii(name)[:60]}): {error}")
 

@@ -3,6 +3,7 @@
 import hashlib
 import itertools
 import re
+import sys
 from collections.abc import Callable
 from typing import Any
 
@@ -67,13 +68,14 @@ class Additions:
         digest = hashlib.sha256(name.encode() + args).digest()
         self.checksum = (self.checksum + int.from_bytes(digest[:4], "big")) % 2**32
 
-    def set(self, name: str, value: Any) -> None:
+    def set(self, name: str, value: Any, *, in_instance: bool) -> None:
+        """In an instance, stepd removes a value that is too large, with a notice."""
         if (not isinstance(name, str) or _CONTROL.search(name)
                 or not 0 < len(name.encode()) <= _NAME_BYTES_MAX):
             raise ValueError(f"the name is invalid: pass a string of 1 to {_NAME_BYTES_MAX} bytes "
                              "without control characters")
-        data, size = _data_and_size(value, _VALUE_BYTES_MAX)
-        size += len(name.encode())
+        data, size = _data_and_size(value, sys.maxsize if in_instance else _VALUE_BYTES_MAX)
+        size = size + len(name.encode()) if size <= _VALUE_BYTES_MAX else 0
         self._values_bytes += size - self._sizes.get(name, 0)
         self._sizes[name] = size
         if self._values_bytes > _VALUES_BYTES_MAX:
