@@ -5,10 +5,13 @@
 #include <chrono>
 #include <future>
 #include <optional>
+#include <set>
 #include <stop_token>
 #include <utility>
 
+#include "base/json/json_cursor.hpp"
 #include "base/json/json_value.hpp"
+#include "host/core/definition/type_settings.hpp"
 #include "host/core/flow/functions/kept_history.hpp"
 #include "host/core/flow/functions/turn_answer.hpp"
 #include "host/core/rules/function_rules.hpp"
@@ -66,9 +69,52 @@ class FunctionReplays {
     }
   }
 
+  /// All methods of a class read its state alike, so one stands for it.
+  void add_states() {
+    std::set<std::string> classes;
+    for (const plugin::StepModule& step : build_.description.steps) {
+      const std::string name = step.type.name.substr(0, step.type.name.rfind('.'));
+      if (engine::is_method(step.type) && classes.insert(name).second) add_class(name, step.type);
+    }
+  }
+
   [[nodiscard]] BuildReplay take() { return std::move(found_); }
 
  private:
+  void add_class(const std::string& name, const engine::StepType& method) {
+    constexpr std::size_t tenants_max = 10'000;
+    std::size_t left = 1000;
+    for (const storage::TenantLine& tenant : host_.reader().tenants({}, tenants_max)) {
+      if (left == 0) return;
+      const auto lines =
+          host_.reader().instance_states({.tenant = tenant.name, .saga = name}, {}, left);
+      left -= lines.size();
+      for (const storage::StateLine& line : lines) {
+        if (line.damaged) continue;
+        std::string message = objection_in(run(request_for(method, tenant.name, line)));
+        if (message.empty()) continue;
+        found_.unfit.push_back(
+            {.tenant = tenant.name, .type = name, .message = std::move(message)});
+      }
+    }
+  }
+
+  /// A method reads its state first, and then refuses these arguments.
+  [[nodiscard]] static engine::CallRequest request_for(const engine::StepType& method,
+                                                       const std::string& tenant,
+                                                       const storage::StateLine& line) {
+    std::string turn = "{\"instance\":" + text::in_quotes(line.correlation) + ",\"state\":";
+    turn.append(line.state.view()) += '}';
+    return {.tenant = tenant,
+            .step = "check",
+            .type = method.name,
+            .version = method.version,
+            .module = method.module,
+            .args = text::JsonText("null"),
+            .is_function = true,
+            .turn = text::JsonText(std::move(turn))};
+  }
+
   [[nodiscard]] const engine::StepType* offered(const std::string& type) const {
     const auto& steps = build_.description.steps;
     const auto found =
@@ -95,7 +141,10 @@ class FunctionReplays {
     }
     engine::CallRequest request = request_for(job, step, std::move(state));
     fill_call(host_, request);
-    const engine::Outcome outcome = run(without_secrets(std::move(request)));
+    return objection_in(run(without_secrets(std::move(request))));
+  }
+
+  [[nodiscard]] static std::string objection_in(const engine::Outcome& outcome) {
     if (engine::is_workflow_changed(outcome.kind, outcome.error)) return outcome.error.message;
     if (flow::is_answer(outcome.kind)) return {};
     return "the replay fails (" + outcome.error.code + "): " + outcome.error.message;
@@ -144,6 +193,7 @@ class FunctionReplays {
 BuildReplay replay_in(const plugin::ContainedPlugin& build, runtime::Host& host) {
   constexpr std::size_t page_jobs = 1000;
   FunctionReplays replays(build, host);
+  replays.add_states();
   storage::JobFilter filter{};
   for (std::uint8_t word = 0; !engine::is_settled(engine::JobWord{word}); ++word) {
     filter.words.push_back(engine::JobWord{word});

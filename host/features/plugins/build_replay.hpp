@@ -9,9 +9,9 @@
 
 namespace stepd::http {
 
-/// A running function that a build could not continue.
+/// A running function that a build could not continue, or a stored state that it cannot read.
 struct UnfitFunction {
-  engine::JobId job{};  // This is the outermost job.
+  engine::JobId job{};  // This is the outermost job. It is zero for a state.
   std::string tenant{};
   std::string step{};
   std::string type{};
@@ -23,8 +23,9 @@ struct BuildReplay {
   std::vector<UnfitFunction> unfit{};
 };
 
-/// Replays the histories of all tenants' running functions in a staged build (J15). It runs no step
-/// and changes no job. Throws StoreError.
+/// Replays the histories of all tenants' running functions in a staged build (J15), and loads up to
+/// 1,000 states of each of its classes (I15). It runs no step and changes no job. Throws
+/// StoreError.
 [[nodiscard]] BuildReplay replay_in(const plugin::ContainedPlugin& build, runtime::Host& host);
 
 }  // namespace stepd::http

@@ -111,7 +111,7 @@ void refuse_if_deployed_build_is_refused(const std::vector<plugin::PluginLine>& 
 }
 
 api::DeployPlanUnfit listed_unfit(const UnfitFunction& function) {
-  return {.job = engine::to_text(function.job),
+  return {.job = function.job == engine::JobId{} ? "" : engine::to_text(function.job),
           .tenant = function.tenant,
           .step = function.step,
           .step_type = function.type,

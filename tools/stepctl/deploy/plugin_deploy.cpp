@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <set>
 #include <system_error>
 
@@ -67,10 +68,16 @@ std::optional<ExitCode> report_replay(const Session& session, const Answer& chec
   } else {
     for (const api::DeployPlanUnfit& function : unfit) {
       const std::string& tenant = function.tenant;
-      session.output.print(function.job + " " + function.step_type +
+      session.output.print(function.job + (function.job.empty() ? "" : " ") + function.step_type +
                            (tenant == "default" ? "" : " (tenant " + tenant + ")") + ": " +
                            printable(function.message) + "\n");
     }
+  }
+  if (std::ranges::any_of(unfit, [](const auto& each) { return each.job.empty(); })) {
+    return not_deployed(session,
+                        "this build cannot read all stored states, so their requests would park "
+                        "unless a replaced build takes them; give the class a migrate, or deploy "
+                        "without --replay");
   }
   if (!unfit.empty()) {
     return not_deployed(session, std::to_string(unfit.size()) + " of " + functions +
