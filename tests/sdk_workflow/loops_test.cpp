@@ -93,6 +93,31 @@ TEST_CASE_METHOD(Turns, "I19: a deploy that would rewrite a reply needs an opera
   CHECK(take(adder({"add"})).code == "workflow_changed");
 }
 
+TEST_CASE_METHOD(Turns, "I19 I23: a resume keeps the last reply, and what was set aside") {
+  const auto typed = [](int fee) -> Body {
+    return [fee](Flow& flow) -> json::value {
+      while (true) {
+        const auto event = flow.event<int>("add");
+        flow.reply(event, event.data - fee);
+      }
+    };
+  };
+  // A resume repeats the last kept turn, with the newest memo.
+  const auto resume = [&](const std::string& event, int fee) {
+    give(event);
+    stepd::detail::Turn kept = turn;
+    turn.accepted = {"event wait.event#1"};
+    take(typed(0));
+    kept.memo = turn.memo;
+    turn = kept;
+    return take(typed(fee));
+  };
+  take(typed(0));
+
+  CHECK(resume(R"("id": "a", "data": "1")", 0).outcome == Outcome::suspended);
+  CHECK(resume(R"("id": "b", "data": 1)", 3).code == "workflow_changed");
+}
+
 TEST_CASE_METHOD(Turns, "I20: a longer list of keys fits the history, and reaches the open wait") {
   const Body single = [](Flow& flow) -> json::value {
     while (true) flow.reply(flow.event("add"), 1);

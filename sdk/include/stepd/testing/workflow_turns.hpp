@@ -189,6 +189,7 @@ struct TakenTurn {
   Turn& turn = exported.workflow;
   turn.results = std::exchange(turn.history, {}).results;
   turn.operations = 0;
+  turn.memo.erase("replies");  // They may contain the times.
   turn.started_at_ms += delay_ms;
   std::int64_t shift_ms = delay_ms;
   for (TurnResult& result : turn.results) result.at_ms += ++shift_ms;

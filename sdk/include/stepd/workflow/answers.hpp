@@ -45,7 +45,7 @@ class Answers final {
   }
   void note_commit() { uncommitted_keys_.clear(); }
 
-  /// Call it whenever a replay blocks after so many results.
+  /// Call it whenever the function blocks after so many results.
   void compare(std::size_t results) {
     if (recorded_.count == 0 || recorded_.results != results) return;
     differs_ = recorded_.digest != hex_of(sum_);

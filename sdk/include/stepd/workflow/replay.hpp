@@ -526,9 +526,7 @@ class Replay final {
       append_field(answer, "skipped", json_text_of(cancellation_.skipped()));
     JsonFields changes = memo_.changes(is_suspended_ ? drawn_ : memo_.draws());
     if (is_suspended_) answers_.append_to(changes);
-    if (!bad_events_.empty() && !set_aside_.empty()) {
-      changes.emplace("set_aside", JsonText(json_text_of(set_aside_)));
-    }
+    if (!bad_events_.empty()) changes.emplace("set_aside", JsonText(json_text_of(set_aside_)));
     if (!changes.empty()) append_field(answer, "memo", json_text_of(changes));
   }
   /// Returns the operations that are not over, as far as the function has taken their results.
@@ -680,11 +678,15 @@ class Replay final {
     if (wait.is_multi) return !set_aside_.empty() && events_of(number).empty();
     if (wait.misfit == nullptr) return false;
     const auto output = read_leniently<EventOutput>(result_of(number).output.text());
+    const std::string id = output.id.value_or("");
+    if (set_aside_.contains(id)) return true;
     const std::string misfit = wait.misfit(output.data);
     if (misfit.empty()) return false;
     fault_ = refusal_of_event(number, misfit);
     if (fault_) throw Suspended{};
-    if (output.id) bad_events_.emplace(*output.id, bad_event_reply(misfit));
+    if (id.empty()) return true;
+    set_aside_.insert(id);
+    bad_events_.emplace(id, bad_event_reply(misfit));
     return true;
   }
 
@@ -728,8 +730,10 @@ class Replay final {
       take_cancel(*turn_.cancel);
     }
     if (is_in_history_) require_recorded_draws();
-    if (is_in_history_ && !turn_.cancel) answers_.compare(taken_);
+    // A rerun gets its last kept results after its history, so their replies are compared too.
+    if (!turn_.cancel) answers_.compare(taken_);
     if (is_in_history_ && taken_ == old.size()) leave_history();
+    if (!is_in_history_ && answers_.refusal(turn_.accepted)) suspend();
     if (taken_ == old.size() + turn_.results.size()) {
       widen_open_waits();
       suspend();
@@ -822,7 +826,7 @@ class Replay final {
   Memo memo_;
   Answers answers_;
   JsonFields bad_events_;
-  std::set<std::string> set_aside_;  // These events of multi-waits are not given to the function.
+  std::set<std::string> set_aside_;  // These events are not given to the function.
   std::function<void()> commit_;
   bool keeps_state_ = false;
   ChangedArguments changes_;
