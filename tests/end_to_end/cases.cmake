@@ -2,6 +2,10 @@
 
 # These run on PostgreSQL too (see stores.py). The other cases of this folder do so in a long run.
 set(quick_on_postgres
+  "I16 D15 D19: an erasure deletes idle states"
+  "I20: a new key reaches a waiting loop"
+  "I21 H7 J19: a hand-over keeps events"
+  "I22: an event without an address"
   "U13: jobs wait for their label"
   "A7: a job keeps its stack trace"
   "E12 E13: the oldest of the stored events"
@@ -23,6 +27,8 @@ set(quick_on_postgres
   "H12 J5: a rerun from an operation"
   "H7: values are committed with their turn"
   "I3 I4: a cancel or failure"
+  "I10 I11 I13: a request changes"
+  "I10 I12: only a request"
   "I3 I5: events that arrive"
   "H1 H8: a submitted job inherits nothing"
   "submit prints the id alone"
