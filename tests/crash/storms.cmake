@@ -89,6 +89,11 @@ stepd_add_storm("long/U4 U5 U6 U7: workers move money through ten rounds of fail
 stepd_add_storm("long/U4 U5 U6 U7: workers of three hosts move money through ten rounds"
   worker_storm.py --hosts 3 --rounds 10)
 
+stepd_add_system_test("crash/I10 I11 I12 I13: wallets conserve money over deploys cancels and kills"
+  ${CMAKE_CURRENT_LIST_DIR}/instance_storm.py ${worker_storm_options} RUN_SERIAL ON)
+stepd_add_storm("long/I10 I11 I12 I13: wallets conserve money through six rounds of failures"
+  instance_storm.py --long)
+
 add_test(NAME "crash/the oracle of the storm finds every planted lie"
   COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_LIST_DIR}/oracle.py --self-test)
 add_test(NAME "crash/the audit of the order storm finds every planted lie"
