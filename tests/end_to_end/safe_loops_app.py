@@ -25,6 +25,7 @@ def fail() -> None:
 
 @worker.workflow("app.tally")
 async def tally(flow: Flow, total: int = 0) -> None:
+    hold_turn(f"replay-{flow.instance}")
     while True:
         event = await flow.event(KEYS)
         if event.key == "fail":

@@ -95,7 +95,7 @@ def _(daemon):
 def _(daemon):
     daemon.start()
     with working(daemon) as client:
-        jobs = {name: ask(client, name, "add")["job"] for name in ("early", "late", "idle")}
+        jobs = {name: ask(client, name, "add")["job"] for name in ("early", "late", "busy", "idle")}
         for job in jobs.values():
             rests(daemon, job)
         client.send(TALLY, "early", "bonus", id="early")
@@ -105,6 +105,15 @@ def _(daemon):
     with working(daemon, '"bonus", '):
         require(client.reply("early", wait=60)["total"] == 2, "another total")
         require(ask(client, "late", "bonus")["total"] == 2, "another total")
+
+        # The old wait takes an event during the turn that replaces it.
+        (daemon.place / "hold-replay-busy").touch()
+        client.send(TALLY, "busy", "unknown")
+        wait_for("the turn is running", (daemon.place / "held-replay-busy").exists)
+        sent = [client.send(TALLY, "busy", "add")["id"] for _ in range(3)]
+        (daemon.place / "hold-replay-busy").unlink()
+        totals = [client.reply(each, wait=60)["total"] for each in sent]
+        require(totals == [2, 3, 4], f"the events have come in the order {totals}")
         for job in jobs.values():
             rests(daemon, job)
             require("aside" not in daemon.stepctl("job", "why", job).stdout, "it has a notice")

@@ -226,8 +226,10 @@ Outcome FunctionTurn::go_on() {
   }
   // A wait has no effect, so its key need not survive a restore.
   std::string_view asked;
+  bool replaces_open_wait = false;
   const auto complete = [&](engine::JobDefinition& body, std::string_view operation) {
-    if (engine::is_event_wait(body.steps.front())) continue_wait(body.steps.front(), asked);
+    engine::StepDefinition& step = body.steps.front();
+    if (engine::is_event_wait(step) && continue_wait(step, asked)) replaces_open_wait = true;
     if (body.enclosure) {
       body.enclosure->turn = mark();
       body.enclosure->is_cleanup = static_cast<bool>(state_.cancel);
@@ -240,8 +242,10 @@ Outcome FunctionTurn::go_on() {
   };
   for (const std::string_view operation : operations) {
     asked = operation;
-    spawns_.push_back(start_operation(call_, check_, state_.operations, operation, complete));
-    const engine::JobDefinition& body = *spawns_.back().definition;
+    engine::Spawn spawn = start_operation(call_, check_, state_.operations, operation, complete);
+    const bool is_held = std::exchange(replaces_open_wait, false) && !state_.cancel;
+    auto& spawns = is_held ? state_.held.spawns : spawns_;
+    const engine::JobDefinition& body = *spawns.emplace_back(std::move(spawn)).definition;
     if (const auto& work = work_of(body); !work.workflow && !work.steps.front().snapshot) {
       call_.notice(engine::NoticeCode::step_type_missing, text::in_quotes(target_of(body)));
     }

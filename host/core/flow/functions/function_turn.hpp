@@ -55,7 +55,8 @@ class FunctionTurn {
   void check_patches();
   void merge_memo();
   /// The operation may replace a wait whose event was set aside, or that lacks keys (I20, I23).
-  void continue_wait(engine::StepDefinition& wait, std::string_view operation);
+  /// Returns whether that wait is still open.
+  [[nodiscard]] bool continue_wait(engine::StepDefinition& wait, std::string_view operation);
   [[nodiscard]] RecordedArguments read_arguments(std::span<const std::uint32_t> operations) const;
   [[nodiscard]] std::optional<text::JsonText> json_with(std::vector<std::uint32_t> operations);
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "host/core/flow/functions/function_record.hpp"
@@ -51,6 +52,14 @@ bool must_be_held(const FunctionState& state, const engine::Spawn& spawn) {
   });
 }
 
+/// A discarded wait may hold an event, which must return before a later one is taken (I20).
+bool follows_discarded_wait(const FunctionState& state, std::uint32_t number) {
+  return std::ranges::any_of(state.held.discarded, [&](const HeldOperations::Discarded& each) {
+    return each.number < number &&
+           (each.type == engine::event_step_type || each.type == engine::multi_wait_type);
+  });
+}
+
 }  // namespace
 
 HeldOperations HeldOperations::from(std::string_view bytes) {
@@ -93,6 +102,13 @@ std::vector<engine::Spawn> hold_or_release(const FlowCall& call, FunctionState& 
   HeldOperations& held = state.held;
   std::erase_if(held.discarded,
                 [&](const auto& each) { return !state.open.contains(each.number); });
+  std::set<std::uint32_t> held_waits;
+  for (const engine::Spawn& spawn : held.spawns) {
+    const auto open = state.open.find(operation_of(spawn.key));
+    if (open != state.open.end() && open->second == OpenOperation::wanted_wait) {
+      held_waits.insert(open->first);
+    }
+  }
   if (!held.spawns.empty()) {
     std::ranges::move(spawns, std::back_inserter(held.spawns));
     spawns = std::exchange(held.spawns, {});
@@ -101,7 +117,8 @@ std::vector<engine::Spawn> hold_or_release(const FlowCall& call, FunctionState& 
     return open.second == OpenOperation::discarded;
   };
   const auto is_work = [&](const engine::Spawn& spawn) { return is_wanted_work(state, spawn); };
-  if (std::ranges::none_of(state.open, is_discarded) || std::ranges::none_of(spawns, is_work)) {
+  if (std::ranges::none_of(state.open, is_discarded) ||
+      (held_waits.empty() && std::ranges::none_of(spawns, is_work))) {
     return spawns;
   }
 
@@ -109,7 +126,9 @@ std::vector<engine::Spawn> hold_or_release(const FlowCall& call, FunctionState& 
   std::vector<engine::Spawn> starting;
   std::size_t bytes = 0;
   for (engine::Spawn& spawn : spawns) {
-    const bool waits = must_be_held(state, spawn);
+    const std::uint32_t number = operation_of(spawn.key);
+    const bool waits = held_waits.contains(number) ? follows_discarded_wait(state, number)
+                                                   : must_be_held(state, spawn);
     if (waits) bytes += spawn_bytes(spawn);
     (waits ? held.spawns : starting).push_back(std::move(spawn));
   }

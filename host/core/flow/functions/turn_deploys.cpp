@@ -70,25 +70,27 @@ void FunctionTurn::merge_memo() {
   }
 }
 
-void FunctionTurn::continue_wait(engine::StepDefinition& wait, std::string_view operation) {
+bool FunctionTurn::continue_wait(engine::StepDefinition& wait, std::string_view operation) {
   const std::string_view replaced = text::child(operation, "replaces");
-  if (replaced.empty()) return;
+  if (replaced.empty()) return false;
   const auto numbers = operation_numbers("[" + std::string(replaced) + "]", recorded_.operations);
   if (numbers.empty()) refuse_as_bug("a wait can replace only a recorded operation");
   const auto child = call_.reader.child(
       call_.parent(), {.step = call_.request.step_index, .key = std::to_string(numbers.front())});
-  if (!state_.open.contains(numbers.front())) {
+  const bool is_open = state_.open.contains(numbers.front());
+  if (!is_open) {
     call_.notice(engine::NoticeCode::event_set_aside,
                  event_in_words(child && child->outcome ? child->outcome->output.view() : ""));
   }
   const std::string recorded = read_arguments(numbers).json;
   const auto timeout = text::parse_span(string_field(text::child(recorded, "args"), "timeout"));
-  if (!child || !timeout) return;
+  if (!child || !timeout) return is_open;
   const auto left = std::chrono::ceil<std::chrono::milliseconds>(engine::created_at(child->job) +
                                                                  *timeout - call_.now);
   boost::json::value args = text::value_of(wait.args.view());
   args.as_object()["timeout"] = std::to_string(std::max<std::int64_t>(left.count(), 1)) + "ms";
   wait.args = text::JsonText(text::text_of(args));
+  return is_open;
 }
 
 RecordedArguments FunctionTurn::read_arguments(std::span<const std::uint32_t> operations) const {
