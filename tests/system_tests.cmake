@@ -24,7 +24,7 @@ foreach(build 1 2)
 endforeach()
 stepd_add_test_plugin(released_functions released/upgrade/functions.cpp)
 # Tests replace the version in these files' bytes, which an optimiser would split into instructions.
-foreach(module checkout forwarding imaging notes plain)
+foreach(module checkout forwarding imaging instances notes plain)
   stepd_add_plugin(${module} end_to_end/modules/${module}.cpp)
   target_compile_options(${module} PRIVATE -O0)
   set_target_properties(${module} PROPERTIES INTERPROCEDURAL_OPTIMIZATION OFF)
