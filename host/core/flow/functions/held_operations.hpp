@@ -8,8 +8,8 @@
 #include "host/core/flow/flow_step.hpp"
 
 /// A new operation waits in its function's checkpoint until the earlier discarded operations of its
-/// type are over, so that no undo comes after the next try (H9). So does a wait that replaces an open
-/// one, which its turn adds to the held ones (I20). Any thread.
+/// type are over, so that no undo comes after the next try (H9). So does a wait that replaces an
+/// open one, which its turn adds to the held ones (I20). Any thread.
 namespace stepd::flow {
 
 struct FunctionState;
