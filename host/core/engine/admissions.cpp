@@ -207,9 +207,11 @@ void Admissions::hold_request(NewJob& made, const JobDefinition& definition) {
   wait_on_disk(made, std::nullopt, JobWord::waiting);
 }
 
+/// A request that was quarantined or unreadable before its start has lost its place, and also asks.
 void Admissions::ask_for_instance(ActiveJob& active) {
   const JobState& job = active.state();
-  if (job.gate || job.backward || job.settled || active.permits.find(order_slot) != nullptr) return;
+  if (job.gate || job.paused || job.backward || job.settled) return;
+  if (active.permits.find(order_slot) != nullptr) return;
   const std::string name = class_of_method(job.definition->steps.front().type);
   active.permits.request(
       {.permit = order_permit(job.id, *job.definition, name, ids_, host_.now.wall),

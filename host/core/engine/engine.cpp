@@ -23,6 +23,14 @@ void disown_turn(JobId id, CallTable::Call& turn, JobLoads& loads) {
   }
 }
 
+/// An operator may have changed the state, so that this answer of a method would be a conflict in
+/// every commit. A new turn reads the state again (I16).
+void drop_state_write(Outcome& outcome) {
+  if (!outcome.flow || !outcome.flow->request_end || !outcome.flow->request_end->state) return;
+  outcome = {.kind = OutcomeKind::not_started,
+             .error = {"not_stored", "the new state was not stored, so the turn is repeated"}};
+}
+
 /// The body may end differently once it has been loaded again.
 void drop_tallies_above(const JobState& lost, const JobTable& jobs) {
   const std::optional<ParentLink>& link = lost.definition->parent;
@@ -120,6 +128,7 @@ void Engine::State::lose(JobId id, BatchId failed_batch) {
   for (auto& [number, track] : calls.of(id)) {
     track.in_doubt = track.in_doubt || track.started_in >= failed_batch;
     if (!track.reported) continue;
+    drop_state_write(track.reported->outcome);
     loads.defer(id, std::move(*track.reported));
     track.reported.reset();
   }

@@ -98,8 +98,8 @@ void Engine::State::follow_up(ActiveJob& active) {
     if (active.permits.is_granted(order_slot)) active.permits.use(order_slot);
   }
   if (active.state().gate) pass_gates(active);
+  if (is_request(definition)) admissions.ask_for_instance(active);
   if (definition.admission) {
-    if (is_request(definition)) admissions.ask_for_instance(active);
     if (active.permits.end_vacancy()) write_what_follows(active);
     admissions.vacate_or_return(active);
   }

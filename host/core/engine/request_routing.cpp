@@ -7,6 +7,7 @@
 #include "host/core/rules/request_reply.hpp"
 #include "host/core/rules/rules.hpp"
 #include "model/cause_digest.hpp"
+#include "model/damage.hpp"
 #include "model/function_instance.hpp"
 #include "model/name_check.hpp"
 #include "model/source_message.hpp"
@@ -59,7 +60,7 @@ void MessageRouter::make_request(Delivery& delivery, JobDefinition definition,
   if (!definition.admission) admissions_.hold_request(*delivery.job, definition);
 }
 
-/// The job cannot turn back once this is recorded, because its only step has succeeded (H11).
+/// The job cannot turn back once this is recorded, because its only step has succeeded (I11).
 Rare<StateWrite> MessageRouter::commit_request(ActiveJob& active) {
   const JobState& job = active.state();
   RequestEnd end = std::move(active.draft().request_end.ensure());
@@ -83,7 +84,8 @@ Rare<StateWrite> MessageRouter::commit_request(ActiveJob& active) {
 void MessageRouter::end_request(ActiveJob& active, const MessageLink& link) {
   const JobState& job = active.state();
   const RequestLink request = link.request.value_or(RequestLink{});
-  if (request.caller != JobId{}) {
+  // A request that is written off does not know whether it has a caller.
+  if (request.caller != JobId{} || is_written_off(*job.definition)) {
     const std::string key = key_of_call(link.id);
     active.draft().messages.push_back({.tenant = job.definition->tenant,
                                        .id = key,

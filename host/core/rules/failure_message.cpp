@@ -42,7 +42,9 @@ bool publishes_failure(const JobState& job) {
                           (job.settled == SettledState::compensated && !undone_job(definition));
   if (!has_failed || definition.is_own || is_instance(job)) return false;
   // A request that is rolled back is an answer to its sender, or else a dead letter (I10).
-  if (is_request(definition) && job.settled == SettledState::compensated) return false;
+  if (is_request(definition) && !std::holds_alternative<Left>(job.steps.front().condition)) {
+    return false;
+  }
   return (!definition.parent || definition.from_outbox) && !handles_failure(definition);
 }
 

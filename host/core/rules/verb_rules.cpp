@@ -13,6 +13,7 @@
 #include "host/core/rules/resolution.hpp"
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/step_bodies.hpp"
+#include "model/built_in_operation.hpp"
 #include "model/function_instance.hpp"
 #include "model/names.hpp"
 #include "model/notice.hpp"
@@ -29,6 +30,18 @@ bool waits(const StepState& step) {
   return std::holds_alternative<Retrying>(step.condition) ||
          std::holds_alternative<Suspended>(step.condition) ||
          std::holds_alternative<Parked>(step.condition);
+}
+
+/// Only the reply tells whether a call to an instance needs its compensation (I13).
+bool awaits_reply(const JobState& job) {
+  return calls_instance(*job.definition) && !job.backward && !job.quarantine &&
+         !std::holds_alternative<Parked>(job.steps.front().condition);
+}
+
+/// Such a request may still wait for its operations' ends, but cannot turn back (I11).
+bool has_stored_state(const JobState& job) {
+  return is_request(*job.definition) && !job.backward &&
+         std::holds_alternative<Succeeded>(job.steps.front().condition);
 }
 
 /// A later step, or the job's output, refers to what this step returns.
@@ -124,6 +137,11 @@ class VerbRules {
                         "; if that is stuck, retry it or skip the step finally",
                     {{"show_why", to_text(job_.id)}});
     }
+    if (has_stored_state(job_)) {
+      return refuse("job " + to_text(job_.id) +
+                    " has stored its instance's state, and will settle as succeeded; wait for it");
+    }
+    if (awaits_reply(job_)) return refuse_of_call();
     if (job_.past_pivot) {
       return refuse("job " + to_text(job_.id) +
                         " is past its point of no return and can only go forward; if a step is "
@@ -292,6 +310,7 @@ class VerbRules {
 
   Decision abandon(StepIndex step) {
     const StepState& state = job_.steps[step];
+    if (awaits_reply(job_)) return refuse_of_call();
     if (job_.past_pivot) {
       return refuse_step(step, "cannot be abandoned: the job is past its point of no return");
     }
@@ -352,8 +371,15 @@ class VerbRules {
                        "or cancel the job");
   }
 
+  [[nodiscard]] Decision refuse_of_call() const {
+    return refuse("job " + to_text(job_.id) +
+                  " awaits the reply of an instance, whose state its request may still change; "
+                  "cancel that request (job list --tag instance=NAME)");
+  }
+
   Decision skip(StepIndex step) {
     if (is_instance(job_)) return refuse_of_instance(step);
+    if (awaits_reply(job_)) return refuse_of_call();
     const StepState& state = job_.steps[step];
     if (!job_.progress.active.contains(step)) {
       return refuse_step(step, "cannot be skipped: it is neither waiting nor parked");

@@ -79,6 +79,9 @@ engine::JobDefinition replacement_for(const Scope& scope, const engine::LoadedJo
                                              .correlation = message.correlation,
                                              .subscriber = letter->subscriber,
                                              .headers = message.headers};
+    if (letter->subscriber == message.to + '.' + message.type) {
+      definition.message->request = engine::RequestLink{};
+    }
     definition.message_body = message.body;
   }
   return definition;
