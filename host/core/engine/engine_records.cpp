@@ -190,8 +190,7 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
   if (head) active.owes_marks = false;
   const bool settled = active.state().settled.has_value();
   const bool goes_on = head && !settled;
-  Rare<StateWrite> state;
-  if (active.draft().request_end) state = messages.commit_request(active);
+  Rare<StateWrite> state = messages.commit_request(active);
   if (head && settled && active.state().definition->message) messages.end_for_message(active);
   const bool keeps_events = active.state().definition->dtm != DtmType::none;  // (Y4)
   std::vector<StepWait> waits = active.waits(

@@ -62,6 +62,7 @@ void MessageRouter::make_request(Delivery& delivery, JobDefinition definition,
 
 /// The job cannot turn back once this is recorded, because its only step has succeeded (I11).
 Rare<StateWrite> MessageRouter::commit_request(ActiveJob& active) {
+  if (!active.draft().request_end) return {};
   const JobState& job = active.state();
   RequestEnd end = std::move(active.draft().request_end.ensure());
   if (job.backward || job.steps.front().effect != Effect::done) return {};
