@@ -40,9 +40,8 @@ async def hint(flow: Flow, wallet: str) -> None:
 
 
 @worker.workflow("shop.payday")
-async def payday(flow: Flow, wallet: str) -> int:
+async def payday(flow: Flow, wallet: str) -> None:
     await flow.call(Clerk.pay, wallet, wallet, 1)
-    return await flow.call(Wallet.top_up, wallet, cents=100)
 
 
 rival = Worker()

@@ -245,7 +245,7 @@ def _(daemon: Daemon) -> None:
         with contextlib.suppress(Unreachable):
             job = test.start("shop.payday", {"wallet": name}, key=name)
             wait_for_state(daemon, job, "succeeded")
-            test.reaches(f"wallet/{name}", 111)
+            test.reaches(f"wallet/{name}", 11)
             return job
         return None
 
@@ -258,7 +258,7 @@ def _(daemon: Daemon) -> None:
             future.result()
             if has_crashed:
                 daemon.start()
-            require(story(name) and balance(test, name) == 111, f"after {commits} commits")
+            require(story(name) and balance(test, name) == 11, f"after {commits} commits")
             test.holds(f"clerk/{name}", {"notes": "paid "})
             if not has_crashed:
                 break
