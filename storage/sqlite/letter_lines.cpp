@@ -55,7 +55,7 @@ const std::string select_open = letter_columns + std::string(of_letters) +
 
 constexpr std::string_view select_instances = R"sql(
 SELECT saga, correlation, job, ended_at, awaits_resume FROM instance
-WHERE tenant = ?1 AND (saga, correlation) > (?2, ?3) AND (?4 = '' OR saga = ?4)
+WHERE tenant = ?1 AND (saga, correlation) > (?2, ?3) AND saga <= ?4
   AND (?5 = 0 OR ended_at IS NULL)
 ORDER BY saga, correlation LIMIT ?6)sql";
 
@@ -276,8 +276,10 @@ std::optional<LetterLine> LetterLines::of_job(JobId job) {
 std::vector<InstanceLine> LetterLines::instances(const InstanceFilter& filter,
                                                  const std::optional<InstancePlace>& after,
                                                  std::size_t limit) {
-  const InstancePlace from = after.value_or(InstancePlace{});
-  return all_of(instances_.query(filter.tenant, from.saga, from.correlation, filter.saga,
+  InstancePlace from = after.value_or(InstancePlace{});
+  if (from.saga < filter.saga) from = {.saga = filter.saga};
+  const std::string last = filter.saga.empty() ? "\x7f" : filter.saga;  // Step types are ASCII.
+  return all_of(instances_.query(filter.tenant, from.saga, from.correlation, last,
                                  std::int64_t{filter.live_only}, row_limit(limit)),
                 instance_in);
 }

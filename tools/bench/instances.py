@@ -28,7 +28,9 @@ const [instances, callers, requests] = process.argv.slice(2).map(Number);
 const client = new Client();
 let sent = 0;
 async function call(until) {
-  while (sent < until) await client.call("bench.counter", `${sent++ % instances}`, "add", { by: 1 });
+  while (sent < until) {
+    await client.call("bench.counter", `${sent++ % instances}`, "add", { by: 1 });
+  }
 }
 const callUntil = (until) => Promise.all(Array.from({ length: callers }, () => call(until)));
 (async () => {
@@ -61,7 +63,8 @@ def main() -> None:
                 try:
                     wait_for("the worker connects", lambda: daemon.ask(
                         "GET", "/v1/step-types/bench.counter.add")[0] == 200)
-                    subprocess.run(["node", "-e", CALLERS, package, *numbers], env=names, check=True)
+                    subprocess.run(["node", "-e", CALLERS, package, *numbers], env=names,
+                                   check=True)
                 finally:
                     worker.kill()
 

@@ -23,6 +23,7 @@
 #include "host/core/rules/unfit_arguments.hpp"
 #include "host/core/rules/wait_rules.hpp"
 #include "host/core/rules/withdrawn_builds.hpp"
+#include "model/function_instance.hpp"
 #include "model/plugin_grants.hpp"
 #include "model/resumption.hpp"
 
@@ -431,7 +432,13 @@ bool has_untried_build(const JobState& job, StepIndex step, const Catalogue& cat
     return (next != nullptr && next->is_of_workers()) ||
            build_for_arguments(job, step, catalogue) != nullptr;
   }
+  // A replaced plugin would otherwise serve an instance with its old code for ever (I15).
+  const bool is_new_request = is_request(*job.definition) && state.children.spawned_in_row == 0;
   const auto is_untried = [&](const StepType& type, bool withdrawn) {
+    if (is_new_request && !type.is_of_workers() && !type.elsewhere &&
+        &type != catalogue.find(type.name)) {
+      return false;
+    }
     return !withdrawn && type.pool != PoolState::vacant && type.module != state.module &&
            std::ranges::count(state.changed_in, type.module) == 0 &&
            fits_label(type, label_of(job, step)) &&

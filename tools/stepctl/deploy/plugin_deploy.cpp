@@ -75,9 +75,8 @@ std::optional<ExitCode> report_replay(const Session& session, const Answer& chec
   }
   if (std::ranges::any_of(unfit, [](const auto& each) { return each.job.empty(); })) {
     return not_deployed(session,
-                        "this build cannot read all stored states, so their requests would park "
-                        "unless a replaced build takes them; give the class a migrate, or deploy "
-                        "without --replay");
+                        "this build cannot read all stored states, so their requests would park; "
+                        "give the class a migrate, or deploy without --replay");
   }
   if (!unfit.empty()) {
     return not_deployed(session, std::to_string(unfit.size()) + " of " + functions +

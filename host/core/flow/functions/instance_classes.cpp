@@ -1,5 +1,6 @@
 #include "host/core/flow/functions/instance_classes.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/json/json_cursor.hpp"
@@ -22,6 +23,15 @@ engine::Error unknown_method(const engine::Publish& send, std::string_view metho
                      "; use one of " + keys};
 }
 
+/// A class has no such rows, so one read usually decides.
+bool has_loop_instances(storage::Reader& reader, storage::InstanceFilter filter) {
+  constexpr std::size_t ended_max = 100;
+  const auto lines = reader.instances(filter, {}, ended_max);
+  if (std::ranges::any_of(lines, &storage::InstanceLine::awaits_resume)) return true;
+  filter.live_only = true;
+  return !lines.empty() && !reader.instances(filter, {}, 1).empty();
+}
+
 }  // namespace
 
 std::optional<engine::StoredDefinition> instance_class(storage::Reader& reader,
@@ -35,7 +45,7 @@ std::optional<engine::StoredDefinition> instance_class(storage::Reader& reader,
 std::optional<engine::Error> check_request(storage::Reader& reader, const std::string& tenant,
                                            const engine::StoredDefinition& row,
                                            engine::Publish& send) {
-  if (!reader.instances({.tenant = tenant, .saga = send.to, .live_only = true}, {}, 1).empty()) {
+  if (has_loop_instances(reader, {.tenant = tenant, .saga = send.to})) {
     return engine::Error{
         .code = std::string(name_taken_code),
         .message = send.to +
