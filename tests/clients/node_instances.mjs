@@ -106,6 +106,7 @@ const checks = {
       [(box) => (box.count += "1"), /state.count has the type string/],
       [(box) => (box.other = 1), /state.other is not a field of Box/],
       [(_, flow) => flow.reply("id", 1), /cannot use flow.reply: return/],
+      [(_, flow) => flow.send(wallet.close, "ada", {}, { id: "once" }), /messageId/],
       [(_, flow) => flow.call(wallet.close, "ada"), /cannot use flow.call/],
     ]) {
       await assert.rejects(boxOf({ any: null, count: 0 })(change),
@@ -154,6 +155,47 @@ const checks = {
       const { kit, loop } = loopOf(code, [["buy"], ["buy", "fail"]]);
       assert.equal((await kit.run(loop)).compensated.length, count);
     }
+  },
+
+  async "a loop commits when it awaits the next request, and not when it starts that wait"() {
+    const { kit, loop } = loopOf(async (flow, { key = "buy" }) => {
+      for (let next = flow.event(key); ;) {
+        const event = await next;
+        await flow.run(deliver);
+        flow.reply(event, "ok");
+        next = flow.event(key);
+        await flow.run(deliver);
+        if (event.data) throw new Refused("declined");
+      }
+    }, [["buy"], ["buy", "fail"]]);
+    assert.deepEqual((await kit.run(loop)).compensated, ["t.deliver#4", "t.deliver#3"]);
+  },
+
+  async "a resume compares replies, and one retry accepts them with the arguments"() {
+    const version = (fee, charge = 0) => loopOf(async (flow) => {
+      await flow.run(deliver, { charge });
+      try {
+        for (;;) flow.reply(await flow.event("add"), fee);
+      } finally {
+        flow.reply("late", "This does not count.");
+        await flow.cleanup(() => flow.run(deliver));
+      }
+    }, [["add"]]);
+    const { kit, loop } = version(0);
+    const { history } = await kit.cancel({ after: "1m" }).run(loop);
+    await assert.rejects(version(1).kit.replay(history), /other replies/);
+
+    const { operations, results } = history.workflow.history;
+    const cut = (count) => Object.assign(history.workflow, { cancel: undefined, operations: count,
+      history: { operations: operations.slice(0, count), results: results.slice(0, count - 1) },
+      results: results.slice(count - 1, 2) });
+    cut(2); // A resume gives the last turn's results as new ones.
+    await version(0).kit.replay(history);
+    await assert.rejects(version(1).kit.replay(history), /other replies/);
+    cut(3);
+    const { details } = await version(1, 1).kit.replay(history).catch((error) => error);
+    history.workflow.accepted = [details.change];
+    for (const fee of [1, 0]) await version(fee, 1).kit.replay(history);
   },
 
   async "a replay notices other replies, and takes more keys"() {

@@ -49,7 +49,7 @@ function described(step) {
  */
 function hasParameters({ execute, argsSchema: schema }) {
   if (schema) {
-    return Object.keys({ ...schema.properties }).length > 0 || schema.additionalProperties === true;
+    return Boolean(Object.keys({ ...schema.properties }).length || schema.additionalProperties);
   }
   const source = `${execute}`.replace(/\/\*[^]*?\*\/|\/\/.*/g, "");
   return execute.length > 1 || /^[^(=]*\(\s*[^\s,()]+\s*,\s*[^\s)]/.test(source);

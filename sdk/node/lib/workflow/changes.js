@@ -103,16 +103,18 @@ class Changes {
   /**
    * Throws unless all changes are harmless, or an operator has accepted them.
    * @param {string[]} [accepted]
+   * @param {string} [replies] It names the replies if they have changed too, so one retry suffices.
    */
-  requireAccepted(accepted = []) {
+  requireAccepted(accepted = [], replies = undefined) {
     const found = this.#found
       .filter((each) => !each.isRetimed || this.#recordedDigests.has(each.digest));
     if (found.length === 0) return;
     const digests = found.map(({ name, digest }) => name + digest).join("");
     const change = `${found[0].name} ${digestOf(digests)}`;
-    if (accepted.includes(change)) return;
-    const error = changed(`the function starts ${listed(found.map(({ text }) => text), ", and ")}`);
-    error.details = { change };
+    if (accepted.some((each) => each.startsWith(change))) return;
+    const error = changed(`the function starts ${listed(found.map(({ text }) => text), ", and ")}`
+      + (replies ? ", and gives other replies to earlier events than it has sent" : ""));
+    error.details = { change: replies ? `${change} ${replies}` : change };
     throw error;
   }
 }

@@ -200,6 +200,9 @@ class Execution {
         this.#blocked();
         if (this.#isCancelDue) yield* this.#cancel();
       }
+      // A rerun gets the last of its kept results as new ones.
+      this.replies?.requireSame(turn.accepted);
+      if (this.replies) this.replies.recorded = this.replies.change = undefined;
       if (turn.history && !this.#end && !this.cancellation) this.#widenWaits();
       return this.#answer();
     } finally {
@@ -312,7 +315,7 @@ class Execution {
   /** @type {(id: any, value: unknown, kind?: "error") => void} It throws for bad input. */
   reply(id, value, kind) {
     if (!this.#replay) this.attachments.reply(id, value, kind);
-    this.replies?.noteReply(id, value, kind, this.#results);
+    if (!this.#isCancelled) this.replies?.noteReply(id, value, kind, this.#results);
   }
 
   get shouldContinue() {
@@ -381,20 +384,13 @@ class Execution {
     return toSend(role, type, value, { form, log: this.#warn, isSilent: this.isReplaying });
   }
 
-  /** @param {Operation} operation The function's code has requested it. */
-  add(operation) {
-    operation.cause = this.replies?.cause;
-    if (this.replies?.beginsRequest(operation) && !this.#endOfCode
-      && this.#unfinished().every(({ isWait }) => isWait)) this.commit();
-    this.enqueue(operation);
-  }
-
   /** @param {Operation} operation */
   enqueue(operation) {
     if (!operation.name.includes("#")) this.attachments.addToChecksum(operation);
     if (operation.mayTakeEvents) watchReading(operation.promise);
     if (operation.keys) (this.lostWaits ??= new LostWaits(this.enqueue.bind(this))).add(operation);
     operation.cancellation = this.cancellation;
+    operation.cause = this.replies?.cause;
     this.#operationBytes += operation.text.length;
     this.#queue.push(operation);
   }
@@ -448,7 +444,7 @@ class Execution {
     if (patches?.length) this.patches = new Patches(patches);
     const { job, outermostJob, isNested, hasParameters = false } = this.identity;
     if (turn.instance && turn.state === undefined && job === outermostJob && !isNested) {
-      this.replies = new Replies(hasParameters);
+      this.replies = new Replies(hasParameters, operations > 0 ? turn.memo?.replies : null);
     }
     const recorded = history?.operations ?? [];
     if (history && operations > 0) {
@@ -476,9 +472,9 @@ class Execution {
       throw error;
     } finally {
       if (this.changes) yield* this.#compare(turn);
-      this.changes?.requireAccepted(turn.accepted);
+      this.changes?.requireAccepted(turn.accepted, this.replies?.change);
     }
-    if (!cancel) this.replies?.requireSame(turn.memo?.replies, turn.accepted);
+    this.replies?.requireSame(turn.accepted);
     this.#replay = this.changes = undefined;
   }
 
@@ -696,11 +692,13 @@ class Execution {
     const end = this.#end;
     if (end && "error" in end && !isPermanent(end.error)) throw end.error;
     if (end && this.#replay) throw this.#replay.endedEarly("error" in end ? "fails" : "returns");
+    if (!this.#isCancelled) this.replies?.compare(this.#results);
     if (end) return;
     // The recorded draws after this result may include those of the clean-up.
     if (this.#replay && !this.#isCancelDue) this.#memo.checkDraws(this.#turn.memo, this.#results);
-    if (this.#replay) this.replies?.compare(this.#turn.memo?.replies, this.#results);
     this.#discardLostWaits();
+    if (!this.#endOfCode && !this.cancellation
+      && this.replies?.isBetweenRequests(() => this.#unfinished())) this.commit();
     if (this.isClosing && this.#discardStopped()) return;
     while (this.#queueHead < this.#queue.length && this.#open.size < OPEN_MAX) {
       const operation = this.#queue[this.#queueHead++];

@@ -257,7 +257,8 @@ class Flow {
     /** @type {() => Request & { args: { id?: string } }} */
     const describe = () => {
       const { options, ...address } = addressOf("flow.send", given);
-      requireOptions(options, ["id", "messageId", "delay"]);
+      // In a method, an `id` would look like a message's id, and have no effect.
+      requireOptions(options, [...request ? [] : ["id"], "messageId", "delay"]);
       const { id, messageId, delay } = options;
       if (delay !== undefined && !request) {
         throw new TypeError("only a method can send with a delay: await flow.sleep first");
@@ -547,7 +548,7 @@ class Flow {
       operation.cleansUp = cleansUp;
       if (isRefused && !operation.isWait && !this.#execution.isMuted) cancellation.skip(operation);
       if (isRefused) cancellation.refuse(operation);
-      else this.#execution.add(operation);
+      else this.#execution.enqueue(operation);
       return Object.defineProperty(operation.promise, OPERATION, { value: operation });
     } catch (error) {
       throw this.#execution.bug(`${label}: ${messageOf(error)}`);

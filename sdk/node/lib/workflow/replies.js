@@ -3,6 +3,7 @@
 // rewrite an answer, and a request that `continueAsNew` cuts short gets an error.
 
 const { WorkflowChanged } = require("./errors.js");
+const { isAwaited } = require("./lost_waits.js");
 const { digestOf } = require("./operations.js");
 const { isRead } = require("./reading.js");
 const { canonical } = require("./values.js");
@@ -29,12 +30,19 @@ class Replies {
   #keysById = new Map();
   /** @type {Set<string>} */
   #answered = new Set();
-  /** @type {boolean | undefined} It is undefined until a replay has reached its record. */
-  #fitsRecord;
+  /**
+   * @type {string | undefined} It names the recorded replies if this run has given others. It
+   * leaves out the new ones, which a real clock would change in each replay.
+   */
+  change;
 
-  /** @param {boolean} hasState The function has parameters, or has read `shouldContinue`. */
-  constructor(hasState) {
+  /**
+   * @param {boolean} hasState The function has parameters, or has read `shouldContinue`.
+   * @param {Record | null} [recorded] That of the earlier runs, until this one is compared with it.
+   */
+  constructor(hasState, recorded) {
     this.hasState = hasState;
+    this.recorded = recorded;
   }
 
   /** @type {(operation: Operation, events: Event[]) => void} The operation has a result. */
@@ -58,33 +66,36 @@ class Replies {
     this.record = { results, digest: ((this.record?.digest ?? 0) + hash) % 2 ** 48 };
   }
 
-  /** @param {Operation} wait Whether it begins the next request after an answered one. */
-  beginsRequest({ keys }) {
-    return this.hasState && Boolean(keys?.some((key) => this.answeredKeys.has(key)));
+  /**
+   * Whether only waits are unfinished, and the code awaits one for an answered key (I18).
+   * @param {() => IteratorObject<Operation>} unfinished
+   */
+  isBetweenRequests(unfinished) {
+    return this.hasState && this.answeredKeys.size > 0 && unfinished().every(({ isWait }) => isWait)
+      && unfinished().some((wait) => !wait.over
+        && wait.keys?.some((key) => this.answeredKeys.has(key)) && isAwaited(wait));
   }
 
   /**
-   * Call this whenever a replay blocks. The history may have replies that the record lacks, from
-   * turns on a worker of 1.4.
-   * @type {(recorded: Record | null | undefined, results: number) => void}
+   * Call this whenever the function blocks. The history may have replies that the record lacks,
+   * from turns on a worker of 1.4.
+   * @param {number} results
    */
-  compare(recorded, results) {
-    if (!recorded || results < recorded.results) return;
-    this.#fitsRecord ||= recorded.digest === this.record?.digest;
+  compare(results) {
+    if (!this.recorded || results < this.recorded.results) return;
+    this.change = this.recorded.digest.toString(16);
+    if (this.recorded.digest === this.record?.digest) this.recorded = this.change = undefined;
   }
 
-  /**
-   * The change's name leaves out the new digest, which a real clock would change in each replay.
-   * @type {(recorded: Record | null | undefined, accepted?: string[]) => void}
-   */
-  requireSame(recorded, accepted = []) {
-    const change = `replies ${recorded?.digest}`;
-    if (this.#fitsRecord !== false || accepted.includes(change)) return;
+  /** @param {string[]} [accepted] The name of changed arguments may also end with `change`. */
+  requireSame(accepted = []) {
+    const { change } = this;
+    if (!change || accepted.some((each) => each.endsWith(` ${change}`))) return;
     const error = new WorkflowChanged("the function gives other replies to earlier events than it "
       + "has sent; restore the code, guard the change with flow.patched, or accept it with stepctl "
       + "job retry --accept-arguments. If the code is unchanged, a reply depends on a real clock "
       + "or on chance: use flow.now() and flow.random()");
-    error.details = { change };
+    error.details = { change: `replies ${change}` };
     throw error;
   }
 
