@@ -111,6 +111,8 @@ def check_no_lossy_state_is_stored():
             kit.run(kind.act, "ada")
     with raises(TypeError, "count: missing", "needs a default"):
         kit_with(None, make_dataclass("Strict", [("count", int)]))
+    with raises(TypeError, "all instances would share It.items"):
+        kit_with(None, make_dataclass("Cart", [], namespace={"FEES": {}, "items": []}))
 
 
 def check_a_changed_model_parks_until_it_migrates():

@@ -116,6 +116,17 @@ def check_other_replies_park_until_they_are_accepted():
         job.turn(counter("add"))
 
 
+def check_a_resume_keeps_replies_and_set_aside_events():
+    job = Job(typed := counter("add", type=int))
+    job.accept(typed, job.events(a="x"))
+    job.turn(typed, job.events(b=2))
+    results, job.results = job.results, []  # A resume gives the last turn's results as new ones.
+    del job.started[1:]
+    with raises(WorkflowChanged, "gives other replies"):
+        job.turn(counter("add", fee=1, type=int), *results)
+    assert job.turn(typed, *results)["replies"] == {"b": 2}
+
+
 def check_one_retry_accepts_arguments_and_replies():
     def version(order, message):
         async def function(flow):

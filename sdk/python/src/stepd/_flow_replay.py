@@ -788,8 +788,7 @@ class Replay(WarningLog):
         self.memo.put(field, [*aside, *misfits])
         for id, problem in misfits.items():
             message = f"the event {id} is set aside, because it does not fit its type: {problem}"
-            if self.replies:
-                self.additions.refuse([id], "bad_event", message)
+            self.additions.refuse([id], "bad_event", message)
             self.warn(message)
         return [each for each in events if each["id"] not in misfits]
 

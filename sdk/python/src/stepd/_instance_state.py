@@ -2,6 +2,7 @@
 
 import dataclasses
 import functools
+import inspect
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -27,6 +28,9 @@ class StateForm:
         if not dataclasses.is_dataclass(kind) and not is_model(kind):
             raise TypeError(f"{name}: {kind.__name__} is not a dataclass or a Pydantic model: "
                             "write @dataclass below @worker.instance")
+        if shared := next(_shared_collections(kind), None):
+            raise TypeError(f"{name}: all instances would share {kind.__name__}.{shared}, and none "
+                            "would store it: annotate it as a field, or as a ClassVar")
         try:
             self.trip = RoundTrip(kind, Forms(kind.__module__).of(kind).load)
             self.dump(self.trip.load({}))
@@ -78,6 +82,15 @@ def state_form_of(kind: type) -> StateForm:
         raise errors.Refused(f"the class {kind.__name__} has no instances: decorate it with "
                              "@worker.instance", "not_a_workflow")
     return form
+
+
+def _shared_collections(kind: type) -> Iterator[str]:
+    """A dataclass ignores an attribute without an annotation. One in capitals is a constant."""
+    for name in () if is_model(kind) else dir(kind):
+        if (name.islower() and not name.startswith("__")
+                and name not in getattr(kind, "__dataclass_fields__")
+                and isinstance(inspect.getattr_static(kind, name), (list, dict, set))):
+            yield name
 
 
 def _losses(before: Any, after: Any, pointer: str) -> Iterator[str]:
