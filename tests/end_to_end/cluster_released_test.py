@@ -32,7 +32,7 @@ def open_dump(daemon, version):
             start()
 
         daemon.start = restore_and_start
-        open_whole(daemon, 15, has_large_value=version >= 15)
+        open_whole(daemon, 15, has_large_value=version >= 15, has_wallet=version >= 16)
 
         # A change of a schema needs a new version, with a migration.
         fresh = cluster.add(server.new_database("fresh"))
@@ -74,6 +74,11 @@ def _(daemon):
 @case("D7: a dump of PostgreSQL schema 15 opens whole after --moved and goes on", **WITH)
 def _(daemon):
     open_dump(daemon, 15)
+
+
+@case("D7: a dump of PostgreSQL schema 16 opens whole after --moved and goes on", **WITH)
+def _(daemon):
+    open_dump(daemon, 16)
 
 
 # These cases keep each release's plugin binary, and upgrade_test.py replaces it with today's.

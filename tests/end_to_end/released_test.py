@@ -16,6 +16,7 @@ from case import (
     wait_for_state,
 )
 from released_flows import require_way_back
+from released_states import check_wallet
 
 RELEASED = Path(__file__).resolve().parents[1] / "released"
 FROZEN = "v1_0.plain_c"
@@ -213,7 +214,7 @@ def check_large_value(daemon):
     daemon.stepctl("job", "delete", job)
 
 
-def open_whole(daemon, version, has_large_value=False):
+def open_whole(daemon, version, has_large_value=False, has_wallet=False):
     require_sqlite("a released SQLite file")
     if platform.machine() != "x86_64":
         raise Skip("the plugin that undoes what it did is built for x86_64")
@@ -257,6 +258,8 @@ def open_whole(daemon, version, has_large_value=False):
         check_logs(daemon, jobs["logged"])
     if has_large_value:
         check_large_value(daemon)
+    if has_wallet:
+        check_wallet(daemon)
     require_way_back(daemon)
 
 
@@ -303,6 +306,11 @@ def _(daemon):
 @case("a state folder of schema version 28 opens whole and what was open goes on", **WITH)
 def _(daemon):
     open_whole(daemon, 28, has_large_value=True)
+
+
+@case("a state folder of schema version 29 opens whole and what was open goes on", **WITH)
+def _(daemon):
+    open_whole(daemon, 29, has_large_value=True, has_wallet=True)
 
 
 if __name__ == "__main__":
