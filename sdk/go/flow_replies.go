@@ -92,7 +92,7 @@ func (e *execution) judgeReplies(err error) error {
 // addReplies records the digest if it has changed.
 func (e *execution) addReplies(answer *turnAnswer) {
 	recorded := e.turn.Memo.Replies
-	if recorded == nil && len(e.answers.ids) == 0 {
+	if (recorded == nil && len(e.answers.ids) == 0) || e.turn.Cancel != nil {
 		return
 	}
 	if digest := e.answers.digest(); recorded == nil || recorded.Digest != digest || recorded.Results > e.results {

@@ -168,12 +168,9 @@ def change_a_class(daemon: Daemon, language: str) -> None:
 
     with deployed(daemon, language, 3):
         parked, behind = [test.request("card/ada", "add", cents=100) for _ in range(2)]
-        if language == "c++":  # The requests go on with the replaced build, which still fits.
-            test.replies(behind, 3110)
-        else:
-            require(wait_for_state(daemon, parked["job"], "parked")["attention"], "nobody is asked")
-            require_in(["cents", "migrate", "instance set"], test.why(parked["job"]))
-            test.holds("card/ada", {"cents": 2970, "visits": 1})
+        require(wait_for_state(daemon, parked["job"], "parked")["attention"], "nobody is asked")
+        require_in(["cents", "migrate", "instance set"], test.why(parked["job"]))
+        test.holds("card/ada", {"cents": 2970, "visits": 1})
         test.replies(test.request("card/bob", "add", cents=100), 70)
     with deployed(daemon, language, 4):
         daemon.stepctl("job", "retry", parked["job"], check=False)  # It may have gone on already.

@@ -87,6 +87,10 @@ class AsyncOutbox:
         return await bridged(lambda: self._outbox.publish(type, body, correlation=correlation))
 
 
+async def _converted(answer: Awaitable[Json], convert: Callable[[Json], _R]) -> _R:
+    return convert(await answer)
+
+
 class AsyncClient(Requests[Coroutine[Any, Any, Json], AsyncIterator[Json]]):
     """`Client` for asyncio: the same arguments and methods, to await or to use with `async for`.
 
@@ -159,16 +163,16 @@ class AsyncClient(Requests[Coroutine[Any, Any, Json], AsyncIterator[Json]]):
         return await self._awaited(ValueWait.for_value(job_id, name, wait))
 
     @overload
-    async def send(self, method: Method[_P, _R], instance: str, /,
-                   *values: _P.args, **args: _P.kwargs) -> Sent[_R]: ...
+    def send(self, method: Method[_P, _R], instance: str, /,
+             *values: _P.args, **args: _P.kwargs) -> Coroutine[Any, Any, Sent[_R]]: ...
 
     @overload
-    async def send(self, /, function: Workflow[Any, Any] | str, instance: str, key: str,
-                   data: Any = None, *, id: str | None = None) -> Sent[Any]: ...
+    def send(self, /, function: Workflow[Any, Any] | str, instance: str, key: str,
+             data: Any = None, *, id: str | None = None) -> Coroutine[Any, Any, Sent[Any]]: ...
 
-    async def send(self, /, *values: Any, **args: Any) -> Sent[Any]:
+    def send(self, /, *values: Any, **args: Any) -> Coroutine[Any, Any, Sent[Any]]:
         send = send_of(values, args, "id")
-        return sent_for(send, await self._send(send))
+        return _converted(self._send(send), lambda answer: sent_for(send, answer))
 
     @overload
     async def call(self, method: Method[_P, _R], instance: str, /,
@@ -185,13 +189,15 @@ class AsyncClient(Requests[Coroutine[Any, Any, Json], AsyncIterator[Json]]):
         return await self.reply(sent, wait=send.fields.get("wait", NO_LIMIT))
 
     @overload
-    async def instance(self, function: type[_R], instance: str) -> _R: ...
+    def instance(self, function: type[_R], instance: str) -> Coroutine[Any, Any, _R]: ...
 
     @overload
-    async def instance(self, function: Workflow[Any, Any] | str, instance: str) -> Json: ...
+    def instance(self, function: Workflow[Any, Any] | str,
+                 instance: str) -> Coroutine[Any, Any, Json]: ...
 
-    async def instance(self, function: object, instance: str) -> Any:
-        return typed_instance(function, await self._instance(function, instance))
+    def instance(self, function: object, instance: str) -> Coroutine[Any, Any, Any]:
+        return _converted(self._instance(function, instance),
+                          lambda answer: typed_instance(function, answer))
 
     @overload
     async def reply(self, id: Sent[_R], *, wait: Duration | None = None) -> _R: ...
