@@ -1,6 +1,7 @@
 """Sends requests over HTTP to the classes and loops of ../clients/instance_classes.py."""
 
 import json
+import re
 from typing import Any
 
 from case import OutOfTime, require, require_in, wait_for
@@ -79,6 +80,8 @@ class Instances(Stories):
     def is_quiet(self) -> None:
         """Requires that nothing in the run has asked for an operator or left a warning."""
         require(not (letters := self.dead_letters()), letters)
+        logged = re.findall(r"(?m)^\S+ (?:warning|error) .*", self.daemon.log.read_text())
+        require(not logged, "\n".join(logged))
         for line in self.daemon.get("/v1/jobs?limit=1000")["jobs"]:
             job = self.daemon.get(f"/v1/jobs/{line['id']}")
             require(not job["attention"] and not job.get("notices"), job)
