@@ -45,7 +45,8 @@ constexpr std::string_view count_expired_id =
 
 constexpr std::string_view delete_instances = R"sql(
 DELETE FROM instance WHERE (tenant, saga, correlation) IN (
-  SELECT tenant, saga, correlation FROM instance WHERE ended_at < ? AND NOT awaits_resume LIMIT ?))sql";
+  SELECT tenant, saga, correlation FROM instance
+  WHERE ended_at < ? AND NOT awaits_resume LIMIT ?))sql";
 
 }  // namespace
 

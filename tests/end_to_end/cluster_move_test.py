@@ -13,6 +13,7 @@ import stores
 from case import (CASES, case, main, require, require_in, require_in_time, run_stepd, shown, step,
                   submit, wait_for, wait_for_state)
 from postgres import PASSWORD, Cluster, Proxy
+from released_states import top_up, wallet_worker
 from released_test import WITH, open_whole
 
 CASES.clear()  # those of released_test
@@ -126,7 +127,6 @@ def _(daemon):
 RARE_ROWS = """
 INSERT INTO removed_parent VALUES (1); INSERT INTO removed_body_parent VALUES (2);
 INSERT INTO expired_id VALUES (3, 1);
-INSERT INTO instance_state VALUES ('default', 'site.wallet', 'ann', 1, 0, 0, '{}');
 INSERT INTO piece VALUES (4, zeroblob(32), 0, x'00');
 INSERT INTO piece_owner VALUES (4, 'default', NULL, 0); INSERT INTO piece_link VALUES (5, 4);
 INSERT INTO observed SELECT saga, 'site.bye', 'ann', tenant, job FROM instance"""
@@ -136,7 +136,9 @@ INSERT INTO observed SELECT saga, 'site.bye', 'ann', tenant, job FROM instance""
 def _(daemon):
     jobs = every_record.fill(daemon)
     kinds = {*daemon.get("/v1/definition.schema.json")["properties"]["kind"]["enum"],
-             "function", "worker"}
+             "function", "worker", "instance"}
+    with wallet_worker(daemon):
+        wait_for_state(daemon, top_up(daemon, "ann", 5), "succeeded")
     before = everything_listed(daemon)
     daemon.kill()
     stores.edit_store(daemon, RARE_ROWS)

@@ -303,6 +303,24 @@ TEST_CASE("D17: records are written in the newest formats that the previous rele
   CHECK(encode(std::vector<Entry>{Paused{}}).front() == previous_release::entries_format);
 }
 
+TEST_CASE("D17 I10: only a request and the jobs below it are written in format 25") {
+  JobDefinition job{.name = "t", .steps = {{.id = "a", .type = "demo.a"}}};
+  MessageLink link{.id = "m", .correlation = "ada", .subscriber = "shop.wallet.buy"};
+  job.message = link;
+  CHECK(encode(job).front() == previous_release::definition_format);
+
+  for (const RequestLink request : {RequestLink{}, {.has_listener = true, .caller = {7}}}) {
+    link.request = request;
+    job.message = link;
+    JobDefinition below{.name = "t", .steps = job.steps};
+    below.enclosure = Enclosure{.message = link};
+    for (const JobDefinition& each : {job, below}) {
+      CHECK(encode(each).front() == 25);
+      CHECK(decode_definition(encode(each)) == each);
+    }
+  }
+}
+
 TEST_CASE("G1 G2 G3 G4: each field of control flow reads back") {
   const JobDefinition plain{.name = "t", .steps = {{.id = "a", .type = "demo.a"}}};
   const Body body{.job = std::make_shared<const JobDefinition>(plain), .reads = {{"args", "n"}}};
