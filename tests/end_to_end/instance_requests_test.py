@@ -150,8 +150,11 @@ def subscribe(test: Instances) -> None:
     test.daemon.stepctl("subscription", "add", "shop.paid", "--start", "shop.wallet.top_up")
     for name in ("first", "second", "first"):
         test.post("/v1/messages", {"type": "shop.paid", "id": name, "correlation": "ada",
-                                   "body": {"cents": 10}})
-    require(balance(test, "ada") == 20, "a message has passed a send, or has run twice")
+                                   "body": {"cents": 10, "for_others": True}})
+    require((found := balance(test, "ada")) == 20, f"two messages of 10 have given {found}")
+    test.post("/v1/messages", {"type": "shop.paid", "body": {"cents": 10}})
+    unnamed, = test.daemon.get("/v1/dead-letters?error=no_correlation")["letters"]
+    test.daemon.stepctl("message", "discard", str(unnamed["number"]))
 
 
 def make_dead_letters(test: Instances) -> None:

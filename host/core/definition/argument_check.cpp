@@ -42,4 +42,23 @@ std::optional<text::Problem> first_misfit(const JobDefinition& job, const StepDe
   return std::move(verdict.problems.front());
 }
 
+text::JsonText arguments_of_request(const JobDefinition& job, const Catalogue& catalogue) {
+  const StepDefinition& step = job.steps.front();
+  const bool is_sent = !job.message || job.message->type == step.id;
+  const StepType* method = is_sent ? nullptr : catalogue.find(step.type);
+  if (method == nullptr || method->args_schema.empty()) return step.args;
+  const auto [known, others] =
+      text::fields_named(method->args_schema.view(), "properties", "additionalProperties");
+  if (others != "false") return step.args;
+  std::string json;
+  text::JsonCursor cursor(step.args.view());
+  for (cursor.open(); cursor.more();) {
+    const std::string_view key = cursor.key();
+    const std::string_view value = cursor.take();
+    if (known.empty() || text::child(known, text::unquoted(key)).empty()) continue;
+    json.append(json.empty() ? "" : ",").append(key).append(":").append(value);
+  }
+  return text::JsonText('{' + json + '}');
+}
+
 }  // namespace stepd::engine

@@ -4,6 +4,7 @@
 
 #include "base/json/problem.hpp"
 #include "base/schema/step_schema.hpp"
+#include "model/catalogue.hpp"
 #include "model/definition.hpp"
 
 namespace stepd::engine {
@@ -17,5 +18,10 @@ void mask_expressions(boost::json::value& value);
                                                         const StepDefinition& step,
                                                         const text::StepSchema& schema,
                                                         const text::JsonText& resolved = {});
+
+/// Returns the arguments of a request. A published message keeps only the fields that its method
+/// knows, because its publisher writes for all subscribers (I10).
+[[nodiscard]] text::JsonText arguments_of_request(const JobDefinition& job,
+                                                  const Catalogue& catalogue);
 
 }  // namespace stepd::engine

@@ -2,6 +2,7 @@
 #include <string>
 #include <utility>
 
+#include "host/core/definition/argument_check.hpp"
 #include "host/core/engine/call_keys.hpp"
 #include "host/core/engine/call_lease.hpp"
 #include "host/core/engine/engine_state.hpp"
@@ -14,6 +15,7 @@
 #include "host/core/rules/rules.hpp"
 #include "host/core/rules/sick_workers.hpp"
 #include "host/core/rules/step_bodies.hpp"
+#include "model/function_instance.hpp"
 #include "model/large_value.hpp"
 #include "model/shared_catalogue.hpp"
 
@@ -96,7 +98,14 @@ void complete_request(ActiveJob& active, CallRequest& request, bool expects_pool
   if (request.deadline)
     request.deadline = call_deadline(job, host.end_of_deadline(job), host.now.wall);
   request.depth = static_cast<std::uint32_t>(active.ancestors.size());
-  if (request.is_function) complete_turn(request, job, *host.catalogue, expects_pools);
+  if (request.is_function) {
+    complete_turn(request, job, *host.catalogue, expects_pools);
+    // The method may have been unknown when its message arrived.
+    const JobDefinition& own = *job.definition;
+    if (!own.message_body.empty() && is_request(own)) {
+      request.args = arguments_of_request(own, *host.catalogue);
+    }
+  }
   name_call(request, *job.definition, host.settings);
   if (text::has_stand_in(request.args.view())) {
     request.unchecked_schema = unchecked_schema(job, request, *host.catalogue);

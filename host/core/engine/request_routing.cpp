@@ -21,8 +21,8 @@ std::optional<Error> misfit_of_message(const JobDefinition& job, const std::stri
                                        const HostContext& host) {
   if (name.empty() || name.size() > host.settings.limits.name_bytes_max || !is_printable(name)) {
     return Error{"no_correlation",
-                 "the message names no instance; give it a text or number of 1 to 200 bytes where "
-                 "the subscription's correlate_by points"};
+                 "the message names no instance; publish it with a correlation id, or with a name "
+                 "of 1 to 200 bytes where the subscription's correlate_by points"};
   }
   const StepDefinition& step = job.steps.front();
   const StepType* method = host.catalogue->find(step.type);
@@ -37,18 +37,23 @@ void MessageRouter::make_request(Delivery& delivery, JobDefinition definition,
                                  const SentMessage& message, const Subscriber& to,
                                  const Publish* send, const LetterAsked* replay) {
   delivery.to_method = true;
-  const bool is_published = !to.as.hears.type.empty();
-  if (auto error =
-          is_published ? misfit_of_message(definition, delivery.name, host_) : std::nullopt) {
-    delivery.bad_arguments = std::make_shared<const BadArguments>(
-        bad_arguments(message, to, *std::move(error), replay != nullptr));
-    return;
+  StepDefinition& step = definition.steps.front();
+  step.id = to.as.subscriber.substr(to.as.subscriber.rfind('.') + 1);
+  if (!to.as.hears.type.empty()) {
+    definition.message_body =
+        std::exchange(step.args, arguments_of_request(definition, *host_.catalogue));
+    // A message without a correlation id has its own id as one (M4).
+    const bool is_unnamed = to.as.hears.named_by.empty() && message.correlation == message.id;
+    if (auto error = misfit_of_message(definition, is_unnamed ? "" : delivery.name, host_)) {
+      delivery.bad_arguments = std::make_shared<const BadArguments>(
+          bad_arguments(message, to, *std::move(error), replay != nullptr));
+      return;
+    }
   }
   // NOLINTNEXTLINE(bugprone-unchecked-optional-access): every such job has a message
   MessageLink& link = *definition.message;
   link.request = send != nullptr ? send->request : RequestLink{};
   link.replayed = replay != nullptr;
-  definition.steps.front().id = to.as.subscriber.substr(to.as.subscriber.rfind('.') + 1);
   definition.has_stable_keys = true;
   if (replay == nullptr || !replay->keys_spent) {
     definition.key_root = key_root_of(message, to, host_.settings);
@@ -98,7 +103,8 @@ void MessageRouter::end_request(ActiveJob& active, const MessageLink& link) {
   }
   if (job.settled == SettledState::succeeded || request.has_listener) return;
   Letter letter = letter_of(job, 0).value_or(Letter{});
-  letter.body = job.definition->steps.front().args;
+  const text::JsonText& body = job.definition->message_body;
+  letter.body = body.empty() ? job.definition->steps.front().args : body;
   give_up(active, letter, job.cause ? job.cause->error : Error{});
 }
 

@@ -243,7 +243,7 @@ class StepReason {
   Reason operator()(const Parked& parked) const {
     const std::string job = to_text(job_.id);
     Hints hints{{"retry_job", job}};
-    if (!is_instance(job_)) {
+    if (!is_instance(job_) && (undoes() || !is_request(*job_.definition))) {
       hints.push_back({"skip_step", job});
       hints.push_back({"resolve_step", job});
     }
@@ -458,8 +458,10 @@ class StepReason {
   [[nodiscard]] Reason of_call() const {
     const auto [name, instance, key] =
         text::fields_named(args_of(job_, index_).view(), "function", "instance", "key");
-    return reason("waiting_for_event", "waiting for the reply of " + text::unquoted(name) + ' ' +
-                                           std::string(instance) + " to " + text::unquoted(key));
+    return reason("waiting_for_event",
+                  "waiting for the reply of " + text::unquoted(name) + ' ' + std::string(instance) +
+                      " to " + text::unquoted(key) +
+                      ", whose job has the tag instance=" + text::unquoted(instance));
   }
 
   [[nodiscard]] Reason of_flow(const Wait& wait, std::optional<TimePoint> until) const {

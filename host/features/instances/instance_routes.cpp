@@ -148,7 +148,8 @@ Eventual<api::InstanceReply> await_request(const Scope& scope, const ReplyWait& 
     const std::string id = engine::to_text(job);
     if (!state) refuse(404, "no_such_value", fact + " any more, because job " + id + " is removed");
     if (!state->settled)
-      refuse(404, "value_not_set", fact + " from job " + id + " yet; wait for it");
+      refuse(404, "value_not_set",
+             fact + " from job " + id + " yet; wait for it (see: GET /v1/jobs/" + id + "/why)");
     return answer_with(engine::reply_of_request(*state));
   };
   const engine::Duration longest = std::max(wait.end - scope.host.now().steady, engine::Duration{});
