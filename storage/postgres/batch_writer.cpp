@@ -167,7 +167,7 @@ std::vector<InstanceLine> BatchWriter::instances_with_unread_events() {
         SELECT (SELECT addressee FROM event WHERE addressee > unread.job AND given_to IS NULL
                 ORDER BY addressee LIMIT 1) FROM unread WHERE job IS NOT NULL)
       SELECT job FROM unread) AS unread,
-    LATERAL (SELECT * FROM instance WHERE job = unread.job AND ended_at IS NULL LIMIT 1) AS instance,
+    LATERAL (SELECT * FROM instance WHERE job = unread.job AND ended_at IS NULL LIMIT 1) instance,
     LATERAL (SELECT FROM event_wait WHERE outermost = unread.job LIMIT 1) AS waiting)";
   auto lines = read_all(buffer_.query(select_sql(instance_columns, source)), read_instance);
   for (const InstanceLine& line : lines) jobs_.want(line.job);

@@ -1,6 +1,6 @@
 """The loops of safe_loops_test.py."""
 
-import time
+import contextlib
 from pathlib import Path
 
 from stepd import Flow, Worker
@@ -11,10 +11,9 @@ KEYS = ["add", "fail", "hand_over"]
 
 
 def hold_turn(name: str) -> None:
-    """Keeps the turn running while a file of this name exists, and reports that with another."""
-    while Path(f"hold-{name}").exists():
-        Path(f"held-{name}").touch()
-        time.sleep(0.02)
+    """Keeps the turn running while the test has a pipe of this name open."""
+    with contextlib.suppress(FileNotFoundError):
+        Path(name).read_bytes()
 
 
 @worker.step("app.fail")
@@ -33,7 +32,8 @@ async def tally(flow: Flow, total: int = 0) -> None:
         elif event.key != "hand_over":
             total += 1
             flow.set(event.id, event.data)
-        flow.reply(event, {"total": total, "job": flow.job, "first_job": flow.first_job})
+        flow.reply(event, {"total": total, "job": flow.job, "first_job": flow.first_job,
+                           "receipt": str(flow.uuid())})
         flow.commit()
         if event.key == "hand_over":
             hold_turn(event.id)

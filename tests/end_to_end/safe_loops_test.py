@@ -39,6 +39,17 @@ def working(daemon, new_keys: str = ""):
             worker.terminate()
 
 
+@contextlib.contextmanager
+def held_turn(daemon, name: str, key: str, pipe: str, **options: Any):
+    """Sends an event, and keeps the turn that it causes at `hold_turn(pipe)` during the block."""
+    path = daemon.place / pipe
+    os.mkfifo(path)
+    stepd.Client(daemon.server).send(TALLY, name, key, **options)
+    with path.open("wb"):
+        path.unlink()
+        yield
+
+
 def ask(client: stepd.Client, name: str, key: str, data: Any = None, **options: Any) -> Any:
     return client.reply(client.send(TALLY, name, key, data, **options)["id"], wait=60)
 
@@ -54,7 +65,7 @@ def rests(daemon, job: str) -> None:
     wait_for(f"job {job} rests", is_resting)
 
 
-@case("I17 I4: a loop with state awaits its resume or a reset, and keeps what is sent", PLUGINS)
+@case("I17 I4 I19: a loop with state awaits its resume or a reset, and keeps what is sent", PLUGINS)
 def _(daemon):
     daemon.start()
     with working(daemon) as client:
@@ -77,7 +88,13 @@ def _(daemon):
         require(not shown(daemon, job)["attention"], "the resumed job still asks for attention")
         require("reset" not in daemon.stepctl("job", "why", job).stdout, "why is out of date")
 
+        # The resume repeats the turn of the last reply, which has a random draw.
         job = client.instance(TALLY, "ada")["job"]
+        daemon.stepctl("job", "cancel", job)
+        wait_for_state(daemon, job, "cancelled")
+        job = daemon.stepctl("-q", "job", "rerun", job, "--failed").stdout.strip()
+        require(ask(client, "ada", "add")["total"] == 3, "the second resume has lost the state")
+
         daemon.stepctl("job", "cancel", job)
         require(wait_for_state(daemon, job, "cancelled")["attention"], "a cancel is not flagged")
         status, answer = daemon.ask("POST", f"/v1/sagas/{TALLY}:reset", '{"correlation": "ada"}')
@@ -107,11 +124,8 @@ def _(daemon):
         require(ask(client, "late", "bonus")["total"] == 2, "another total")
 
         # The old wait takes an event during the turn that replaces it.
-        (daemon.place / "hold-replay-busy").touch()
-        client.send(TALLY, "busy", "unknown")
-        wait_for("the turn is running", (daemon.place / "held-replay-busy").exists)
-        sent = [client.send(TALLY, "busy", "add")["id"] for _ in range(3)]
-        (daemon.place / "hold-replay-busy").unlink()
+        with held_turn(daemon, "busy", "unknown", "replay-busy"):
+            sent = [client.send(TALLY, "busy", "add")["id"] for _ in range(3)]
         totals = [client.reply(each, wait=60)["total"] for each in sent]
         require(totals == [2, 3, 4], f"the events have come in the order {totals}")
         for job in jobs.values():
@@ -137,17 +151,14 @@ def _(daemon):
         require(client.instance(TALLY, "ada")["saved"] == {"b": 2}, "old or large values stay")
         require_in('the value "large" had more', daemon.stepctl("job", "why", third["job"]).stdout)
 
-        (daemon.place / "hold-last").touch()
-        client.send(TALLY, "ada", "hand_over", id="last")
-        wait_for("the turn is running", (daemon.place / "held-last").exists)
-        client.send(TALLY, "ada", "add", id="c")
-        client.send_event("add", id="d", job=first)
-        client.send(TALLY, "ada", "add", id="e")
-        daemon.stepctl("job", "cancel", third["job"])
-        (daemon.place / "hold-last").unlink()
+        with held_turn(daemon, "ada", "hand_over", "last", id="last"):
+            client.send(TALLY, "ada", "add", id="c")
+            client.send_event("add", id="d", job=first)
+            client.send(TALLY, "ada", "add", id="e")
+            daemon.stepctl("job", "cancel", third["job"])
         wait_for_state(daemon, third["job"], "cancelled")
         daemon.stepctl("job", "rerun", third["job"], "--failed")
-        require(client.reply("last", wait=60) == third | {"total": 3}, "another reply")
+        require(client.reply("last", wait=60)["job"] == third["job"], "another reply")
         require(client.reply("e", wait=60)["first_job"] == first, "the resume has other files")
         require(ask(client, "ada", "add")["total"] == 7, "an event is lost")
         require(not daemon.get("/v1/dead-letters")["letters"], "a letter is dead")

@@ -18,6 +18,7 @@
 #include "host/core/rules/admission_rules.hpp"
 #include "host/core/rules/wait_rules.hpp"
 #include "model/codec.hpp"
+#include "model/function_instance.hpp"
 
 namespace stepd::flow {
 namespace {
@@ -374,12 +375,26 @@ class RerunPlan {
     return json.empty() ? json : json + '}';
   }
 
+  /// An instance's repeated turn may have replied with a random draw, which must not change (I19).
+  /// Only work that the turn starts again needs new draws.
+  [[nodiscard]] bool keeps_draws_of_cut_turn() const {
+    if (engine::function_instance_of(*job_.definition) == nullptr) return false;
+    for (std::uint32_t number = cut_.operations; number < past_.size() && job_of(number);
+         ++number) {
+      if (turn_of(number).results_after != cut_.results_after) break;
+      if (!std::ranges::all_of(body_of(number).definition->steps, engine::is_wait)) return false;
+    }
+    return true;
+  }
+
   [[nodiscard]] std::string origins() const {
+    const std::uint32_t results =
+        keeps_draws_of_cut_turn() ? cut_.results_after : cut_.results_before;
     std::vector<RerunOrigin> all = state_.origins;
-    all.push_back({cut_.results_before, state_.key, engine::to_text(job_.id)});
+    all.push_back({results, state_.key, engine::to_text(job_.id)});
     const auto last = std::ranges::find_if(
-        all, [this](const RerunOrigin& each) { return each.results >= cut_.results_before; });
-    last->results = cut_.results_before;
+        all, [results](const RerunOrigin& each) { return each.results >= results; });
+    last->results = results;
     return json_of_origins({all.begin(), last + 1});
   }
 
