@@ -170,6 +170,9 @@ class Daemon:
             raise Trouble(f"GET {path} answered {status}: {text}")
         return json.loads(text)
 
+    def notices(self, job: str) -> list[str]:
+        return [each["code"] for each in self.journal(job) if each["type"] == "notice"]
+
     def journal(self, job):
         """All entries of a job's journal, in order."""
         after, entries = 0, []

@@ -75,7 +75,7 @@ def _(daemon):
                 "stored": {"text": "stored"}, "message": "ordered-7", "slept": True,
                 "late": "shop.stall#2 timed_out", "self": [job["id"], job["id"], "default"],
             }, output)
-            require([*job["values"]] == ["dice"] and not job.get("notices"), job)
+            require([*job["values"]] == ["dice"] and not daemon.notices(job["id"]), job)
             require(take_ledger(daemon) == ["first", "last"], "the deferred steps differ")
             log = logs(daemon, job["id"])
             require(len(log.splitlines()) == 1 and "begins" in log and "order=7" in log, log)

@@ -172,7 +172,7 @@ def race_in_a_loop(test: Stories) -> None:
         test.send(job, "approve", "by Ada")
         test.service.release()
         ended = test.ends(job, "succeeded", calls)
-        require(ended["output"] == "by Ada" and not ended.get("notices"), ended)
+        require(ended["output"] == "by Ada" and not test.daemon.notices(job), ended)
         require(not test.daemon.get(f"/v1/jobs/{job}/logs")["lines"], "it has a warning")
 
 

@@ -35,6 +35,11 @@ CLIENTS = """
         assert client.reply(client.send(Wallet.close, "ada"), wait=60).balance == 1
         with raises(stepd.NotFound):
             client.instance(Wallet, "ada")
+
+    with stepd.Client() as client:
+        sent = client.send(Wallet.close, "bob")
+        with raises(stepd.WaitTimeout, "stepctl job why " + sent["job"]):
+            client.reply(sent, wait=0.01)
 """
 
 

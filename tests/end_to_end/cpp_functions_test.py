@@ -95,7 +95,7 @@ def _(daemon):
     history = json.loads(daemon.stepctl("job", "operations", job).stdout)["workflow"]["history"]
     names = [each["name"] for each in history["operations"]]
     require(len(names) == 1005 and "checkout.identify#1002" not in names, names[-5:])
-    require(not shown(daemon, job).get("notices"), shown(daemon, job))
+    require(not daemon.notices(job), daemon.notices(job))
     daemon.stop()
 
 

@@ -100,7 +100,7 @@ def _(daemon: Daemon) -> None:
     for job, name in (plain, "hotel"), (nested, "trip"):
         require(steps_in_doubt(job) == [name], steps_in_doubt(job))
         logs(daemon, job, "(compensated_in_doubt)")
-    notices = [each["code"] for each in daemon.journal(plain) if each["type"] == "notice"]
+    notices = daemon.notices(plain)
     require(notices == ["compensated_in_doubt"], notices)
     require_in("never answered", daemon.stepctl("job", "show", plain, "--journal").stdout)
 

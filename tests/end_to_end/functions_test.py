@@ -355,7 +355,7 @@ def _(daemon):
     shop.job = submit(daemon, {"steps": [step("order", FUNCTION)]})
     call = shop.turn()
     for portion in range(8):
-        require(not shown(daemon, shop.job).get("notices"), "a notice below 80 %")
+        require(not daemon.notices(shop.job), "a notice below 80 %")
         shop.go_on(call, *(operation(f"{portion}-{at}") for at in range(1000)), more=True)
         call = shop.turn()
 

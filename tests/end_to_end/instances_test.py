@@ -56,7 +56,7 @@ def outputs(daemon, function, instance=None):
         return all(job["state"] in SETTLED for job in jobs) and jobs
 
     jobs = [shown(daemon, job["id"]) for job in reversed(wait_for("the jobs settle", settled))]
-    require(not any(job.get("notices") or job["attention"] for job in jobs), jobs)
+    require(not any(daemon.notices(job["id"]) or job["attention"] for job in jobs), jobs)
     return [job["output"] for job in jobs if instance in (None, job["message"]["correlation"])]
 
 

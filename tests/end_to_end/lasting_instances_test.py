@@ -184,7 +184,7 @@ def hand_over(daemon):
     require(wallet.buy("bcde", padding=PADDING) == [2, 3, 4, 5], "the balance is lost")
     job = wait_for_state(daemon, first, "succeeded")
     require(job["output"] == {"stepd.continue_as_new": {"balance": 3}}, job["output"])
-    require(not job.get("notices"), job.get("notices"))
+    require(not daemon.notices(first), daemon.notices(first))
     require_in("continued as new", daemon.stepctl("job", "why", first).stdout)
     undo = daemon.stepctl("-q", "job", "undo", first).stdout.strip()
     wait_for_state(daemon, undo, "compensated")
@@ -240,7 +240,7 @@ def _(daemon):
         short.buy("ab")
         long.buy("abcdefghijklmn", padding=PADDING)
         job = long.job()
-        require(not shown(daemon, job).get("notices"), "a notice below 80 %")
+        require(not daemon.notices(job), "a notice below 80 %")
     with serving(daemon, WALLET_CACHE="0"):
         require(long.buy("op") == [15, 16] and long.job() != job, "it has not continued")
         short.declining("c-2")

@@ -84,7 +84,7 @@ def used_by(daemon: Daemon, instance: str) -> list[Any]:
         return all(job["state"] in SETTLED for job in jobs) and jobs
 
     jobs = [shown(daemon, job["id"]) for job in reversed(wait_for("the jobs settle", settled))]
-    require(not any(job.get("notices") or job["attention"] for job in jobs), jobs)
+    require(not any(daemon.notices(job["id"]) or job["attention"] for job in jobs), jobs)
     return [row for job in jobs if isinstance(job["output"], list) for row in job["output"]]
 
 

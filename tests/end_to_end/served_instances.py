@@ -84,6 +84,6 @@ class Instances(Stories):
         require(not logged, "\n".join(logged))
         for line in self.daemon.get("/v1/jobs?limit=1000")["jobs"]:
             job = self.daemon.get(f"/v1/jobs/{line['id']}")
-            require(not job["attention"] and not job.get("notices"), job)
+            require(not job["attention"] and not self.daemon.notices(job["id"]), job)
             lines = self.daemon.get(f"/v1/jobs/{line['id']}/logs")["lines"]
             require(not [each for each in lines if each["level"] not in ("debug", "info")], lines)

@@ -105,7 +105,7 @@ def _(daemon):
         require(not daemon.get("/v1/sagas/support.chat?correlation=my-chat")["letters"],
                 "a double click has left an approval behind")
         job, = daemon.get("/v1/jobs?name=support.chat&child=false")["jobs"]
-        require(not daemon.get(f"/v1/jobs/{job['id']}").get("notices"), "the job has a notice")
+        require(not daemon.notices(job["id"]), "the job has a notice")
 
 
 def save(daemon, **programs):
