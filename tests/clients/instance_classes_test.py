@@ -46,15 +46,19 @@ def deploy_plugin(daemon: Daemon, version: int, *flags: str, check: bool = True)
 @contextlib.contextmanager
 def deployed(daemon: Daemon, language: str, version: int = 1) -> Iterator[None]:
     """The plugin stays after the block."""
+    def has_names() -> bool:
+        return bool(daemon.ask("GET", "/v1/workflows/shop.loop")[0] == 200)
+
     if language == "c++":
         deploy_plugin(daemon, version)
+        wait_for("the functions have names", has_names)
         yield
         return
     with launch(daemon, language, version, "worker") as worker:
         def is_connected() -> bool:
             require(worker.poll() is None, "the worker has ended")
             builds = [each["build"] for each in daemon.get("/v1/workers")["workers"]]
-            return str(version) in builds and daemon.ask("GET", "/v1/workflows/shop.loop")[0] == 200
+            return str(version) in builds and has_names()
 
         try:
             wait_for("the worker has connected", is_connected)
@@ -162,7 +166,9 @@ def change_a_class(daemon: Daemon, language: str) -> None:
         for balance in (1000, 2000):
             test.replies(test.request("card/ada", "add", cents=1000), balance)
     with deployed(daemon, language, 2):
-        test.replies(test.request("card/ada", "visit"), 1)
+        wait_for("the new method is known",
+                 lambda: test.offer("card/ada", "visit", {})[0] == 201)
+        test.replies(test.request("card/ada", "visit"), 2)
         test.replies(test.request("card/ada", "add", cents=1000), 2970)
         require_in(["ada", "cents"], objection(daemon, language, 3))
 
@@ -170,14 +176,14 @@ def change_a_class(daemon: Daemon, language: str) -> None:
         parked, behind = [test.request("card/ada", "add", cents=100) for _ in range(2)]
         require(wait_for_state(daemon, parked["job"], "parked")["attention"], "nobody is asked")
         require_in(["cents", "migrate", "instance set"], test.why(parked["job"]))
-        test.holds("card/ada", {"cents": 2970, "visits": 1})
+        test.holds("card/ada", {"cents": 2970, "visits": 2})
         test.replies(test.request("card/bob", "add", cents=100), 70)
     with deployed(daemon, language, 4):
         daemon.stepctl("job", "retry", parked["job"], check=False)  # It may have gone on already.
         test.replies(parked, 3040)
         test.replies(behind, 3110)
         test.replies(test.request("card/ada", "add", cents=100), 3180)
-        test.holds("card/ada", {"total": 3180, "visits": 1})
+        test.holds("card/ada", {"total": 3180, "visits": 2})
 
 
 def keep_answered_requests(test: Instances) -> None:

@@ -236,6 +236,8 @@ def _(daemon: Daemon) -> None:
 
     # A class has the name of the loop, and would answer from an empty state.
     with working(daemon, "rival"):
+        wait_for("the class is known",
+                 lambda: test.offer("loop/ada", "top_up", {"cents": 0})[0] != 201)
         status, answer = test.offer("loop/ada", "top_up", {"cents": 10})
         require((status, answer["code"]) == (409, "name_taken"), answer)
     with working(daemon):
