@@ -51,8 +51,8 @@ func NewClass[S any](name string) Class[S] {
 func (c Class[S]) Name() string { return c.name }
 
 // WithMigration returns the class with a function that edits each stored state before it is read,
-// for example to rename a field. It also gets the states that are up to date, and their numbers are
-// of the type [json.Number]. Declare the methods on the class that WithMigration returns.
+// for example to rename a field. It also gets the states that are up to date, and must leave those
+// unchanged. Numbers have the type [json.Number]. Declare the methods on the class that is returned.
 //
 // Without it, a stored field that S lacks or cannot read parks the instance's next request.
 func (c Class[S]) WithMigration(migrate func(stored map[string]any) error) Class[S] {
@@ -96,7 +96,7 @@ func (c Class[S]) decode(stored []byte, state *S) (err error) {
 	return decodeChecked(stored, state, c.schema, "state")
 }
 
-// encode returns the JSON of a state, unless the next request could not read it.
+// encode returns the JSON of a state, unless the next request would not read the same state.
 func (c Class[S]) encode(state *S) (json.RawMessage, error) {
 	text, err := values.EncodeState(state)
 	if err != nil {
@@ -104,7 +104,15 @@ func (c Class[S]) encode(state *S) (json.RawMessage, error) {
 	} else if text[0] != '{' {
 		return nil, errors.New("its JSON is not an object")
 	}
-	return text, c.decode(text, new(S))
+	var next S
+	if err := c.decode(text, &next); err != nil || c.migrate == nil {
+		return text, err
+	}
+	again, err := values.EncodeState(&next)
+	if err == nil && !reflect.DeepEqual(treeOf(text), treeOf(again)) {
+		err = errors.New("its migration changes a state that is up to date; let it leave such a state unchanged")
+	}
+	return text, err
 }
 
 // A Method declares one kind of request to the instances of a class, with the arguments A and the
@@ -149,10 +157,10 @@ func (m Method[S, A, R]) Handle(w *Worker, method func(*S, *Flow, A) (R, error),
 			return nil, &result{Outcome: OutcomeRetry, Code: codeChanged, Message: err.Error()}
 		}
 		return func(flow *Flow) (any, error) {
-			flow.run.request = &requestEnd{}
+			flow.run.request = &requestEnd{encode: func() (json.RawMessage, error) { return m.class.encode(&state) }}
 			reply, err := method(&state, flow, args)
 			if err == nil {
-				flow.keepState(func() (json.RawMessage, error) { return m.class.encode(&state) })
+				flow.keepState()
 			}
 			return outputOf(reply), err
 		}, unreadable
@@ -173,6 +181,12 @@ type storedClass interface {
 }
 
 func (c Class[S]) checkState(instance string, stored []byte) error {
-	_, err := c.load(instance, stored)
-	return err
+	state, err := c.load(instance, stored)
+	if err != nil {
+		return err
+	}
+	if _, err := c.encode(&state); err != nil {
+		return &turnFault{code: codeChanged, message: fmt.Sprintf("%s could not save the state of its instance %q: %v", c.name, instance, err)}
+	}
+	return nil
 }

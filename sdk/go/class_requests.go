@@ -1,6 +1,7 @@
 package stepd
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -52,7 +53,7 @@ type RequestHandle[R any] struct {
 // method's code in [Error.Code].
 func (h RequestHandle[R]) Wait(ctx context.Context) (reply R, err error) {
 	var text json.RawMessage
-	if err = h.client.Reply(ctx, h.ID, &text); err == nil && !isNone[R]() {
+	if err = h.client.reply(ctx, h.ID, h.Job, &text); err == nil && !isNone[R]() {
 		err = h.client.decode(text, &reply)
 	}
 	return reply, err
@@ -86,11 +87,13 @@ func (m Method[S, A, R]) With(instance string, args A) JobStep {
 
 // A requestEnd is what stepd commits if a method succeeds.
 type requestEnd struct {
-	state json.RawMessage
-	sends []json.RawMessage
+	encode  func() (json.RawMessage, error)
+	cleared json.RawMessage // This is the state at the last ClearState.
+	state   json.RawMessage
+	sends   []json.RawMessage
 }
 
-// ClearState deletes the instance's state if the method succeeds, whatever its fields then hold.
+// ClearState deletes the instance's state if the method succeeds. A later change of a field is a bug.
 // The next request begins with the zero value. Only a method can call it.
 func (f *Flow) ClearState() {
 	if !f.run.admits() {
@@ -99,17 +102,26 @@ func (f *Flow) ClearState() {
 	if f.run.request == nil {
 		f.run.require(bug("flow.ClearState is called outside a method's own code; call it in the method"))
 	}
-	f.run.request.state = json.RawMessage("null")
+	f.run.request.cleared = f.currentState()
+}
+
+func (f *Flow) currentState() json.RawMessage {
+	text, err := f.run.request.encode()
+	if err != nil {
+		f.run.require(bug("the state is not saved, because it could not be read back: %v", err))
+	}
+	return text
 }
 
 // keepState is called when a method has returned without an error.
-func (f *Flow) keepState(encode func() (json.RawMessage, error)) {
-	if request := f.run.request; request.state == nil {
-		text, err := encode()
-		if err != nil {
-			f.run.require(bug("the state is not saved, because it could not be read back: %v", err))
-		}
+func (f *Flow) keepState() {
+	switch request, text := f.run.request, f.currentState(); {
+	case request.cleared == nil:
 		request.state = f.encodeValue("the state", text)
+	case bytes.Equal(request.cleared, text):
+		request.state = json.RawMessage("null")
+	default:
+		f.run.require(bug("the method changes its state after flow.ClearState; remove the change or the call"))
 	}
 }
 

@@ -150,8 +150,16 @@ func (c *Client) WaitValue(ctx context.Context, id, name string, target any) err
 // Reply waits for a function's reply to the event with this id, and decodes it into target. If the
 // function has replied with an error, it returns [ErrRefused] with that code and message.
 func (c *Client) Reply(ctx context.Context, id string, target any) error {
+	return c.reply(ctx, id, "", target)
+}
+
+func (c *Client) reply(ctx context.Context, id, job string, target any) error {
+	command := "message show " + id
+	if job != "" {
+		command = "job why " + job
+	}
 	return c.await(ctx, "/v1/messages/"+url.PathEscape(id)+"/reply?", target,
-		fmt.Sprintf("the event %s has had no reply (see: stepctl message show %[1]s)", id))
+		fmt.Sprintf("the event %s has had no reply (see: stepctl %s)", id, command))
 }
 
 func valuePath(id, name string) string {

@@ -238,6 +238,9 @@ type account struct {
 func TestAMethodAnswersWithItsStateAndSends(t *testing.T) {
 	class := NewClass[account]("test.account").WithMigration(func(stored map[string]any) error {
 		delete(stored, "old")
+		if note, _ := stored["note"].(string); strings.HasPrefix(note, "grows") {
+			stored["note"] = note + "!"
+		}
 		return nil
 	})
 	do := class.Method[struct{ What string }, int]("do")
@@ -249,6 +252,9 @@ func TestAMethodAnswersWithItsStateAndSends(t *testing.T) {
 			do.Send(flow, flow.Instance(), struct{ What string }{"x"}, Delay(time.Second), SendID("7"))
 		case "clear":
 			flow.ClearState()
+		case "reopen":
+			flow.ClearState()
+			a.Cents = 7
 		case "cut":
 			a.Note = "é"[:1]
 		case "call":
@@ -266,6 +272,8 @@ func TestAMethodAnswersWithItsStateAndSends(t *testing.T) {
 		{`"add"`, `{"old": 1, "note": "<"}`, `{"cents":1,"note":"<"} []`},
 		{`"send"`, `{"cents": 1}`, `{"cents":2} [{"function":"test.account","instance":"ada","key":"do","data":{"What":"x"},"id":"7","delay":"1000ms"}]`},
 		{`"clear"`, "{}", "null []"},
+		{`"reopen"`, "{}", "the method changes its state after flow.ClearState"},
+		{`"add"`, `{"note": "grows"}`, "the state is not saved, because it could not be read back: its migration changes"},
 		{`"refuse"`, "{}", "no: no true true"},
 		{`"cut"`, "{}", "the state is not saved"},
 		{`"call"`, "{}", "a method cannot use Method.Call"},
@@ -290,5 +298,8 @@ func TestAMethodAnswersWithItsStateAndSends(t *testing.T) {
 		if !strings.HasPrefix(got, each.want) {
 			t.Errorf("%s on %s gives %s", each.what, each.state, got)
 		}
+	}
+	if class.checkState("ada", []byte(`{"old": 1}`)) != nil || class.checkState("ada", []byte(`{"note": "grows"}`)) == nil {
+		t.Error("the check before a deploy misjudges the migration")
 	}
 }

@@ -2,6 +2,7 @@
 #include <catch2/catch.hpp>
 #include <cmath>
 #include <optional>
+#include <stdexcept>
 #include <string>
 
 #include "tests/sdk_workflow/shop.hpp"
@@ -26,6 +27,11 @@ struct Wallet {
   static json::object migrate(json::object stored) {
     if (stored.contains("euros")) stored.emplace("balance", stored.at("euros").as_int64() * 100);
     stored.erase("euros");
+    // These balances stand for faults of a migration.
+    if (const auto* cents = stored.if_contains("balance")) {
+      if (*cents == 13) throw std::runtime_error("it is unlucky");
+      if (*cents == 40 || *cents == 80) stored["balance"] = cents->as_int64() * 2;
+    }
     return stored;
   }
 
@@ -38,6 +44,10 @@ struct Wallet {
   }
   void misbehave(Flow& flow) const { current_body()(flow); }
   void inflate(Flow&) { rate = std::nan(""); }
+  void reopen(Flow& flow) {
+    flow.clear_state();
+    balance = 7;
+  }
 };
 BOOST_DESCRIBE_STRUCT(Wallet, (), (balance, rate, serial))
 
@@ -57,6 +67,7 @@ struct Wallets {
         .request<&Wallet::buy>("buy")
         .request<&Wallet::misbehave>("misbehave")
         .request<&Wallet::inflate>("inflate")
+        .request<&Wallet::reopen>("reopen")
         .request<&Wallet::top_up>("top_up")
         .default_value(&Amount::cents, 7);
   }
@@ -97,6 +108,10 @@ TEST_CASE_METHOD(Wallets, "I15: a state is migrated, and never read or written w
                     Contains("workflow_changed") && Contains("/bonus") && Contains("migrate"));
   CHECK_THROWS_WITH(request("top_up", {{"balance", "2"}}), Contains("/balance"));
   CHECK_THROWS_WITH(request("inflate", {}), Contains("bad_state") && Contains("/rate"));
+  CHECK_THROWS_WITH(request("top_up", {{"balance", 13}}), Contains("migrate has failed: it is"));
+  CHECK_THROWS_WITH(request("top_up", {{"balance", 33}}), Contains("migrate changes"));
+  CHECK_THROWS_WITH(request("inflate", {{"balance", 40}}), Contains("migrate changes"));
+  CHECK_THROWS_WITH(request("reopen", {}), Contains("after flow.clear_state"));
 }
 
 TEST_CASE_METHOD(Wallets, "I11: a method may clear its state, but not reply or commit or call") {

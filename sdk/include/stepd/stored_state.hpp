@@ -6,6 +6,8 @@
 #include <boost/mp11/algorithm.hpp>
 #include <concepts>
 #include <cstddef>
+#include <exception>
+#include <stdexcept>
 #include <stepd/described.hpp>
 #include <stepd/json_text.hpp>
 #include <string>
@@ -85,7 +87,11 @@ template <class State>
       "stepd: migrate is static boost::json::object migrate(boost::json::object stored)");
   if constexpr (migrates) {
     boost::json::value json = JsonText(stored).value();
-    return text_of_value(boost::json::object(State::migrate(std::move(json.as_object()))));
+    try {
+      return text_of_value(boost::json::object(State::migrate(std::move(json.as_object()))));
+    } catch (const std::exception& error) {
+      throw std::runtime_error(std::string("migrate has failed: ") + error.what());
+    }
   } else {
     return stored;
   }

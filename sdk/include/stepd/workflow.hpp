@@ -72,8 +72,9 @@ class WorkflowCall final {
     flow_.requests_.begin_method();
     auto state = loaded_state<State>(replay_);
     const auto given = arguments<typename S::Arguments>(source.defaults, source.migration);
+    flow_.requests_.write_state_with([&] { return saved_state(replay_, state); });
     std::string output = output_of([&] { return S::call(state, flow_, given); });
-    flow_.requests_.end_method([&] { return saved_state(replay_, state); });
+    flow_.requests_.end_method();
     return output;
   }
 

@@ -403,7 +403,7 @@ class Flow {
         detail::call_type, detail::any_arguments("data", data, address(name, instance, key)), {});
   }
 
-  /// Deletes the instance's state when this method succeeds, whatever the members then hold.
+  /// Deletes the instance's state when this method succeeds. A later change of a member is a bug.
   void clear_state() { requests_.clear_state(); }
 
   /// Publishes a message whose type is described with STEPD_MESSAGE, and returns its id.

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <exception>
+#include <stdexcept>
 #include <stepd/json_reader.hpp>
 #include <stepd/step.hpp>
 #include <stepd/stored_state.hpp>
@@ -43,6 +44,21 @@ using MethodArguments = typename MethodStep<Method>::Arguments;
 /// A field that the class does not know would be lost with the next write.
 inline constexpr ReadRules rules_of_state{nullptr, false, true};
 
+/// Returns the state as JSON, and throws unless the next request would read the same state.
+template <class State>
+[[nodiscard]] std::string lasting_json(const State& state) {
+  std::string json = json_text_of(state);
+  const std::string migrated = migrated_state<State>(json);
+  const auto next = JsonReader(rules_of_state).from_text<State>(migrated);
+  const auto differs = [&](const std::string& other) {
+    return other != json && JsonText(other).value() != JsonText(json).value();
+  };
+  if (differs(migrated) && differs(json_text_of(next))) {
+    throw std::runtime_error("migrate changes a state that is up to date");
+  }
+  return json;
+}
+
 /// Makes the object on which one run of a method works. A missing field keeps the default that it
 /// got in the request's first turn.
 template <class State>
@@ -55,11 +71,13 @@ template <class State>
     const std::string json = stored == "null" ? "{}" : migrated_state<State>(stored);
     auto state = JsonReader(rules_of_state).from_text<State>(json);
     AbsentFields(replay.memo(), "defaults/state").restore(state, JsonView(json), {});
+    // The check before a deploy gets only this far.
+    if (stored != "null" && json != stored) static_cast<void>(lasting_json(state));
     return state;
   } catch (const std::exception& error) {
     replay.fail("workflow_changed", "the stored state of the instance \"" + replay.instance() +
                                         "\" does not fit its class (" + error.what() +
-                                        "); convert it in the class's migrate, or replace it " +
+                                        "); add or correct the class's migrate, or replace it " +
                                         "with stepctl instance set");
   }
 }
@@ -68,13 +86,11 @@ template <class State>
 template <class State>
 [[nodiscard]] std::string saved_state(Replay& replay, const State& state) {
   try {
-    std::string json = json_text_of(state);
-    static_cast<void>(JsonReader(rules_of_state).from_text<State>(migrated_state<State>(json)));
-    return json;
+    return lasting_json(state);
   } catch (const std::exception& error) {
     replay.fail("bad_state", std::string("the new state cannot be stored and read back (") +
                                  error.what() + "); use finite numbers and UTF-8 strings, and " +
-                                 "let migrate accept a current state");
+                                 "let migrate return a current state unchanged");
   }
 }
 

@@ -220,11 +220,16 @@ class FlowRequests final {
   void clear_state() {
     if (!replay_->is_running()) return;
     if (!is_method_) refuse("flow.clear_state is called outside a method; remove it");
-    state_ = JsonText();
+    state_ = checked_value("the state", {}, write_state_);
   }
+  void write_state_with(std::function<std::string()> write) { write_state_ = std::move(write); }
   /// Takes the state that a method has left, unless it has cleared that.
-  void end_method(const std::function<std::string()>& write_state) {
-    if (!state_) state_ = checked_value("the state", {}, write_state);
+  void end_method() {
+    JsonText left = checked_value("the state", {}, write_state_);
+    if (state_ && state_->text() != left.text()) {
+      refuse("the method changes its state after flow.clear_state; remove the change or the call");
+    }
+    state_ = state_ ? JsonText() : std::move(left);
   }
 
   [[noreturn]] void continue_as_new(const std::function<std::string()>& write) {
@@ -525,7 +530,8 @@ class FlowRequests final {
   std::set<std::string> unset_;
   std::size_t values_bytes_ = 0;
   bool is_method_ = false;
-  std::optional<JsonText> state_;  // It is null after Flow::clear_state.
+  std::function<std::string()> write_state_;
+  std::optional<JsonText> state_;  // Until the method ends, it is the state that it has cleared.
   std::vector<JsonText> sends_;
 };
 
