@@ -5,12 +5,14 @@ from collections import defaultdict
 from dataclasses import dataclass, field, make_dataclass
 from datetime import date
 from typing import Any
+from unittest.mock import Mock
 
 import pydantic
 import stepd
 from python_flow_kit_checks import raises, run_checks
 from python_instance_shop import Wallet, transfer, worker
 from stepd import WorkflowBug, WorkflowChanged, request
+from stepd._replay_command import _state_problems
 from stepd.testing import WorkflowKit
 
 
@@ -113,6 +115,39 @@ def check_no_lossy_state_is_stored():
         kit_with(None, make_dataclass("Strict", [("count", int)]))
     with raises(TypeError, "all instances would share It.items"):
         kit_with(None, make_dataclass("Cart", [], namespace={"FEES": {}, "items": []}))
+
+
+def check_no_change_is_dropped():
+    class Private(pydantic.BaseModel):
+        count: int = 0
+        _seen: int = 0
+
+        async def _raise(self):
+            self.count += 1
+
+    for action, problem in [
+            (lambda self, _: setattr(self, "_seen", 1), "/_seen is private"),
+            (lambda self, flow: flow.clear_state() or setattr(self, "count", 7), "clear_state"),
+            (lambda self, _: self._raise() and None, "Private._raise is called, but never runs"),
+            (lambda self, flow: self.act(flow) and None, "act is called, but never runs")]:
+        kit, kind = kit_with(action, Private)
+        with raises(WorkflowBug, problem):
+            kit.run(kind.act, "ada")
+
+
+def check_a_faulty_migrate_saves_nothing():
+    for migrate, *parts in [
+            (lambda state: {"funds": state.pop("balance", 0)}, "/funds would have another value"),
+            (lambda state: {"funds": state.pop("balance")}, "migrate has failed", "KeyError"),
+            (lambda state: None, "migrate has returned NoneType")]:
+        kit, kind = kit_with(lambda *_: None, make_dataclass(
+            "Renamed", [("funds", int, 0)], namespace={"migrate": staticmethod(migrate)}))
+        kit.set_state("ada", {"balance": 99}, of=kind)
+        with raises(WorkflowBug, "It.migrate", *parts):
+            kit.run(kind.act, "ada")
+        daemon = Mock(**{"request.return_value": {
+            "sagas": [{"correlation": "ada", "saved": {"balance": 99}}], "next": None}})
+        assert parts[0] in next(_state_problems(daemon, {"act": kind.act._step}))
 
 
 def check_a_changed_model_parks_until_it_migrates():

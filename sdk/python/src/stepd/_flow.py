@@ -595,14 +595,14 @@ class Flow(Operations):
             self._replay.commit()
 
     def clear_state(self) -> None:
-        """In a method: deletes the stored state if the request succeeds, whatever the fields hold.
+        """In a method: deletes the stored state if the request succeeds.
 
-        The next request begins with the defaults.
+        The next request begins with the defaults. A change of a field after this call is a bug.
         """
         if self._replay.accepts("flow.clear_state"):
             if not self._replay.additions.new_state:
                 self._replay.refuse("only a method has a state to clear: remove flow.clear_state")
-            self._replay.additions.new_state = lambda: None
+            self._replay.additions.cleared_state = self._replay.additions.new_state()
 
     @property
     def should_continue(self) -> bool:

@@ -49,7 +49,9 @@ class Additions:
 
     #: Only a method has these: its sends, and a function that returns the state to store.
     sends: list[Json]
-    new_state: Callable[[], Json | None] | None = None
+    new_state: Callable[[], Json] | None = None
+    #: This is the state at the last `flow.clear_state`.
+    cleared_state: Json | None = None
 
     def __init__(self) -> None:
         #: The fields for the next answer.

@@ -163,6 +163,8 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         self._is_running = False
         #: The function's Flow, until the loop is closed.
         self.flow: Any = None
+        #: A request has made these by calling the async methods of its class.
+        self.method_calls: list[CoroutineType[Any, Any, Any]] = []
         self._timers = 0
         self.is_cancelled = self.has_races = False
 

@@ -5,6 +5,7 @@ The worker and the test kit both use it. It does no I/O and reads no clock.
 
 import asyncio
 import hashlib
+import inspect
 import pickle
 import zlib
 from collections import OrderedDict
@@ -862,5 +863,12 @@ class Replay(WarningLog):
             return {"outcome": "succeeded", "output": successor,
                     "workflow": fields | {"continue": True}}
         if self.additions.new_state:
-            fields |= {"state": self.additions.new_state(), "sends": self.additions.sends}
+            state, cleared = self.additions.new_state(), self.additions.cleared_state
+            if cleared not in (None, state):
+                raise WorkflowBug("the method changes its state after flow.clear_state: remove the "
+                                  "change or the call")
+            for call in self.loop.method_calls:
+                if inspect.getcoroutinestate(call) == inspect.CORO_CREATED:
+                    raise WorkflowBug(f"{call.__qualname__} is called, but never runs: await it")
+            fields |= {"state": state if cleared is None else None, "sends": self.additions.sends}
         return {"outcome": "succeeded", "output": main.result(), "workflow": fields}

@@ -1,5 +1,8 @@
 """Addresses a request to an instance, for a function, a client and the test kit (I10)."""
 
+import asyncio
+import functools
+import inspect
 import types
 from collections.abc import Callable, Coroutine
 from typing import Any, Concatenate, Generic, NamedTuple, ParamSpec, Self, TypeVar, overload
@@ -7,6 +10,7 @@ from typing import Any, Concatenate, Generic, NamedTuple, ParamSpec, Self, TypeV
 from . import errors
 from ._flow_arguments import Duration
 from ._flow_fit import JobArguments
+from ._flow_loop import FlowLoop
 from ._instance_state import state_form_of
 from ._step import Step
 from ._transport import Json
@@ -15,6 +19,18 @@ _P = ParamSpec("_P")
 _R = TypeVar("_R")
 _PLACES = {"id": "a client's send or call, and flow.send", "wait": "client.call",
            "delay": "flow.send in a method"}
+
+
+def watched(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Wraps an async method of a class, so that a request notices a call without `await`."""
+    @functools.wraps(function)
+    def call(*values: Any, **args: Any) -> Any:
+        coroutine, loop = function(*values, **args), asyncio._get_running_loop()
+        if isinstance(loop, FlowLoop) and inspect.iscoroutine(coroutine):
+            loop.method_calls.append(coroutine)
+        return coroutine
+
+    return inspect.markcoroutinefunction(call)
 
 
 class Method(Generic[_P, _R]):
@@ -37,7 +53,9 @@ class Method(Generic[_P, _R]):
                 /) -> Callable[Concatenate[Any, _P], Coroutine[Any, Any, _R]]: ...
 
     def __get__(self, instance: object, owner: Any, /) -> Any:
-        return self if instance is None else types.MethodType(self._step._function, instance)
+        if instance is None:
+            return self
+        return types.MethodType(watched(self._step._function), instance)
 
     def options(self, *, id: str | None = None, delay: Duration | None = None,
                 wait: Duration | None = None) -> Self:

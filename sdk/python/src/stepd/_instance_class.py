@@ -9,7 +9,7 @@ from typing import Any, Concatenate, NoReturn, ParamSpec, TypeVar
 
 from ._flow import Flow, Workflow
 from ._flow_replay import Replay
-from ._flow_requests import Method
+from ._flow_requests import Method, watched
 from ._instance_state import FORM, StateForm
 from ._steps_call import call_of
 from ._steps_outcomes import Refused
@@ -95,5 +95,9 @@ def methods_of(name: str, kind: type) -> list[MethodFunction]:
         setattr(kind, attribute, method)
     if not functions:
         raise TypeError(f"{name} has no requests: decorate its async methods with @stepd.request")
+    for attribute in dir(kind):
+        found = inspect.getattr_static(kind, attribute, None)
+        if inspect.isfunction(found) and inspect.iscoroutinefunction(found):
+            setattr(kind, attribute, watched(found))
     setattr(kind, FORM, form)
     return functions

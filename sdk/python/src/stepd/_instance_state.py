@@ -1,8 +1,10 @@
 """Converts between an instance of a class and its stored state (I11, I15)."""
 
+import copy
 import dataclasses
 import functools
 import inspect
+import traceback
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -18,6 +20,9 @@ from ._values import literal, pointer_to
 
 #: This attribute of a class with `@worker.instance` has its StateForm.
 FORM = "__stepd_state__"
+_STORABLE = ("each value must be in a public field whose annotation allows it, such as Decimal(0) "
+             "for Decimal, or None for str | None; use a list for a set, a dict for a defaultdict, "
+             "and finite numbers")
 
 
 class StateForm:
@@ -33,37 +38,60 @@ class StateForm:
                             "would store it: annotate it as a field, or as a ClassVar")
         try:
             self.trip = RoundTrip(kind, Forms(kind.__module__).of(kind).load)
-            self.dump(self.trip.load({}))
-        except (TypeError, ValueError, WorkflowBug) as error:
+            self._json_of(self.trip.load({}))
+        except (TypeError, ValueError) as error:
             raise TypeError(f"{name}: {kind.__name__} cannot be stored ({error}); each field needs "
-                            "a default, and a type that an argument may have") from None
+                            f"a default, and {_STORABLE}") from None
         #: A client may be older than the worker, so it ignores new fields.
         self.client_trip = RoundTrip(kind, Forms(kind.__module__, is_lenient=True).of(kind).load)
 
     def load(self, stored: Json | None) -> tuple[Any, Json]:
         """Returns a new object, and its JSON after `migrate`. Raises WorkflowChanged."""
-        data = {} if stored is None else stored
         try:
-            if stored is not None and hasattr(self._kind, "migrate"):
-                data = literal(self._kind.migrate(stored))
+            data = {} if stored is None else self._migrated(stored)
             return self._load_whole(data), data
-        except Exception as error:  # A validator or `migrate` may raise anything.
+        except Exception as error:  # A validator may raise anything.
             fact = str(error) if isinstance(error, ValueError) else repr(error)
+            verb = "correct" if hasattr(self._kind, "migrate") else "convert it in"
             raise WorkflowChanged(
                 f"the stored state does not fit {self.name} ({fact})",
-                f"convert it in a static method {self._kind.__name__}.migrate, or replace it with "
-                "stepctl instance set") from error
+                f"{verb} the static method {self._kind.__name__}.migrate, or replace the state "
+                "with stepctl instance set") from error
 
     def dump(self, instance: object) -> Json:
         """Raises WorkflowBug unless the next request would get the same state back."""
+        remedy = _STORABLE
         try:
-            data: Json = self.trip.noted(instance, literal(instance), on_fields=False)
-            loss = next(_losses(instance, self._load_whole(data), ""), None)
+            data = self._json_of(instance)
+            if hasattr(self._kind, "migrate"):
+                remedy = f"let {self._kind.__name__}.migrate return a current state unchanged"
+                self._require_same(instance, self._migrated(data))
         except ValueError as error:
-            loss = str(error)
-        if loss:
-            raise WorkflowBug(f"the state of {self.name} could not be read back ({loss}): keep it "
-                              "in fields, and annotate each with the type of its values")
+            raise WorkflowBug(f"the state of {self.name} could not be read back ({error}): "
+                              f"{remedy}") from error
+        return data
+
+    def _json_of(self, instance: object) -> Json:
+        data: Json = self.trip.noted(instance, literal(instance), on_fields=False)
+        self._require_same(instance, data)
+        return data
+
+    def _require_same(self, instance: object, data: Json) -> None:
+        if loss := next(_losses(instance, self._load_whole(data), ""), None):
+            raise ValueError(loss)
+
+    def _migrated(self, stored: Json) -> Json:
+        """`migrate` gets a copy, which it may edit. Raises ValueError."""
+        if not hasattr(self._kind, "migrate"):
+            return stored
+        try:
+            data = literal(self._kind.migrate(copy.deepcopy(stored)))
+        except Exception as error:
+            line = traceback.extract_tb(error.__traceback__, 2)[-1]
+            place = f" in line {line.lineno}" if line.name == "migrate" else ""
+            raise ValueError(f"migrate has failed{place}: {error!r}") from error
+        if not isinstance(data, dict):
+            raise ValueError(f"migrate has returned {type(data).__name__}, and not a dict")
         return data
 
     def _load_whole(self, data: Json) -> Any:
@@ -106,6 +134,9 @@ def _losses(before: Any, after: Any, pointer: str) -> Iterator[str]:
             if is_data(getattr(before, name)) and not isinstance(
                     getattr(kind, name, None), functools.cached_property):
                 yield f"{pointer}/{name} is no field"
+        for name in getattr(kind, "__private_attributes__", ()):
+            if any(_losses(getattr(before, name, None), getattr(after, name, None), "/")):
+                yield f"{pointer}/{name} is private"
     elif isinstance(before, Mapping) and isinstance(after, Mapping):
         if before.keys() != after.keys():
             yield f"{pointer} would have other keys"

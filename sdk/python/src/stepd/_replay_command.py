@@ -10,7 +10,7 @@ from urllib.parse import quote, urlencode
 
 from . import errors
 from ._flow import Workflow
-from ._flow_errors import WorkflowChanged
+from ._flow_errors import WorkflowBug, WorkflowChanged
 from ._instance_class import MethodFunction
 from ._step import Step
 from ._transport import Json
@@ -66,14 +66,14 @@ def run(options: Mapping[str, Any]) -> None:
 
 
 def _state_problems(client: Client, steps: Mapping[str, object]) -> Iterator[str]:
-    """Yields a line for each state that its class cannot read, among the first of each class."""
+    """Yields a line for each state that would not be read and saved, among a class's first ones."""
     forms = {each._form.name: each._form for each in steps.values()
              if isinstance(each, MethodFunction)}
     for name, form in sorted(forms.items()):
         for instance in islice(_instances(client, name), _STATES_MAX):
             try:
-                form.load(instance.get("saved"))
-            except WorkflowChanged as error:
+                form.dump(form.load(instance.get("saved"))[0])
+            except WorkflowBug as error:
                 yield f"{name} {instance['correlation']} would park: {error}"
 
 

@@ -6,7 +6,7 @@ from urllib.parse import quote
 
 from . import errors
 from ._flow_arguments import Duration, seconds_of
-from ._transport import duration, job_path
+from ._transport import Json, duration, job_path
 
 _HOLD_SECONDS_MAX = 30  # Proxies end longer requests.
 _PAUSE_SECONDS = 0.05
@@ -22,9 +22,11 @@ class ValueWait:
         return cls(f"{job_path(job_id)}/value?name={quote(name, safe='')}", wait, late)
 
     @classmethod
-    def for_reply(cls, id: str, wait: Duration | None) -> Self:
-        late = errors.WaitTimeout(f"the event {id} has had no reply in time (see: stepctl message "
-                                  f"show {id})", "wait_timeout")
+    def for_reply(cls, sent: Json | str, wait: Duration | None) -> Self:
+        id, job = (sent["id"], sent.get("job")) if isinstance(sent, dict) else (sent, None)
+        command = f"job why {job}" if job else f"message show {id}"
+        late = errors.WaitTimeout(f"the event {id} has had no reply in time (see: stepctl "
+                                  f"{command})", "wait_timeout", job=job)
         return cls(f"/v1/messages/{quote(id, safe='')}/reply", wait, late)
 
     def __init__(self, path: str, wait: Duration | None, late: errors.WaitTimeout) -> None:

@@ -206,7 +206,7 @@ class AsyncClient(Requests[Coroutine[Any, Any, Json], AsyncIterator[Json]]):
     async def reply(self, id: str, *, wait: Duration | None = None) -> Any: ...
 
     async def reply(self, id: Sent[Any] | str, *, wait: Duration | None = None) -> Any:
-        state = ValueWait.for_reply(id["id"] if isinstance(id, Sent) else id, wait)
+        state = ValueWait.for_reply(id, wait)
         return typed_reply(id, await self._awaited(state))
 
     async def _awaited(self, state: ValueWait) -> Any:

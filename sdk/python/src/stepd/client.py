@@ -175,8 +175,7 @@ class Client(Requests[Json, Iterator[Json]]):
         Raises NotFound if there is none. With `wait`, it waits that long while a reply can still
         come, and then raises WaitTimeout. An error reply raises Refused, with its code and message.
         """
-        state = ValueWait.for_reply(id["id"] if isinstance(id, Sent) else id, wait)
-        return typed_reply(id, self._awaited(state))
+        return typed_reply(id, self._awaited(ValueWait.for_reply(id, wait)))
 
     def _awaited(self, state: ValueWait) -> Any:
         while True:
