@@ -39,6 +39,8 @@ function boxOf(defaults, stored = null, migrate = undefined) {
     static migrate = migrate;
     constructor() { Object.assign(this, defaults); }
     async use(flow) { await act(this, flow); }
+    async pay(flow) { await flow.sleep("1s"); }
+    async refuse() { throw new Refused("no"); }
   }, { requests: ["use"] });
   const kit = new WorkflowKit(own).setState("t.box", "one", stored);
   return (change = () => {}) => ((act = change), kit.call(use, "one"));
@@ -67,6 +69,7 @@ const checks = {
     await kit.replay(history);
     assert.equal((await kit.call(wallet.close, "ada")).state, null);
     assert.equal(wallet.helper, undefined);
+    assert.throws(() => kit.run(wallet.topUp, "ada", {}), /write kit.call/);
   },
 
   async "a function calls instances, and a request compensates another"() {
@@ -105,13 +108,19 @@ const checks = {
       [(box) => (box.count += undefined), /state.count is NaN/],
       [(box) => (box.count += "1"), /state.count has the type string/],
       [(box) => (box.other = 1), /state.other is not a field of Box/],
+      [(box) => (box.best.cents = "9"), /state.best.cents has the type string/],
+      [(box, flow) => (flow.clearState(), box.count = 7), /changed after flow.clearState/],
+      [(box, flow) => void box.pay(flow), /nothing awaits a call of Box.pay/],
+      [(box, flow) => (box.refuse(), flow.sleep("1s")), /nothing awaits a call of Box.refuse/],
       [(_, flow) => flow.reply("id", 1), /cannot use flow.reply: return/],
       [(_, flow) => flow.send(wallet.close, "ada", {}, { id: "once" }), /messageId/],
       [(_, flow) => flow.call(wallet.close, "ada"), /cannot use flow.call/],
     ]) {
-      await assert.rejects(boxOf({ any: null, count: 0 })(change),
+      await assert.rejects(boxOf({ any: null, count: 0, best: { cents: 0 } })(change),
         (error) => error instanceof WorkflowBug && message.test(error.message), `${message}`);
     }
+    await boxOf({})((box, flow) => Promise.race([box.pay(flow), box.refuse().catch(() => {})]));
+    await boxOf({})(async (box, flow) => [await box.pay(flow), await Promise.all([box.pay(flow)])]);
     class Base { #count = 0; use() { return ++this.#count; } }
     const define = (Class) => new Worker().instance("t.box", Class, { requests: ["use"] });
     assert.throws(() => define(class extends Base {}), /Base has the private field #count/);
@@ -130,6 +139,14 @@ const checks = {
     assert.equal((await boxOf(defaults, { euros: 1 }, migrate)()).state.cents, 100);
     await assert.rejects(boxOf(defaults, { euros: 1 }, ({ euros }) => ({ cents: euros }))(),
       /not saved: migrate turns state.cents into undefined/);
+    await assert.rejects(boxOf(defaults, { euros: 1 }, ({ euros = 0 }) => ({ cents: euros }))(),
+      /not saved: migrate changes state.cents/);
+    await assert.rejects(boxOf(defaults, {}, ({ old }) => old.cents)(), /migrate has failed: /);
+    await assert.rejects(boxOf(defaults, { limits: { daily: 2, week: 7 } })(),
+      /state.limits.daily is unknown, and state.limits.day is missing/);
+    const use = boxOf(defaults);
+    await use((box) => (box.limits = { year: 365 }));
+    await use((box) => assert.deepEqual(box.limits, { year: 365 }));
   },
 
   "a function announces its parameters"() {

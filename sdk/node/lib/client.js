@@ -213,7 +213,7 @@ class Client {
     if (!isValid || typeof id !== "string") {
       throw new TypeError("write client.reply(sent.id, { wait: milliseconds })");
     }
-    return replyTo(this.#transport, id, timeout);
+    return replyTo(this.#transport, id, timeout, sent.job);
   }
 
   /** @type {(workflow: any, instance: string) => Promise<any>} */

@@ -139,12 +139,13 @@ function valueOf(transport, { id, name }, timeout) {
 
 /**
  * Resolves to a function's reply to the event with this id.
- * @type {(transport: Transport, id: string, timeout: number) => any}
+ * @type {(transport: Transport, id: string, timeout: number, job?: string) => any}
  */
-function replyTo(transport, id, timeout) {
+function replyTo(transport, id, timeout, job) {
   const path = `/v1/messages/${encodeURIComponent(id)}/reply`;
-  const late = `the event ${id} has had no reply in time (see: stepctl message show ${id})`;
-  return awaited(transport, { path, late }, timeout);
+  const command = job ? `job why ${job}` : `message show ${id}`;
+  const late = `the event ${id} has had no reply in time (see: stepctl ${command})`;
+  return awaited(transport, { path, late, job }, timeout);
 }
 
 /**

@@ -261,7 +261,7 @@ export interface Flow {
     ...rest: ArgsAnd<Args, RequestOptions<UndoArgs>>): Operation<Received<Reply>>;
   call<Reply = unknown, UndoArgs = object>(className: string, instance: string, key: string,
     args?: object, options?: RequestOptions<UndoArgs>): Operation<Received<Reply>>;
-  /** Makes a method's success delete the state, so that the next request has the defaults. */
+  /** Makes a method's success delete the state. A change of a field after this call is a bug. */
   clearState(): void;
   /** Resolves to the message's id. A message cannot be compensated. */
   publish(type: string, body?: object,

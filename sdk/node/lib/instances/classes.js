@@ -5,7 +5,7 @@ const { checkOptions } = require("../options.js");
 const { Refused } = require("../outcomes.js");
 const { Flow } = require("../workflow/flow.js");
 const { CLASS, Method } = require("../workflow/handles.js");
-const { Request, loadState } = require("./request.js");
+const { Request, loadState, watchCalls } = require("./request.js");
 const { requireStorable } = require("./state.js");
 
 /** @typedef {import("./state.js").StateClass} StateClass */
@@ -65,6 +65,7 @@ function defineClass(worker, name, Class, options) {
     throw new TypeError(`${name} needs a class: write worker.instance(name, Class, { requests })`);
   }
   requireStorable(Class);
+  watchCalls(Class);
   const methods = requestsOf(name, Class, options).map(([method, settings]) => {
     const key = keyOf(method);
     worker.workflow(`${name}.${key}`, { ...settings, execute: functionOf(Class, method) });

@@ -1,12 +1,16 @@
 "use strict";
 // One run of a method: the state that it works on, and the sends that commit with it (I11, I12).
 
+const { isDeepStrictEqual } = require("node:util");
 const { messageOf } = require("../transport.js");
+const { hasHandler } = require("../workflow/awaiting.js");
 const { WorkflowChanged } = require("../workflow/errors.js");
 const { jsonOf } = require("../workflow/values.js");
 const { State } = require("./state.js");
 
 const SENDS_MAX = 1000;
+/** @type {WeakMap<object, { title: string, promise: Promise<unknown> }[]>} */
+const calls = new WeakMap();
 
 /**
  * Throws WorkflowChanged if the class cannot read the stored state.
@@ -17,12 +21,34 @@ function loadState(...given) {
     return new State(...given);
   } catch (error) {
     throw new WorkflowChanged(`the stored state does not fit the class: ${messageOf(error)}; `
-      + "convert it in a static method migrate, or correct it with stepctl instance set");
+      + `${given[0].migrate ? "correct the" : "convert it in a"} static method migrate, or replace `
+      + "the state with stepctl instance set");
+  }
+}
+
+/**
+ * Wraps the async methods of a class and its bases, so that a request knows their promises.
+ * @param {import("./state.js").StateClass} Class
+ */
+function watchCalls(Class) {
+  for (let each = Class; each.prototype; each = Object.getPrototypeOf(each)) {
+    const members = Object.entries(Object.getOwnPropertyDescriptors(each.prototype));
+    for (const [name, { value }] of members) {
+      if (value?.[Symbol.toStringTag] !== "AsyncFunction") continue;
+      const title = `${each.name}.${name}`;
+      /** @type {(this: object, ...given: unknown[]) => Promise<unknown>} */
+      each.prototype[name] = function (...given) {
+        const promise = value.apply(this, given);
+        calls.get(this)?.push({ title, promise });
+        return promise;
+      };
+    }
   }
 }
 
 class Request {
-  clearsState = false;
+  /** @type {object | undefined} The state at the last `flow.clearState`. */
+  #cleared;
   /** @type {string[]} */
   #sends = [];
   #saved = "null";
@@ -31,6 +57,11 @@ class Request {
   /** @param {State} state */
   constructor(state) {
     this.#state = state;
+    calls.set(state.object, []);
+  }
+
+  clearState() {
+    this.#cleared = this.#state.save();
   }
 
   /** @param {object} send It is encoded at once, and this throws for bad input. */
@@ -40,9 +71,15 @@ class Request {
       + "request to this instance");
   }
 
-  /** The method has returned. This throws for a state that could not be read back. */
+  /** The method has returned. This throws if a part of its effect would be lost. */
   end() {
-    if (!this.clearsState) this.#saved = jsonOf("state", this.#state.save());
+    const forgotten = calls.get(this.#state.object)?.find(({ promise }) => !hasHandler(promise));
+    if (forgotten) throw new TypeError(`nothing awaits a call of ${forgotten.title}: await it`);
+    const state = this.#state.save();
+    if (!this.#cleared) this.#saved = jsonOf("state", state);
+    else if (!isDeepStrictEqual(state, this.#cleared)) {
+      throw new TypeError("it has changed after flow.clearState: remove the change or the call");
+    }
   }
 
   /** These are the JSON fields of a successful answer, each after a comma. */
@@ -51,4 +88,4 @@ class Request {
   }
 }
 
-module.exports = { Request, loadState };
+module.exports = { Request, loadState, watchCalls };

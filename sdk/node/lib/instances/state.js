@@ -2,6 +2,9 @@
 // Converts between the fields of an instance and its stored JSON. A value that JSON lacks is stored
 // as an object with one tag, such as {"$date": "…"}. Whatever could not come back is refused.
 
+const { isDeepStrictEqual } = require("node:util");
+const { messageOf } = require("../transport.js");
+
 /** @typedef {Record<string, any>} Fields */
 /** @typedef {(new () => Fields) & { migrate?: (state: Fields) => Fields }} StateClass */
 
@@ -113,16 +116,22 @@ function completed(fields, initial, path, recorded) {
 
 /**
  * Returns the fields for a stored state, or for none, after the class's `migrate`.
- * @type {(Class: StateClass, stored: Fields | null, initial?: Fields, recorded?: Fields) => Fields}
+ * @type {(Class: StateClass, stored: Fields | null) => Fields}
  */
-function fieldsOf(Class, stored, initial = { ...new Class() }, recorded = {}) {
-  return completed(stored ? migrated(Class, stored, initial) : {}, initial, "state", recorded);
+function fieldsOf(Class, stored) {
+  const initial = { ...new Class() };
+  return completed(migrated(Class, stored, initial), initial, "state", {});
 }
 
-/** @type {(Class: StateClass, stored: Fields, initial: Fields) => Fields} */
+/** @type {(Class: StateClass, stored: Fields | null, initial: Fields) => Fields} */
 function migrated(Class, stored, initial) {
-  if (!Class.migrate) return revived(stored);
-  const fields = Class.migrate(revived(stored));
+  if (!stored || !Class.migrate) return revived(stored ?? {});
+  let fields = revived(stored);
+  try {
+    fields = Class.migrate(fields);
+  } catch (cause) {
+    throw new TypeError(`migrate has failed: ${messageOf(cause)}`, { cause });
+  }
   if (kindOf(fields) !== "Object") throw new TypeError("migrate has not returned a plain object");
   for (const name of Object.keys(initial)) {
     if (!Object.hasOwn(fields, name) || fields[name] !== undefined) continue;
@@ -136,16 +145,28 @@ function migrated(Class, stored, initial) {
 }
 
 /**
- * Returns why a field does not fit the class, if one does not.
- * @type {(Class: StateClass, fields: Fields, initial: Fields) => string | undefined}
+ * Returns why a field does not fit the class, if one does not. A nested object may be a map, so it
+ * may have further keys. But it is saved with all keys of its default, so one that also lacks such
+ * a key is from before a rename.
+ * @type {(Class: StateClass, fields: Fields, initial: Fields, path?: string) => string | undefined}
  */
-function whyUnfit(Class, fields, initial) {
+function whyUnfit(Class, fields, initial, path = "state") {
+  const lacking = Object.keys(initial)
+    .find((name) => initial[name] !== undefined && !Object.hasOwn(fields, name));
   for (const [name, value] of Object.entries(fields)) {
     if (value === undefined) continue;
-    if (!Object.hasOwn(initial, name)) return `state.${name} is not a field of ${Class.name}`;
-    const [kind, wanted] = [kindOf(value), kindOf(initial[name] ?? value)];
-    if (value === null || kind === wanted) continue;
-    return `state.${name} has the type ${kind}, but its default has the type ${wanted}`;
+    const [place, given] = [`${path}.${name}`, own(initial, name)];
+    if (!Object.hasOwn(initial, name)) {
+      if (path === "state") return `${place} is not a field of ${Class.name}`;
+      if (lacking !== undefined) return `${place} is unknown, and ${path}.${lacking} is missing`;
+    }
+    if (value === null || given == null) continue;
+    const [kind, wanted] = [kindOf(value), kindOf(given)];
+    if (kind !== wanted) {
+      return `${place} has the type ${kind}, but its default has the type ${wanted}`;
+    }
+    const why = kind === "Object" && whyUnfit(Class, value, given, place);
+    if (why) return why;
   }
   return undefined;
 }
@@ -161,22 +182,32 @@ class State {
    * @param {Fields | null} stored
    * @param {Fields} [recorded] The defaults that earlier runs of this request have used.
    */
-  constructor(Class, stored, recorded) {
+  constructor(Class, stored, recorded = {}) {
     this.#Class = Class;
     this.object = new Class();
     this.#initial = { ...this.object };
-    const fields = fieldsOf(Class, stored, this.#initial, recorded);
+    const fields = migrated(Class, stored, this.#initial);
     const why = whyUnfit(Class, fields, this.#initial);
     if (why) throw new TypeError(why);
+    completed(fields, this.#initial, "state", recorded);
     for (const name of Object.keys(this.#initial)) this.object[name] = own(fields, name);
   }
 
-  /** Returns the JSON to store, and throws if the class could not read that back. */
+  /** Returns the JSON to store, and throws unless the next request would get the same state. */
   save() {
     const stored = encodedFields(this.object, "state", this.#initial);
-    const why = whyUnfit(this.#Class, this.object, this.#initial);
+    const why = whyUnfit(this.#Class, revived(stored), this.#initial);
     if (why) throw new TypeError(`${why}: declare it with a default of this type, or with null`);
-    if (this.#Class.migrate) new State(this.#Class, stored);
+    if (!this.#Class.migrate) return stored;
+    try {
+      const next = encodedFields(new State(this.#Class, stored).object, "state", this.#initial);
+      const changed = Object.keys({ ...stored, ...next })
+        .find((name) => !isDeepStrictEqual(stored[name], next[name]));
+      if (changed !== undefined) throw new TypeError(`migrate changes state.${changed}`);
+    } catch (cause) {
+      throw new TypeError(`${messageOf(cause)}; let migrate return a current state unchanged`,
+        { cause });
+    }
     return stored;
   }
 }

@@ -182,8 +182,12 @@ class WorkflowKit {
     return revived(this.#setup.states.read({ function: typeOf(type), instance }));
   }
 
-  /** @type {(workflow: unknown, args?: unknown) => Promise<Report>} */
-  run(workflow, args) {
+  /** @type {(workflow: unknown, args?: unknown, ...extra: unknown[]) => Promise<Report>} */
+  run(workflow, args, ...extra) {
+    if (Object(workflow).className) {
+      throw new TypeError("kit.run takes no request: write kit.call(request, instance, args)");
+    }
+    refuseExtra("kit.run(workflow, args)", extra);
     return this.call(workflow, undefined, args);
   }
 
@@ -250,7 +254,7 @@ class WorkflowKit {
 }
 
 limitArguments(WorkflowKit, ["kit.stub(step, stub, options)", "kit.takes(step, duration)",
-  "kit.event(key, data, options)", "kit.stop(options)", "kit.run(workflow, args)",
+  "kit.event(key, data, options)", "kit.stop(options)",
   "kit.cancel(options)", "kit.call(request, instance, args)", "kit.replay(history)",
   "kit.setState(type, instance, fields)", "kit.state(type, instance)"]);
 

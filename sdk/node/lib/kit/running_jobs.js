@@ -124,7 +124,7 @@ async function* storedStates(client, name) {
 }
 
 /**
- * Prints the stored states that this code could not read, and counts them.
+ * Prints the stored states that this code could not read and save, and counts them.
  * @param {Client} client
  * @param {Registry} worker
  */
@@ -135,7 +135,7 @@ async function checkStates(client, worker) {
   for (const [name, Class] of classes) {
     for await (const { correlation, saved } of storedStates(client, name)) {
       try {
-        loadState(Class, saved);
+        loadState(Class, saved).save();
       } catch (error) {
         found += 1;
         console.log(name, correlation, `would park: ${/** @type {Error} */ (error).message}`);

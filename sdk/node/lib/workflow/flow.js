@@ -291,7 +291,7 @@ class Flow {
     if (!this.#execution.admits("clearState")) return;
     const { request } = this.#execution;
     if (!request) throw this.#execution.bug("only a method of a class can use flow.clearState");
-    request.clearsState = true;
+    request.clearState();
   }
 
   /** @type {(type: string, body?: object, options?: any) => Promise<string>} */
