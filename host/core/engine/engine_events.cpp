@@ -53,9 +53,11 @@ bool may_start_jobs(const JobState& job, const CallTrack& call) {
 
 void keep_checkpoint(ActiveJob& active, const Entry& entry, const std::string& bytes) {
   const auto* moved = std::get_if<StepMoved>(&entry);
+  // A call to an instance also counts its failed requests there (I13).
   const bool goes_on = moved && (std::holds_alternative<Suspended>(moved->to) ||
-                                 std::holds_alternative<Succeeded>(moved->to));
-  if (!goes_on && !(moved && calls_instance(*active.state().definition))) return;
+                                 std::holds_alternative<Succeeded>(moved->to) ||
+                                 calls_instance(*active.state().definition));
+  if (!goes_on) return;
   // The phase that the call was of; a probe that succeeds moves its step on.
   const Phase phase = active.state().steps[moved->step].phase;
   active.draft().blobs.push_back({StepBlob::Kind::checkpoint, moved->step, phase, {}, bytes});
