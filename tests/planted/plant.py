@@ -74,8 +74,8 @@ planted(PlantedBug::never_checks_back)
         ("  if (!goes_on) return;\n  // The phase that the call was of",
          "  if (!goes_on || planted(PlantedBug::forgets_last_checkpoint)) return;\n"
          "  // The phase that the call was of"),
-        ("if ((goes_on || has_failed) && ",
-         "if ((goes_on || has_failed || planted(PlantedBug::publishes_failures)) && "),
+        ("if ((goes_on || stands) && ",
+         "if ((goes_on || stands || planted(PlantedBug::publishes_failures)) && "),
         ("(goes_on || !is_instance(active.state()));",
          "(goes_on || !is_instance(active.state()) || planted(PlantedBug::saves_failures));"),
         ("  read(active, loaded.mail);\n",
