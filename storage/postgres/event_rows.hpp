@@ -31,8 +31,11 @@ class WaitRows {
   void begin(const EventWait& wait, const std::string& key);
   void end(JobId job, const WaitSlot& slot) { waits_.put(place_of(job, slot), std::nullopt); }
 
-  /// Saves a lookup: a job that has just been inserted does not wait.
-  void note_new(JobId job) { waits_.learn({job, 0}, std::nullopt); }
+  /// Saves lookups: a job that has just been inserted does not wait, and has no bodies that do.
+  void note_new(JobId job) {
+    waits_.learn({job, 0}, std::nullopt);
+    below_.learn(job, std::nullopt);
+  }
   /// The job's waits are being deleted.
   void note_removed(JobId job);
 

@@ -132,7 +132,7 @@ class Workflow : public detail::Signature<ArgumentsType, OutputType> {
 template <class ArgumentsType = void, class OutputType = void>
 class Method : public detail::Signature<ArgumentsType, OutputType> {
  public:
-  using Reply = Valued<OutputType>;
+  using Reply = Valued<OutputType>;  ///< This is what the method returns.
 
   /// Both texts must outlive this object: `{"shop.wallet", "buy"}`.
   constexpr Method(std::string_view class_name, std::string_view key)
@@ -164,7 +164,7 @@ class Method : public detail::Signature<ArgumentsType, OutputType> {
 template <class StateType>
 class InstanceClass {
  public:
-  using State = StateType;
+  using State = StateType;  ///< This is the struct that the stored state is read into.
 
   /// `name` must outlive this object, as a string literal does.
   constexpr explicit InstanceClass(std::string_view name) : name_(name) {}

@@ -15,6 +15,9 @@
 /// What the host gives a workflow function in each call; see docs/reference/workflow-protocol.md.
 namespace stepd::detail {
 
+/// This stands for a turn without the field `state`, because null is an instance without one.
+inline constexpr std::string_view no_state = "false";
+
 using JsonFields = std::map<std::string, JsonText>;
 
 template <class T>
@@ -156,9 +159,6 @@ struct TurnCancel {
   std::string message{};
 };
 BOOST_DESCRIBE_STRUCT(TurnCancel, (), (after, operations, more, at_ms, code, message))
-
-/// This stands for a turn without the field `state`, because null is an instance without one.
-inline constexpr std::string_view no_state = "false";
 
 struct Turn {
   std::int64_t started_at_ms = 0;
