@@ -9,7 +9,7 @@ from typing import Any
 
 import released_flows as flows
 from case import (
-    SETTLED, Daemon, require, require_in, require_sqlite, shown, step, submit, wait_for,
+    SETTLED, Daemon, require, require_in, require_sqlite, run_stepd, shown, step, submit, wait_for,
     wait_for_state,
 )
 from postgres import Postgres
@@ -88,6 +88,10 @@ def require_same_end(daemon: Daemon, commit: str, server: Postgres | None = None
     told = json.loads((daemon.place / "told.json").read_text("utf-8"))
 
     flows.require_same_jobs(finish(daemon, TREE, server), told)
+    # The release would start Ann's cancelled wallet without its balance (I17).
+    refused = run_stepd(daemon, "--downgrade", "--dry-run")
+    require_in("a wait for a resume (1)", refused.stdout + refused.stderr)
+    daemon.stepctl("instance", "reset", "shop.wallet", "ann")
     flows.require_way_back(daemon)
 
 

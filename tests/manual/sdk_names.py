@@ -26,7 +26,8 @@ def cpp_members(owner):
     found = None
     for kind, body in re.findall(rf"(?ms)^(class|struct) {owner}\b[^;{{]*{{\n(.*?)^}};", CPP):
         public = body.partition("\n private:")[0] if kind == "class" else body
-        declarations = re.findall(r"(?m)^  (?!using|template|friend|static_assert)[^ }].*", public)
+        declarations = re.findall(
+            r"(?m)^  (?!using|template|requires|friend|static_assert)[^ }].*", public)
         names = (re.search(r"(\w+)(\(|( =.*|{.*})?;\s*$)", line) for line in declarations)
         found = (found or set()) | {name[1] for name in names if name} - {owner, "delete"}
     return found

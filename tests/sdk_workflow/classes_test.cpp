@@ -39,7 +39,8 @@ struct Wallet {
   int buy(Flow& flow, const Amount& amount) {
     flow.send<&Wallet::top_up>(flow.instance(), {.cents = 1}, {.delay = 10min});
     flow.run<Reserve>({.id = std::to_string(serial)});
-    if ((balance -= amount.cents) < 0) throw stepd::Refused{"no_funds", "it is too little"};
+    balance -= amount.cents;
+    if (balance < 0) throw stepd::Refused{"no_funds", "it is too little"};
     return balance;
   }
   void misbehave(Flow& flow) const { current_body()(flow); }
