@@ -48,6 +48,7 @@ PAGE_RUN_BY = {
     "reference/node-functions.md": "tests/clients/node_functions_test.py",
     "guides/event-loops.md": "tests/manual/chat_test.py",
     "guides/instances.md": "tests/manual/chat_test.py",
+    "operating/instances.md": "tests/manual/chat_test.py",
     "recipes/agent-loop/README.md": "tests/manual/chat_test.py",
     "guides/streams.md": "tests/end_to_end/streams_test.py",
     "reference/set-and-submit.md": "tests/manual/function_guide_test.py",

@@ -162,6 +162,12 @@ def _(daemon):
     with worker(daemon, "python3 -m stepd worker carts"):
         wait_for("the account gets the loop's balance", lambda: balance() == 357)
 
+    find, repair = (block.text for block in blocks_of(TREE / "docs/operating/instances.md"))
+    require_in(["357", "customer-7"], shell(daemon, find))
+    (daemon.place / "account.json").write_text('{"balance": 1}', "utf-8")
+    shell(daemon, repair)
+    require(not daemon.get("/v1/sagas?name=shop.account")["sagas"], "the state is not deleted")
+
 
 if __name__ == "__main__":
     sys.exit(main())
