@@ -17,7 +17,7 @@ COMMAND = re.compile(r"(?m)(?:^ *(?:\$ )?|`|\$\(|\| )stepctl ((?:(?!  |\$\()[^`|
 
 
 def prose_of(page):
-    return re.sub(r"(?ms)^ *```.*?^ *```|^\t[^\n]*", "", page.read_text(encoding="utf-8"))
+    return re.sub(r"(?ms)^ *```.*?^ *```", "", page.read_text(encoding="utf-8"))
 
 
 def anchors_of(page):

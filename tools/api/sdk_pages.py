@@ -154,6 +154,9 @@ def node_page() -> str:
 def go_page(go: Path) -> str:
     body = subprocess.check_output([go, "run", Path(__file__).with_name("go_page.go")],
                                    cwd=SDK / "go", env=os.environ | {"GOWORK": "off"}, text=True)
+    # Go indents a comment's code with tabs, and the site knows only fenced code.
+    body = re.sub(r"(?m)^\t.*\n(\n?\t.*\n)*",
+                  lambda code: f"```go\n{textwrap.dedent(code[0]).expandtabs(4)}```\n", body)
     return page("Go API", [
         "This page lists the exported names of the Go module, as `go doc` does. See also the "
         "[guide](../guides/go.md) and the [features by language](languages.md). "
