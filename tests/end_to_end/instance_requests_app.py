@@ -26,6 +26,11 @@ class Clerk:
         flow.send(Wallet.top_up.options(delay="1ms"), wallet, cents=10 * cents)
 
     @request
+    async def flood(self, flow: Flow) -> None:
+        for _ in range(1001):
+            flow.send(Wallet.top_up, flow.instance or "", cents=1)
+
+    @request
     async def buy_for(self, flow: Flow, wallet: str) -> None:
         flow.send(Wallet.buy, wallet, "clock", 100)
 

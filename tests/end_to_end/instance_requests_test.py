@@ -86,6 +86,8 @@ def pass_the_limits(test: Instances) -> None:
     require(len(test.value(fitting)) == 1_048_000, "the reply is cut")
     test.refuses(large_state, "state_too_large")
     test.refuses(large_reply, "reply_too_large")
+    status, unknown = test.offer("clerk/ada", "flod", {})
+    require((status, unknown["code"]) == (422, "unknown_request"), unknown)
     require(len(test.shown("clerk/ada")["saved"]["notes"]) == 262_000, "the state has changed")
     test.has_called("write write -write write -write")
     require(balance(test, "till") == before + 1, "a failed request has sent something")
@@ -139,9 +141,34 @@ def _(daemon: Daemon) -> None:
     test = Instances(daemon, start_with_service(daemon))
     with working(daemon):
         for story in (cancel_requests, pass_the_limits, set_the_state_meanwhile, repeat_an_id,
-                      cancel_a_caller):
+                      cancel_a_caller, queue_a_timer):
             story(test)
-    test.is_quiet()
+        test.is_quiet()
+        send_too_often(test)
+
+
+def send_too_often(test: Instances) -> None:
+    flood = test.request("clerk/noah", "flood")
+    test.daemon.stepctl("job", "cancel", test.until(flood["job"], "1000 sends"))
+    test.refuses(flood, "cancelled")
+    test.holds("wallet/noah", None)
+
+
+def queue_a_timer(test: Instances) -> None:
+    """A timer that falls due while its instance is busy goes behind the requests that wait."""
+    test.value(test.request("wallet/tim", "top_up", cents=100))
+    test.service.hold("cup")
+    test.request("wallet/tim", "buy", item="cup", cents=100)
+    test.service.wait_for_active("cup")
+    test.value(test.request("clerk/tim", "pay", wallet="tim", cents=1))
+    jobs = test.daemon.get("/v1/jobs?name=shop.wallet.top_up&tag=instance=tim")["jobs"]
+    _, sent, timer = sorted(job["id"] for job in jobs)
+    test.until(timer, "earlier requests")
+    test.service.release()
+    outputs = [wait_for_state(test.daemon, job, "succeeded")["steps"][0]["output"]
+               for job in (sent, timer)]
+    require(outputs == [1, 11], f"the timer has passed a request: {outputs}")
+    test.has_called("cup")
 
 
 def subscribe(test: Instances) -> None:

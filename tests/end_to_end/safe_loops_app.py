@@ -4,7 +4,7 @@ import contextlib
 from pathlib import Path
 
 from stepd import Flow, Worker
-from stepd.steps import Refused
+from stepd.steps import Call, Refused
 
 worker = Worker()
 KEYS = ["add", "fail", "hand_over"]
@@ -38,6 +38,20 @@ async def tally(flow: Flow, total: int = 0) -> None:
         if event.key == "hand_over":
             hold_turn(event.id)
             await flow.continue_as_new(total=total)
+
+
+@worker.step("app.note")
+def note(call: Call, text: str) -> str:
+    with (call.files / "diary.txt").open("a") as file:
+        file.write(text)
+    return (call.files / "diary.txt").read_text()
+
+
+@worker.workflow("app.diary")
+async def diary(flow: Flow) -> None:
+    event = await flow.event("note")
+    flow.reply(event, await flow.run(note, text=event.data))
+    await flow.continue_as_new()
 
 
 @worker.workflow("app.stateless")

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from case import case, main, require, require_in, shown, wait_for, wait_for_state
+from case import case, main, require, require_in, require_sqlite, shown, wait_for, wait_for_state
 
 HERE = Path(__file__).resolve().parent
 SOURCE = HERE.parents[1] / "sdk/python/src"
@@ -162,6 +162,15 @@ def _(daemon):
         require(client.reply("e", wait=60)["first_job"] == first, "the resume has other files")
         require(ask(client, "ada", "add")["total"] == 7, "an event is lost")
         require(not daemon.get("/v1/dead-letters")["letters"], "a letter is dead")
+
+
+@case("I21 J19: a successor's step reads the file that its predecessor has written", PLUGINS)
+def _(daemon):
+    require_sqlite("files without a setting")
+    daemon.start()
+    with working(daemon) as client:
+        pages = [client.call("app.diary", "ada", "note", text, wait=60) for text in "abc"]
+        require(pages == ["a", "ab", "abc"], f"a successor has another file: {pages}")
 
 
 @case("I22: an event without an address is refused while several instances wait for it", PLUGINS)

@@ -42,16 +42,14 @@ std::optional<text::Problem> first_misfit(const JobDefinition& job, const StepDe
   return std::move(verdict.problems.front());
 }
 
-text::JsonText arguments_of_request(const JobDefinition& job, const Catalogue& catalogue) {
-  const StepDefinition& step = job.steps.front();
-  const bool is_sent = !job.message || job.message->type == step.id;
-  const StepType* method = is_sent ? nullptr : catalogue.find(step.type);
-  if (method == nullptr || method->args_schema.empty()) return step.args;
+text::JsonText arguments_of_message(const JobDefinition& job, const Catalogue& catalogue) {
+  const StepType* method = catalogue.find(job.steps.front().type);
+  if (method == nullptr || method->args_schema.empty()) return job.message_body;
   const auto [known, others] =
       text::fields_named(method->args_schema.view(), "properties", "additionalProperties");
-  if (others != "false") return step.args;
+  if (others != "false") return job.message_body;
   std::string json;
-  text::JsonCursor cursor(step.args.view());
+  text::JsonCursor cursor(job.message_body.view());
   for (cursor.open(); cursor.more();) {
     const std::string_view key = cursor.key();
     const std::string_view value = cursor.take();

@@ -19,9 +19,9 @@ void mask_expressions(boost::json::value& value);
                                                         const text::StepSchema& schema,
                                                         const text::JsonText& resolved = {});
 
-/// Returns the arguments of a request. A published message keeps only the fields that its method
-/// knows, because its publisher writes for all subscribers (I10).
-[[nodiscard]] text::JsonText arguments_of_request(const JobDefinition& job,
+/// Returns the fields of a request's `message_body` that its method knows. The publisher writes
+/// for all subscribers, so the others are no mistake (I10).
+[[nodiscard]] text::JsonText arguments_of_message(const JobDefinition& job,
                                                   const Catalogue& catalogue);
 
 }  // namespace stepd::engine

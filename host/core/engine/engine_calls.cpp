@@ -103,7 +103,7 @@ void complete_request(ActiveJob& active, CallRequest& request, bool expects_pool
     // The method may have been unknown when its message arrived.
     const JobDefinition& own = *job.definition;
     if (!own.message_body.empty() && is_request(own)) {
-      request.args = arguments_of_request(own, *host.catalogue);
+      request.args = arguments_of_message(own, *host.catalogue);
     }
   }
   name_call(request, *job.definition, host.settings);

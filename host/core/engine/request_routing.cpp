@@ -40,8 +40,8 @@ void MessageRouter::make_request(Delivery& delivery, JobDefinition definition,
   StepDefinition& step = definition.steps.front();
   step.id = to.as.subscriber.substr(to.as.subscriber.rfind('.') + 1);
   if (!to.as.hears.type.empty()) {
-    definition.message_body =
-        std::exchange(step.args, arguments_of_request(definition, *host_.catalogue));
+    definition.message_body = message.body;
+    step.args = arguments_of_message(definition, *host_.catalogue);
     // A message without a correlation id has its own id as one (M4).
     const bool is_unnamed = to.as.hears.named_by.empty() && message.correlation == message.id;
     if (auto error = misfit_of_message(definition, is_unnamed ? "" : delivery.name, host_)) {

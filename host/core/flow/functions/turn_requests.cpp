@@ -65,9 +65,7 @@ std::vector<engine::InstanceSend> sends_in(std::string_view list, const FlowCall
   text::JsonCursor cursor(list);
   for (cursor.open(); cursor.more();) {
     if (sends.size() == engine::message_limits::published_max) {
-      fail_request("too_many_sends",
-                   "the method sends more than 1000 times, the limit, so the request changes "
-                   "nothing; send the rest from a request to the instance itself");
+      refuse_as_bug("the method has more than 1000 sends; send the rest in a further request");
     }
     const std::string subject = "send " + std::to_string(sends.size() + 1) + " of the method";
     const std::string_view json = cursor.take();
