@@ -17,6 +17,7 @@
 
 #include <stepd/plugin.h>
 
+#include <atomic>
 #include <boost/describe.hpp>
 #include <chrono>
 #include <cstdint>
@@ -37,6 +38,9 @@
 #include <utility>
 
 namespace stepd::detail {
+
+/// It is set once a workflow function is kept, so that its local objects end before `on_quiesce`.
+inline std::atomic<void (*)()> evict_kept_functions{};
 
 /// The body of STEPD_PLUGIN.
 using DescribePlugin = void (*)(Plugin&);
@@ -145,6 +149,7 @@ class DefinedPlugin {
 
   static stepd_status quiesce(std::int64_t budget_ms) noexcept {
     try {
+      if (const auto evict = evict_kept_functions.load()) evict();
       plugin_->quiesce(std::chrono::milliseconds(budget_ms));
       return STEPD_OK;
     } catch (...) {

@@ -47,6 +47,9 @@ class WorkflowPlay final {
       now_ = std::max(now_, *script_->stop_at);
       root.ending = {.outcome = testing::Outcome::suspended};
     }
+    for (const Body& each : bodies_) {
+      if (each.function != nullptr) take_turns_kept(*each.function, each.turn, each.turns);
+    }
     run_->ending = root.ending;
     run_->elapsed = now_ - root.started;
     for (const Body* one : root.operations) {
@@ -111,6 +114,7 @@ class WorkflowPlay final {
     // Only a function has the remaining fields.
     const stepd_step* function = nullptr;
     ExportedTurn turn;
+    std::vector<ReplayedTurn> turns;
     std::vector<AskedOperation> deferred;
     std::vector<std::size_t> unread;
     std::size_t results_bytes = 0;
@@ -404,7 +408,11 @@ class WorkflowPlay final {
   /// Gives a function its next turn.
   void call(Body& body) {
     body.turn.workflow.should_continue = body.operations.size() >= script_->continue_after;
+    TurnHistory history = std::exchange(body.turn.workflow.history, {});
+    Turn news = body.turn.workflow;
+    body.turn.workflow.history = std::move(history);
     const TakenTurn taken = take_turn(*body.function, body.turn);
+    body.turns.push_back({std::move(news), taken.summary()});
     const TurnAnswer answer = taken.answer();
     report(body, taken, answer);
     const bool is_cancelled = body.turn.workflow.cancel.has_value();

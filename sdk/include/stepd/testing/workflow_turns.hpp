@@ -98,11 +98,12 @@ struct TurnAnswer {
   std::vector<std::string> skipped{};
   JsonText state = JsonText();
   std::vector<boost::json::object> sends{};
+  std::string cache{};
 };
 BOOST_DESCRIBE_STRUCT(TurnAnswer, (),
                       (start, discard, patches, missed_patches, lost_to_timer, more, memo, values,
                        defer, unread, read, replies, operations, error_replies, commit, skipped,
-                       state, sends))
+                       state, sends, cache))
 
 inline void print_kit_warning(const std::string& warning) {
   std::fprintf(stderr, "stepd: warning: %s\n", warning.c_str());
@@ -111,6 +112,7 @@ inline void print_kit_warning(const std::string& warning) {
 struct TakenTurn {
   testing::Ending ending;
   std::vector<testing::LogLine> log;
+  bool has_run = true;
 
   [[nodiscard]] TurnAnswer answer() const {
     return ending.workflow_answer.empty() ? TurnAnswer{}
@@ -120,21 +122,23 @@ struct TakenTurn {
     return !ending.workflow_answer.empty() &&
            fields_in(JsonView(ending.workflow_answer)).contains("continue");
   }
-  /// Returns what must be equal in a replay. The memo is sent only once, and the checksums cover
-  /// arguments that may differ.
+  /// Returns what must be equal in a replay. The memo is sent only once, the checksums cover
+  /// arguments that may differ, and only a kept function has a cache.
   [[nodiscard]] std::string summary() const {
     std::string json = "{";
     if (!ending.workflow_answer.empty()) {
       JsonView(ending.workflow_answer)
           .each_member([&](const std::string& name, const JsonView& value) {
-            if (name != "memo" && name != "checksums") append_field(json, name, value.text());
+            if (name == "memo" || name == "checksums" || name == "cache" || name == "kept") return;
+            append_field(json, name, value.text());
           });
     }
     return ending.sentence() + " " + ending.details + json + "}";
   }
 };
 
-/// Throws WorkflowFault for an answer that a host would retry or park.
+/// Throws WorkflowFault for an answer that a host would retry or park. Returns an empty turn if the
+/// function is no longer kept.
 [[nodiscard]] inline TakenTurn call_function(const stepd_step& function, const ExportedTurn& turn,
                                              int repeat) {
   // Each repeat is in another year and month, on another day of the week and at another time.
@@ -151,6 +155,7 @@ struct TakenTurn {
   call.record.turn = json_text_of(turn.workflow);
   const ClockShift shift(repeat * shift_seconds);
   testing::Ending ending = call.execute(turn.args);
+  if (ending.workflow_answer == R"({"history":true})") return {.has_run = false};
   if (ending.outcome == testing::Outcome::retry || ending.outcome == testing::Outcome::bad_answer) {
     throw testing::WorkflowFault(turn.step_type + ": " + ending.code + ": " + ending.message);
   }
@@ -179,6 +184,40 @@ struct TakenTurn {
     throw testing::WorkflowFault(message.append(summary).append("\n  in a replay: ").append(again));
   }
   return taken;
+}
+
+/// A turn without its history, and the summary of its answer in a replay.
+struct ReplayedTurn {
+  Turn turn;
+  std::string summary;
+};
+
+/// Takes a function's turns again while it is kept, and throws WorkflowFault unless the answers are
+/// those of the replays. It ends at a turn that needs the history.
+inline void take_turns_kept(const stepd_step& function, ExportedTurn exported,
+                            const std::vector<ReplayedTurn>& turns) {
+  std::string cache;
+  const auto take = [&](Turn turn) {
+    turn.keep = true;
+    turn.cache = std::exchange(cache, {});
+    exported.workflow = std::move(turn);
+    TakenTurn taken = call_function(function, exported, 0);
+    cache = taken.answer().cache;
+    return taken;
+  };
+  std::string difference;
+  for (const ReplayedTurn& each : turns) {
+    const TakenTurn taken = take(each.turn);
+    if (taken.has_run && taken.summary() != each.summary) {
+      difference = each.summary + "\n  when it is kept: " + taken.summary();
+    }
+    if (cache.empty() || !difference.empty()) break;
+  }
+  // A turn that does not follow the last one evicts the function.
+  if (!cache.empty()) static_cast<void>(take({.operations = 1, .more = true}));
+  if (difference.empty()) return;
+  throw testing::WorkflowFault(exported.step_type + " is not deterministic; let it read no " +
+                               "variable outside itself\n  it answered: " + difference);
 }
 
 /// Returns the operations that the function starts if the results of its history come at other

@@ -68,11 +68,17 @@ class Answers final {
   /// Adds the digest to the changes of the memo, if it is another.
   void append_to(JsonFields& changes) const {
     if (ids_.empty() && recorded_.count == 0) return;
-    const ReplyDigest present{ids_.size(), results_, hex_of(sum_)};
-    if (present != recorded_) changes.emplace("replies", JsonText(json_text_of(present)));
+    if (present() != recorded_) changes.emplace("replies", JsonText(json_text_of(present())));
+  }
+  /// Call it when the host has recorded these changes.
+  void advance() {
+    recorded_ = present();
+    differs_ = false;
   }
 
  private:
+  [[nodiscard]] ReplyDigest present() const { return {ids_.size(), results_, hex_of(sum_)}; }
+
   ReplyDigest recorded_;
   std::map<std::string, std::string> keys_;  // These are the keys of the read events, by id.
   std::set<std::string> ids_;

@@ -85,18 +85,21 @@ BOOST_DESCRIBE_STRUCT(WakeTime, (), (time))
 
 }  // namespace detail
 
-/// What a workflow function acts through. The function is replayed from its start whenever an
+/// What a workflow function acts through. The function may be replayed from its start whenever an
 /// operation has settled, so it may depend only on its arguments and on what the flow returns.
 ///
 /// A method that waits returns the recorded result, or throws StepFailed or StepInDoubt. If there
-/// is no result yet, it throws Suspended, and if the job rolls back, FlowCancelled. Only the
-/// function's own thread may call the flow. A destructor starts and waits only in `run` or
+/// is no result yet, it blocks or throws Suspended, and if the job rolls back, FlowCancelled. Only
+/// the function's own thread may call the flow. A destructor starts and waits only in `run` or
 /// `cleanup`.
 class Flow {
  public:
   /// The SDK makes one for each call of the function.
   Flow(Context& context, detail::Replay& replay, const detail::PluginSteps& steps)
-      : context_(&context), replay_(&replay), requests_(context, replay, steps) {}
+      : context_(&context),
+        ids_(context.facts()),
+        replay_(&replay),
+        requests_(context, replay, steps) {}
   Flow(const Flow&) = delete;
   Flow& operator=(const Flow&) = delete;
 
@@ -592,22 +595,21 @@ class Flow {
   /// Returns the job's id. While a rerun replays what it has kept, that is the original job's.
   [[nodiscard]] std::string_view job_id() const {
     const detail::TurnOrigin* const origin = replay_->origin();
-    return origin != nullptr ? std::string_view(origin->job) : context_->job_id();
+    return origin != nullptr ? origin->job : ids_.job;
   }
   /// Returns the id of the job that was submitted. It differs from job_id in a sub-workflow.
   [[nodiscard]] std::string_view outermost_job_id() const {
-    return replay_->origin() != nullptr ? job_id() : context_->facts().outermost_job_id();
+    return replay_->origin() != nullptr ? job_id() : ids_.outermost_job;
   }
   /// Like outermost_job_id, but the same through all resumes.
   [[nodiscard]] std::string_view first_job_id() const {
-    const CallFacts facts = context_->facts();
-    const bool is_resumed = facts.first_job_id() != facts.outermost_job_id();
-    return is_resumed ? facts.first_job_id() : outermost_job_id();
+    const bool is_resumed = ids_.first_job != ids_.outermost_job;
+    return is_resumed ? ids_.first_job : outermost_job_id();
   }
   /// Returns the name of the instance that Client::send has started the job for, or an empty text.
   [[nodiscard]] std::string_view instance() const { return replay_->instance(); }
   /// Returns the job's tenant.
-  [[nodiscard]] std::string_view tenant() const { return context_->facts().tenant(); }
+  [[nodiscard]] std::string_view tenant() const { return ids_.tenant; }
 
   /// Logs like Context::debug, but not during a replay.
   void debug(std::string_view message, const boost::json::object& fields = {}) {
@@ -834,12 +836,12 @@ class Flow {
 
   [[nodiscard]] std::string next_seed() {
     const detail::TurnOrigin* const origin = replay_->origin();
-    const std::string key =
-        origin != nullptr ? origin->idempotency_key : std::string(context_->idempotency_key());
+    const std::string& key = origin != nullptr ? origin->idempotency_key : ids_.idempotency_key;
     return key + "/" + std::to_string(replay_->draw());
   }
 
-  Context* context_;
+  Context* context_;  // It may be used only while the function is live.
+  detail::FunctionIds ids_;
   detail::Replay* replay_;
   detail::FlowRequests requests_;
   std::exception_ptr cleanup_error_;

@@ -93,6 +93,14 @@ class Memo final {
     fields.emplace("draws", drawn.count == 0 ? JsonText() : JsonText(json_text_of(drawn)));
     return fields;
   }
+  /// Call it when the host has merged these changes, and the constructor's record has them.
+  void advance(const Draws& drawn) {
+    changed_.clear();
+    former_fields_.clear();
+    new_fields_.clear();
+    has_new_long_from_ = false;
+    draws_ = drawn;
+  }
 
  private:
   const JsonFields* recorded_;

@@ -40,6 +40,11 @@ class NewOperations final {
   }
   [[nodiscard]] const Started& started() const { return started_; }
   [[nodiscard]] std::size_t bytes_before_last() const { return bytes_before_last_; }
+  /// Call it when the host has recorded the started operations.
+  void forget_started() {
+    started_.clear();
+    bytes_before_last_ = 0;
+  }
   /// Frees the request of the operation that has started last.
   void free_last() { std::string().swap(started_.back().second); }
 

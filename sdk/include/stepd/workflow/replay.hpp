@@ -23,11 +23,12 @@
 
 namespace stepd::detail {
 
-/// Runs one turn of a workflow function. Whenever the function waits, it takes the results one at a
-/// time: first those of the history, which the function must fit, and then the new ones. When none
-/// is left, or at a fault, the turn stops and Suspended is thrown. Nothing changes after that, so a
-/// function that swallows the exception cannot alter its answer. A cancel takes its place among
-/// the results, and is raised by the wait that comes to it.
+/// Runs a workflow function from its start. Whenever the function waits, it takes the results one
+/// at a time: first those of the history, which the function must fit, and then the new ones. When
+/// none is left, or at a fault, the turn stops and Suspended is thrown. Nothing changes after that,
+/// so a function that swallows the exception cannot alter its answer. A cancel takes its place
+/// among the results, and is raised by the wait that comes to it. A kept function is parked in
+/// place of being stopped. `advance` then leaves this class as a replay up to the next turn would.
 ///
 /// Recorded operations are identified by the host's numbers, and new ones are numbered after them.
 /// Only the function's thread may call this class.
@@ -44,6 +45,7 @@ class Replay final {
         answers_(turn_.memo),
         bad_events_(std::move(bad_events)),
         operations_(turn_.history.operations.size()),
+        results_before_(turn_.history.results.size()),
         now_ms_(turn_.started_at_ms),
         is_in_history_(turn_.operations != 0) {
     for (std::size_t number = 0; number < operations_.size(); ++number) {
@@ -59,6 +61,37 @@ class Replay final {
   }
   Replay(const Replay&) = delete;
   Replay& operator=(const Replay&) = delete;
+
+  /// `park` answers the turn, and returns true after `advance`, or false to end the function.
+  void park_with(std::function<bool()> park) { park_ = std::move(park); }
+  [[nodiscard]] std::size_t operation_count() const { return operations_.size(); }
+  /// Returns whether a parked function can take this turn. After a portion or a dropped operation,
+  /// its numbers are not the host's.
+  [[nodiscard]] bool is_followed_by(const Turn& next) const {
+    const NewOperations::Started& started = new_.started();
+    return !next.cancel && !next.more && next.operations == recorded_count() + started.size() &&
+           (started.empty() || started.back().first + 1 == next.operations);
+  }
+  /// Makes the last turn history, since the host has recorded its answer.
+  void advance(Turn next) {
+    next.history = std::move(turn_.history);
+    for (const auto& each : new_.started())
+      next.history.operations.push_back({name_of(each.first)});
+    recorded_started_ += new_.started().size();
+    new_.forget_started();
+    earlier_results_.push_back(std::move(turn_.results));
+    results_before_ = taken_;
+    turn_ = std::move(next);
+    memo_.advance(drawn_);
+    answers_.advance();
+    checksum_before_ = checksum_;
+    std::erase_if(settled_waits_, [this](std::size_t number) { return !is_unread(number); });
+    bad_events_.clear();
+    discards_.clear();
+    lost_.clear();
+    lost_to_timer_.clear();
+    is_suspended_ = false;
+  }
 
   /// Starts or queues an operation, or finds it in the history. `request` returns its JSON object,
   /// and is called only for a new one.
@@ -205,7 +238,7 @@ class Replay final {
       if (!wait.is_multi || !operation.is_read || operation.is_over || !is_live()) continue;
       const std::vector<MultiWaitEvent> events = events_of(number);
       if (std::ranges::count(events, id, &MultiWaitEvent::id) == 0) continue;
-      if (events.size() > 1 || !operation.was_read_in_history) return number;
+      if (events.size() > 1 || operation.read_after > results_before_) return number;
     }
     return std::nullopt;
   }
@@ -242,8 +275,7 @@ class Replay final {
   }
 
   void note_read(std::size_t number) {
-    operations_[number].is_read = true;
-    operations_[number].was_read_in_history |= is_in_history_;
+    if (!std::exchange(operations_[number].is_read, true)) operations_[number].read_after = taken_;
   }
   /// Returns whether the operation has taken an event that the function has not read or discarded.
   [[nodiscard]] bool is_unread(std::size_t number) const {
@@ -509,7 +541,7 @@ class Replay final {
                        ",\"after\":" + std::to_string(checksum_) + "}");
     }
     std::vector<std::size_t> unread;
-    for (const std::size_t number : settled_) {
+    for (const std::size_t number : settled_waits_) {
       if (is_unread(number)) unread.push_back(number);
     }
     if (!unread.empty() || may_have_events()) {
@@ -634,7 +666,7 @@ class Replay final {
     return wait_again(number, wider_name(number), replaces(number));
   }
   void widen_open_waits() {
-    if (cancellation_.has_begun()) return;
+    if (cancellation_.has_begun() || !earlier_results_.empty()) return;
     for (const auto& [number, wait] : event_waits_) {
       if (wait.has_new_keys && is_pending(number)) widen(number);
     }
@@ -646,13 +678,13 @@ class Replay final {
     OperationKind kind = OperationKind::work;
     bool is_awaited = false;
     bool is_read = false;
-    bool was_read_in_history = false;
+    std::size_t read_after = 0;  // The function had had so many results when it first read this.
     bool is_discarded = false;
     bool is_lost = false;                // The SDK has discarded this wait for another one.
     bool cleans_up = false;              // It is a step of Flow::cleanup or of a destructor.
     bool precedes_cancel = false;        // The host has stopped it, unless it has a result.
     bool is_over = false;                // It has had a result other than a success.
-    const TurnResult* result = nullptr;  // This is its first result, which `turn_` owns.
+    const TurnResult* result = nullptr;  // This is its first result, which this class owns.
     std::size_t position = 0;            // This is the place of that result in `settled_`.
   };
 
@@ -664,12 +696,10 @@ class Replay final {
 
   /// The host needs an empty list of unread events only then, so other functions save its cost.
   [[nodiscard]] bool may_have_events() const {
-    const auto is_wait = [](const State& each) { return each.kind == OperationKind::event; };
     const auto is_event = [](const TurnResult& each) {
       return each.output.text().starts_with(R"({"timed_out":)");
     };
-    return std::any_of(operations_.begin(), operations_.end(), is_wait) ||
-           std::any_of(turn_.results.begin(), turn_.results.end(), is_event);
+    return !event_waits_.empty() || std::ranges::any_of(turn_.results, is_event);
   }
 
   /// Returns false for an event that fits. Stops the turn at one that no retry has set aside.
@@ -724,22 +754,26 @@ class Replay final {
     throw Suspended{};
   }
 
+  /// Returns once the function is in its next turn.
+  void await_turn() {
+    widen_open_waits();
+    const bool may_park = park_ && !has_stopped() && unchecked_.empty() && !refusal_of_changes();
+    is_suspended_ = true;
+    if (!may_park || !park_()) throw Suspended{};
+  }
+
   void take_result() {
-    const std::vector<TurnResult>& old = turn_.history.results;
     if (turn_.cancel && taken_ == turn_.cancel->after && !cancellation_.has_begun()) {
       take_cancel(*turn_.cancel);
     }
     if (is_in_history_) require_recorded_draws();
     // A rerun gets its last kept results after its history, so their replies are compared too.
     if (!turn_.cancel) answers_.compare(taken_);
-    if (is_in_history_ && taken_ == old.size()) leave_history();
+    if (is_in_history_ && taken_ == results_before_) leave_history();
     if (!is_in_history_ && answers_.refusal(turn_.accepted)) suspend();
-    if (taken_ == old.size() + turn_.results.size()) {
-      widen_open_waits();
-      suspend();
-    }
-    const TurnResult& result =
-        taken_ < old.size() ? old[taken_] : turn_.results[taken_ - old.size()];
+    while (taken_ == results_before_ + turn_.results.size()) await_turn();
+    const TurnResult& result = taken_ < results_before_ ? turn_.history.results[taken_]
+                                                        : turn_.results[taken_ - results_before_];
     ++taken_;
     // Only the test kit gives results to new operations.
     const std::size_t number = result.operation < recorded_count()
@@ -757,6 +791,7 @@ class Replay final {
     operation.result = &result;
     operation.position = settled_.size();
     settled_.push_back(number);
+    if (operation.kind == OperationKind::event) settled_waits_.push_back(number);
     --open_;
     start_queued();
   }
@@ -823,6 +858,8 @@ class Replay final {
   }
 
   Turn turn_;
+  std::vector<std::vector<TurnResult>> earlier_results_;  // The earlier turns of this run had them.
+  std::function<bool()> park_;
   Memo memo_;
   Answers answers_;
   JsonFields bad_events_;
@@ -842,11 +879,13 @@ class Replay final {
   std::uint32_t checksum_ = 0;
   std::uint32_t checksum_before_ = 0;
   std::vector<std::size_t> settled_;
+  std::vector<std::size_t> settled_waits_;  // These include all waits with an unread event.
   std::size_t recorded_started_ = 0;
   std::size_t reached_ = 0;  // The function has started all operations before this one.
   std::size_t open_ = 0;     // These have started, and have had no result.
   std::size_t dropped_ = 0;  // The cancel has dropped so many new operations.
   std::size_t taken_ = 0;
+  std::size_t results_before_;  // So many results precede those of this turn.
   std::int64_t now_ms_;
   std::uint64_t draws_ = 0;
   Draws drawn_;  // This leaves out the draws after the turn has stopped.

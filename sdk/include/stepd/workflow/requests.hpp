@@ -46,7 +46,7 @@ template <class T>
           [name, &value](ArgumentFit& fit) { fit.inspect(value, ValuePath(ValuePath(), name)); }};
 }
 
-/// Checks and encodes what a function asks of the host in one turn: operations, deferred steps,
+/// Checks and encodes what a function asks of the host: operations, deferred steps,
 /// values, replies, and a method's state and sends. Only the function's thread may call it.
 class FlowRequests final {
  public:
@@ -252,6 +252,13 @@ class FlowRequests final {
     return !secret_marker_.empty() && json.find(secret_marker_) != std::string_view::npos;
   }
 
+  /// Call it when the host has recorded the last answer of a function that goes on.
+  void advance() {
+    committed_replies_.clear();
+    error_replies_.clear();
+    deferred_before_ = deferred_names_.size();
+  }
+
   /// Adds the values, the commit, the error replies and the deferred steps to an answer that is
   /// still open.
   void append_to(std::string& answer) const {
@@ -414,7 +421,8 @@ class FlowRequests final {
     for (const auto& record : *steps_) {
       if (record->settings.empty() || record->type != type) continue;
       const boost::json::value* const label = record->settings.if_contains("runs_on");
-      if (label != nullptr && context_->configuration<std::string>("stepd.worker_labels"))
+      if (label == nullptr || replay_->has_stopped()) continue;
+      if (context_->configuration<std::string>("stepd.worker_labels"))
         return std::string(label->get_string());
     }
     return {};

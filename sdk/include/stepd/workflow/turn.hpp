@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <stepd/call_facts.hpp>
 #include <stepd/json_reader.hpp>
 #include <stepd/json_text.hpp>
 #include <string>
@@ -160,6 +161,22 @@ struct TurnCancel {
 };
 BOOST_DESCRIBE_STRUCT(TurnCancel, (), (after, operations, more, at_ms, code, message))
 
+/// The facts of a call that are the same in all turns. A kept function outlives the host's texts.
+struct FunctionIds {
+  explicit FunctionIds(const CallFacts& facts)
+      : job(facts.job_id()),
+        outermost_job(facts.outermost_job_id()),
+        first_job(facts.first_job_id()),
+        tenant(facts.tenant()),
+        idempotency_key(facts.idempotency_key()) {}
+
+  std::string job;
+  std::string outermost_job;
+  std::string first_job;
+  std::string tenant;
+  std::string idempotency_key;
+};
+
 struct Turn {
   std::int64_t started_at_ms = 0;
   std::size_t operations = 0;
@@ -175,9 +192,11 @@ struct Turn {
   bool should_continue = false;
   std::optional<TurnCancel> cancel{};
   JsonText state{no_state};
+  std::string cache{};
+  bool keep = false;
 };
 BOOST_DESCRIBE_STRUCT(Turn, (),
                       (started_at_ms, operations, patches, results, history, more, memo, arguments,
-                       origins, accepted, instance, should_continue, cancel, state))
+                       origins, accepted, instance, should_continue, cancel, state, cache, keep))
 
 }  // namespace stepd::detail
