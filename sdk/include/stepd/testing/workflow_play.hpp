@@ -47,9 +47,7 @@ class WorkflowPlay final {
       now_ = std::max(now_, *script_->stop_at);
       root.ending = {.outcome = testing::Outcome::suspended};
     }
-    for (const Body& each : bodies_) {
-      if (each.function != nullptr) take_turns_kept(*each.function, each.turn, each.turns);
-    }
+    std::for_each(bodies_.rbegin(), bodies_.rend(), run_kept);
     run_->ending = root.ending;
     run_->elapsed = now_ - root.started;
     for (const Body* one : root.operations) {
@@ -408,11 +406,10 @@ class WorkflowPlay final {
   /// Gives a function its next turn.
   void call(Body& body) {
     body.turn.workflow.should_continue = body.operations.size() >= script_->continue_after;
-    TurnHistory history = std::exchange(body.turn.workflow.history, {});
-    Turn news = body.turn.workflow;
-    body.turn.workflow.history = std::move(history);
     const TakenTurn taken = take_turn(*body.function, body.turn);
-    body.turns.push_back({std::move(news), taken.summary()});
+    TurnHistory history = std::exchange(body.turn.workflow.history, {});
+    body.turns.push_back({body.turn.workflow, taken.summary()});
+    body.turn.workflow.history = std::move(history);
     const TurnAnswer answer = taken.answer();
     report(body, taken, answer);
     const bool is_cancelled = body.turn.workflow.cancel.has_value();
@@ -440,9 +437,16 @@ class WorkflowPlay final {
     end(body, ending, now_);
   }
 
+  /// No step runs meanwhile, so none can need a lock that the function holds.
+  static void run_kept(Body& body) {
+    if (body.turns.empty()) return;
+    take_turns_kept(*body.function, body.turn, std::exchange(body.turns, {}));
+  }
+
   /// Gives a function that waits its cancel, and runs its clean-up on a clock of its own. A copy of
   /// the body takes the turns, so that the new operations are never compensated.
   void run_cleanup(Body& body) {
+    run_kept(body);
     WorkflowPlay aside(*script_, *run_, now_);
     Body& copy = aside.bodies_.emplace_back();
     copy.name = body.name;
