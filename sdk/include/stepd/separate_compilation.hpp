@@ -1,6 +1,7 @@
 /// The SDK is header-only, unless STEPD_SEPARATE_COMPILATION is defined. Then `sdk.cpp` compiles
 /// the functions that do not depend on a plugin's types, and other files only see declarations.
-/// Each header has these definitions at its end, under `#if STEPD_DEFINITIONS`.
+/// Each header has these definitions at its end, under `#if STEPD_DEFINITIONS`, or includes them
+/// there.
 #pragma once
 
 #if !defined(STEPD_SEPARATE_COMPILATION)

@@ -6,6 +6,7 @@
 #include <set>
 #include <source_location>
 #include <stepd/outcome.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <stepd/workflow/turn.hpp>
 #include <string>
 #include <string_view>
@@ -63,33 +64,20 @@ class Cancellation final {
            (std::uncaught_exceptions() > uncaught_ || std::current_exception() != nullptr);
   }
 
-  void begin(const TurnCancel& cancel) {
-    cause_ = std::make_shared<const FlowCancelled>(FlowCancelled{{}, cancel.code, cancel.message});
-  }
+  void begin(const TurnCancel& cancel);
   [[nodiscard]] bool has_begun() const { return cause_ != nullptr; }
   [[nodiscard]] const FlowCancelled& cause() const { return *cause_; }
 
   /// True for a function that swallows the cancel again and again.
-  [[nodiscard]] bool is_ignored() const {
-    constexpr std::size_t raises_max = 1000;
-    return raises_ > raises_max;
-  }
-  [[noreturn]] void raise() {
-    ++raises_;
-    has_reached_function_ |= !is_in_scope();
-    if (is_ignored() && !is_in_scope()) throw Suspended{};
-    throw Raised{*cause_, cause_};
-  }
+  [[nodiscard]] bool is_ignored() const;
+  [[noreturn]] void raise();
   /// Raises the cancel in place of a step. If Flow::cleanup has caught it so far, the function only
   /// learns of it now, and has skipped nothing.
   [[noreturn]] void skip(std::string_view step) {
     if (has_reached_function_) note_skipped(step);
     raise();
   }
-  void note_skipped(std::string_view step) {
-    constexpr std::size_t skipped_max = 10;
-    if (skipped_.size() < skipped_max) skipped_.emplace(step);
-  }
+  void note_skipped(std::string_view step);
   [[nodiscard]] const std::set<std::string>& skipped() const { return skipped_; }
 
  private:
@@ -104,6 +92,31 @@ class Cancellation final {
   int uncaught_ = std::uncaught_exceptions();  // So many were in flight when the scope began.
   bool has_reached_function_ = false;
 };
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE void Cancellation::begin(const TurnCancel& cancel) {
+  cause_ = std::make_shared<const FlowCancelled>(FlowCancelled{{}, cancel.code, cancel.message});
+}
+
+STEPD_INLINE bool Cancellation::is_ignored() const {
+  constexpr std::size_t raises_max = 1000;
+  return raises_ > raises_max;
+}
+
+STEPD_INLINE void Cancellation::raise() {
+  ++raises_;
+  has_reached_function_ |= !is_in_scope();
+  if (is_ignored() && !is_in_scope()) throw Suspended{};
+  throw Raised{*cause_, cause_};
+}
+
+STEPD_INLINE void Cancellation::note_skipped(std::string_view step) {
+  constexpr std::size_t skipped_max = 10;
+  if (skipped_.size() < skipped_max) skipped_.emplace(step);
+}
+
+#endif
 
 }  // namespace detail
 }  // namespace stepd

@@ -8,6 +8,7 @@
 #include <optional>
 #include <set>
 #include <stepd/json_writer.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <stepd/workflow/digest.hpp>
 #include <stepd/workflow/turn.hpp>
 #include <string>
@@ -26,46 +27,20 @@ namespace stepd::detail {
 /// read other steps' results and events, and the count of random draws.
 class Memo final {
  public:
-  explicit Memo(const JsonFields& recorded) : recorded_(&recorded) {
-    for (const auto& [field, json] : recorded) {
-      bytes_ += field.size() + json.text().size();
-      if (field == "draws") draws_ = read_leniently<Draws>(json.text());
-      if (field == "should_continue") long_from_ = read_leniently<std::size_t>(json.text());
-    }
-  }
+  explicit Memo(const JsonFields& recorded);
 
   [[nodiscard]] const Draws& draws() const { return draws_; }
 
   /// The function has had so many results. `is_long` says that it is beyond a long history.
-  [[nodiscard]] bool should_continue(std::size_t results, bool is_long) {
-    if (long_from_ && *long_from_ <= results) return true;
-    if (!is_long) return false;
-    long_from_ = results;
-    has_new_long_from_ = true;
-    return true;
-  }
+  [[nodiscard]] bool should_continue(std::size_t results, bool is_long);
 
   /// `field` is "defaults" for the function's arguments, and "defaults/NUMBER" for a result.
-  [[nodiscard]] const JsonText* find(const std::string& field, const std::string& pointer) {
-    const auto [defaults, is_first] = defaults_.try_emplace(field);
-    if (const auto known = recorded_->find(field); is_first && known != recorded_->end()) {
-      defaults->second = read_leniently<JsonFields>(known->second.text());
-    }
-    const auto found = defaults->second.find(pointer);
-    return found == defaults->second.end() ? nullptr : &found->second;
-  }
+  [[nodiscard]] const JsonText* find(const std::string& field, const std::string& pointer);
 
   /// Every checkpoint contains the memo, so it is bounded. Nulls are common and get less space.
-  void keep(const std::string& field, const std::string& pointer, const std::string& json) {
-    constexpr std::size_t punctuation_bytes = 24;
-    const std::size_t bytes = bytes_ + pointer.size() + json.size() + punctuation_bytes;
-    if (bytes > (json == "null" ? 4096U : 512U << 10U)) return;
-    bytes_ = bytes;
-    defaults_[field].emplace(pointer, JsonText(json));
-    changed_.insert(field);
-  }
+  void keep(const std::string& field, const std::string& pointer, const std::string& json);
 
-  [[nodiscard]] bool is_first_read(std::type_index type) { return read_.insert(type).second; }
+  [[nodiscard]] bool is_first_read(std::type_index type);
 
   /// Records a struct's fields, and returns those that it had in the last recorded turn.
   template <DescribedStruct T>
@@ -83,24 +58,9 @@ class Memo final {
   }
 
   /// Returns the fields that the host has to merge into its record.
-  [[nodiscard]] JsonFields changes(const Draws& drawn) const {
-    JsonFields fields = new_fields_;
-    for (const std::string& field : changed_) {
-      fields.emplace(field, JsonText(json_text_of(defaults_.at(field))));
-    }
-    if (has_new_long_from_) fields.emplace("should_continue", JsonText(json_text_of(long_from_)));
-    if (drawn == draws_) return fields;
-    fields.emplace("draws", drawn.count == 0 ? JsonText() : JsonText(json_text_of(drawn)));
-    return fields;
-  }
+  [[nodiscard]] JsonFields changes(const Draws& drawn) const;
   /// Call it when the host has merged these changes, and the constructor's record has them.
-  void advance(const Draws& drawn) {
-    changed_.clear();
-    former_fields_.clear();
-    new_fields_.clear();
-    has_new_long_from_ = false;
-    draws_ = drawn;
-  }
+  void advance(const Draws& drawn);
 
  private:
   const JsonFields* recorded_;
@@ -245,5 +205,65 @@ class AbsentFields final {
   Unknown unknown_;
   std::string renaming_;
 };
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE Memo::Memo(const JsonFields& recorded) : recorded_(&recorded) {
+  for (const auto& [field, json] : recorded) {
+    bytes_ += field.size() + json.text().size();
+    if (field == "draws") draws_ = read_leniently<Draws>(json.text());
+    if (field == "should_continue") long_from_ = read_leniently<std::size_t>(json.text());
+  }
+}
+
+STEPD_INLINE bool Memo::should_continue(std::size_t results, bool is_long) {
+  if (long_from_ && *long_from_ <= results) return true;
+  if (!is_long) return false;
+  long_from_ = results;
+  has_new_long_from_ = true;
+  return true;
+}
+
+STEPD_INLINE const JsonText* Memo::find(const std::string& field, const std::string& pointer) {
+  const auto [defaults, is_first] = defaults_.try_emplace(field);
+  if (const auto known = recorded_->find(field); is_first && known != recorded_->end()) {
+    defaults->second = read_leniently<JsonFields>(known->second.text());
+  }
+  const auto found = defaults->second.find(pointer);
+  return found == defaults->second.end() ? nullptr : &found->second;
+}
+
+STEPD_INLINE void Memo::keep(const std::string& field, const std::string& pointer,
+                             const std::string& json) {
+  constexpr std::size_t punctuation_bytes = 24;
+  const std::size_t bytes = bytes_ + pointer.size() + json.size() + punctuation_bytes;
+  if (bytes > (json == "null" ? 4096U : 512U << 10U)) return;
+  bytes_ = bytes;
+  defaults_[field].emplace(pointer, JsonText(json));
+  changed_.insert(field);
+}
+
+STEPD_INLINE bool Memo::is_first_read(std::type_index type) { return read_.insert(type).second; }
+
+STEPD_INLINE JsonFields Memo::changes(const Draws& drawn) const {
+  JsonFields fields = new_fields_;
+  for (const std::string& field : changed_) {
+    fields.emplace(field, JsonText(json_text_of(defaults_.at(field))));
+  }
+  if (has_new_long_from_) fields.emplace("should_continue", JsonText(json_text_of(long_from_)));
+  if (drawn == draws_) return fields;
+  fields.emplace("draws", drawn.count == 0 ? JsonText() : JsonText(json_text_of(drawn)));
+  return fields;
+}
+
+STEPD_INLINE void Memo::advance(const Draws& drawn) {
+  changed_.clear();
+  former_fields_.clear();
+  new_fields_.clear();
+  has_new_long_from_ = false;
+  draws_ = drawn;
+}
+
+#endif
 
 }  // namespace stepd::detail

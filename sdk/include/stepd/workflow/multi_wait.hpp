@@ -8,6 +8,7 @@
 #include <stepd/event.hpp>
 #include <stepd/json_reader.hpp>
 #include <stepd/json_text.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <stepd/workflow/replay.hpp>
 #include <string>
 #include <utility>
@@ -55,7 +56,16 @@ struct FlowSendOptions {
 
 namespace detail {
 
-[[nodiscard]] inline std::vector<KeyedEvent> events_in_result(Replay& replay, std::size_t number) {
+[[nodiscard]] std::vector<KeyedEvent> events_in_result(Replay& replay, std::size_t number);
+
+[[nodiscard]] KeyedEvent first_event_in_result(Replay& replay, std::size_t number);
+
+[[nodiscard]] std::optional<KeyedEvent> first_event_or_timeout_in(Replay& replay,
+                                                                  std::size_t number);
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE std::vector<KeyedEvent> events_in_result(Replay& replay, std::size_t number) {
   const TurnResult& result = replay.result_of(number);
   std::vector<MultiWaitEvent> given = replay.events_of(number);
   std::vector<KeyedEvent> events;
@@ -68,15 +78,17 @@ namespace detail {
   return events;
 }
 
-[[nodiscard]] inline KeyedEvent first_event_in_result(Replay& replay, std::size_t number) {
+STEPD_INLINE KeyedEvent first_event_in_result(Replay& replay, std::size_t number) {
   return std::move(events_in_result(replay, number).at(0));
 }
 
-[[nodiscard]] inline std::optional<KeyedEvent> first_event_or_timeout_in(Replay& replay,
-                                                                         std::size_t number) {
+STEPD_INLINE std::optional<KeyedEvent> first_event_or_timeout_in(Replay& replay,
+                                                                 std::size_t number) {
   if (replay.has_timed_out(number)) return std::nullopt;
   return first_event_in_result(replay, number);
 }
+
+#endif
 
 }  // namespace detail
 }  // namespace stepd

@@ -9,6 +9,7 @@
 #include <stepd/call_facts.hpp>
 #include <stepd/json_reader.hpp>
 #include <stepd/json_text.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,19 +27,10 @@ template <class T>
   return JsonReader(rules_of_own_record).from_text<T>(json);
 }
 
-[[nodiscard]] inline std::map<std::string, JsonView> fields_in(const JsonView& object) {
-  std::map<std::string, JsonView> fields;
-  object.each_member(
-      [&](const std::string& name, const JsonView& value) { fields.emplace(name, value); });
-  return fields;
-}
+[[nodiscard]] std::map<std::string, JsonView> fields_in(const JsonView& object);
 
 /// `object` is JSON without its closing brace.
-inline void append_field(std::string& object, std::string_view name, std::string_view json) {
-  if (object.size() > 1) object += ',';
-  append_string(object, name);
-  object.append(":").append(json);
-}
+void append_field(std::string& object, std::string_view name, std::string_view json);
 
 inline constexpr std::string_view submit_type = "stepd.submit";
 inline constexpr std::string_view send_type = "stepd.send";
@@ -47,11 +39,7 @@ inline constexpr std::string_view multi_wait_type = "stepd.events";
 
 enum class OperationKind : std::uint8_t { work, timer, event };
 
-[[nodiscard]] inline OperationKind kind_of_operation(std::string_view type) {
-  if (type == "wait.sleep" || type == "wait.until") return OperationKind::timer;
-  return type == "wait.event" || type == multi_wait_type ? OperationKind::event
-                                                         : OperationKind::work;
-}
+[[nodiscard]] OperationKind kind_of_operation(std::string_view type);
 
 struct EventOutput {
   bool timed_out = false;
@@ -198,5 +186,28 @@ struct Turn {
 BOOST_DESCRIBE_STRUCT(Turn, (),
                       (started_at_ms, operations, patches, results, history, more, memo, arguments,
                        origins, accepted, instance, should_continue, cancel, state, cache, keep))
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE std::map<std::string, JsonView> fields_in(const JsonView& object) {
+  std::map<std::string, JsonView> fields;
+  object.each_member(
+      [&](const std::string& name, const JsonView& value) { fields.emplace(name, value); });
+  return fields;
+}
+
+STEPD_INLINE void append_field(std::string& object, std::string_view name, std::string_view json) {
+  if (object.size() > 1) object += ',';
+  append_string(object, name);
+  object.append(":").append(json);
+}
+
+STEPD_INLINE OperationKind kind_of_operation(std::string_view type) {
+  if (type == "wait.sleep" || type == "wait.until") return OperationKind::timer;
+  return type == "wait.event" || type == multi_wait_type ? OperationKind::event
+                                                         : OperationKind::work;
+}
+
+#endif
 
 }  // namespace stepd::detail

@@ -6,6 +6,7 @@
 #include <functional>
 #include <optional>
 #include <stepd/plugin.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <stepd/workflow/flow.hpp>
 #include <stepd/workflow/method.hpp>
 #include <stepd/workflow/operation.hpp>
@@ -33,17 +34,7 @@ class WorkflowCall final {
 
   /// Answers the host. The turn begins again whenever it has set an event of a multi-wait aside.
   [[nodiscard]] static stepd_outcome take_turn(stepd_context& call, const PluginSteps& steps,
-                                               const Body& body) noexcept {
-    return answer_of<Phase::execute>(call, [&](Context&) {
-      for (JsonFields bad_events;;) {
-        try {
-          return run_or_resume(call, steps, body, bad_events);
-        } catch (const SetAside& event) {
-          bad_events.emplace(event.id, event.reply);
-        }
-      }
-    });
-  }
+                                               const Body& body) noexcept;
 
   template <class S, class Source>
   [[nodiscard]] std::string run_function(const Source& source) {
@@ -80,66 +71,12 @@ class WorkflowCall final {
         flow_(*context_, replay_, steps) {}
 
   [[nodiscard]] static stepd_outcome run_or_resume(stepd_context& call, const PluginSteps& steps,
-                                                   const Body& body, const JsonFields& bad_events) {
-    const std::string_view text = turn_of(call);
-    auto turn = read_leniently<Turn>(text);
-    if (turn.keep && turn.operations != 0 && turn.history.operations.empty()) {
-      const auto answer = KeptFunctions::of_plugin().resume({&call, std::move(turn)}, text.size());
-      if (answer) return *answer;
-      static_cast<void>(call.host->set_workflow_answer(&call, borrowed(R"({"history":true})")));
-      throw Retry{"workflow_changed", "the plugin needs the history to replay the function"};
-    }
-    if (!turn.cache.empty()) KeptFunctions::of_plugin().evict(turn.cache);
-    if (turn.keep && !turn.cancel) {
-      evict_kept_functions = [] { KeptFunctions::of_plugin().evict_all(); };
-      const auto run_kept = [&, body](KeptFunction& kept) {
-        WorkflowCall own(call, std::move(turn), steps, bad_events);
-        own.replay_.park_with([&] { return own.park(kept); });
-        return own.run(body);
-      };
-      const std::size_t bytes = text.size() + call.host->args_json(&call).len;
-      if (const auto answer = KeptFunctions::of_plugin().start(run_kept, bytes)) return *answer;
-    }
-    return WorkflowCall(call, std::move(turn), steps, bad_events).run(body).value_or(STEPD_RETRY);
-  }
-
+                                                   const Body& body, const JsonFields& bad_events);
   /// Answers this turn and takes up the next. Returns false if the function has to unwind: either
   /// it answers after that, or it has been evicted and has no call any more.
-  [[nodiscard]] bool park(KeptFunction& kept) {
-    if (!kept.has_time_left(replay_.operation_count())) return false;
-    try {
-      complete_answer(flow_.requests_.with_replies(replay_.suspended_answer()) +
-                      R"(,"kept":true,"cache":")" + kept.next_cache() + '"');
-    } catch (...) {
-      return false;  // The usual answer meets this error too, outside the function's code.
-    }
-    context_.reset();
-    auto next = kept.park(replay_.operation_count());
-    if (!next || !replay_.is_followed_by(next->turn)) return false;
-    context_.emplace(*next->context);
-    replay_.advance(std::move(next->turn));
-    flow_.requests_.advance();
-    return true;
-  }
-
+  [[nodiscard]] bool park(KeptFunction& kept);
   /// Returns nothing after an eviction. Throws what a step throws to give its answer.
-  [[nodiscard]] std::optional<stepd_outcome> run(const Body& body) {
-    std::string output;
-    try {
-      try {
-        until_cancel([&] { output = body(*this); });
-      } catch (...) {
-        if (!replay_.is_leaving()) throw;
-      }
-      finish();
-    } catch (...) {
-      if (!replay_.has_stopped() && replay_.unchecked().empty() && !replay_.refusal_of_changes()) {
-        return answer_exception();
-      }
-    }
-    if (!context_) return std::nullopt;
-    return answer(output);
-  }
+  [[nodiscard]] std::optional<stepd_outcome> run(const Body& body);
 
   template <class Code>
   [[nodiscard]] static std::string output_of(const Code& code) {
@@ -168,17 +105,7 @@ class WorkflowCall final {
     }
   }
 
-  [[nodiscard]] static std::string_view turn_of(stepd_context& call) {
-    stepd_str text{};
-    const auto status = call.host->workflow_turn(&call, &text);
-    if (status == STEPD_NONE) {
-      throw Refused{"no_turn",
-                    "a workflow function cannot be called as a single step; run it in a job, or "
-                    "test it with stepd::testing::WorkflowRehearsal"};
-    }
-    granted(status, "workflow functions");
-    return text_of(text);
-  }
+  [[nodiscard]] static std::string_view turn_of(stepd_context& call);
 
   /// Runs code that the cancel may end.
   template <class Code>
@@ -191,98 +118,14 @@ class WorkflowCall final {
   }
 
   /// Waits for what the function has left open, and throws the error that fails it after all.
-  void finish() {
-    if (replay_.has_stopped()) return;
-    if (flow_.cleanup_error_) std::rethrow_exception(flow_.cleanup_error_);
-    until_cancel([this] {
-      if (const auto failed = replay_.wait_for_forgotten()) require_success(replay_, *failed, true);
-    });
-    if (const Cancellation& cancellation = replay_.cancellation(); cancellation.has_begun()) {
-      throw Failed{"cancelled", cancellation.cause().message};
-    }
-    if (replay_.successor()) flow_.requests_.commit_results();
-  }
-
-  [[nodiscard]] stepd_outcome answer(const std::string& output) {
-    if (const auto refusal = replay_.refusal_of_changes()) throw Retry(*refusal);
-    if (const auto& numbers = replay_.unchecked(); !numbers.empty()) {
-      // The host repeats the call with the recorded arguments of these operations.
-      set_answer("{\"arguments\":" + json_text_of(numbers) + "}");
-      throw replay_.other_arguments(numbers.front());
-    }
-    if (const auto& fault = replay_.fault()) throw Retry(*fault);
-    if (replay_.is_suspended()) {
-      complete_answer(flow_.requests_.with_replies(replay_.suspended_answer()));
-      return STEPD_SUSPENDED;
-    }
-    replay_.require_end_of_history("returns");
-    complete_answer(
-        flow_.requests_.with_replies(flow_.requests_.with_state(replay_.last_answer())));
-    return succeed(context_->abi(), checked(replay_.successor().value_or(output)));
-  }
-
+  void finish();
+  [[nodiscard]] stepd_outcome answer(const std::string& output);
   /// `json` is an object without its closing brace.
-  void complete_answer(std::string json) {
-    replay_.append_to(json);
-    flow_.requests_.append_to(json);
-    if (json != "{") set_answer(json += '}');
-  }
-
-  [[nodiscard]] JsonText checked(const std::string& output) const {
-    if (flow_.requests_.contains_secret(output)) {
-      throw Retry{"bad_output", "the output contains flow.secret(); pass secrets only to steps"};
-    }
-    try {
-      return JsonText(JsonView(output));
-    } catch (const BadValue& error) {
-      throw Retry{"bad_output", std::string("the output cannot be recorded: ") + error.what() +
-                                    "; return only UTF-8 strings"};
-    }
-  }
-
-  void set_answer(const std::string& json) {
-    stepd_context& call = context_->abi();
-    const auto status = call.host->set_workflow_answer(&call, borrowed(json));
-    if (status != STEPD_INVALID && status != STEPD_TOO_BIG) {
-      granted(status, "the answer of a workflow function");
-      return;
-    }
-    const auto names = replay_.new_names();
-    throw Retry{"bad_operation",
-                "the host refuses the operations" + (names.empty() ? "" : " from " + names[0]) +
-                    "; keep their arguments under 64 MiB, and their names in UTF-8"};
-  }
-
+  void complete_answer(std::string json);
+  [[nodiscard]] JsonText checked(const std::string& output) const;
+  void set_answer(const std::string& json);
   /// Only the four errors below are permanent; anything else is a bug. Call it in a catch block.
-  [[nodiscard]] stepd_outcome answer_exception() {
-    try {
-      throw;
-    } catch (const StepFailed& error) {
-      return fail(error, error.operation, STEPD_REFUSED);
-    } catch (const StepInDoubt& error) {
-      return fail(error, error.operation, STEPD_FAILED);
-    } catch (const Refused& error) {
-      return fail(error, {}, STEPD_REFUSED);
-    } catch (const Failed& error) {
-      return fail(error, {}, STEPD_FAILED);
-    } catch (const Retry&) {
-      throw;
-    } catch (const MistypedEvent& error) {
-      if (const auto wait = replay_.wait_that_can_spare(error.id)) {
-        if (const auto refusal = replay_.refusal_of_event(*wait, error.what()))
-          throw Retry(*refusal);
-        throw SetAside{error.id, Replay::bad_event_reply(error.what())};
-      }
-      report(context_->abi(), {"exception", "the event \"" + error.id + "\" does not fit its " +
-                                                "type: " + error.what() + "; correct the type " +
-                                                "in the function, or catch stepd::BadValue"});
-    } catch (const std::exception& error) {
-      report_exception(context_->abi(), error.what());
-    } catch (...) {
-      report_exception(context_->abi(), "to fail a workflow function, throw stepd::Refused");
-    }
-    return STEPD_RETRY;
-  }
+  [[nodiscard]] stepd_outcome answer_exception();
 
   template <class Error>
   [[nodiscard]] stepd_outcome fail(const Error& error, const std::string& operation,
@@ -300,5 +143,183 @@ class WorkflowCall final {
   Replay replay_;
   Flow flow_;
 };
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE stepd_outcome WorkflowCall::take_turn(stepd_context& call, const PluginSteps& steps,
+                                                   const Body& body) noexcept {
+  return answer_of<Phase::execute>(call, [&](Context&) {
+    for (JsonFields bad_events;;) {
+      try {
+        return run_or_resume(call, steps, body, bad_events);
+      } catch (const SetAside& event) {
+        bad_events.emplace(event.id, event.reply);
+      }
+    }
+  });
+}
+
+STEPD_INLINE stepd_outcome WorkflowCall::run_or_resume(stepd_context& call,
+                                                       const PluginSteps& steps, const Body& body,
+                                                       const JsonFields& bad_events) {
+  const std::string_view text = turn_of(call);
+  auto turn = read_leniently<Turn>(text);
+  if (turn.keep && turn.operations != 0 && turn.history.operations.empty()) {
+    const auto answer = KeptFunctions::of_plugin().resume({&call, std::move(turn)}, text.size());
+    if (answer) return *answer;
+    static_cast<void>(call.host->set_workflow_answer(&call, borrowed(R"({"history":true})")));
+    throw Retry{"workflow_changed", "the plugin needs the history to replay the function"};
+  }
+  if (!turn.cache.empty()) KeptFunctions::of_plugin().evict(turn.cache);
+  if (turn.keep && !turn.cancel) {
+    evict_kept_functions = [] { KeptFunctions::of_plugin().evict_all(); };
+    const auto run_kept = [&, body](KeptFunction& kept) {
+      WorkflowCall own(call, std::move(turn), steps, bad_events);
+      own.replay_.park_with([&] { return own.park(kept); });
+      return own.run(body);
+    };
+    const std::size_t bytes = text.size() + call.host->args_json(&call).len;
+    if (const auto answer = KeptFunctions::of_plugin().start(run_kept, bytes)) return *answer;
+  }
+  return WorkflowCall(call, std::move(turn), steps, bad_events).run(body).value_or(STEPD_RETRY);
+}
+
+STEPD_INLINE bool WorkflowCall::park(KeptFunction& kept) {
+  if (!kept.has_time_left(replay_.operation_count())) return false;
+  try {
+    complete_answer(flow_.requests_.with_replies(replay_.suspended_answer()) +
+                    R"(,"kept":true,"cache":")" + kept.next_cache() + '"');
+  } catch (...) {
+    return false;  // The usual answer meets this error too, outside the function's code.
+  }
+  context_.reset();
+  auto next = kept.park(replay_.operation_count());
+  if (!next || !replay_.is_followed_by(next->turn)) return false;
+  context_.emplace(*next->context);
+  replay_.advance(std::move(next->turn));
+  flow_.requests_.advance();
+  return true;
+}
+
+STEPD_INLINE std::optional<stepd_outcome> WorkflowCall::run(const Body& body) {
+  std::string output;
+  try {
+    try {
+      until_cancel([&] { output = body(*this); });
+    } catch (...) {
+      if (!replay_.is_leaving()) throw;
+    }
+    finish();
+  } catch (...) {
+    if (!replay_.has_stopped() && replay_.unchecked().empty() && !replay_.refusal_of_changes()) {
+      return answer_exception();
+    }
+  }
+  if (!context_) return std::nullopt;
+  return answer(output);
+}
+
+STEPD_INLINE std::string_view WorkflowCall::turn_of(stepd_context& call) {
+  stepd_str text{};
+  const auto status = call.host->workflow_turn(&call, &text);
+  if (status == STEPD_NONE) {
+    throw Refused{"no_turn",
+                  "a workflow function cannot be called as a single step; run it in a job, or "
+                  "test it with stepd::testing::WorkflowRehearsal"};
+  }
+  granted(status, "workflow functions");
+  return text_of(text);
+}
+
+STEPD_INLINE void WorkflowCall::finish() {
+  if (replay_.has_stopped()) return;
+  if (flow_.cleanup_error_) std::rethrow_exception(flow_.cleanup_error_);
+  until_cancel([this] {
+    if (const auto failed = replay_.wait_for_forgotten()) require_success(replay_, *failed, true);
+  });
+  if (const Cancellation& cancellation = replay_.cancellation(); cancellation.has_begun()) {
+    throw Failed{"cancelled", cancellation.cause().message};
+  }
+  if (replay_.successor()) flow_.requests_.commit_results();
+}
+
+STEPD_INLINE stepd_outcome WorkflowCall::answer(const std::string& output) {
+  if (const auto refusal = replay_.refusal_of_changes()) throw Retry(*refusal);
+  if (const auto& numbers = replay_.unchecked(); !numbers.empty()) {
+    // The host repeats the call with the recorded arguments of these operations.
+    set_answer("{\"arguments\":" + json_text_of(numbers) + "}");
+    throw replay_.other_arguments(numbers.front());
+  }
+  if (const auto& fault = replay_.fault()) throw Retry(*fault);
+  if (replay_.is_suspended()) {
+    complete_answer(flow_.requests_.with_replies(replay_.suspended_answer()));
+    return STEPD_SUSPENDED;
+  }
+  replay_.require_end_of_history("returns");
+  complete_answer(flow_.requests_.with_replies(flow_.requests_.with_state(replay_.last_answer())));
+  return succeed(context_->abi(), checked(replay_.successor().value_or(output)));
+}
+
+STEPD_INLINE void WorkflowCall::complete_answer(std::string json) {
+  replay_.append_to(json);
+  flow_.requests_.append_to(json);
+  if (json != "{") set_answer(json += '}');
+}
+
+STEPD_INLINE JsonText WorkflowCall::checked(const std::string& output) const {
+  if (flow_.requests_.contains_secret(output)) {
+    throw Retry{"bad_output", "the output contains flow.secret(); pass secrets only to steps"};
+  }
+  try {
+    return JsonText(JsonView(output));
+  } catch (const BadValue& error) {
+    throw Retry{"bad_output", std::string("the output cannot be recorded: ") + error.what() +
+                                  "; return only UTF-8 strings"};
+  }
+}
+
+STEPD_INLINE void WorkflowCall::set_answer(const std::string& json) {
+  stepd_context& call = context_->abi();
+  const auto status = call.host->set_workflow_answer(&call, borrowed(json));
+  if (status != STEPD_INVALID && status != STEPD_TOO_BIG) {
+    granted(status, "the answer of a workflow function");
+    return;
+  }
+  const auto names = replay_.new_names();
+  throw Retry{"bad_operation", "the host refuses the operations" +
+                                   (names.empty() ? "" : " from " + names[0]) +
+                                   "; keep their arguments under 64 MiB, and their names in UTF-8"};
+}
+
+STEPD_INLINE stepd_outcome WorkflowCall::answer_exception() {
+  try {
+    throw;
+  } catch (const StepFailed& error) {
+    return fail(error, error.operation, STEPD_REFUSED);
+  } catch (const StepInDoubt& error) {
+    return fail(error, error.operation, STEPD_FAILED);
+  } catch (const Refused& error) {
+    return fail(error, {}, STEPD_REFUSED);
+  } catch (const Failed& error) {
+    return fail(error, {}, STEPD_FAILED);
+  } catch (const Retry&) {
+    throw;
+  } catch (const MistypedEvent& error) {
+    if (const auto wait = replay_.wait_that_can_spare(error.id)) {
+      if (const auto refusal = replay_.refusal_of_event(*wait, error.what())) throw Retry(*refusal);
+      throw SetAside{error.id, Replay::bad_event_reply(error.what())};
+    }
+    report(context_->abi(), {"exception", "the event \"" + error.id + "\" does not fit its " +
+                                              "type: " + error.what() + "; correct the type " +
+                                              "in the function, or catch stepd::BadValue"});
+  } catch (const std::exception& error) {
+    report_exception(context_->abi(), error.what());
+  } catch (...) {
+    report_exception(context_->abi(), "to fail a workflow function, throw stepd::Refused");
+  }
+  return STEPD_RETRY;
+}
+
+#endif
 
 }  // namespace stepd::detail
