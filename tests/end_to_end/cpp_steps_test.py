@@ -91,13 +91,22 @@ def check_submits_and_settings(daemon: Daemon) -> None:
     require_in("imaging.thumbnail", daemon.stepctl("limit", "list").stdout)
 
 
-@case("J22 U19 H8: a C++ step has files and settings, and submits jobs", (), FILES)
+def check_function_is_kept(daemon: Daemon) -> None:
+    """The function has 101 turns. It is kept from the 21st, and evicted every 2 s."""
+    job = submit(daemon, {"workflow": "imaging.series", "args": {"name": "abc"}})
+    total, starts = wait_for_state(daemon, job, "succeeded")["output"]
+    require(total == 300 and 20 < starts < 60, f"the sum is {total} after {starts} starts")
+    require_in("the series is measured", daemon.stepctl("job", "logs", job).stdout)
+
+
+@case("J22 U19 H2 H8: a C++ step has files and settings, and a function is kept", (), FILES)
 def _(daemon: Daemon) -> None:
     install(daemon, daemon.place / "plugins")
     daemon.start()
 
     check_submits_and_settings(daemon)
     check_files(daemon)
+    check_function_is_kept(daemon)
 
     types = {name: json.dumps(daemon.get(f"/v1/step-types/imaging.{name}"))
              for name in ("write", "gate", "fan_out", "study")}
@@ -125,6 +134,7 @@ def _(daemon: Daemon) -> None:
 
         check_submits_and_settings(daemon)
         check_files(daemon)
+        check_function_is_kept(daemon)
 
         modes = {(stat.S_IMODE(each.stat().st_mode),
                   "system.posix_acl_access" in os.listxattr(each))

@@ -1,4 +1,5 @@
 // The steps of cpp_steps_test.py, which use what ABI 1.7 offers.
+#include <atomic>
 #include <filesystem>
 #include <fstream>
 #include <optional>
@@ -62,6 +63,18 @@ int fan_out(stepd::Context& call) {
   return first;
 }
 
+std::size_t measure(stepd::Context&, const Image& image) { return image.name.size(); }
+
+/// Returns a sum that needs its argument in every turn, and how often it has been started.
+std::pair<std::size_t, int> series(stepd::Flow& flow, const Image& image) {
+  static std::atomic<int> starts = 0;
+  ++starts;
+  std::size_t sum = 0;
+  for (int frame = 0; frame < 100; ++frame) sum += flow.run<measure>(image);
+  flow.info("the series is measured");
+  return {sum, starts};
+}
+
 }  // namespace
 
 STEPD_PLUGIN("imaging", "1.0.0", plugin) {
@@ -76,5 +89,7 @@ STEPD_PLUGIN("imaging", "1.0.0", plugin) {
   plugin.saga<Write>("imaging.write");
   plugin.step<gate>("imaging.gate").timeout(0ms);
   plugin.step<fan_out>("imaging.fan_out").retry({.attempts_max = 3});
+  plugin.step<measure>("imaging.measure");
+  plugin.workflow<series>("imaging.series");
   plugin.workflow<study>("imaging.study").priority(7).tags({{"kind", "study"}});
 }
