@@ -1,5 +1,6 @@
 #include <atomic>
 #include <catch2/catch.hpp>
+#include <cmath>
 #include <stepd/client/client.hpp>
 #include <stepd/client/typed.hpp>
 
@@ -38,6 +39,13 @@ TEST_CASE("a client calls a method and reads a state with their types") {
         R"({"id":"r","instance":"ada","key":"top_up","data":{"cents":5}})");
   CHECK((wallet.balance == 5 && wallet.limit == 9));
   CHECK_THROWS_WITH(wallets.reply(mistyped, "r"), Catch::Contains("shop.wallet.top_up"));
+
+  wallets.send("shop.loop", "ada", stepd::EventKey<Amount>("add"), {.cents = 7}, {.id = "e"});
+  CHECK(stepd.heard().back().body ==
+        R"({"id":"e","instance":"ada","key":"add","data":{"cents":7}})");
+  wallets.send_event(stepd::EventKey<int>("count"), 3, {.job = "", .id = "f"});
+  CHECK(stepd.heard().back().body == R"({"id":"f","key":"count","data":3})");
+  CHECK_THROWS_AS(wallets.send_event(stepd::EventKey<double>("ratio"), NAN), client::Refused);
 }
 
 }  // namespace typed_requests

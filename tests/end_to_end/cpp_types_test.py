@@ -4,7 +4,7 @@
 import json
 import sys
 
-from case import case, main, require, require_in, step, submit, wait_for_state
+from case import case, main, require, require_in, step, submit, wait_for, wait_for_state
 
 PLUGINS = ("../tests/ordinary_types",)
 CONFIG = """[plugin."test.ordinary_types"]
@@ -78,6 +78,38 @@ def refusals(daemon):
     for saved in ({"number": 4242}, {"voucher": "A"}, {"number": "4242", "iban": 7}):
         require_in("fits no alternative", json.dumps(ended(daemon, "types.recall", saved)))
     require_in("would be read as alternative 0", json.dumps(ended(daemon, "types.ambiguous", {})))
+
+
+@case("C++ types: lambdas, expected, nlohmann::json and typed keys work", PLUGINS, config=CONFIG)
+def ordinary_functions(daemon):
+    def send(data, name):
+        daemon.stepctl("instance", "send", "types.tally", "ada", "plus", "--data", data,
+                       "--id", name)
+
+    def reply(name):
+        answer = daemon.stepctl("message", "reply", name, "--wait", "30s", check=False)
+        return answer.stdout + answer.stderr
+
+    daemon.start()
+    extra = {"list": [1, 0.1, None, "ä"]}
+    require_equal(ended(daemon, "types.tour", {"at": {"x": 2}, "extra": extra})["output"],
+                  {"shifted": {"x": 3}, "wrapped": [extra], "folder": "2024", "named": "captured",
+                   "added": 102})
+    require_equal(ended(daemon, "types.settings", {})["output"],
+                  {"folder": "2024", "size": "large", "unset": 7})
+    refused = ended(daemon, "types.shift", {"at": {"x": -1}, "extra": 1})
+    require_equal([refused["state"], refused["error"]["code"]], ["abandoned", "negative"])
+    submit(daemon, ("types.tour", {"at": {"x": 2}, "extra": None}))
+    wait_for("the compensation's error parks it", lambda: "rusty" in daemon.stepctl(
+        "job", "list", "--with-bodies", "--state", "parked", "--output", "json").stdout)
+
+    send('"3"', "mistyped")
+    send("4", "good")
+    require_in(["does not fit", "must be a whole number"], reply("mistyped"))
+    require_equal(json.loads(reply("good")), 106)
+    send("0", "zero")
+    wait_for("the wrong struct is reported", lambda: "own shop::Tally" in daemon.stepctl(
+        "instance", "show", "types.tally", "ada").stdout)
 
 
 if __name__ == "__main__":

@@ -14,9 +14,9 @@ find_program(STEPD_GXX g++ REQUIRED)
 set(headers ${PROJECT_SOURCE_DIR}/sdk/include)
 set(precompiled ${CMAKE_CURRENT_BINARY_DIR}/precompiled/sdk.hpp)
 file(CONFIGURE OUTPUT ${precompiled} CONTENT
-  "#include <stepd/messages.hpp>\n#include <stepd/plugin.hpp>\n")
+  "#include <stepd/messages.hpp>\n#include <stepd/workflow.hpp>\n")
 add_test(NAME sdk/compiler_reads COMMAND ${STEPD_GXX} -std=c++20 -w -I${headers}
-  -x c++-header ${precompiled} -o ${precompiled}.gch)
+  -DSTEPD_SEPARATE_COMPILATION -x c++-header ${precompiled} -o ${precompiled}.gch)
 set_tests_properties(sdk/compiler_reads PROPERTIES FIXTURES_SETUP sdk_headers LABELS integration)
 file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_LIST_DIR}/refused/*.cpp)
 foreach(source IN LISTS sources)
@@ -26,6 +26,16 @@ foreach(source IN LISTS sources)
     -D SOURCE=${source} -P ${CMAKE_CURRENT_LIST_DIR}/refused/expect.cmake)
   set_tests_properties(sdk/compiler_says/${name} PROPERTIES
     FIXTURES_REQUIRED sdk_headers LABELS integration)
+endforeach()
+
+foreach(compiler ${STEPD_GXX} ${CMAKE_CXX_COMPILER})
+  cmake_path(GET compiler FILENAME name)
+  set(test "sdk/${name} refuses exactly the descriptions that leave out a member")
+  if(NOT TEST "${test}")
+    add_test(NAME "${test}" COMMAND sh -ec [["$@" -o "$0" && "$0"]]
+      ${CMAKE_CURRENT_BINARY_DIR}/layouts_${name} ${compiler} -std=c++20 -Wall -Wextra -Werror
+      -I${headers} ${CMAKE_CURRENT_LIST_DIR}/descriptions/layouts.cpp)
+  endif()
 endforeach()
 
 # <filesystem> declares std::quoted, which would win over a plugin's own function of that name.

@@ -162,36 +162,4 @@ TEST_CASE_METHOD(Wallets, "I10: a function can neither start a method nor delay 
   CHECK_THROWS_WITH(kit.run(), Contains("only a method"));
 }
 
-template <bool is_whole>
-struct Derived : Amount {
-  char first = 0;
-  std::conditional_t<is_whole, std::string, bool> second{};
-};
-BOOST_DESCRIBE_STRUCT(Derived<true>, (Amount), (first, second))
-BOOST_DESCRIBE_STRUCT(Derived<false>, (Amount), (first))
-
-struct Constructed {
-  Constructed() : count(1) {}
-  int count;
-  int forgotten = 0;
-};
-BOOST_DESCRIBE_STRUCT(Constructed, (), (count))
-
-class Private {
-  bool flag_ = false;
-  std::string name_;
-  bool last_ = false;
-  BOOST_DESCRIBE_CLASS(Private, (), (), (), (flag_, last_, name_))
-};
-class Secretive {
-  int count_ = 0;
-  std::string forgotten_;
-  BOOST_DESCRIBE_CLASS(Secretive, (), (), (), (count_))
-};
-
-using stepd::detail::has_undescribed_member;
-static_assert(!has_undescribed_member<Derived<true>>() && has_undescribed_member<Derived<false>>());
-static_assert(!has_undescribed_member<Private>() && has_undescribed_member<Secretive>());
-static_assert(!has_undescribed_member<stepd::Nothing>() && has_undescribed_member<Constructed>());
-
 }  // namespace workflow_test::classes

@@ -24,6 +24,7 @@
 #include <stepd/outcome.hpp>
 #include <stepd/references.hpp>
 #include <stepd/separate_compilation.hpp>
+#include <stepd/signature.hpp>
 #include <stepd/text.hpp>
 #include <string>
 #include <string_view>
@@ -43,7 +44,7 @@ struct StepRecord;
 using PluginSteps = std::vector<std::unique_ptr<StepRecord>>;
 
 /// Its `Type` is the step class of a step function or workflow function.
-template <auto Function, class Signature = decltype(Function)>
+template <auto Function>
 struct ClassOfFunction;
 
 }  // namespace detail
@@ -155,6 +156,21 @@ class Context {
     return detail::configured_value<T>(text_of(text));
   }
 
+  /// Returns the plugin's configuration as the struct that `on_init` gets. A member that is not
+  /// configured keeps its initialiser.
+  template <class Settings>
+  [[nodiscard]] Settings configuration() const {
+    Settings settings{};
+    if constexpr (detail::has_json_form<Settings>()) {
+      detail::require_whole_description(settings);
+      boost::mp11::mp_for_each<detail::Members<Settings>>([&](auto member) {
+        auto value = this->configuration<detail::ValueOf<decltype(member)>>(member.name);
+        if (value) settings.*member.pointer = *std::move(value);
+      });
+    }
+    return settings;
+  }
+
   /// Returns the sorted labels of the `stepd worker` that runs the call. A daemon has none.
   template <class Labels = std::vector<std::string>>
   [[nodiscard]] Labels labels() const {
@@ -174,14 +190,16 @@ class Context {
   void submit(const boost::json::object& job);
   /// Submits a job of a step class of this plugin. `fields` are further fields of the job:
   /// `context.submit<Remind>({.order = 42}, {{"delay", "3d"}})`.
-  template <class S>
-  void submit(const typename S::Arguments& arguments = {}, boost::json::object fields = {}) {
-    submit_step(&detail::type_key<S>, detail::json_text_of(arguments), std::move(fields));
+  template <class S, class Given = typename S::Arguments>
+  void submit(const Given& arguments = {}, boost::json::object fields = {}) {
+    submit_step(&detail::type_key<S>,
+                detail::json_text_of(detail::as_arguments<typename S::Arguments>(arguments)),
+                std::move(fields));
   }
   /// Submits a job of a step function or workflow function of this plugin.
-  template <auto Function, class S = typename detail::ClassOfFunction<Function>::Type>
-  void submit(const typename S::Arguments& arguments = {}, boost::json::object fields = {}) {
-    submit<S>(arguments, std::move(fields));
+  template <auto Function, class Given = detail::ArgumentsOf<Function>>
+  void submit(const Given& arguments = {}, boost::json::object fields = {}) {
+    submit<typename detail::ClassOfFunction<Function>::Type>(arguments, std::move(fields));
   }
 
   /// Not finished, and nothing is wrong: call the step again, from its beginning, when the time has
@@ -371,10 +389,12 @@ class Context {
   void heartbeat() { detail::granted(call_->host->heartbeat(call_), "a heartbeat"); }
   /// How much is done, from 0 to 1; a sign of life too.
   void progress(double fraction, std::string_view note = {}) {
-    const auto permille = std::isfinite(fraction) ? std::clamp(fraction, 0.0, 1.0) * 1000.0 : 0.0;
-    detail::granted(call_->host->progress(call_, static_cast<std::uint32_t>(std::lround(permille)),
-                                          borrowed(note)),
-                    "progress");
+    detail::granted(report_progress(fraction, note), "progress");
+  }
+  /// Like progress, for a library's C callback: it returns false instead of throwing, and also
+  /// when the call is asked to stop.
+  [[nodiscard]] bool try_progress(double fraction, std::string_view note = {}) {
+    return report_progress(fraction, note) == STEPD_OK && !stop_requested();
   }
   /// Sends a text, or any value that could be an output, to those who follow the submitted job. It
   /// never waits for them or fails the call: a chunk of over 64 KiB becomes a gap.
@@ -485,6 +505,7 @@ class Context {
   }
 
   void log(std::int32_t level, std::string_view message, const boost::json::object& fields);
+  [[nodiscard]] stepd_status report_progress(double fraction, std::string_view note);
 
   stepd_context* call_;
   const stepd_call* facts_;
@@ -586,6 +607,12 @@ STEPD_INLINE stepd_status Context::ended(std::string_view key, stepd_str* event)
   const auto status = call_->host->wait_result(call_, borrowed(key), index, event);
   detail::granted(status, "how a wait ended");
   return status;
+}
+
+STEPD_INLINE stepd_status Context::report_progress(double fraction, std::string_view note) {
+  const auto permille = std::isfinite(fraction) ? std::clamp(fraction, 0.0, 1.0) * 1000.0 : 0.0;
+  return call_->host->progress(call_, static_cast<std::uint32_t>(std::lround(permille)),
+                               borrowed(note));
 }
 
 STEPD_INLINE void Context::log(std::int32_t level, std::string_view message,

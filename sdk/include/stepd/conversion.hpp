@@ -8,6 +8,7 @@
 #include <ratio>
 #include <stdexcept>
 #include <stepd/bad_value.hpp>
+#include <stepd/json_text.hpp>
 #include <stepd/zoned_time.hpp>
 #include <string>
 #include <string_view>
@@ -48,6 +49,13 @@ concept FilePath = requires(const T& path) {
   { path.native() } -> std::same_as<const std::string&>;
 };
 
+/// The SDK does not depend on nlohmann's library, so it recognises that by its members too.
+template <class T>
+concept NlohmannJson = requires(const T& json) {
+  typename T::json_pointer;
+  { json.dump() } -> std::same_as<std::string>;
+};
+
 /// Runs a conversion, and adds the value's place to its error.
 template <class Convert>
 [[nodiscard]] auto converted_at(const ValuePath& path, Convert convert) {
@@ -69,6 +77,12 @@ struct PathConversion {
     if (text.find('\0') == std::string::npos) return Path(text);
     throw std::invalid_argument("must be a path, which cannot contain a null character");
   }
+};
+
+template <class Json>
+struct NlohmannConversion {
+  static JsonText to_json(const Json& json) { return JsonText(json.dump()); }
+  static Json from_json(const JsonText& json) { return Json::parse(json.text()); }
 };
 
 __extension__ using WideInteger = __int128;
@@ -126,6 +140,10 @@ struct TimeConversion {
 /// A std::filesystem::path is a string.
 template <detail::FilePath Path>
 struct Conversion<Path> : detail::PathConversion<Path> {};
+
+/// A nlohmann::json or nlohmann::ordered_json is any JSON.
+template <detail::NlohmannJson Json>
+struct Conversion<Json> : detail::NlohmannConversion<Json> {};
 
 /// A time_point of the system clock is read with any zone, and written as RFC 3339 in UTC.
 template <std::integral Count, class Period>

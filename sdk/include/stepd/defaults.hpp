@@ -16,6 +16,13 @@ class Defaults : public MemberTexts {
   void declare(Member Owner::*pointer, const Member& value) {
     add(pointer, json_text_of(value));
   }
+
+  /// Declares the initial value of each member as its default.
+  template <class T, class... Member>
+  void declare_initial(boost::mp11::mp_list<Member...>) {
+    [[maybe_unused]] const T initial{};
+    (add({&type_key<OwnerOf<Member>>, Member::name, json_text_of(initial.*Member::pointer)}), ...);
+  }
 };
 
 }  // namespace stepd::detail

@@ -5,7 +5,6 @@
 #include <boost/json/conversion.hpp>
 #include <boost/json/value.hpp>
 #include <boost/mp11/algorithm.hpp>
-#include <boost/pfr/tuple_size.hpp>
 #include <chrono>
 #include <concepts>
 #include <deque>
@@ -15,6 +14,7 @@
 #include <set>
 #include <stepd/conversion.hpp>
 #include <stepd/json_text.hpp>
+#include <stepd/members.hpp>
 #include <string>
 #include <tuple>
 #include <type_traits>
@@ -24,7 +24,7 @@
 #include <variant>
 #include <vector>
 
-/// Which C++ types have a place in JSON here, and how their members are found.
+/// Which C++ types have a place in JSON here.
 namespace stepd::detail {
 
 template <class T>
@@ -38,9 +38,6 @@ concept WholeNumber = std::integral<T> && !std::same_as<T, bool> && !std::same_a
 
 template <class T>
 concept DescribedEnum = std::is_enum_v<T> && boost::describe::has_describe_enumerators<T>::value;
-
-template <class T>
-concept DescribedStruct = std::is_class_v<T> && boost::describe::has_describe_members<T>::value;
 
 template <class T>
 inline constexpr bool is_optional = false;
@@ -100,42 +97,9 @@ inline constexpr bool is_duration<std::chrono::duration<Number, Period>> = true;
 template <class T>
 inline constexpr bool has_no_json_form = false;
 
-/// A member that is added to a struct and forgotten in its description would be lost without a
-/// word.
-template <DescribedStruct T>
-consteval bool is_described_whole() {
-  using boost::describe::mod_any_access;
-  constexpr bool has_bases =
-      !boost::mp11::mp_empty<boost::describe::describe_bases<T, mod_any_access>>::value;
-  if constexpr (std::is_aggregate_v<T> && !has_bases) {
-    constexpr auto described =
-        boost::mp11::mp_size<boost::describe::describe_members<T, mod_any_access>>::value;
-    static_assert(described == boost::pfr::tuple_size_v<T>,
-                  "stepd: the BOOST_DESCRIBE_STRUCT of this struct does not name all its members");
-  }
-  return true;
-}
-
-/// Members of a described struct and of its described bases, whatever their access.
-template <DescribedStruct T>
-requires(is_described_whole<T>()) using Members = boost::describe::describe_members<
-    T, boost::describe::mod_any_access | boost::describe::mod_inherited>;
-
 /// A described type's identity inside one plugin.
 template <class T>
 inline constexpr char type_key = 0;
-
-template <class Pointer>
-struct MemberPointer;
-template <class Struct, class Member>
-struct MemberPointer<Member Struct::*> {
-  using Owner = Struct;
-  using Value = Member;
-};
-template <class Descriptor>
-using OwnerOf = typename MemberPointer<std::remove_cv_t<decltype(Descriptor::pointer)>>::Owner;
-template <class Descriptor>
-using ValueOf = typename MemberPointer<std::remove_cv_t<decltype(Descriptor::pointer)>>::Value;
 
 /// Where a described member stands in its struct's JSON, as a JSON pointer.
 template <DescribedStruct Owner, class Member>
@@ -267,9 +231,12 @@ consteval bool has_json_form() {
       return (has_json_form<member, Part, Around...>() && ...);
     }(boost::mp11::mp_rename<Type, mp_list>());
   } else if constexpr (DescribedStruct<Type>) {
+    static_assert(coverage_of<Type>() != Coverage::partial,
+                  "stepd: the description of this struct does not name each of its bases and "
+                  "members once; correct it, or leave some out on purpose with stepd::Conversion");
     return []<class... Descriptor>(mp_list<Descriptor...>) {
       return (has_json_form<Descriptor::pointer, ValueOf<Descriptor>, Type, Around...>() && ...);
-    }(boost::mp11::mp_rename<Members<Type>, mp_list>());
+    }(Members<Type>());
   } else {
     return BuiltInForm<Type>;
   }

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <stepd/json_reader.hpp>
 #include <stepd/json_text.hpp>
+#include <stepd/json_writer.hpp>
 #include <string>
 #include <string_view>
 
@@ -16,6 +17,27 @@ struct Event {
   std::string id;  // unique; a second event of the same id is none
   T data{};        // what the sender has said
   std::chrono::sys_time<std::chrono::milliseconds> at{};  // when it arrived
+};
+
+/// The key of some events, with the type of their data. Senders and receivers share it:
+/// `inline constexpr stepd::EventKey<Tile> dirty{"dirty"};`.
+template <class T>
+class EventKey {
+ public:
+  using Data = T;  ///< This is the type of the events' data.
+
+  /// `name` must outlive this object, as a string literal does.
+  constexpr explicit EventKey(std::string_view name) : name_(name) {}
+
+  /// Returns the key as a text.
+  [[nodiscard]] constexpr std::string_view name() const { return name_; }
+  /// Returns the data as JSON. Throws BadValue if JSON cannot hold it.
+  [[nodiscard]] static boost::json::value json_of(const T& data) {
+    return JsonText(detail::json_text_of(data)).value();
+  }
+
+ private:
+  std::string_view name_;
 };
 
 namespace detail {

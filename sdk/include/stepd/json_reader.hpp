@@ -61,9 +61,8 @@ class JsonReader {
     }
     if constexpr (has_json_form<T>()) {
       return make<T>(JsonView(text), ValuePath());
-    } else {
-      return {};
     }
+    __builtin_unreachable();
   }
 
   template <class T>
@@ -104,15 +103,12 @@ class JsonReader {
     } else if constexpr (DescribedEnum<T>) {
       read_enum(from, to, path);
     } else {
-      read_struct(from, to, path);
+      read_struct(from, to, path, Members<T>());
     }
   }
 
  private:
-  struct Field {
-    std::string_view name;
-    std::optional<JsonView> given;
-  };
+  using Given = std::optional<JsonView>;
 
   /// Reads a new value. A converted type needs no default constructor for this.
   template <class T>
@@ -128,9 +124,12 @@ class JsonReader {
       static_assert(can_be_empty,
                     "stepd: a struct is constructed before it is read; give an initialiser to "
                     "each member that has no default constructor");
-      T value{};
-      read(from, value, path);
-      return value;
+      if constexpr (can_be_empty) {
+        T value{};
+        read(from, value, path);
+        return value;
+      }
+      __builtin_unreachable();
     }
   }
 
@@ -348,40 +347,39 @@ class JsonReader {
     throw BadValue(path.pointer(), "must be one of " + names);
   }
 
-  template <class T>
-  void read_struct(const JsonView& from, T& to, const ValuePath& path) const {
-    // The last field ends the list.
-    Field fields[boost::mp11::mp_size<Members<T>>::value + 1];
-    Field* next = fields;
-    boost::mp11::mp_for_each<Members<T>>([&](auto member) { (next++)->name = member.name; });
-    const auto unknown = find_fields(from, fields, path);
-    next = fields;
-    boost::mp11::mp_for_each<Members<T>>([&](auto member) {
-      const ValuePath here(path, member.name);
-      if (const auto& given = (next++)->given) {
-        read(*given, to.*member.pointer, here);
-      } else {
-        complete(to, member, here);
-      }
-    });
-    if (unknown && !rules_.unknown_members_fit) refuse_unknown(*unknown, fields, path);
+  template <class T, class... Member>
+  void read_struct(const JsonView& from, T& to, const ValuePath& path,
+                   boost::mp11::mp_list<Member...> members) const {
+    require_whole_description(to);
+    const char* const* const names = member_names<decltype(members)>;
+    Given given[sizeof...(Member) + 1];
+    const auto unknown = find_fields(from, names, given, path);
+    [[maybe_unused]] Given* next = given;
+    (read_member(*next++, to.*Member::pointer, &type_key<OwnerOf<Member>>, Member::name, path),
+     ...);
+    if (unknown && !rules_.unknown_members_fit) refuse_unknown(*unknown, names, path);
   }
 
-  template <class T, class Descriptor>
-  void complete(T& to, Descriptor member, const ValuePath& path) const {
-    const auto* declared = rules_.defaults ? rules_.defaults->find<Descriptor>() : nullptr;
-    if (declared != nullptr) {
-      read(JsonView(*declared), to.*member.pointer, path);
-    } else if (!is_optional<ValueOf<Descriptor>> && !rules_.absent_members_keep) {
-      throw BadValue(path.pointer(), "is required");
+  template <class T>
+  void read_member(Given& given, T& to, const char* owner, const char* name,
+                   const ValuePath& path) const {
+    static_assert(!std::is_const_v<T>, "stepd: a member that is read from JSON cannot be const");
+    if (!given) given = default_of(owner, name, is_optional<T>, path);
+    if constexpr (!std::is_const_v<T>) {
+      if (given) read(*given, to, ValuePath(path, name));
     }
   }
 
-  /// Gives each field its first value in the object, and returns the first name of no field.
-  [[nodiscard]] static std::optional<std::string> find_fields(const JsonView& from, Field* fields,
-                                                              const ValuePath& path);
+  /// Throws BadValue for an absent member that is required.
+  [[nodiscard]] Given default_of(const char* owner, const char* name, bool is_optional,
+                                 const ValuePath& path) const;
 
-  [[noreturn]] static void refuse_unknown(std::string_view name, const Field* fields,
+  /// Gives each name its first value in the object, and returns the first field of another name.
+  [[nodiscard]] static std::optional<std::string> find_fields(const JsonView& from,
+                                                              const char* const* names,
+                                                              Given* given, const ValuePath& path);
+
+  [[noreturn]] static void refuse_unknown(std::string_view name, const char* const* known,
                                           const ValuePath& path);
 
   ReadRules rules_;
@@ -392,6 +390,8 @@ template <class T>
 [[nodiscard]] bool is_bare_string([[maybe_unused]] std::string_view text) {
   if constexpr (Converted<T>) {
     return is_bare_string<ConvertedTo<T>>(text);
+  } else if constexpr (is_optional<T>) {
+    return is_bare_string<typename T::value_type>(text);
   } else if constexpr (is_variant<T> || AnyJson<T>) {
     try {
       static_cast<void>(JsonView(text));
@@ -434,24 +434,34 @@ STEPD_INLINE std::string JsonReader::text_in(const JsonView& from, const ValuePa
   return from.string();
 }
 
-STEPD_INLINE std::optional<std::string> JsonReader::find_fields(const JsonView& from, Field* fields,
+STEPD_INLINE JsonReader::Given JsonReader::default_of(const char* owner, const char* name,
+                                                      bool is_optional,
+                                                      const ValuePath& path) const {
+  const auto* declared = rules_.defaults ? rules_.defaults->find(owner, name) : nullptr;
+  if (declared != nullptr) return JsonView(*declared);
+  if (is_optional || rules_.absent_members_keep) return std::nullopt;
+  throw BadValue(ValuePath(path, name).pointer(), "is required");
+}
+
+STEPD_INLINE std::optional<std::string> JsonReader::find_fields(const JsonView& from,
+                                                                const char* const* names,
+                                                                Given* given,
                                                                 const ValuePath& path) {
   require_object(from, path);
   std::optional<std::string> unknown;
   from.each_member([&](const std::string& name, const JsonView& value) {
-    Field* field = fields;
-    while (!field->name.empty() && field->name != name) ++field;
-    if (field->name.empty() && !unknown) unknown = name;
-    if (!field->given) field->given = value;
+    std::size_t at = 0;
+    while (names[at] != nullptr && std::string_view(names[at]) != name) ++at;
+    if (names[at] == nullptr && !unknown) unknown = name;
+    if (!given[at]) given[at] = value;
   });
   return unknown;
 }
 
-STEPD_INLINE void JsonReader::refuse_unknown(std::string_view name, const Field* fields,
+STEPD_INLINE void JsonReader::refuse_unknown(std::string_view name, const char* const* known,
                                              const ValuePath& path) {
   std::string names;
-  for (; !fields->name.empty(); ++fields)
-    names += (names.empty() ? "" : ", ") + std::string(fields->name);
+  for (; *known != nullptr; ++known) names += (names.empty() ? "" : ", ") + std::string(*known);
   throw BadValue(ValuePath(path, name).pointer(), names.empty()
                                                       ? "is unknown; no member is expected here"
                                                       : "is unknown; expected are " + names);

@@ -45,46 +45,44 @@ class JsonSchema {
     if constexpr (Converted<T>) {
       return converted<T>();
     } else if constexpr (is_variant<T>) {
-      return {{"anyOf", parts<T>()}};
+      return any_of(parts<T>());
     } else if constexpr (is_tuple<T>) {
-      return of_length(std::tuple_size_v<T>, {{"type", "array"}, {"prefixItems", parts<T>()}});
+      return of_length(std::tuple_size_v<T>, of_type("array", "prefixItems", parts<T>()));
     } else if constexpr (is_array<T>) {
       return of_length(std::tuple_size_v<T>, of<std::vector<typename T::value_type>>());
     } else if constexpr (std::is_same_v<T, std::monostate>) {
-      return {{"type", "null"}};
+      return of_type("null");
     } else if constexpr (std::is_same_v<T, boost::json::value> || std::is_same_v<T, JsonText>) {
       return {};
     } else if constexpr (std::is_same_v<T, boost::json::object>) {
-      return {{"type", "object"}};
+      return of_type("object");
     } else if constexpr (is_optional<T>) {
       using Value = typename T::value_type;
       if constexpr (Converted<Value> || is_variant<Value>) {
-        return {{"anyOf", parts<std::variant<Value, std::monostate>>()}};
+        return any_of(parts<boost::mp11::mp_list<Value, std::monostate>>());
       } else {
         return or_null(of<Value>());
       }
     } else if constexpr (std::is_same_v<T, bool>) {
-      return {{"type", "boolean"}};
+      return of_type("boolean");
     } else if constexpr (WholeNumber<T>) {
       return whole_number<T>();
     } else if constexpr (std::is_floating_point_v<T>) {
-      return {{"type", "number"}};
+      return of_type("number");
     } else if constexpr (std::is_same_v<T, std::string>) {
-      return {{"type", "string"}};
+      return of_type("string");
     } else if constexpr (is_duration<T>) {
-      return {{"type", "string"},
-              {"format", duration_format},
-              {"description", "a duration such as 200ms, 30s, 5m or 2h, of at most 36525 days"}};
-    } else if constexpr (is_list<T>) {
-      return {{"type", "array"}, {"items", of<typename T::value_type>()}};
-    } else if constexpr (is_set<T>) {
-      return {{"type", "array"}, {"items", of<typename T::value_type>()}, {"uniqueItems", true}};
+      return duration(duration_format);
+    } else if constexpr (is_list<T> || is_set<T>) {
+      auto schema = of_type("array", "items", of<typename T::value_type>());
+      if constexpr (is_set<T>) schema["uniqueItems"] = true;
+      return schema;
     } else if constexpr (is_map<T>) {
       return map<typename T::key_type>(of<typename T::mapped_type>());
     } else if constexpr (DescribedEnum<T>) {
       return enumeration<T>();
     } else {
-      return structure<T>();
+      return structure<T>(Members<T>());
     }
   }
 
@@ -92,16 +90,7 @@ class JsonSchema {
   template <class T>
   [[nodiscard]] boost::json::object converted() {
     if (!enter(&type_key<T>)) return {};
-    auto schema = of<ConvertedTo<T>>();
-    inside_.pop_back();
-    try {
-      const auto added = JsonReader(ReadRules{}).from_text<boost::json::object>(json_schema<T>);
-      for (const auto& keyword : added) schema[keyword.key()] = keyword.value();
-    } catch (const BadValue& error) {
-      throw std::invalid_argument("stepd::json_schema " + std::string(json_schema<T>) + " " +
-                                  error.problem());
-    }
-    return schema;
+    return leave_converted(of<ConvertedTo<T>>(), json_schema<T>);
   }
 
   /// Lists the schemas of a variant's alternatives or a tuple's elements.
@@ -123,7 +112,7 @@ class JsonSchema {
 
   template <class Key>
   [[nodiscard]] static boost::json::object map(const boost::json::object& values) {
-    boost::json::object schema{{"type", "object"}, {"additionalProperties", values}};
+    auto schema = of_type("object", "additionalProperties", values);
     if constexpr (WholeNumber<Key>) {
       schema["description"] = "the keys are whole numbers";
     } else if constexpr (DescribedEnum<Key> && !Converted<Key>) {
@@ -137,7 +126,7 @@ class JsonSchema {
 
   template <class T>
   [[nodiscard]] static boost::json::object whole_number() {
-    boost::json::object schema{{"type", "integer"}};
+    auto schema = of_type("integer");
     // The ends of 64 bits are left out: no JSON integer the host accepts is beyond them.
     if constexpr (sizeof(T) < sizeof(std::int64_t) || std::is_unsigned_v<T>) {
       schema["minimum"] = std::numeric_limits<T>::min();
@@ -153,46 +142,56 @@ class JsonSchema {
     boost::json::array names;
     boost::mp11::mp_for_each<boost::describe::describe_enumerators<T>>(
         [&](auto enumerator) { names.emplace_back(enumerator.name); });
-    return {{"type", "string"}, {"enum", std::move(names)}};
+    return of_type("string", "enum", std::move(names));
   }
 
+  [[nodiscard]] static boost::json::object of_type(const char* type);
+  [[nodiscard]] static boost::json::object of_type(const char* type, const char* keyword,
+                                                   boost::json::value value);
+  [[nodiscard]] static boost::json::object any_of(boost::json::array schemas);
   [[nodiscard]] static boost::json::object or_null(boost::json::object schema);
+  [[nodiscard]] static boost::json::object duration(const char* format);
 
-  template <class T>
-  [[nodiscard]] boost::json::object structure() {
-    if (!enter(&type_key<T>)) return {};
+  struct Fields {
     boost::json::object properties;
     boost::json::array required;
-    boost::mp11::mp_for_each<Members<T>>([&](auto member) {
-      auto schema = of<ValueOf<decltype(member)>>();
-      if (const auto* declared = defaults_->find<decltype(member)>()) {
-        schema["default"] = value_of(JsonView(*declared), {});
-      } else if (!is_optional<ValueOf<decltype(member)>>) {
-        required.emplace_back(member.name);
-        if constexpr (std::is_default_constructible_v<T>) {
-          if (what_ != SchemaOf::output) note_initial_value(schema, T{}.*member.pointer);
-        }
+  };
+
+  template <class T, class... Member>
+  [[nodiscard]] boost::json::object structure(boost::mp11::mp_list<Member...>) {
+    if (!enter(&type_key<T>)) return {};
+    Fields fields;
+    (add_field(fields, &type_key<OwnerOf<Member>>, Member::name, is_optional<ValueOf<Member>>,
+               of<ValueOf<Member>>()),
+     ...);
+    if constexpr (std::is_default_constructible_v<T>) {
+      if (what_ != SchemaOf::output) {
+        [[maybe_unused]] const T initial{};
+        (note_initial_value(fields, Member::name, initial.*Member::pointer), ...);
       }
-      const auto* format = formats_->find<decltype(member)>();
-      if (format && !format->empty()) schema["format"] = *format;
-      properties.emplace(member.name, std::move(schema));
-    });
-    return leave_structure(properties, required);
+    }
+    return leave_structure(fields);
   }
+
+  void add_field(Fields& fields, const char* owner, const char* name, bool is_optional,
+                 boost::json::object schema) const;
 
   /// Returns false if the schema of this type is already being written.
   [[nodiscard]] bool enter(const char* type);
-  [[nodiscard]] boost::json::object leave_structure(boost::json::object& properties,
-                                                    boost::json::array& required);
+  [[nodiscard]] boost::json::object leave_structure(Fields& fields);
+  [[nodiscard]] boost::json::object leave_converted(boost::json::object schema,
+                                                    std::string_view keywords);
 
   /// What the struct begins with is no default: `stepctl plugin validate` says so to whoever took
   /// it for one.
   template <class T>
-  static void note_initial_value(boost::json::object& schema, const T& value) {
-    if constexpr (std::is_floating_point_v<T>) {
-      if (value != T{}) schema["x-initial-value"] = static_cast<double>(value);
-    } else if constexpr (std::is_arithmetic_v<T> || std::is_same_v<T, std::string>) {
-      if (value != T{}) schema["x-initial-value"] = value;
+  static void note_initial_value([[maybe_unused]] Fields& fields, [[maybe_unused]] const char* name,
+                                 [[maybe_unused]] const T& value) {
+    if constexpr (std::is_arithmetic_v<T> || std::is_same_v<T, std::string>) {
+      using Written = std::conditional_t<std::is_floating_point_v<T>, double, const T&>;
+      auto& schema = fields.properties[name].get_object();
+      if (value == T{} || schema.contains("default")) return;
+      schema["x-initial-value"] = static_cast<Written>(value);
     }
   }
 
@@ -221,11 +220,52 @@ STEPD_INLINE bool JsonSchema::enter(const char* type) {
   return true;
 }
 
-STEPD_INLINE boost::json::object JsonSchema::leave_structure(boost::json::object& properties,
-                                                             boost::json::array& required) {
+STEPD_INLINE boost::json::object JsonSchema::of_type(const char* type) { return {{"type", type}}; }
+
+STEPD_INLINE boost::json::object JsonSchema::of_type(const char* type, const char* keyword,
+                                                     boost::json::value value) {
+  auto schema = of_type(type);
+  schema[keyword] = std::move(value);
+  return schema;
+}
+
+STEPD_INLINE boost::json::object JsonSchema::any_of(boost::json::array schemas) {
+  return {{"anyOf", std::move(schemas)}};
+}
+
+STEPD_INLINE boost::json::object JsonSchema::duration(const char* format) {
+  return {{"type", "string"},
+          {"format", format},
+          {"description", "a duration such as 200ms, 30s, 5m or 2h, of at most 36525 days"}};
+}
+
+STEPD_INLINE void JsonSchema::add_field(Fields& fields, const char* owner, const char* name,
+                                        bool is_optional, boost::json::object schema) const {
+  if (const auto* declared = defaults_->find(owner, name)) {
+    schema["default"] = value_of(JsonView(*declared), {});
+  } else if (!is_optional) {
+    fields.required.emplace_back(name);
+  }
+  const auto* format = formats_->find(owner, name);
+  if (format && !format->empty()) schema["format"] = *format;
+  fields.properties.emplace(name, std::move(schema));
+}
+
+STEPD_INLINE boost::json::object JsonSchema::leave_converted(boost::json::object schema,
+                                                             std::string_view keywords) try {
   inside_.pop_back();
-  boost::json::object schema{
-      {"type", "object"}, {"properties", std::move(properties)}, {"required", std::move(required)}};
+  const auto added = JsonReader(ReadRules{}).from_text<boost::json::object>(keywords);
+  for (const auto& keyword : added) schema[keyword.key()] = keyword.value();
+  return schema;
+} catch (const BadValue& error) {
+  throw std::invalid_argument("stepd::json_schema " + std::string(keywords) + " " +
+                              error.problem());
+}
+
+STEPD_INLINE boost::json::object JsonSchema::leave_structure(Fields& fields) {
+  inside_.pop_back();
+  auto schema = of_type("object", "properties", std::move(fields.properties));
+  schema["required"] = std::move(fields.required);
   if (what_ != SchemaOf::message) schema["additionalProperties"] = false;
   return schema;
 }

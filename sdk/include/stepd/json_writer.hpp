@@ -12,6 +12,7 @@
 #include <stepd/json_reader.hpp>
 #include <stepd/json_text.hpp>
 #include <stepd/nothing.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <string>
 #include <tuple>
 #include <type_traits>
@@ -23,15 +24,16 @@ namespace stepd::detail {
 template <class T>
 void append_json(std::string& to, const T& from, const ValuePath& path);
 
-template <DescribedStruct T>
-void append_members(std::string& to, const T& from, const ValuePath& path) {
-  bool first = true;
-  boost::mp11::mp_for_each<Members<T>>([&](auto member) {
-    to += std::exchange(first, false) ? "" : ",";
-    append_string(to, member.name);
-    to += ':';
-    append_json(to, from.*member.pointer, ValuePath(path, member.name));
-  });
+/// Appends a member's name to an open object.
+void append_name(std::string& to, std::string_view name);
+
+template <class T, class... Member>
+void append_members([[maybe_unused]] std::string& to, const T& from,
+                    [[maybe_unused]] const ValuePath& path, boost::mp11::mp_list<Member...>) {
+  require_whole_description(from);
+  ((append_name(to, Member::name),
+    append_json(to, from.*Member::pointer, ValuePath(path, Member::name))),
+   ...);
 }
 
 template <class Key>
@@ -47,12 +49,9 @@ template <class Key>
 
 template <class Map>
 void append_entries(std::string& to, const Map& from, const ValuePath& path) {
-  bool first = true;
   for (const auto& [key, value] : from) {
-    to += std::exchange(first, false) ? "" : ",";
     const std::string name = key_text(key, path);
-    append_string(to, name);
-    to += ':';
+    append_name(to, name);
     append_json(to, value, ValuePath(path, name));
   }
 }
@@ -132,7 +131,7 @@ void append_json(std::string& to, const T& from, const ValuePath& path) {
     append_string(to, name_of(from, path));
   } else if constexpr (DescribedStruct<T>) {
     to += '{';
-    append_members(to, from, path);
+    append_members(to, from, path, Members<T>());
     to += '}';
   }
 }
@@ -144,6 +143,16 @@ template <class T>
   if constexpr (has_json_form<T>()) append_json(text, value, ValuePath());
   return text;
 }
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE void append_name(std::string& to, std::string_view name) {
+  if (to.back() != '{') to += ',';
+  append_string(to, name);
+  to += ':';
+}
+
+#endif
 
 }  // namespace stepd::detail
 

@@ -21,6 +21,8 @@ class MemberTexts {
   [[nodiscard]] const std::string* find() const {
     return find(&type_key<OwnerOf<Descriptor>>, Descriptor::name);
   }
+  /// `owner` is the type_key of the struct that declares the member.
+  [[nodiscard]] const std::string* find(const char* owner, std::string_view member) const;
 
  protected:
   template <DescribedStruct Owner, class Member>
@@ -32,15 +34,14 @@ class MemberTexts {
     });
   }
 
- private:
   struct Row {
     const char* owner;
     std::string_view member;
     std::string text;
   };
   void add(Row row);
-  [[nodiscard]] const std::string* find(const char* owner, std::string_view member) const;
 
+ private:
   std::vector<Row> rows_;
 };
 

@@ -83,7 +83,8 @@ consteval bool is_message() {
   static_assert(DescribedMessage<T>,
                 "stepd: a message is a struct that is described, in its namespace, with "
                 "STEPD_MESSAGE(Type, \"word.word\", members...)");
-  return DescribedMessage<T> && has_json_form<T>();
+  if constexpr (DescribedMessage<T>) return has_json_form<T>();
+  return false;
 }
 
 /// "site.send_mail".

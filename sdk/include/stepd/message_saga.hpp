@@ -101,7 +101,8 @@ consteval bool is_sound_saga_state() {
   static_assert(std::is_default_constructible_v<State>,
                 "stepd: the state of a message saga can be made from nothing: that is what a new "
                 "instance begins with");
-  return std::is_default_constructible_v<State> && has_json_form<State>();
+  if constexpr (std::is_default_constructible_v<State>) return has_json_form<State>();
+  return false;
 }
 
 }  // namespace detail
@@ -174,7 +175,7 @@ class MessageSaga {
       source_->timeouts.emplace(name);
       add("timeout:" + std::string(name),
           [handle = std::move(handle)](SagaCall<State>& saga, const detail::ToldLetter&) {
-            handle(saga);
+            detail::output_or_throw([&] { return handle(saga); });
           });
     }
     return *this;
@@ -192,7 +193,8 @@ class MessageSaga {
       const std::string type = "fault:" + std::string(detail::message_type<Message>);
       record_->heard.push_back({type, {}, STEPD_HEARS_JOINS | STEPD_HEARS_ONLY_THERE});
       add(type, [handle = std::move(handle)](SagaCall<State>& saga, const auto& letter) {
-        handle(saga, detail::read_letter(letter, detail::fault_in<Message>));
+        detail::output_or_throw(
+            [&] { return handle(saga, detail::read_letter(letter, detail::fault_in<Message>)); });
       });
     }
     return *this;
@@ -238,7 +240,8 @@ class MessageSaga {
       auto schema = detail::schema_text<Message>({}, {}, detail::SchemaOf::message);
       record_->heard.push_back({type, std::move(schema), flags, named_by, observed_in});
       add(type, [handle = std::move(handle)](SagaCall<State>& saga, const auto& letter) {
-        handle(saga, detail::read_letter(letter, detail::message_in<Message>));
+        detail::output_or_throw(
+            [&] { return handle(saga, detail::read_letter(letter, detail::message_in<Message>)); });
       });
     }
     return *this;

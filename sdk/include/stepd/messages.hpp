@@ -56,6 +56,7 @@ StepDefinition<false> Plugin::consumer(std::string_view type, Function handle) {
   if constexpr (detail::is_message<Message>() && fits) {
     return step<detail::ConsumerStep<Message, Function>>(type, std::move(handle));
   }
+  __builtin_unreachable();
 }
 
 template <class State>
@@ -63,6 +64,7 @@ MessageSaga<State> Plugin::message_saga(std::string_view type) {
   if constexpr (detail::is_sound_saga_state<State>()) {
     return MessageSaga<State>(*records_.emplace_back(detail::saga_record_of<State>(type)));
   }
+  __builtin_unreachable();
 }
 
 }  // namespace stepd

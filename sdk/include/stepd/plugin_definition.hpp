@@ -66,18 +66,30 @@ class Plugin {
   /// of their compensations.
   void timeout(std::chrono::milliseconds span) { timeout_ = span; }
 
-  /// A step type from a function: `plugin.step<greet>("demo.greet")`.
+  /// A step type from a function or a lambda without captures: `plugin.step<greet>("demo.greet")`.
   template <auto Function>
   StepDefinition<false> step(std::string_view type) {
-    return step<detail::FunctionStep<Function>>(type);
+    using S = detail::FunctionStep<Function>;
+    S::require_signature();
+    if constexpr (S::has_signature) return step<S>(type);
+    __builtin_unreachable();
   }
 
-  /// Refused: a function that is handed over like an argument.
+  /// A step type from a lambda. Each call has a copy of what it captures:
+  /// `plugin.step("demo.greet", [database](stepd::Context&, const Greeting& greeting) { … })`.
   template <class Function>
-  requires std::is_function_v<std::remove_pointer_t<Function>>
-  void step(std::string_view, Function) {
-    static_assert(detail::has_no_json_form<Function>,
+  requires(!detail::StepClass<Function>)
+      StepDefinition<false> step(std::string_view type, [[maybe_unused]] Function function) {
+    static_assert(std::is_class_v<Function>,
                   "stepd: a step function stands in angle brackets: plugin.step<greet>(type)");
+    using S = detail::CallableStep<Function>;
+    if constexpr (detail::Stateless<Function>) {
+      return step<Function{}>(type);
+    } else {
+      S::require_signature();
+      if constexpr (S::has_signature) return step<S>(type, std::move(function));
+      __builtin_unreachable();
+    }
   }
 
   /// A step type from a class. Each call constructs one, from copies of `parts`: hand over shared
@@ -90,6 +102,7 @@ class Plugin {
         return StepDefinition<false>(add<S>(type, std::move(parts)...));
       }
     }
+    __builtin_unreachable();
   }
 
   /// The same for a step type that can be undone.
@@ -101,15 +114,23 @@ class Plugin {
         return StepDefinition<true>(add<S>(type, std::move(parts)...));
       }
     }
+    __builtin_unreachable();
   }
 
   /// A function alone cannot be undone.
   template <auto Function>
-  void saga(std::string_view) {
+  StepDefinition<true> saga(std::string_view type) {
+    return saga(type, Function);
+  }
+  /// Nor can a lambda.
+  template <class Function, class... Others>
+  requires(!detail::StepClass<Function>) StepDefinition<true> saga(std::string_view, Function,
+                                                                   Others...) {
     static_assert(
-        detail::has_no_json_form<decltype(Function)>,
+        detail::has_no_json_form<Function>,
         "stepd: a saga step is a class: derive it from stepd::SagaStep<Arguments, Output> "
         "and give it execute and compensate");
+    __builtin_unreachable();
   }
 
   /// A step type that is called for each message of one type, in a job of its own:
@@ -127,6 +148,13 @@ class Plugin {
   /// type: `plugin.workflow<order>("shop.order")`. Needs <stepd/workflow.hpp>.
   template <auto Function>
   StepDefinition<false> workflow(std::string_view type);
+  /// The same for a lambda, which captures nothing.
+  template <class Function>
+  StepDefinition<false> workflow(std::string_view type, Function function);
+  /// A workflow function that is the event loop of instances. Their first job has no arguments, so
+  /// each member's initialiser is its default: `plugin.instance<counter>("shop.counter")`.
+  template <auto Function>
+  StepDefinition<false> instance(std::string_view name);
   /// A class of instances, whose described members stepd stores. Needs <stepd/workflow.hpp>:
   /// `plugin.instance<Wallet>("shop.wallet").request<&Wallet::buy>("buy")`.
   template <class State>
@@ -159,9 +187,12 @@ class Plugin {
     static_assert(std::is_invocable_v<Start&, Settings>,
                   "stepd: on_init<Settings> takes a function of const Settings&, which is given "
                   "the plugin's configuration");
-    start_ = [start = std::move(start)](std::string_view configuration) {
-      start(detail::settings_of<Settings>(configuration));
-    };
+    if constexpr (std::is_invocable_v<Start&, Settings>) {
+      start_ = [start = std::move(start)](std::string_view configuration) {
+        detail::output_or_throw(
+            [&] { return start(detail::settings_of<Settings>(configuration)); });
+      };
+    }
   }
   /// The same for a plugin that is not configured.
   template <class Start>
@@ -169,7 +200,9 @@ class Plugin {
     static_assert(std::is_invocable_v<Start&>,
                   "stepd: on_init takes a function of nothing; for the plugin's configuration name "
                   "its type: on_init<Settings>(...)");
-    start_ = [start = std::move(start)](std::string_view) { start(); };
+    if constexpr (std::is_invocable_v<Start&>) {
+      start_ = [start = std::move(start)](std::string_view) { detail::output_or_throw(start); };
+    }
   }
   /// Runs once no call will come any more: threads of the plugin's own end within the budget. With
   /// it the plugin's process stays while nobody calls; without, it may end between two calls.
@@ -236,6 +269,7 @@ STEPD_INLINE Plugin::Plugin(std::string_view id, std::string_view version)
 
 STEPD_INLINE const stepd_plugin& Plugin::abi() {
   if (abi_.struct_size != 0) return abi_;
+  if (const auto* type = detail::partly_described_class) detail::refuse_description(*type);
   for (const auto& record : records_) {
     record->abi.defaults = borrowed("1.4");  // Only a host of release 1.4 reads it.
     if (record->abi.is_workflow == 0 && record->abi.is_message_saga == 0) add_policies(*record);

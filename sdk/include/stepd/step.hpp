@@ -3,9 +3,12 @@
 #include <concepts>
 #include <optional>
 #include <stepd/context.hpp>
+#include <stepd/expected.hpp>
 #include <stepd/nothing.hpp>
 #include <stepd/outcome.hpp>
+#include <stepd/signature.hpp>
 #include <string_view>
+#include <type_traits>
 
 namespace stepd {
 
@@ -23,8 +26,8 @@ class Step {
  public:
   /// What execute is given.
   using Arguments = Valued<ArgumentsType>;
-  /// What execute returns.
-  using Output = OutputType;
+  /// What execute returns, perhaps inside a std::expected.
+  using Output = detail::OutputIn<OutputType>;
   /// Whether it can be undone.
   static constexpr bool is_saga_step = false;
 };
@@ -40,8 +43,8 @@ class SagaStep {
  public:
   /// What execute is given.
   using Arguments = Valued<ArgumentsType>;
-  /// What execute returns.
-  using Output = OutputType;
+  /// What execute returns, perhaps inside a std::expected.
+  using Output = detail::OutputIn<OutputType>;
   /// Whether it can be undone.
   static constexpr bool is_saga_step = true;
 };
@@ -55,21 +58,20 @@ concept StepClass = requires {
   { S::is_saga_step } -> std::convertible_to<bool>;
 };
 
+template <class Result, class Output>
+concept Yields = std::convertible_to<OutputIn<Result>, Output>;
+
 template <class S>
 concept OffersExecute = requires(S& step, Context& context,
                                  const typename S::Arguments& arguments) {
-  { step.execute(context, arguments) } -> std::convertible_to<typename S::Output>;
-}
-|| (std::is_void_v<typename S::Output> &&
-    requires(S & step, Context& context, const typename S::Arguments& arguments) {
-      { step.execute(context, arguments) } -> std::same_as<void>;
-    });
+  { step.execute(context, arguments) } -> Yields<typename S::Output>;
+};
 
 template <class S>
 concept OffersCompensate = requires(S& step, Context& context,
                                     const typename S::Arguments& arguments,
                                     const std::optional<Valued<typename S::Output>>& output) {
-  { step.compensate(context, arguments, output) } -> std::same_as<void>;
+  { step.compensate(context, arguments, output) } -> Yields<void>;
 };
 
 template <class S>
@@ -88,6 +90,24 @@ concept HearsMessage = requires {
   { S::heard_type } -> std::convertible_to<std::string_view>;
 };
 
+template <class T>
+concept NeverAnObject = !Converted<T> && (std::is_scalar_v<T> || std::is_same_v<T, std::string> ||
+                                          is_list<T> || is_array<T> || is_set<T>);
+
+/// Checks the arguments and the output of a step, a workflow function or a method.
+template <class S>
+consteval bool has_sound_types() {
+  using Arguments = typename S::Arguments;
+  static_assert(!NeverAnObject<Arguments>,
+                "stepd: arguments are a JSON object, so put this parameter into a struct, and "
+                "describe that with BOOST_DESCRIBE_STRUCT");
+  if constexpr (NeverAnObject<Arguments>) {
+    return false;
+  } else {
+    return has_json_form<Arguments>() && has_json_form<Valued<typename S::Output>>();
+  }
+}
+
 /// Says in a sentence what is wrong with a step class, before the compiler says it in a hundred.
 template <class S>
 consteval bool is_sound_step() {
@@ -101,16 +121,14 @@ consteval bool is_sound_step() {
     static_assert(!HasProbe<S> || OffersProbe<S>,
                   "stepd: a probe is a public member function "
                   "stepd::ProbeAnswer<Output> probe(stepd::Context&, const Arguments&)");
-    return OffersExecute<S> &&
-           (!HasProbe<S> || OffersProbe<S>)&&has_json_form<typename S::Arguments>() &&
-           has_json_form<Valued<typename S::Output>>();
+    return OffersExecute<S> && (!HasProbe<S> || OffersProbe<S>)&&has_sound_types<S>();
   }
   return false;
 }
 
 template <class S>
 consteval bool is_sound_saga_step() {
-  static_assert(OffersCompensate<S>,
+  static_assert(OffersCompensate<S> || !S::is_saga_step,
                 "stepd: a saga step needs a public member function void compensate("
                 "stepd::Context&, const Arguments&, const std::optional<Output>&); "
                 "a step that cannot be undone is a plain stepd::Step");
@@ -127,25 +145,44 @@ consteval bool is_made_of() {
   return is_made;
 }
 
-/// A function as a step class.
-template <auto Function, class Signature = decltype(Function)>
-class FunctionStep {
-  static_assert(!std::is_same_v<Signature, Signature>,
-                "stepd: a step function is Output name(stepd::Context&, const Arguments&) or "
-                "Output name(stepd::Context&)");
-};
-template <auto Function, class O, class A>
-class FunctionStep<Function, O (*)(Context&, const A&)> : public Step<A, O> {
+/// A function or a lambda as a step class. Each call has a copy of the lambda.
+template <class Function>
+class CallableStep
+    : public Step<typename Signature<Function>::Arguments, typename Signature<Function>::Result> {
  public:
-  O execute(Context& context, const A& arguments) { return Function(context, arguments); }
-};
-template <auto Function, class O>
-class FunctionStep<Function, O (*)(Context&)> : public Step<void, O> {
- public:
-  O execute(Context& context, const Nothing&) { return Function(context); }
+  static constexpr bool has_signature = FunctionOf<Function, Context>;
+
+  static void require_signature() {
+    constexpr bool takes_flow = FunctionOf<Function, Flow>;
+    static_assert(!takes_flow,
+                  "stepd: this is a workflow function and no step; offer it with plugin.workflow, "
+                  "and run it with flow.workflow or flow.start_workflow");
+    static_assert(has_signature || takes_flow,
+                  "stepd: a step function is Output name(stepd::Context&, const Arguments&) or "
+                  "Output name(stepd::Context&); it may take the arguments by value");
+  }
+
+  explicit CallableStep(const Function& function) : function_(function) {}
+
+  typename Signature<Function>::Result execute(
+      Context& context, [[maybe_unused]] const typename CallableStep::Arguments& arguments) {
+    if constexpr (Takes<Function, Context>) {
+      return function_(context);
+    } else {
+      return function_(context, arguments);
+    }
+  }
+
+ private:
+  Function function_;
 };
 
-template <auto Function, class Signature>
+template <auto Function>
+struct FunctionStep : CallableStep<std::remove_const_t<decltype(Function)>> {
+  FunctionStep() : FunctionStep::CallableStep(Function) {}
+};
+
+template <auto Function>
 struct ClassOfFunction {
   using Type = FunctionStep<Function>;
 };

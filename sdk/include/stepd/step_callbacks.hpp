@@ -120,11 +120,12 @@ class StepCallbacks {
       const CurrentCall current(context, source.steps);
       const auto arguments = arguments_of<S>(*call, source.defaults, source.migration);
       auto step = source.make();
+      const auto run = [&]() -> decltype(auto) { return step.execute(context, arguments); };
       if constexpr (std::is_void_v<typename S::Output>) {
-        step.execute(context, arguments);
+        output_or_throw(run);
         return succeed(*call, Nothing{});
       } else {
-        return succeed(*call, Output(step.execute(context, arguments)));
+        return succeed(*call, Output(output_or_throw(run)));
       }
     });
   }
@@ -136,7 +137,7 @@ class StepCallbacks {
       const auto arguments = arguments_of<S>(*call, source.defaults, source.migration);
       const auto output = own_output(*call);
       auto step = source.make();
-      step.compensate(context, arguments, output);
+      output_or_throw([&] { return step.compensate(context, arguments, output); });
       return STEPD_SUCCEEDED;
     });
   }

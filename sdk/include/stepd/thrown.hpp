@@ -10,18 +10,23 @@
 
 namespace stepd::detail {
 
-/// The type of what has been thrown, as its author writes it: "std::out_of_range". In a catch block
-/// only.
+/// Returns a type's name as its author writes it: "std::out_of_range".
+[[nodiscard]] std::string type_name(const std::type_info& type);
+
+/// Returns the name of the type that has been thrown. Call it only in a catch block.
 [[nodiscard]] std::string thrown_type();
 
 #if STEPD_DEFINITIONS
 
+STEPD_INLINE std::string type_name(const std::type_info& type) {
+  const std::unique_ptr<char, decltype(&std::free)> name(
+      abi::__cxa_demangle(type.name(), nullptr, nullptr, nullptr), &std::free);
+  return name == nullptr ? type.name() : name.get();
+}
+
 STEPD_INLINE std::string thrown_type() {
   const std::type_info* const type = abi::__cxa_current_exception_type();
-  if (type == nullptr) return "something from another language";
-  const std::unique_ptr<char, decltype(&std::free)> name(
-      abi::__cxa_demangle(type->name(), nullptr, nullptr, nullptr), &std::free);
-  return name == nullptr ? type->name() : name.get();
+  return type == nullptr ? "something from another language" : type_name(*type);
 }
 
 #endif

@@ -305,12 +305,9 @@ class InstanceDefinition {
   template <auto Method>
   RequestDefinition<State> request(std::string_view key) {
     using S = detail::MethodStep<Method>;
-    static_assert(detail::StepClass<S>,
-                  "stepd: a method is Output name(stepd::Flow&, const Arguments&) or "
-                  "Output name(stepd::Flow&), and is named as &Class::name");
-    if constexpr (detail::StepClass<S>) {
-      static_assert(detail::has_json_form<typename S::Arguments>() &&
-                    detail::has_json_form<Valued<typename S::Output>>());
+    S::require_signature();
+    if constexpr (S::has_signature && detail::is_method_of<State>(Method) &&
+                  detail::has_sound_types<S>()) {
       const std::string type = name_ + '.' + std::string(key);
       if (!detail::is_dotted_name(type) || type.rfind('.') != name_.size()) {
         throw std::invalid_argument("the method \"" + type + "\" has a bad name; use lower-case " +
@@ -322,6 +319,7 @@ class InstanceDefinition {
       record.settings["method"] = true;
       return {*this, StepDefinition<false>(record)};
     }
+    __builtin_unreachable();
   }
 
  private:
@@ -346,21 +344,42 @@ InstanceDefinition<State> Plugin::instance(std::string_view name) {
   static_assert(detail::DescribedStruct<State> && !detail::Converted<State>,
                 "stepd: the class of an instance is described with BOOST_DESCRIBE_STRUCT or "
                 "BOOST_DESCRIBE_CLASS, and has no stepd::Conversion");
-  static_assert(detail::has_json_form<State>() &&
-                !detail::has_part<detail::IsDescribedInPart, State>());
+  if constexpr (detail::DescribedStruct<State>) static_cast<void>(detail::has_json_form<State>());
   return {*this, name};
 }
 
 template <auto Function>
 StepDefinition<false> Plugin::workflow(std::string_view type) {
   using S = detail::WorkflowStep<Function>;
-  if constexpr (detail::StepClass<S>) {
-    static_assert(detail::has_json_form<typename S::Arguments>() &&
-                  detail::has_json_form<Valued<typename S::Output>>());
-    detail::StepRecord& record = add<S>(type);
-    record.abi.is_workflow = 1;
-    return StepDefinition<false>(record);
+  S::require_signature();
+  if constexpr (S::has_signature) {
+    if constexpr (detail::has_sound_types<S>()) {
+      detail::StepRecord& record = add<S>(type);
+      record.abi.is_workflow = 1;
+      return StepDefinition<false>(record);
+    }
   }
+  __builtin_unreachable();
+}
+
+template <class Function>
+StepDefinition<false> Plugin::workflow(std::string_view type, Function) {
+  static_assert(
+      detail::Stateless<Function>,
+      "stepd: a workflow function stands in angle brackets, plugin.workflow<order>(type), "
+      "or is a lambda that captures nothing, because it may depend only on its arguments");
+  if constexpr (detail::Stateless<Function>) return workflow<Function{}>(type);
+  __builtin_unreachable();
+}
+
+template <auto Function>
+StepDefinition<false> Plugin::instance(std::string_view name) {
+  using State = detail::ArgumentsOf<Function>;
+  const StepDefinition<false> definition = workflow<Function>(name);
+  if constexpr (detail::DescribedStruct<State> && !detail::Converted<State>) {
+    records_.back()->defaults->declare_initial<State>(detail::Members<State>());
+  }
+  return definition;
 }
 
 }  // namespace stepd

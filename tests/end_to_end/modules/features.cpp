@@ -191,6 +191,7 @@ void describe_steps(stepd::Plugin& plugin) {
       .compensate_retry({.attempts_max = 9, .initial = 13ms})
       .compensate_timeout(2h);
   plugin.workflow<relay>("features.relay");
+  plugin.instance<[](stepd::Flow&) {}>("features.loop");
   plugin
       .consumer<Work>("features.worker",
                       [](stepd::Context& context, const Work&) {

@@ -2,9 +2,13 @@
 #include <array>
 #include <boost/json/value_to.hpp>
 #include <chrono>
+#include <expected>
 #include <filesystem>
 #include <map>
-#include <stepd/plugin.hpp>
+#include <nlohmann/json.hpp>
+#include <stepd/nlohmann.hpp>
+#include <stepd/workflow.hpp>
+#include <system_error>
 #include <tuple>
 #include <variant>
 
@@ -122,6 +126,80 @@ std::variant<std::string, Size> ambiguous(stepd::Context&, const stepd::Nothing&
   return Size::small;
 }
 
+struct Settings {
+  std::optional<std::string> folder;
+  Size size = Size::small;
+  int unset = 7;
+};
+BOOST_DESCRIBE_STRUCT(Settings, (), (folder, size, unset))
+
+struct Point {
+  int x = 0;
+};
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Point, x)
+
+struct Note {
+  Point at;
+  nlohmann::json extra;
+};
+BOOST_DESCRIBE_STRUCT(Note, (), (at, extra))
+
+constexpr auto settings = [](stepd::Context& context) { return context.configuration<Settings>(); };
+
+nlohmann::json wrap(stepd::Context&, nlohmann::json given) noexcept {
+  return nlohmann::json::array({std::move(given)});
+}
+
+std::expected<Note, std::variant<stepd::Refused, std::error_code>> shift(stepd::Context& context,
+                                                                         Note note) {
+  if (note.at.x < 0) return std::unexpected(stepd::Refused{"negative", "x is negative"});
+  if (context.attempt() == 1) return std::unexpected(std::make_error_code(std::errc::io_error));
+  note.at.x += context.try_progress(0.5) ? 1 : 0;
+  return note;
+}
+
+struct Lock : stepd::SagaStep<void> {
+  static std::expected<void, std::string> execute(stepd::Context&, stepd::Nothing) { return {}; }
+  static std::expected<void, stepd::Failed> compensate(stepd::Context&, stepd::Nothing,
+                                                       std::optional<stepd::Nothing>) noexcept {
+    return std::unexpected(stepd::Failed{"rusty", "the lock is stuck"});
+  }
+};
+
+struct Tally {
+  int sum = 100;
+
+  std::expected<int, stepd::Refused> add(stepd::Flow&, Note note) noexcept {
+    if (note.at.x < 0) return std::unexpected(stepd::Refused{"negative", "x is negative"});
+    return sum += note.at.x;
+  }
+};
+BOOST_DESCRIBE_STRUCT(Tally, (), (sum))
+
+constexpr stepd::EventKey<int> plus{"plus"};
+
+/// Continues as new after each event. After a zero, it does so with the wrong struct.
+void tally(stepd::Flow& flow, Tally state) {
+  const auto event = flow.event(plus);
+  flow.reply(event, state.sum += event.data);
+  if (event.data == 0) flow.continue_as_new(Settings{});
+  flow.continue_as_new<tally>({.sum = state.sum});
+}
+
+constexpr auto tour = [](stepd::Flow& flow,
+                         Note note) -> std::expected<nlohmann::json, stepd::Refused> {
+  if (note.extra.is_null()) {
+    flow.run<Lock>();
+    return std::unexpected(stepd::Refused{"no_extra", "the note has no extra"});
+  }
+  flow.send<tally>("ada", plus, note.at.x);
+  return nlohmann::json{{"shifted", flow.run<shift>(note).at},
+                        {"wrapped", flow.run<wrap>(note.extra)},
+                        {"folder", flow.run<settings>().folder.value_or("")},
+                        {"named", flow.run<std::string>("types.name")},
+                        {"added", flow.call<&Tally::add>("ada", note)}};
+};
+
 }  // namespace shop
 
 STEPD_PLUGIN("test.ordinary_types", "1.0.0", plugin) {
@@ -129,4 +207,12 @@ STEPD_PLUGIN("test.ordinary_types", "1.0.0", plugin) {
   plugin.step<shop::recall>("types.recall");
   plugin.step<shop::configured>("types.configured");
   plugin.step<shop::ambiguous>("types.ambiguous");
+  plugin.step("types.settings", shop::settings);
+  plugin.step("types.name", [name = std::string("captured")](stepd::Context&) { return name; });
+  plugin.step<shop::wrap>("types.wrap");
+  plugin.step<shop::shift>("types.shift").retry({.initial = std::chrono::milliseconds(1)});
+  plugin.saga<shop::Lock>("types.lock");
+  plugin.workflow("types.tour", shop::tour);
+  plugin.instance<shop::tally>("types.tally");
+  plugin.instance<shop::Tally>("types.tallies").request<&shop::Tally::add>("add");
 }

@@ -1,4 +1,4 @@
-// refused: the BOOST_DESCRIBE_STRUCT of this struct does not name all its members
+// refused: the description of this struct does not name each of its bases and members once
 #include <stepd/plugin.hpp>
 
 struct Greeting {

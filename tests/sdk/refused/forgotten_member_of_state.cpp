@@ -1,4 +1,4 @@
-// refused: so an instance would lose a part of its state
+// refused: the description of this struct does not name each of its bases and members once
 #include <stepd/workflow.hpp>
 
 struct Account {

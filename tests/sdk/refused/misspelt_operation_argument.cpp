@@ -1,4 +1,5 @@
 // refused: no matching function for call to
+// compiled with: -fmax-errors=1
 #include <stepd/workflow.hpp>
 
 struct Payment {

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <stdexcept>
+#include <stepd/bad_value.hpp>
 #include <stepd/client/answers.hpp>
 #include <stepd/client/batch.hpp>
 #include <stepd/client/errors.hpp>
@@ -164,6 +165,12 @@ class Client {
   SentToInstance send(const std::string& function, const std::string& instance_name,
                       const std::string& key, const boost::json::value& content = {},
                       const SendOptions& options = {});
+  /// The same with a typed key, which is an `EventKey` of <stepd/client/typed.hpp>.
+  template <class Key>
+  SentToInstance send(const std::string& function, const std::string& instance_name, const Key& key,
+                      const typename Key::Data& data = {}, const SendOptions& options = {}) {
+    return send(function, instance_name, std::string(key.name()), content_of(key, data), options);
+  }
   /// Returns what `flow.reply` has answered to the event with this id, or nothing if there is no
   /// reply within `at_most`. Throws Refused for an error reply, and NotFound if none will come.
   std::optional<boost::json::value> reply(const std::string& id,
@@ -211,6 +218,12 @@ class Client {
   /// Sends an event to the step that waits for this key, now or later.
   EventSent send_event(const std::string& key, const boost::json::value& content = {},
                        const EventOptions& options = {});
+  /// The same with an `EventKey`.
+  template <class Key>
+  EventSent send_event(const Key& key, const typename Key::Data& data = {},
+                       const EventOptions& options = {}) {
+    return send_event(std::string(key.name()), content_of(key, data), options);
+  }
   /// Publishes a message to all who have subscribed to its type.
   MessagePublished publish(const std::string& type, const boost::json::object& body = {},
                            const MessageOptions& options = {});
@@ -313,6 +326,13 @@ class Client {
   }
 
  private:
+  template <class Key>
+  static boost::json::value content_of(const Key& key, const typename Key::Data& data) try {
+    return key.json_of(data);
+  } catch (const BadValue& error) {
+    throw Refused(Refusal::own("bad_arguments", "the data of the event " + std::string(key.name()) +
+                                                    " cannot be sent: " + error.what()));
+  }
   void apply_schedule(const std::string& name, const Job& job, boost::json::object document);
   static std::unique_ptr<detail::Requests> connected(detail::Server server,
                                                      const Settings& settings);

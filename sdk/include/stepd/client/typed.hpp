@@ -12,6 +12,7 @@
 #include <stepd/client/answers.hpp>
 #include <stepd/client/errors.hpp>
 #include <stepd/client/job.hpp>
+#include <stepd/event.hpp>
 #include <stepd/json_reader.hpp>
 #include <stepd/json_writer.hpp>
 #include <stepd/nothing.hpp>

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <exception>
 #include <functional>
+#include <initializer_list>
 #include <memory>
 #include <optional>
 #include <source_location>
@@ -37,39 +38,47 @@
 
 namespace stepd {
 
-class Flow;
-
 namespace detail {
 
 class WorkflowCall;
 
 /// A workflow function as a step class.
-template <auto Function, class Signature = decltype(Function)>
-struct WorkflowStep {
-  static_assert(!std::is_same_v<Signature, Signature>,
-                "stepd: a workflow function is Output name(stepd::Flow&, const Arguments&) or "
-                "Output name(stepd::Flow&)");
-};
-template <auto Function, class O, class A>
-struct WorkflowStep<Function, O (*)(Flow&, const A&)> : Step<A, O> {
-  static O call(Flow& flow, const A& arguments) { return Function(flow, arguments); }
-};
-template <auto Function, class O>
-struct WorkflowStep<Function, O (*)(Flow&)> : Step<void, O> {
-  static O call(Flow& flow, const Nothing&) { return Function(flow); }
+template <auto Function>
+struct WorkflowStep : Step<ArgumentsOf<Function>, ResultOf<Function>> {
+  static constexpr bool has_signature = FunctionOf<decltype(Function), Flow>;
+
+  static void require_signature() {
+    constexpr bool takes_context = FunctionOf<decltype(Function), Context>;
+    static_assert(!takes_context,
+                  "stepd: this is a step and no workflow function; offer it with plugin.step, and "
+                  "run it with flow.run or flow.start");
+    static_assert(has_signature || takes_context,
+                  "stepd: a workflow function is Output name(stepd::Flow&, const Arguments&) or "
+                  "Output name(stepd::Flow&); it may take the arguments by value");
+  }
+
+  static auto call(std::same_as<Flow> auto& flow,
+                   [[maybe_unused]] const ArgumentsOf<Function>& given) {
+    if constexpr (DescribedStruct<ArgumentsOf<Function>>)
+      flow.own_arguments_ = &typeid(ArgumentsOf<Function>);
+    return output_or_throw([&] {
+      if constexpr (Takes<decltype(Function), Flow>) {
+        return Function(flow);
+      } else {
+        return Function(flow, given);
+      }
+    });
+  }
 };
 
-template <auto Function, class O, class... A>
-struct ClassOfFunction<Function, O (*)(Flow&, A...)> {
+template <auto Function>
+requires FunctionOf<decltype(Function), Flow>
+struct ClassOfFunction<Function> {
   using Type = WorkflowStep<Function>;
 };
 
 template <auto Function>
-using StepArguments = typename FunctionStep<Function>::Arguments;
-template <auto Function>
-using WorkflowArguments = typename WorkflowStep<Function>::Arguments;
-template <auto Function>
-using ClassOf = typename ClassOfFunction<Function, decltype(Function)>::Type;
+using ClassOf = typename ClassOfFunction<Function>::Type;
 template <class T>
 concept NoStepClass = !StepClass<T>;
 
@@ -102,16 +111,14 @@ class Flow {
 
   /// Runs a step class that this plugin registers: `flow.run<Charge>({.order = 42})`. In a
   /// destructor it behaves as if it stood in `cleanup`, and its output must not be used.
-  template <detail::StepClass S>
-  typename S::Output run(const typename S::Arguments& arguments = {},
-                         const OperationOptions& options = {},
+  template <detail::StepClass S, class Given = typename S::Arguments>
+  typename S::Output run(const Given& arguments = {}, const OperationOptions& options = {},
                          const std::source_location& caller = std::source_location::current()) {
     return run_from(caller, [&] { return start<S>(arguments, options).get(); });
   }
   /// Runs a step function that this plugin registers.
-  template <auto Function>
-  auto run(const detail::StepArguments<Function>& arguments = {},
-           const OperationOptions& options = {},
+  template <auto Function, class Given = detail::ArgumentsOf<Function>>
+  auto run(const Given& arguments = {}, const OperationOptions& options = {},
            const std::source_location& caller = std::source_location::current()) {
     return run<detail::FunctionStep<Function>>(arguments, options, caller);
   }
@@ -123,19 +130,25 @@ class Flow {
              const std::source_location& caller = std::source_location::current()) {
     return run_from(caller, [&] { return start<Output>(type, arguments, options).get(); });
   }
+  /// A function that is passed like an argument is refused.
+  template <class Result, class... Parameter, class Given = Nothing>
+  Result run(Result (*)(Context&, Parameter...), const Given& = {}) {
+    static_assert(detail::has_no_json_form<Given>,
+                  "stepd: a step function stands in angle brackets: flow.run<ship>(arguments)");
+    __builtin_unreachable();
+  }
 
   /// Like run, but returns at once. The step starts when the function next waits. A function that
   /// returns first waits for each step that it has neither awaited nor cancelled.
-  template <detail::StepClass S>
-  [[nodiscard]] Operation<typename S::Output> start(const typename S::Arguments& arguments = {},
+  template <detail::StepClass S, class Given = typename S::Arguments>
+  [[nodiscard]] Operation<typename S::Output> start(const Given& arguments = {},
                                                     const OperationOptions& options = {}) {
-    return {*replay_, add(Target::step, type_of<S>(), arguments, options),
+    return {*replay_, add(Target::step, type_of<S>(), as<S>(arguments), options),
             &detail::output_in<typename S::Output, true>};
   }
   /// Starts a step function that this plugin registers.
-  template <auto Function>
-  [[nodiscard]] auto start(const detail::StepArguments<Function>& arguments = {},
-                           const OperationOptions& options = {}) {
+  template <auto Function, class Given = detail::ArgumentsOf<Function>>
+  [[nodiscard]] auto start(const Given& arguments = {}, const OperationOptions& options = {}) {
     return start<detail::FunctionStep<Function>>(arguments, options);
   }
   /// Starts any step type.
@@ -146,9 +159,8 @@ class Flow {
   }
 
   /// Runs a workflow function of this plugin as a sub-workflow.
-  template <auto Function>
-  auto workflow(const detail::WorkflowArguments<Function>& arguments = {},
-                const OperationOptions& options = {}) {
+  template <auto Function, class Given = detail::ArgumentsOf<Function>>
+  auto workflow(const Given& arguments = {}, const OperationOptions& options = {}) {
     return start_workflow<Function>(arguments, options).get();
   }
   /// Runs a stored workflow or any workflow function by name. Its options are `id` and `within`.
@@ -158,8 +170,8 @@ class Flow {
     return start_workflow<Output>(name, arguments, options).get();
   }
   /// Starts a workflow function of this plugin.
-  template <auto Function>
-  [[nodiscard]] auto start_workflow(const detail::WorkflowArguments<Function>& arguments = {},
+  template <auto Function, class Given = detail::ArgumentsOf<Function>>
+  [[nodiscard]] auto start_workflow(const Given& arguments = {},
                                     const OperationOptions& options = {}) {
     return start<detail::WorkflowStep<Function>>(arguments, options);
   }
@@ -173,14 +185,13 @@ class Flow {
 
   /// Runs a step class of this plugin for each of at most 100,000 items, as one operation:
   /// `flow.map<Ship>(orders, {.parallel = 20})`. The first failure undoes the others and is thrown.
-  template <detail::StepClass S>
-  auto map(const std::vector<typename S::Arguments>& items, const MapOptions& options = {}) {
+  template <detail::StepClass S, class Given = std::vector<typename S::Arguments>>
+  auto map(const Given& items, const MapOptions& options = {}) {
     return start_map<S>(items, options).get();
   }
   /// Maps a step function or a workflow function of this plugin.
-  template <auto Function>
-  auto map(const std::vector<typename detail::ClassOf<Function>::Arguments>& items,
-           const MapOptions& options = {}) {
+  template <auto Function, class Given = std::vector<detail::ArgumentsOf<Function>>>
+  auto map(const Given& items, const MapOptions& options = {}) {
     return start_map<Function>(items, options).get();
   }
   /// Maps any step type. An item is a JSON object or a described struct.
@@ -195,17 +206,16 @@ class Flow {
     return start_map_workflow<Output>(name, items, options).get();
   }
   /// Starts a map of a step class.
-  template <detail::StepClass S>
-  [[nodiscard]] Operation<MapOutput<typename S::Output>> start_map(
-      const std::vector<typename S::Arguments>& items, const MapOptions& options = {}) {
-    return {*replay_, add_map(Target::step, type_of<S>(), items, options),
+  template <detail::StepClass S, class Given = std::vector<typename S::Arguments>>
+  [[nodiscard]] Operation<MapOutput<typename S::Output>> start_map(const Given& items,
+                                                                   const MapOptions& options = {}) {
+    const auto& all_items = detail::as_arguments<std::vector<typename S::Arguments>>(items);
+    return {*replay_, add_map(Target::step, type_of<S>(), all_items, options),
             &detail::output_in<MapOutput<typename S::Output>, true>};
   }
   /// Starts a map of a step function or a workflow function.
-  template <auto Function>
-  [[nodiscard]] auto start_map(
-      const std::vector<typename detail::ClassOf<Function>::Arguments>& items,
-      const MapOptions& options = {}) {
+  template <auto Function, class Given = std::vector<detail::ArgumentsOf<Function>>>
+  [[nodiscard]] auto start_map(const Given& items, const MapOptions& options = {}) {
     return start_map<detail::ClassOf<Function>>(items, options);
   }
   /// Starts a map of any step type.
@@ -273,6 +283,15 @@ class Flow {
   Event<T> event(std::string_view key, const OperationOptions& options = {}) {
     return start_event<T>(key, options).get();
   }
+  /// Waits for an event with a typed key, and refuses those that do not fit, as `events` does.
+  template <class T>
+  Event<T> event(const EventKey<T>& key) {
+    while (true) {
+      for (const KeyedEvent& one : events({key}, {.limit = 1})) {
+        return {one.id, one.data_as<T>(), one.at};
+      }
+    }
+  }
   /// Starts to wait for an event, until the timeout.
   template <class T = boost::json::value>
   [[nodiscard]] Operation<std::optional<Event<T>>> start_event(
@@ -319,6 +338,26 @@ class Flow {
                                  const OperationOptions& options = {}) {
     return start_events(keys, batch, options).get();
   }
+  /// The same for typed keys. An event that does not fit its key's type is left out, and its sender
+  /// gets the error reply `bad_event`. The batch may therefore be empty before the timeout.
+  std::vector<KeyedEvent> events(std::initializer_list<detail::TypedKey> keys,
+                                 const EventBatch& batch, const OperationOptions& options = {}) {
+    std::vector<std::string> names;
+    for (const detail::TypedKey& key : keys) names.emplace_back(key.name);
+    std::vector<KeyedEvent> fitting;
+    for (KeyedEvent& one : events(names, batch, options)) {
+      const auto* const key = std::ranges::find(keys, one.key, &detail::TypedKey::name);
+      const std::string misfit = key->misfit(JsonText(json_text(one.data)));
+      if (misfit.empty()) {
+        fitting.push_back(std::move(one));
+        continue;
+      }
+      warning("event refused", {{"id", one.id}, {"key", one.key}, {"problem", misfit}});
+      requests_.reply_error(one.id, "bad_event",
+                            "the data does not fit (" + misfit + "); send a corrected event");
+    }
+    return fitting;
+  }
   /// Starts to wait for a batch of events.
   [[nodiscard]] Operation<std::vector<KeyedEvent>> start_events(
       const std::vector<std::string>& keys, const EventBatch& batch,
@@ -334,13 +373,25 @@ class Flow {
            const FlowSendOptions& options = {}) {
     return send(type_of<detail::WorkflowStep<Function>>(), instance, key, data, options);
   }
+  /// The same with a typed key: `flow.send<layer>("alps", dirty, {.x = 1, .y = 2})`.
+  template <auto Function, class T, class Given = T>
+  std::string send(std::string_view instance, const EventKey<T>& key, const Given& data = {},
+                   const FlowSendOptions& options = {}) {
+    return send(type_of<detail::WorkflowStep<Function>>(), instance, key, data, options);
+  }
+  /// The same for a workflow function of any plugin or worker.
+  template <class T, class Given = T>
+  std::string send(std::string_view function, std::string_view instance, const EventKey<T>& key,
+                   const Given& data = {}, const FlowSendOptions& options = {}) {
+    return send(function, instance, key.name(), detail::as_arguments<T>(data), options);
+  }
   /// Sends a request to an instance of a class of this plugin, and does not await the reply:
   /// `flow.send<&Wallet::top_up>("ada", {.cents = 500})`.
-  template <auto Method>
-  std::string send(std::string_view instance, const detail::MethodArguments<Method>& arguments = {},
-                   const FlowSendOptions& options = {}) {
+  template <auto Method, class Given = detail::ArgumentsOf<Method>>
+  requires std::is_member_function_pointer_v<decltype(Method)> std::string send(
+      std::string_view instance, const Given& arguments = {}, const FlowSendOptions& options = {}) {
     const auto [name, key] = names_of<Method>();
-    return send(name, instance, key, arguments, options);
+    return send(name, instance, key, as<detail::MethodStep<Method>>(arguments), options);
   }
   /// Sends to an instance of any workflow function or class. In a method, a send is no operation:
   /// it is committed with the state, or not at all, and returns only the id that it was given.
@@ -360,8 +411,8 @@ class Flow {
 
   /// Sends a request to an instance of a class of this plugin, and returns the reply. A refusal
   /// throws StepFailed. The options are `id` and `compensate`. A method cannot call.
-  template <auto Method>
-  auto call(std::string_view instance, const detail::MethodArguments<Method>& arguments = {},
+  template <auto Method, class Given = detail::ArgumentsOf<Method>>
+  auto call(std::string_view instance, const Given& arguments = {},
             const OperationOptions& options = {}) {
     return start_call<Method>(instance, arguments, options).get();
   }
@@ -372,13 +423,15 @@ class Flow {
     return start_call<Output>(name, instance, key, data, options).get();
   }
   /// Starts a call of an instance of a class of this plugin.
-  template <auto Method, class Output = typename detail::MethodStep<Method>::Output>
-  [[nodiscard]] Operation<Output> start_call(std::string_view instance,
-                                             const detail::MethodArguments<Method>& arguments = {},
+  template <auto Method, class Output = typename detail::MethodStep<Method>::Output,
+            class Given = detail::ArgumentsOf<Method>>
+  [[nodiscard]] Operation<Output> start_call(std::string_view instance, const Given& arguments = {},
                                              const OperationOptions& options = {}) {
     const auto [name, key] = names_of<Method>();
-    return {*replay_, add_call(address(name, instance, key), arguments, options),
-            &detail::output_in<Output, true>};
+    return {
+        *replay_,
+        add_call(address(name, instance, key), as<detail::MethodStep<Method>>(arguments), options),
+        &detail::output_in<Output, true>};
   }
   /// Starts a call of an instance of any class.
   template <class Output = boost::json::value, class Data = boost::json::object>
@@ -389,11 +442,11 @@ class Flow {
             &detail::output_in<Output>};
   }
   /// Makes the option `compensate` from a request to an instance of a class of this plugin.
-  template <auto Method>
-  [[nodiscard]] Compensation compensating_call(
-      std::string_view instance, const detail::MethodArguments<Method>& arguments = {}) {
+  template <auto Method, class Given = detail::ArgumentsOf<Method>>
+  [[nodiscard]] Compensation compensating_call(std::string_view instance,
+                                               const Given& arguments = {}) {
     const auto [name, key] = names_of<Method>();
-    return compensating_call(name, instance, key, arguments);
+    return compensating_call(name, instance, key, as<detail::MethodStep<Method>>(arguments));
   }
   /// Makes it from a request to an instance of any class.
   template <class Data = boost::json::object>
@@ -430,27 +483,27 @@ class Flow {
   }
   /// Submits a workflow function of this plugin. `fields` are further fields of the job:
   /// `flow.submit<remind>({.order = 42}, {{"delay", "3d"}})`.
-  template <auto Function>
-  std::string submit(const detail::WorkflowArguments<Function>& arguments = {},
-                     boost::json::object fields = {}, const OperationOptions& options = {}) {
+  template <auto Function, class Given = detail::ArgumentsOf<Function>>
+  std::string submit(const Given& arguments = {}, boost::json::object fields = {},
+                     const OperationOptions& options = {}) {
     if (fields.contains("workflow") || fields.contains("args")) {
       replay_->fail("bad_operation", "flow.submit<function> sets workflow and args; remove them");
     }
-    fields["workflow"] = type_of<detail::WorkflowStep<Function>>();
-    return create(detail::submit_type, detail::any_arguments("args", arguments, escaped(fields)),
-                  options);
+    using S = detail::WorkflowStep<Function>;
+    fields["workflow"] = type_of<S>();
+    return create(detail::submit_type,
+                  detail::any_arguments("args", as<S>(arguments), escaped(fields)), options);
   }
 
   /// Runs a step class of this plugin once when the function has ended, however it ends, after its
   /// compensations. The step that was deferred last runs first.
-  template <detail::StepClass S>
-  void defer(const typename S::Arguments& arguments = {}, const OperationOptions& options = {}) {
-    defer(type_of<S>(), arguments, options);
+  template <detail::StepClass S, class Given = typename S::Arguments>
+  void defer(const Given& arguments = {}, const OperationOptions& options = {}) {
+    defer(type_of<S>(), as<S>(arguments), options);
   }
   /// Defers a step function of this plugin.
-  template <auto Function>
-  void defer(const detail::StepArguments<Function>& arguments = {},
-             const OperationOptions& options = {}) {
+  template <auto Function, class Given = detail::ArgumentsOf<Function>>
+  void defer(const Given& arguments = {}, const OperationOptions& options = {}) {
     defer<detail::FunctionStep<Function>>(arguments, options);
   }
   /// Defers any step type.
@@ -503,7 +556,16 @@ class Flow {
   /// events. It leaves the function as a wait does, by throwing Suspended.
   template <class Arguments = boost::json::object>
   [[noreturn]] void continue_as_new(const Arguments& arguments = {}) {
+    if constexpr (detail::DescribedStruct<Arguments> && !std::is_same_v<Arguments, Nothing>) {
+      require_own_arguments(typeid(Arguments));
+    }
     requests_.continue_as_new([&] { return json_text(arguments); });
+  }
+  /// The same, checked by the compiler: `flow.continue_as_new<counter>({.count = count})`.
+  template <auto Function, class Given = detail::ArgumentsOf<Function>>
+  [[noreturn]] void continue_as_new(const Given& arguments = {}) {
+    detail::WorkflowStep<Function>::require_signature();
+    continue_as_new(as<detail::WorkflowStep<Function>>(arguments));
   }
 
   /// Waits for all operations and returns their outputs, with Nothing for void. Throws the error of
@@ -554,14 +616,14 @@ class Flow {
 
   /// Makes the option `compensate` from a step class of this plugin. Its own options may be
   /// `retry`, `timeout` and `heartbeat`.
-  template <detail::StepClass S>
-  [[nodiscard]] Compensation compensation(const typename S::Arguments& arguments = {},
+  template <detail::StepClass S, class Given = typename S::Arguments>
+  [[nodiscard]] Compensation compensation(const Given& arguments = {},
                                           const OperationOptions& options = {}) {
-    return compensation(type_of<S>(), arguments, options);
+    return compensation(type_of<S>(), as<S>(arguments), options);
   }
   /// Makes it from a step function of this plugin.
-  template <auto Function>
-  [[nodiscard]] Compensation compensation(const detail::StepArguments<Function>& arguments = {},
+  template <auto Function, class Given = detail::ArgumentsOf<Function>>
+  [[nodiscard]] Compensation compensation(const Given& arguments = {},
                                           const OperationOptions& options = {}) {
     return compensation<detail::FunctionStep<Function>>(arguments, options);
   }
@@ -628,6 +690,8 @@ class Flow {
 
  private:
   friend class detail::WorkflowCall;
+  template <auto Function>
+  friend struct detail::WorkflowStep;
   using Target = detail::FlowRequests::Target;
 
   template <class Output>
@@ -652,7 +716,13 @@ class Flow {
 
   template <class S>
   [[nodiscard]] std::string_view type_of() {
+    if constexpr (requires { S::require_signature(); }) S::require_signature();
     return requests_.registered_type(&detail::type_key<S>, typeid(S));
+  }
+
+  template <class S, class Given>
+  [[nodiscard]] static decltype(auto) as(const Given& arguments) {
+    return detail::as_arguments<typename S::Arguments>(arguments);
   }
 
   /// Returns the name of a method's class, and its key.
@@ -794,6 +864,14 @@ class Flow {
     replay_->fail("bad_operation", std::string("flow.submit cannot send its job: ") + error.what());
   }
 
+  /// The successor could not read another struct, and the instance would stop.
+  void require_own_arguments(const std::type_info& given) {
+    if (own_arguments_ == nullptr || *own_arguments_ == given) return;
+    replay_->fail("bad_operation", "flow.continue_as_new has a " + detail::type_name(given) +
+                                       "; pass the function's own " +
+                                       detail::type_name(*own_arguments_));
+  }
+
   void renew(std::vector<std::size_t>& numbers) {
     for (std::size_t& number : numbers) number = replay_->renewed(number);
   }
@@ -843,6 +921,7 @@ class Flow {
   detail::Replay* replay_;
   detail::FlowRequests requests_;
   std::exception_ptr cleanup_error_;
+  const std::type_info* own_arguments_ = nullptr;  // It is null unless they are a struct.
 };
 
 }  // namespace stepd

@@ -10,36 +10,47 @@
 #include <string>
 #include <type_traits>
 
-namespace stepd {
-class Flow;
-}  // namespace stepd
-
 /// The methods of a class of instances, and the state that they work on.
 namespace stepd::detail {
 
-/// A method as a step class. It is empty for anything else.
-template <auto Method, class Signature = decltype(Method)>
-struct MethodStep {};
-template <auto Method, class C, class O, class A>
-struct MethodStep<Method, O (C::*)(Flow&, const A&)> : Step<A, std::remove_cvref_t<O>> {
-  static O call(C& state, Flow& flow, const A& arguments) {
-    return (state.*Method)(flow, arguments);
+/// A method as a step class.
+template <auto Method>
+struct MethodStep : Step<ArgumentsOf<Method>, ResultOf<Method>> {
+  static constexpr bool has_signature =
+      std::is_member_function_pointer_v<decltype(Method)> && BeginsWith<decltype(Method), Flow>;
+
+  static void require_signature() {
+    static_assert(has_signature,
+                  "stepd: a method is Output name(stepd::Flow&, const Arguments&) or "
+                  "Output name(stepd::Flow&), and is named as &Class::name");
   }
-};
-template <auto Method, class C, class O>
-struct MethodStep<Method, O (C::*)(Flow&)> : Step<void, std::remove_cvref_t<O>> {
-  static O call(C& state, Flow& flow, const Nothing&) { return (state.*Method)(flow); }
-};
-template <auto Method, class C, class O, class... A>
-struct MethodStep<Method, O (C::*)(Flow&, A...) const> : MethodStep<Method, O (C::*)(Flow&, A...)> {
+
+  template <class State>
+  static auto call(State& state, Flow& flow, [[maybe_unused]] const ArgumentsOf<Method>& given) {
+    return output_or_throw([&] {
+      if constexpr (Takes<decltype(Method), Flow>) {
+        return (state.*Method)(flow);
+      } else {
+        return (state.*Method)(flow, given);
+      }
+    });
+  }
 };
 
 /// A method of this class, which may have inherited it.
 template <class State, auto Method>
 struct RequestStep : MethodStep<Method> {};
 
-template <auto Method>
-using MethodArguments = typename MethodStep<Method>::Arguments;
+template <class State, class Class, class Function>
+consteval bool is_method_of(Function Class::*) {
+  static_assert(std::is_base_of_v<Class, State>,
+                "stepd: this is a method of another class than that of plugin.instance<...>");
+  return std::is_base_of_v<Class, State>;
+}
+template <class State>
+consteval bool is_method_of(...) {
+  return false;
+}
 
 /// A field that the class does not know would be lost with the next write.
 inline constexpr ReadRules rules_of_state{nullptr, false, true};

@@ -37,6 +37,12 @@ struct KeyedEvent : Event<boost::json::value> {
   } catch (const BadValue& error) {
     throw detail::MistypedEvent(error, id);
   }
+  /// Returns the data if the event has this key: `if (const auto tile = event.data_if(dirty))`.
+  template <class T>
+  [[nodiscard]] std::optional<T> data_if(const EventKey<T>& wanted) const {
+    if (key != wanted.name()) return std::nullopt;
+    return std::optional<T>(std::in_place, data_as<T>());
+  }
 };
 
 /// How many events Flow::events takes, and how long it waits for them.
