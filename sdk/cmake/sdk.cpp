@@ -2,5 +2,5 @@
 // exceptions can only use the C interface, and needs none of it.
 #ifdef __cpp_exceptions
 #define STEPD_SDK_SOURCE
-#include <stepd/plugin.hpp>
+#include <stepd/workflow.hpp>
 #endif

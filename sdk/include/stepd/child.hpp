@@ -9,6 +9,7 @@
 #include <stepd/json_reader.hpp>
 #include <stepd/json_text.hpp>
 #include <stepd/outcome.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <string>
 
 namespace stepd {
@@ -67,6 +68,8 @@ template <class T>
   return child;
 }
 
+#if STEPD_DEFINITIONS
+
 /// Those of a step's jobs that are not undone though they should be, and why.
 class UndoShortfall final {
  public:
@@ -122,6 +125,8 @@ class UndoShortfall final {
   boost::json::array told_;
   std::string under_way_;  // the first
 };
+
+#endif
 
 }  // namespace detail
 }  // namespace stepd

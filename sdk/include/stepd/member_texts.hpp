@@ -16,12 +16,8 @@ class MemberTexts {
   MemberTexts(const MemberTexts&);
   ~MemberTexts();
 
-  /// Returns the last text that was added for the member, or null.
-  template <class Descriptor>
-  [[nodiscard]] const std::string* find() const {
-    return find(&type_key<OwnerOf<Descriptor>>, Descriptor::name);
-  }
-  /// `owner` is the type_key of the struct that declares the member.
+  /// Returns the last text that was added for the member, or null. `owner` is the type_key of the
+  /// struct that declares it.
   [[nodiscard]] const std::string* find(const char* owner, std::string_view member) const;
 
  protected:

@@ -15,6 +15,7 @@
 #include <stepd/json_text.hpp>
 #include <stepd/json_writer.hpp>
 #include <stepd/outcome.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <stepd/text.hpp>
 #include <string>
 #include <string_view>
@@ -114,12 +115,7 @@ struct ToldFault {
 };
 BOOST_DESCRIBE_STRUCT(ToldFault, (), (message, subscriber, error))
 
-[[nodiscard]] inline std::optional<ToldLetter> told_letter(stepd_context& call) {
-  stepd_str text{};
-  const auto status = call.host->letter(&call, &text);
-  if (!granted(status, "the message of this call")) return std::nullopt;
-  return JsonReader(rules_of_own_record).from_text<ToldLetter>(text_of(text));
-}
+[[nodiscard]] std::optional<ToldLetter> told_letter(stepd_context& call);
 
 [[nodiscard]] inline Letter letter_in(const ToldLetter& told) {
   Letter letter{told.id, told.type, told.correlation};
@@ -141,8 +137,20 @@ template <class Message>
           told.error.message};
 }
 
-inline void publish(stepd_context& call, std::string_view type, std::string_view body,
-                    const PublishOptions& how) {
+void publish(stepd_context& call, std::string_view type, std::string_view body,
+             const PublishOptions& how);
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE std::optional<ToldLetter> told_letter(stepd_context& call) {
+  stepd_str text{};
+  const auto status = call.host->letter(&call, &text);
+  if (!granted(status, "the message of this call")) return std::nullopt;
+  return JsonReader(rules_of_own_record).from_text<ToldLetter>(text_of(text));
+}
+
+STEPD_INLINE void publish(stepd_context& call, std::string_view type, std::string_view body,
+                          const PublishOptions& how) {
   const std::string headers = how.headers.empty() ? std::string() : text_of_value(how.headers);
   const stepd_message message{sizeof(stepd_message), 0,
                               borrowed(how.name),    borrowed(type),
@@ -157,6 +165,8 @@ inline void publish(stepd_context& call, std::string_view type, std::string_view
   }
   granted(status, "publishing a message");
 }
+
+#endif
 
 }  // namespace detail
 

@@ -17,6 +17,7 @@
 #include <stepd/context.hpp>
 #include <stepd/event.hpp>
 #include <stepd/message.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <stepd/step.hpp>
 #include <stepd/step_definition.hpp>
 #include <stepd/thrown.hpp>
@@ -255,9 +256,7 @@ class Flow {
   }
   /// Starts a timer, for use with first.
   [[nodiscard]] Operation<void> start_sleep(std::chrono::milliseconds duration,
-                                            const OperationOptions& options = {}) {
-    return start<void>("wait.sleep", {{"time", detail::bounded_duration_text(duration)}}, options);
-  }
+                                            const OperationOptions& options = {});
 
   /// Waits until this time, or not at all if it has passed. An outage does not postpone it.
   template <class Unit>
@@ -341,23 +340,7 @@ class Flow {
   /// The same for typed keys. An event that does not fit its key's type is left out, and its sender
   /// gets the error reply `bad_event`. The batch may therefore be empty before the timeout.
   std::vector<KeyedEvent> events(std::initializer_list<detail::TypedKey> keys,
-                                 const EventBatch& batch, const OperationOptions& options = {}) {
-    std::vector<std::string> names;
-    for (const detail::TypedKey& key : keys) names.emplace_back(key.name);
-    std::vector<KeyedEvent> fitting;
-    for (KeyedEvent& one : events(names, batch, options)) {
-      const auto* const key = std::ranges::find(keys, one.key, &detail::TypedKey::name);
-      const std::string misfit = key->misfit(JsonText(json_text(one.data)));
-      if (misfit.empty()) {
-        fitting.push_back(std::move(one));
-        continue;
-      }
-      warning("event refused", {{"id", one.id}, {"key", one.key}, {"problem", misfit}});
-      requests_.reply_error(one.id, "bad_event",
-                            "the data does not fit (" + misfit + "); send a corrected event");
-    }
-    return fitting;
-  }
+                                 const EventBatch& batch, const OperationOptions& options = {});
   /// Starts to wait for a batch of events.
   [[nodiscard]] Operation<std::vector<KeyedEvent>> start_events(
       const std::vector<std::string>& keys, const EventBatch& batch,
@@ -478,9 +461,7 @@ class Flow {
 
   /// Submits an independent job and returns its id. A rollback leaves that job alone. `job` is a
   /// job document, such as client::Job::json() returns. The only option is `id`.
-  std::string submit(const boost::json::object& job, const OperationOptions& options = {}) {
-    return create(detail::submit_type, detail::any_arguments(escaped(job)), options);
-  }
+  std::string submit(const boost::json::object& job, const OperationOptions& options = {});
   /// Submits a workflow function of this plugin. `fields` are further fields of the job:
   /// `flow.submit<remind>({.order = 42}, {{"delay", "3d"}})`.
   template <auto Function, class Given = detail::ArgumentsOf<Function>>
@@ -740,16 +721,7 @@ class Flow {
   }
 
   [[nodiscard]] std::string add_send(const detail::AnyArguments& arguments,
-                                     const FlowSendOptions& options) {
-    if (requests_.is_method()) {
-      requests_.add_send(arguments);
-      return options.id;
-    }
-    if (options.delay.count() > 0) {
-      replay_->fail("bad_operation", "only a method can send with a delay; call flow.sleep first");
-    }
-    return create(detail::send_type, arguments, {.id = options.operation_id});
-  }
+                                     const FlowSendOptions& options);
 
   template <class Data>
   [[nodiscard]] std::size_t add_call(const boost::json::object& to, const Data& data,
@@ -800,31 +772,7 @@ class Flow {
   }
 
   /// Call it in a catch block. A bug stops the turn at once, so that nothing runs after it.
-  void keep_error_of_cleanup() noexcept {
-    const auto keep = [this] {
-      if (!cleanup_error_) cleanup_error_ = std::current_exception();
-    };
-    if (replay_->has_stopped()) return;
-    try {
-      throw;
-    } catch (const Cancelled&) {
-      return;  // The function's next operation raises it again.
-    } catch (const Suspended&) {
-      return;  // The callback has continued as new.
-    } catch (const StepFailed&) {
-      keep();
-    } catch (const StepInDoubt&) {
-      keep();
-    } catch (const Refused&) {
-      keep();
-    } catch (const Failed&) {
-      keep();
-    } catch (const std::exception& error) {
-      replay_->stop({"exception", detail::thrown_type() + ": " + error.what()});
-    } catch (...) {
-      replay_->stop({"exception", detail::thrown_type() + " has left flow.cleanup"});
-    }
-  }
+  void keep_error_of_cleanup() noexcept;
 
   template <class T>
   [[nodiscard]] std::size_t add_wait(const boost::json::object& arguments,
@@ -836,27 +784,10 @@ class Flow {
 
   [[nodiscard]] std::size_t add_multi_wait(const std::vector<std::string>& keys,
                                            const EventBatch& batch,
-                                           const OperationOptions& options) {
-    constexpr std::size_t keys_max = 100;
-    constexpr std::size_t limit_max = 1000;
-    if (keys.empty() || keys.size() > keys_max || batch.limit == 0 || batch.limit > limit_max) {
-      replay_->fail("bad_operation", "a wait has " + std::to_string(keys.size()) +
-                                         " keys and the limit " + std::to_string(batch.limit) +
-                                         "; pass 1 to 100 keys, and a limit from 1 to 1000");
-    }
-    boost::json::object arguments{{"limit", batch.limit}};
-    arguments["keys"] = boost::json::array(keys.begin(), keys.end());
-    if (batch.linger.count() > 0) arguments["linger"] = detail::bounded_duration_text(batch.linger);
-    if (batch.timeout) arguments["timeout"] = detail::bounded_duration_text(*batch.timeout);
-    return add(Target::step, detail::multi_wait_type, arguments, options);
-  }
+                                           const OperationOptions& options);
 
   [[nodiscard]] std::string create(std::string_view type, const detail::AnyArguments& arguments,
-                                   const OperationOptions& options) {
-    using Output = detail::CreatedId;
-    const std::size_t number = requests_.start(Target::step, type, arguments, options);
-    return Operation<Output>(*replay_, number, &detail::output_in<Output, true>).get().id;
-  }
+                                   const OperationOptions& options);
 
   [[nodiscard]] boost::json::object escaped(const boost::json::object& job) try {
     return detail::escaped_job(job);
@@ -865,50 +796,18 @@ class Flow {
   }
 
   /// The successor could not read another struct, and the instance would stop.
-  void require_own_arguments(const std::type_info& given) {
-    if (own_arguments_ == nullptr || *own_arguments_ == given) return;
-    replay_->fail("bad_operation", "flow.continue_as_new has a " + detail::type_name(given) +
-                                       "; pass the function's own " +
-                                       detail::type_name(*own_arguments_));
-  }
+  void require_own_arguments(const std::type_info& given);
 
   void renew(std::vector<std::size_t>& numbers) {
     for (std::size_t& number : numbers) number = replay_->renewed(number);
   }
 
-  [[nodiscard]] std::size_t index_of_next(std::vector<std::size_t> numbers) {
-    if (numbers.empty()) {
-      replay_->fail("bad_operation", "next() has an empty list; give it at least one operation");
-    }
-    renew(numbers);
-    return static_cast<std::size_t>(std::ranges::find(numbers, replay_->wait_for_next(numbers)) -
-                                    numbers.begin());
-  }
+  [[nodiscard]] std::size_t index_of_next(std::vector<std::size_t> numbers);
 
-  void wait_for_all(std::vector<std::size_t> numbers) {
-    renew(numbers);
-    if (!numbers.empty()) detail::require_success(*replay_, replay_->wait(numbers, false));
-  }
+  void wait_for_all(std::vector<std::size_t> numbers);
 
   /// Returns the winner's position in the list.
-  [[nodiscard]] std::size_t race(std::vector<std::size_t> numbers) {
-    if (numbers.empty()) {
-      replay_->fail("bad_operation", "first() has an empty list; give it at least one operation");
-    }
-    renew(numbers);
-    for (const std::size_t number : numbers) replay_->enter_race(number);
-    std::size_t winner = 0;
-    while (true) {
-      winner = replay_->wait(numbers, true);
-      detail::require_success(*replay_, winner);
-      const std::size_t replacement = replay_->replacement_of(winner);
-      if (replacement == winner) break;
-      std::replace(numbers.begin(), numbers.end(), winner, replacement);
-    }
-    replay_->discard_losers(numbers, winner);
-    return static_cast<std::size_t>(std::find(numbers.begin(), numbers.end(), winner) -
-                                    numbers.begin());
-  }
+  [[nodiscard]] std::size_t race(std::vector<std::size_t> numbers);
 
   [[nodiscard]] std::string next_seed() {
     const detail::TurnOrigin* const origin = replay_->origin();
@@ -923,5 +822,141 @@ class Flow {
   std::exception_ptr cleanup_error_;
   const std::type_info* own_arguments_ = nullptr;  // It is null unless they are a struct.
 };
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE Operation<void> Flow::start_sleep(std::chrono::milliseconds duration,
+                                               const OperationOptions& options) {
+  return start<void>("wait.sleep", {{"time", detail::bounded_duration_text(duration)}}, options);
+}
+
+STEPD_INLINE std::vector<KeyedEvent> Flow::events(std::initializer_list<detail::TypedKey> keys,
+                                                  const EventBatch& batch,
+                                                  const OperationOptions& options) {
+  std::vector<std::string> names;
+  for (const detail::TypedKey& key : keys) names.emplace_back(key.name);
+  std::vector<KeyedEvent> fitting;
+  for (KeyedEvent& one : events(names, batch, options)) {
+    const auto* const key = std::ranges::find(keys, one.key, &detail::TypedKey::name);
+    const std::string misfit = key->misfit(JsonText(json_text(one.data)));
+    if (misfit.empty()) {
+      fitting.push_back(std::move(one));
+      continue;
+    }
+    warning("event refused", {{"id", one.id}, {"key", one.key}, {"problem", misfit}});
+    requests_.reply_error(one.id, "bad_event",
+                          "the data does not fit (" + misfit + "); send a corrected event");
+  }
+  return fitting;
+}
+
+STEPD_INLINE std::string Flow::submit(const boost::json::object& job,
+                                      const OperationOptions& options) {
+  return create(detail::submit_type, detail::any_arguments(escaped(job)), options);
+}
+
+STEPD_INLINE std::string Flow::add_send(const detail::AnyArguments& arguments,
+                                        const FlowSendOptions& options) {
+  if (requests_.is_method()) {
+    requests_.add_send(arguments);
+    return options.id;
+  }
+  if (options.delay.count() > 0) {
+    replay_->fail("bad_operation", "only a method can send with a delay; call flow.sleep first");
+  }
+  return create(detail::send_type, arguments, {.id = options.operation_id});
+}
+
+STEPD_INLINE void Flow::keep_error_of_cleanup() noexcept {
+  const auto keep = [this] {
+    if (!cleanup_error_) cleanup_error_ = std::current_exception();
+  };
+  if (replay_->has_stopped()) return;
+  try {
+    throw;
+  } catch (const Cancelled&) {
+    return;  // The function's next operation raises it again.
+  } catch (const Suspended&) {
+    return;  // The callback has continued as new.
+  } catch (const StepFailed&) {
+    keep();
+  } catch (const StepInDoubt&) {
+    keep();
+  } catch (const Refused&) {
+    keep();
+  } catch (const Failed&) {
+    keep();
+  } catch (const std::exception& error) {
+    replay_->stop({"exception", detail::thrown_type() + ": " + error.what()});
+  } catch (...) {
+    replay_->stop({"exception", detail::thrown_type() + " has left flow.cleanup"});
+  }
+}
+
+STEPD_INLINE std::size_t Flow::add_multi_wait(const std::vector<std::string>& keys,
+                                              const EventBatch& batch,
+                                              const OperationOptions& options) {
+  constexpr std::size_t keys_max = 100;
+  constexpr std::size_t limit_max = 1000;
+  if (keys.empty() || keys.size() > keys_max || batch.limit == 0 || batch.limit > limit_max) {
+    replay_->fail("bad_operation", "a wait has " + std::to_string(keys.size()) +
+                                       " keys and the limit " + std::to_string(batch.limit) +
+                                       "; pass 1 to 100 keys, and a limit from 1 to 1000");
+  }
+  boost::json::object arguments{{"limit", batch.limit}};
+  arguments["keys"] = boost::json::array(keys.begin(), keys.end());
+  if (batch.linger.count() > 0) arguments["linger"] = detail::bounded_duration_text(batch.linger);
+  if (batch.timeout) arguments["timeout"] = detail::bounded_duration_text(*batch.timeout);
+  return add(Target::step, detail::multi_wait_type, arguments, options);
+}
+
+STEPD_INLINE std::string Flow::create(std::string_view type, const detail::AnyArguments& arguments,
+                                      const OperationOptions& options) {
+  using Output = detail::CreatedId;
+  const std::size_t number = requests_.start(Target::step, type, arguments, options);
+  return Operation<Output>(*replay_, number, &detail::output_in<Output, true>).get().id;
+}
+
+STEPD_INLINE void Flow::require_own_arguments(const std::type_info& given) {
+  if (own_arguments_ == nullptr || *own_arguments_ == given) return;
+  replay_->fail("bad_operation", "flow.continue_as_new has a " + detail::type_name(given) +
+                                     "; pass the function's own " +
+                                     detail::type_name(*own_arguments_));
+}
+
+STEPD_INLINE std::size_t Flow::index_of_next(std::vector<std::size_t> numbers) {
+  if (numbers.empty()) {
+    replay_->fail("bad_operation", "next() has an empty list; give it at least one operation");
+  }
+  renew(numbers);
+  return static_cast<std::size_t>(std::ranges::find(numbers, replay_->wait_for_next(numbers)) -
+                                  numbers.begin());
+}
+
+STEPD_INLINE void Flow::wait_for_all(std::vector<std::size_t> numbers) {
+  renew(numbers);
+  if (!numbers.empty()) detail::require_success(*replay_, replay_->wait(numbers, false));
+}
+
+STEPD_INLINE std::size_t Flow::race(std::vector<std::size_t> numbers) {
+  if (numbers.empty()) {
+    replay_->fail("bad_operation", "first() has an empty list; give it at least one operation");
+  }
+  renew(numbers);
+  for (const std::size_t number : numbers) replay_->enter_race(number);
+  std::size_t winner = 0;
+  while (true) {
+    winner = replay_->wait(numbers, true);
+    detail::require_success(*replay_, winner);
+    const std::size_t replacement = replay_->replacement_of(winner);
+    if (replacement == winner) break;
+    std::replace(numbers.begin(), numbers.end(), winner, replacement);
+  }
+  replay_->discard_losers(numbers, winner);
+  return static_cast<std::size_t>(std::find(numbers.begin(), numbers.end(), winner) -
+                                  numbers.begin());
+}
+
+#endif
 
 }  // namespace stepd

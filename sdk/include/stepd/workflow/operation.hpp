@@ -8,6 +8,7 @@
 #include <stepd/event.hpp>
 #include <stepd/nothing.hpp>
 #include <stepd/outcome.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <stepd/step_definition.hpp>
 #include <stepd/workflow/replay.hpp>
 #include <stepd/workflow/turn.hpp>
@@ -99,22 +100,7 @@ struct Winner {
 namespace detail {
 
 /// Throws StepFailed or StepInDoubt unless the settled operation has succeeded.
-inline void require_success(const Replay& replay, std::size_t number, bool is_forgotten = false) {
-  const TurnResult& result = replay.result_of(number);
-  if (result.succeeded()) return;
-  TurnError error = result.error.value_or(TurnError{});
-  if (is_forgotten) {
-    // A resume finds the failed operation by the end of the message.
-    error.message.insert(0, "the function has never awaited " + replay.name_of(number) +
-                                " (call its get() or cancel()), which has failed: ");
-  }
-  const auto details =
-      error.details.is_object() ? error.details.get_object() : boost::json::object();
-  if (result.state == "failed") {
-    throw StepFailed{error.code, error.message, details, replay.name_of(number)};
-  }
-  throw StepInDoubt{error.code, error.message, details, replay.name_of(number)};
-}
+void require_success(const Replay& replay, std::size_t number, bool is_forgotten = false);
 
 /// `is_whole` says that the step writes this very type. Any other type may select among the fields.
 template <class T>
@@ -182,6 +168,27 @@ template <class T>
   if (replay.has_timed_out(number)) return std::nullopt;
   return event_in_result<T>(replay, number);
 }
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE void require_success(const Replay& replay, std::size_t number, bool is_forgotten) {
+  const TurnResult& result = replay.result_of(number);
+  if (result.succeeded()) return;
+  TurnError error = result.error.value_or(TurnError{});
+  if (is_forgotten) {
+    // A resume finds the failed operation by the end of the message.
+    error.message.insert(0, "the function has never awaited " + replay.name_of(number) +
+                                " (call its get() or cancel()), which has failed: ");
+  }
+  const auto details =
+      error.details.is_object() ? error.details.get_object() : boost::json::object();
+  if (result.state == "failed") {
+    throw StepFailed{error.code, error.message, details, replay.name_of(number)};
+  }
+  throw StepInDoubt{error.code, error.message, details, replay.name_of(number)};
+}
+
+#endif
 
 }  // namespace detail
 
