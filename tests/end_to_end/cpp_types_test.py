@@ -82,13 +82,8 @@ def refusals(daemon):
 
 @case("C++ types: lambdas, expected, nlohmann::json and typed keys work", PLUGINS, config=CONFIG)
 def ordinary_functions(daemon):
-    def send(data, name):
-        daemon.stepctl("instance", "send", "types.tally", "ada", "plus", "--data", data,
-                       "--id", name)
-
-    def reply(name):
-        answer = daemon.stepctl("message", "reply", name, "--wait", "30s", check=False)
-        return answer.stdout + answer.stderr
+    def send(key, data):
+        daemon.stepctl("instance", "send", "types.tally", "ada", key, "--data", data, "--id", key)
 
     daemon.start()
     extra = {"list": [1, 0.1, None, "ä"]}
@@ -103,11 +98,10 @@ def ordinary_functions(daemon):
     wait_for("the compensation's error parks it", lambda: "rusty" in daemon.stepctl(
         "job", "list", "--with-bodies", "--state", "parked", "--output", "json").stdout)
 
-    send('"3"', "mistyped")
-    send("4", "good")
-    require_in(["does not fit", "must be a whole number"], reply("mistyped"))
-    require_equal(json.loads(reply("good")), 106)
-    send("0", "zero")
+    send("plus", "4")
+    require_equal(json.loads(daemon.stepctl("message", "reply", "plus", "--wait", "30s").stdout),
+                  106)
+    send("mistake", "true")
     wait_for("the wrong struct is reported", lambda: "own shop::Tally" in daemon.stepctl(
         "instance", "show", "types.tally", "ada").stdout)
 

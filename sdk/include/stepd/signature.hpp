@@ -24,8 +24,9 @@ requires(!std::is_same_v<Last, Context> && !std::is_same_v<Last, Flow>) struct A
   using Type = Last;
 };
 
-template <class Returned, class... Parameter>
+template <bool never_throws, class Returned, class... Parameter>
 struct KnownSignature {
+  static constexpr bool is_noexcept = never_throws;
   using Arguments = typename ArgumentsIn<std::remove_cvref_t<Parameter>...>::Type;
   using Result = std::remove_cvref_t<Returned>;
   using Type = Returned(Parameter...);
@@ -33,13 +34,14 @@ struct KnownSignature {
 
 /// This one is for what has no single signature, such as a lambda with `auto` parameters.
 template <class Function>
-struct Signature : KnownSignature<void> {};
-template <class R, class... P, bool is_noexcept>
-struct Signature<R (*)(P...) noexcept(is_noexcept)> : KnownSignature<R, P...> {};
-template <class C, class R, class... P, bool is_noexcept>
-struct Signature<R (C::*)(P...) noexcept(is_noexcept)> : KnownSignature<R, P...> {};
-template <class C, class R, class... P, bool is_noexcept>
-struct Signature<R (C::*)(P...) const noexcept(is_noexcept)> : KnownSignature<R, P...> {};
+struct Signature : KnownSignature<false, void> {};
+template <class R, class... P, bool never_throws>
+struct Signature<R (*)(P...) noexcept(never_throws)> : KnownSignature<never_throws, R, P...> {};
+template <class C, class R, class... P, bool never_throws>
+struct Signature<R (C::*)(P...) noexcept(never_throws)> : KnownSignature<never_throws, R, P...> {};
+template <class C, class R, class... P, bool never_throws>
+struct Signature<R (C::*)(P...) const noexcept(never_throws)>
+    : KnownSignature<never_throws, R, P...> {};
 template <class Function>
 requires requires { &Function::operator(); }
 struct Signature<Function> : Signature<decltype(&Function::operator())> {};

@@ -90,22 +90,9 @@ concept HearsMessage = requires {
   { S::heard_type } -> std::convertible_to<std::string_view>;
 };
 
-template <class T>
-concept NeverAnObject = !Converted<T> && (std::is_scalar_v<T> || std::is_same_v<T, std::string> ||
-                                          is_list<T> || is_array<T> || is_set<T>);
-
-/// Checks the arguments and the output of a step, a workflow function or a method.
 template <class S>
 consteval bool has_sound_types() {
-  using Arguments = typename S::Arguments;
-  static_assert(!NeverAnObject<Arguments>,
-                "stepd: arguments are a JSON object, so put this parameter into a struct, and "
-                "describe that with BOOST_DESCRIBE_STRUCT");
-  if constexpr (NeverAnObject<Arguments>) {
-    return false;
-  } else {
-    return has_json_form<Arguments>() && has_json_form<Valued<typename S::Output>>();
-  }
+  return has_json_form<typename S::Arguments>() && has_json_form<Valued<typename S::Output>>();
 }
 
 /// Says in a sentence what is wrong with a step class, before the compiler says it in a hundred.

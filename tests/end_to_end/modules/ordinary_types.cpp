@@ -169,7 +169,7 @@ struct Lock : stepd::SagaStep<void> {
 struct Tally {
   int sum = 100;
 
-  std::expected<int, stepd::Refused> add(stepd::Flow&, Note note) noexcept {
+  std::expected<int, stepd::Refused> add(stepd::Flow&, Note note) {
     if (note.at.x < 0) return std::unexpected(stepd::Refused{"negative", "x is negative"});
     return sum += note.at.x;
   }
@@ -177,12 +177,17 @@ struct Tally {
 BOOST_DESCRIBE_STRUCT(Tally, (), (sum))
 
 constexpr stepd::EventKey<int> plus{"plus"};
+constexpr stepd::EventKey<bool> mistake{"mistake"};
 
-/// Continues as new after each event. After a zero, it does so with the wrong struct.
+/// Continues as new after each event. After a `mistake`, it does so with the wrong struct.
 void tally(stepd::Flow& flow, Tally state) {
-  const auto event = flow.event(plus);
-  flow.reply(event, state.sum += event.data);
-  if (event.data == 0) flow.continue_as_new(Settings{});
+  if (state.sum == Tally().sum) {
+    state.sum += flow.event(plus).data;
+  } else {
+    const auto event = flow.any_event({plus, mistake});
+    if (event.data_if(mistake)) flow.continue_as_new(Settings{});
+    flow.reply(event, state.sum += event.data_if(plus).value_or(0));
+  }
   flow.continue_as_new<tally>({.sum = state.sum});
 }
 

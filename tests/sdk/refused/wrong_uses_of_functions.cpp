@@ -3,11 +3,11 @@
 // refused: this is a step and no workflow function
 // refused: a step function stands in angle brackets: flow.run
 // refused: or is a lambda that captures nothing
-// refused: arguments are a JSON object
 // refused: a method is Output name
 // refused: this is a method of another class
 // refused: the error in an expected is
 // refused: a member that is read from JSON cannot be const
+// refused: cannot be noexcept, because a wait throws
 #include <stepd/workflow.hpp>
 
 struct Payment {
@@ -30,7 +30,6 @@ struct ExpectedOfNumber {
 
 Payment charge(stepd::Context&, const Payment&);
 Payment order(stepd::Flow&, const Payment&);
-void greet(stepd::Context&, std::string name);
 void ship(stepd::Context&, const Parcel&);
 
 int use(stepd::Flow& flow) {
@@ -41,7 +40,7 @@ int use(stepd::Flow& flow) {
 
 STEPD_PLUGIN("refused", "1", plugin) {
   plugin.workflow("refused.captures", [&plugin](stepd::Flow&) { plugin.defaults("1.4"); });
-  plugin.step<greet>("refused.greet").title("Greet");
+  plugin.workflow("refused.noexcept", [](stepd::Flow&) noexcept {});
   plugin.step<ship>("refused.ship");
   plugin.step("refused.number", [](stepd::Context&) { return ExpectedOfNumber{}; });
   plugin.instance<Payment>("refused.payment").request<&Payment::without_flow>("one");

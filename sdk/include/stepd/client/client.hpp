@@ -166,9 +166,9 @@ class Client {
                       const std::string& key, const boost::json::value& content = {},
                       const SendOptions& options = {});
   /// The same with a typed key, which is an `EventKey` of <stepd/client/typed.hpp>.
-  template <class Key>
+  template <class Key, class Data = typename Key::Data, class Given = Data>
   SentToInstance send(const std::string& function, const std::string& instance_name, const Key& key,
-                      const typename Key::Data& data = {}, const SendOptions& options = {}) {
+                      const Given& data = {}, const SendOptions& options = {}) {
     return send(function, instance_name, std::string(key.name()), content_of(key, data), options);
   }
   /// Returns what `flow.reply` has answered to the event with this id, or nothing if there is no
@@ -219,9 +219,8 @@ class Client {
   EventSent send_event(const std::string& key, const boost::json::value& content = {},
                        const EventOptions& options = {});
   /// The same with an `EventKey`.
-  template <class Key>
-  EventSent send_event(const Key& key, const typename Key::Data& data = {},
-                       const EventOptions& options = {}) {
+  template <class Key, class Data = typename Key::Data, class Given = Data>
+  EventSent send_event(const Key& key, const Given& data = {}, const EventOptions& options = {}) {
     return send_event(std::string(key.name()), content_of(key, data), options);
   }
   /// Publishes a message to all who have subscribed to its type.

@@ -10,7 +10,6 @@
 #include <cstdint>
 #include <exception>
 #include <functional>
-#include <initializer_list>
 #include <memory>
 #include <optional>
 #include <source_location>
@@ -56,6 +55,7 @@ struct WorkflowStep : Step<ArgumentsOf<Function>, ResultOf<Function>> {
     static_assert(has_signature || takes_context,
                   "stepd: a workflow function is Output name(stepd::Flow&, const Arguments&) or "
                   "Output name(stepd::Flow&); it may take the arguments by value");
+    if constexpr (has_signature) require_exceptions<Function>();
   }
 
   static auto call(std::same_as<Flow> auto& flow,
@@ -282,14 +282,16 @@ class Flow {
   Event<T> event(std::string_view key, const OperationOptions& options = {}) {
     return start_event<T>(key, options).get();
   }
-  /// Waits for an event with a typed key, and refuses those that do not fit, as `events` does.
+  /// Waits for the event of a typed key, until the timeout.
   template <class T>
-  Event<T> event(const EventKey<T>& key) {
-    while (true) {
-      for (const KeyedEvent& one : events({key}, {.limit = 1})) {
-        return {one.id, one.data_as<T>(), one.at};
-      }
-    }
+  std::optional<Event<T>> event(const EventKey<T>& key, std::chrono::milliseconds timeout,
+                                const OperationOptions& options = {}) {
+    return event<T>(key.name(), timeout, options);
+  }
+  /// Waits for it without a time limit.
+  template <class T>
+  Event<T> event(const EventKey<T>& key, const OperationOptions& options = {}) {
+    return event<T>(key.name(), options);
   }
   /// Starts to wait for an event, until the timeout.
   template <class T = boost::json::value>
@@ -337,10 +339,6 @@ class Flow {
                                  const OperationOptions& options = {}) {
     return start_events(keys, batch, options).get();
   }
-  /// The same for typed keys. An event that does not fit its key's type is left out, and its sender
-  /// gets the error reply `bad_event`. The batch may therefore be empty before the timeout.
-  std::vector<KeyedEvent> events(std::initializer_list<detail::TypedKey> keys,
-                                 const EventBatch& batch, const OperationOptions& options = {});
   /// Starts to wait for a batch of events.
   [[nodiscard]] Operation<std::vector<KeyedEvent>> start_events(
       const std::vector<std::string>& keys, const EventBatch& batch,
@@ -828,26 +826,6 @@ class Flow {
 STEPD_INLINE Operation<void> Flow::start_sleep(std::chrono::milliseconds duration,
                                                const OperationOptions& options) {
   return start<void>("wait.sleep", {{"time", detail::bounded_duration_text(duration)}}, options);
-}
-
-STEPD_INLINE std::vector<KeyedEvent> Flow::events(std::initializer_list<detail::TypedKey> keys,
-                                                  const EventBatch& batch,
-                                                  const OperationOptions& options) {
-  std::vector<std::string> names;
-  for (const detail::TypedKey& key : keys) names.emplace_back(key.name);
-  std::vector<KeyedEvent> fitting;
-  for (KeyedEvent& one : events(names, batch, options)) {
-    const auto* const key = std::ranges::find(keys, one.key, &detail::TypedKey::name);
-    const std::string misfit = key->misfit(JsonText(json_text(one.data)));
-    if (misfit.empty()) {
-      fitting.push_back(std::move(one));
-      continue;
-    }
-    warning("event refused", {{"id", one.id}, {"key", one.key}, {"problem", misfit}});
-    requests_.reply_error(one.id, "bad_event",
-                          "the data does not fit (" + misfit + "); send a corrected event");
-  }
-  return fitting;
 }
 
 STEPD_INLINE std::string Flow::submit(const boost::json::object& job,

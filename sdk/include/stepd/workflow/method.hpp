@@ -13,6 +13,12 @@
 /// The methods of a class of instances, and the state that they work on.
 namespace stepd::detail {
 
+template <auto Function>
+void require_exceptions() {
+  static_assert(!Signature<decltype(Function)>::is_noexcept,
+                "stepd: a workflow function or method cannot be noexcept, because a wait throws");
+}
+
 /// A method as a step class.
 template <auto Method>
 struct MethodStep : Step<ArgumentsOf<Method>, ResultOf<Method>> {
@@ -23,6 +29,7 @@ struct MethodStep : Step<ArgumentsOf<Method>, ResultOf<Method>> {
     static_assert(has_signature,
                   "stepd: a method is Output name(stepd::Flow&, const Arguments&) or "
                   "Output name(stepd::Flow&), and is named as &Class::name");
+    if constexpr (has_signature) require_exceptions<Method>();
   }
 
   template <class State>

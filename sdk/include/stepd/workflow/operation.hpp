@@ -13,7 +13,6 @@
 #include <stepd/workflow/replay.hpp>
 #include <stepd/workflow/turn.hpp>
 #include <string>
-#include <string_view>
 #include <type_traits>
 #include <typeinfo>
 #include <vector>
@@ -142,16 +141,6 @@ template <class T>
     return error.what();
   }
 }
-
-/// An EventKey of any type.
-struct TypedKey {
-  template <class T>
-  TypedKey(const EventKey<T>& key)  // NOLINT(google-explicit-constructor): keys stand in a list.
-      : name(key.name()), misfit(&misfit_of_event<T>) {}
-
-  std::string_view name;
-  std::string (*misfit)(const JsonText& data);
-};
 
 template <class T>
 [[nodiscard]] Event<T> event_in_result(Replay& replay, std::size_t number) {
