@@ -80,7 +80,8 @@ def refusals(daemon):
     require_in("would be read as alternative 0", json.dumps(ended(daemon, "types.ambiguous", {})))
 
 
-@case("C++ types: lambdas, expected, nlohmann::json and typed keys work", PLUGINS, config=CONFIG)
+@case("C++ types: lambdas, expected, nlohmann::json and typed keys work", (*PLUGINS, "wait"),
+      config=CONFIG)
 def ordinary_functions(daemon):
     def send(key, data):
         daemon.stepctl("instance", "send", "types.tally", "ada", key, "--data", data, "--id", key)

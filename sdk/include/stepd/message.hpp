@@ -115,14 +115,14 @@ struct ToldFault {
 };
 BOOST_DESCRIBE_STRUCT(ToldFault, (), (message, subscriber, error))
 
-[[nodiscard]] std::optional<ToldLetter> told_letter(stepd_context& call);
-
 [[nodiscard]] inline Letter letter_in(const ToldLetter& told) {
   Letter letter{told.id, told.type, told.correlation};
   letter.at += std::chrono::milliseconds(told.at_unix_ms);
   letter.headers = told.headers;
   return letter;
 }
+
+[[nodiscard]] std::optional<ToldLetter> told_letter(stepd_context& call);
 
 /// Whoever publishes a message may say more of it than is read here.
 template <class Message>
