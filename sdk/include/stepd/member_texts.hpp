@@ -16,11 +16,9 @@ class MemberTexts {
   MemberTexts(const MemberTexts&);
   ~MemberTexts();
 
-  /// Returns the last text that was added for the member, or null.
-  template <class Descriptor>
-  [[nodiscard]] const std::string* find() const {
-    return find(&type_key<OwnerOf<Descriptor>>, Descriptor::name);
-  }
+  /// Returns the last text that was added for the member, or null. `owner` is the type_key of the
+  /// struct that declares it.
+  [[nodiscard]] const std::string* find(const char* owner, std::string_view member) const;
 
  protected:
   template <DescribedStruct Owner, class Member>
@@ -32,15 +30,14 @@ class MemberTexts {
     });
   }
 
- private:
   struct Row {
     const char* owner;
     std::string_view member;
     std::string text;
   };
   void add(Row row);
-  [[nodiscard]] const std::string* find(const char* owner, std::string_view member) const;
 
+ private:
   std::vector<Row> rows_;
 };
 

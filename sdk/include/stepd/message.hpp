@@ -15,6 +15,7 @@
 #include <stepd/json_text.hpp>
 #include <stepd/json_writer.hpp>
 #include <stepd/outcome.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <stepd/text.hpp>
 #include <string>
 #include <string_view>
@@ -83,7 +84,8 @@ consteval bool is_message() {
   static_assert(DescribedMessage<T>,
                 "stepd: a message is a struct that is described, in its namespace, with "
                 "STEPD_MESSAGE(Type, \"word.word\", members...)");
-  return DescribedMessage<T> && has_json_form<T>();
+  if constexpr (DescribedMessage<T>) return has_json_form<T>();
+  return false;
 }
 
 /// "site.send_mail".
@@ -113,19 +115,14 @@ struct ToldFault {
 };
 BOOST_DESCRIBE_STRUCT(ToldFault, (), (message, subscriber, error))
 
-[[nodiscard]] inline std::optional<ToldLetter> told_letter(stepd_context& call) {
-  stepd_str text{};
-  const auto status = call.host->letter(&call, &text);
-  if (!granted(status, "the message of this call")) return std::nullopt;
-  return JsonReader(rules_of_own_record).from_text<ToldLetter>(text_of(text));
-}
-
 [[nodiscard]] inline Letter letter_in(const ToldLetter& told) {
   Letter letter{told.id, told.type, told.correlation};
   letter.at += std::chrono::milliseconds(told.at_unix_ms);
   letter.headers = told.headers;
   return letter;
 }
+
+[[nodiscard]] std::optional<ToldLetter> told_letter(stepd_context& call);
 
 /// Whoever publishes a message may say more of it than is read here.
 template <class Message>
@@ -140,8 +137,20 @@ template <class Message>
           told.error.message};
 }
 
-inline void publish(stepd_context& call, std::string_view type, std::string_view body,
-                    const PublishOptions& how) {
+void publish(stepd_context& call, std::string_view type, std::string_view body,
+             const PublishOptions& how);
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE std::optional<ToldLetter> told_letter(stepd_context& call) {
+  stepd_str text{};
+  const auto status = call.host->letter(&call, &text);
+  if (!granted(status, "the message of this call")) return std::nullopt;
+  return JsonReader(rules_of_own_record).from_text<ToldLetter>(text_of(text));
+}
+
+STEPD_INLINE void publish(stepd_context& call, std::string_view type, std::string_view body,
+                          const PublishOptions& how) {
   const std::string headers = how.headers.empty() ? std::string() : text_of_value(how.headers);
   const stepd_message message{sizeof(stepd_message), 0,
                               borrowed(how.name),    borrowed(type),
@@ -156,6 +165,8 @@ inline void publish(stepd_context& call, std::string_view type, std::string_view
   }
   granted(status, "publishing a message");
 }
+
+#endif
 
 }  // namespace detail
 
