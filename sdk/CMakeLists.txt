@@ -46,10 +46,21 @@ install(TARGETS stepd_sdk EXPORT stepdTargets COMPONENT sdk)
 install(EXPORT stepdTargets NAMESPACE stepd:: DESTINATION ${package_dir} COMPONENT sdk)
 install(PROGRAMS cmake/job_test.sh DESTINATION ${package_dir} COMPONENT sdk)
 install(FILES cmake/stepdPlugin.cmake cmake/plugin.map cmake/json.cpp cmake/sdk.cpp
-  cmake/bundle_libraries.cmake
+  cmake/bundle_libraries.cmake cmake/leading_includes.cmake cmake/stepdBoost.cmake
   ${CMAKE_CURRENT_BINARY_DIR}/stepdConfig.cmake
   ${CMAKE_CURRENT_BINARY_DIR}/stepdConfigVersion.cmake
   DESTINATION ${package_dir} COMPONENT sdk)
+
+option(STEPD_INSTALL_BOOST "Install the Boost headers that the SDK needs beside an older Boost" ON)
+if(STEPD_INSTALL_BOOST)
+  get_target_property(boost_copy stepd_boost STEPD_BOOST_COPY)
+  if(NOT boost_copy)
+    set(boost_copy ${CMAKE_CURRENT_BINARY_DIR}/boost)
+    stepd_find_boost()
+    stepd_copy_boost(${Boost_INCLUDE_DIRS} ${boost_copy})
+  endif()
+  install(DIRECTORY ${boost_copy}/ DESTINATION ${package_dir}/boost COMPONENT sdk)
+endif()
 
 file(RELATIVE_PATH include_from_pkgconfig
   ${CMAKE_INSTALL_FULL_DATADIR}/pkgconfig ${CMAKE_INSTALL_FULL_INCLUDEDIR})

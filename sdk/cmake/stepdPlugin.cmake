@@ -5,66 +5,77 @@
 # as usual: target_link_libraries(<name> PRIVATE ...). Shared libraries that are not the system's
 # are copied to <name>.libs/ beside it, unless STEPD_BUNDLE_LIBRARIES is OFF.
 #
-# stepd_plugin_json is Boost.JSON as a static library, hidden and position-independent. It is built
-# here, once per build tree, rather than shipped, so that it always fits the Boost headers, the
-# compiler and the sanitizer that the plugins themselves are built with.
+# stepd_plugin_json is Boost.JSON, and stepd_sdk_code is the SDK's fixed code. These static
+# libraries are built here, once per build tree, rather than shipped, so that they always fit the
+# Boost headers, the compiler and the sanitizer that the plugins themselves are built with.
 
 set(STEPD_CMAKE_DIR ${CMAKE_CURRENT_LIST_DIR})
+include(${STEPD_CMAKE_DIR}/stepdBoost.cmake)
 
-# The target keeps the project's language standard if that is C++20 or later.
-function(stepd_require_cxx_20 target)
-  get_property(languages GLOBAL PROPERTY ENABLED_LANGUAGES)
-  if("CXX" IN_LIST languages
-      AND (CMAKE_CXX_STANDARD OR NOT CMAKE_CXX_FLAGS MATCHES "-std=(c|gnu)\\+\\+2"))
-    target_compile_features(${target} PRIVATE cxx_std_20)
+# Gives stepd::sdk what C++ needs. A project in C alone never calls this, and needs no Boost.
+function(stepd_provide_cxx)
+  stepd_provide_boost()
+  get_target_property(sdk stepd::sdk NAME)
+  set_property(TARGET ${sdk} PROPERTY INTERFACE_LINK_LIBRARIES $<BUILD_INTERFACE:stepd_boost>)
+  # CMake would override a newer standard that only the project's flags name.
+  if(CMAKE_CXX_STANDARD OR NOT CMAKE_CXX_FLAGS MATCHES "-std=(c|gnu)\\+\\+2")
+    set_property(TARGET ${sdk} PROPERTY INTERFACE_COMPILE_FEATURES $<BUILD_INTERFACE:cxx_std_20>)
   endif()
-endfunction()
-
-function(stepd_provide_json)
   if(TARGET stepd_plugin_json)
     return()
   endif()
-  # CMake's own module warns from version 3.30 on, but only it finds headers without a package.
-  find_package(Boost 1.81 CONFIG QUIET)
-  if(NOT Boost_FOUND)
-    find_package(Boost 1.81 REQUIRED)
-  endif()
   add_library(stepd_plugin_json STATIC EXCLUDE_FROM_ALL ${STEPD_CMAKE_DIR}/json.cpp)
-  target_link_libraries(stepd_plugin_json PUBLIC Boost::headers)
-  stepd_require_cxx_20(stepd_plugin_json)
-  # With link-time optimisation, the link of each plugin would compile this library again.
-  set_target_properties(stepd_plugin_json PROPERTIES
+  target_link_libraries(stepd_plugin_json PUBLIC stepd_boost PRIVATE $<COMPILE_ONLY:stepd::sdk>)
+  set_target_properties(stepd_plugin_json PROPERTIES CXX_VISIBILITY_PRESET hidden)
+  add_library(stepd_sdk_code STATIC EXCLUDE_FROM_ALL ${STEPD_CMAKE_DIR}/sdk.cpp)
+  target_link_libraries(stepd_sdk_code PUBLIC stepd::sdk stepd_plugin_json)
+  target_compile_definitions(stepd_sdk_code PUBLIC STEPD_SEPARATE_COMPILATION)
+  # With link-time optimisation, the link of each plugin would compile these libraries again.
+  set_target_properties(stepd_plugin_json stepd_sdk_code PROPERTIES
     INTERPROCEDURAL_OPTIMIZATION OFF
-    CXX_VISIBILITY_PRESET hidden
+    CXX_SCAN_FOR_MODULES OFF
     VISIBILITY_INLINES_HIDDEN ON
     POSITION_INDEPENDENT_CODE ON)
 endfunction()
 
 # stepd::testing is what an author's tests of steps link: <stepd/testing/rehearsal.hpp>.
 function(stepd_provide_testing)
+  stepd_provide_cxx()
   if(TARGET stepd_testing)
     return()
   endif()
-  stepd_provide_json()
   add_library(stepd_testing INTERFACE)
   add_library(stepd::testing ALIAS stepd_testing)
   target_link_libraries(stepd_testing INTERFACE stepd::sdk stepd_plugin_json)
-  target_compile_features(stepd_testing INTERFACE cxx_std_20)
+  if(NOT CMAKE_PROJECT_NAME STREQUAL "stepd")
+    target_link_libraries(stepd_testing INTERFACE stepd_sdk_code)
+  endif()
 endfunction()
 
 # stepd::client is what an application links that submits jobs: <stepd/client/client.hpp>. Whoever
-# calls this has found CURL. An application that has Boost.JSON of its own keeps it: two copies do
-# not link.
+# calls this has found CURL. An application that has Boost.JSON 1.81 or later of its own keeps it:
+# two copies do not link.
 function(stepd_provide_client)
   if(TARGET stepd_client)
     return()
   endif()
-  stepd_provide_json()
+  stepd_provide_cxx()
   add_library(stepd_client INTERFACE)
   add_library(stepd::client ALIAS stepd_client)
-  target_link_libraries(stepd_client INTERFACE stepd::sdk CURL::libcurl
-    $<IF:$<TARGET_EXISTS:Boost::json>,Boost::json,stepd_plugin_json>)
+  # The client takes the headers of stepd::sdk without its language standard.
+  get_target_property(headers stepd::sdk INTERFACE_INCLUDE_DIRECTORIES)
+  get_target_property(definitions stepd::sdk INTERFACE_COMPILE_DEFINITIONS)
+  get_target_property(is_system stepd::sdk SYSTEM)
+  target_include_directories(stepd_client INTERFACE ${headers})
+  if(is_system)
+    target_include_directories(stepd_client SYSTEM INTERFACE ${headers})
+  endif()
+  target_compile_definitions(stepd_client INTERFACE ${definitions})
   target_compile_features(stepd_client INTERFACE cxx_std_17)
+  get_target_property(boost_copy stepd_boost STEPD_BOOST_COPY)
+  set(has_json $<AND:$<TARGET_EXISTS:Boost::json>,$<NOT:$<BOOL:${boost_copy}>>>)
+  target_link_libraries(stepd_client INTERFACE stepd_boost CURL::libcurl
+    $<IF:${has_json},Boost::json,stepd_plugin_json>)
 endfunction()
 
 # A sanitizer's symbols come from the program that loads the plugin.
@@ -101,16 +112,35 @@ function(stepd_bundle_libraries name)
       -D FOLDER=$<TARGET_FILE_DIR:${name}>/${folder} -P ${STEPD_CMAKE_DIR}/bundle_libraries.cmake)
 endfunction()
 
-# The SDK's fixed code is a source of each plugin, so that it gets that target's own options, such
-# as its C++ ABI. The many plugins of stepd itself share a precompiled header instead.
-function(stepd_compile_sdk_separately name)
-  if(PROJECT_NAME STREQUAL "stepd")
+# Precompiles the headers with which the plugin's sources begin. It runs at the end of the plugin's
+# directory, and leaves alone a plugin that has a precompiled header already, or whose compiler
+# lines go to other tools: ccache and clang-tidy do not work well with one.
+function(stepd_precompile_headers name)
+  foreach(property PRECOMPILE_HEADERS PRECOMPILE_HEADERS_REUSE_FROM DISABLE_PRECOMPILE_HEADERS
+      CXX_COMPILER_LAUNCHER CXX_CLANG_TIDY EXPORT_COMPILE_COMMANDS)
+    get_target_property(value ${name} ${property})
+    list(APPEND obstacles ${value})
+  endforeach()
+  # A header is precompiled with the target's options, and before any source is generated.
+  get_target_property(sources ${name} SOURCES)
+  foreach(source IN LISTS sources)
+    foreach(property COMPILE_DEFINITIONS COMPILE_FLAGS COMPILE_OPTIONS GENERATED)
+      get_source_file_property(value ${source} ${property})
+      list(APPEND obstacles ${value})
+    endforeach()
+  endforeach()
+  list(FILTER obstacles EXCLUDE REGEX "NOTFOUND$|^(0|OFF|FALSE)$")
+  file(REAL_PATH ${CMAKE_CXX_COMPILER} compiler)
+  if(obstacles OR compiler MATCHES "ccache$")
     return()
   endif()
-  target_compile_definitions(${name} PRIVATE STEPD_SEPARATE_COMPILATION)
-  target_sources(${name} PRIVATE ${STEPD_CMAKE_DIR}/sdk.cpp)
-  set_source_files_properties(${STEPD_CMAKE_DIR}/sdk.cpp PROPERTIES
-    SKIP_PRECOMPILE_HEADERS ON SKIP_UNITY_BUILD_INCLUSION ON)
+  set(header ${CMAKE_CURRENT_BINARY_DIR}/${name}_headers.hpp)
+  add_custom_command(OUTPUT ${header} DEPFILE ${header}.d VERBATIM
+    WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}
+    COMMAND ${CMAKE_COMMAND} "-DSOURCES=$<TARGET_PROPERTY:${name},SOURCES>" -D HEADER=${header}
+      -P ${STEPD_CMAKE_DIR}/leading_includes.cmake)
+  target_sources(${name} PRIVATE ${header})
+  target_precompile_headers(${name} PRIVATE $<$<COMPILE_LANGUAGE:CXX>:${header}>)
 endfunction()
 
 function(stepd_add_plugin name)
@@ -122,11 +152,14 @@ function(stepd_add_plugin name)
   target_link_libraries(${name} PRIVATE stepd::sdk)
   list(FILTER sources EXCLUDE REGEX "\\.c$")
   if(sources)
-    stepd_provide_json()
+    stepd_provide_cxx()
     target_link_libraries(${name} PRIVATE stepd_plugin_json)
-    stepd_compile_sdk_separately(${name})
   endif()
-  stepd_require_cxx_20(${name})
+  # The many plugins of stepd itself share one precompiled header instead.
+  if(sources AND NOT PROJECT_NAME STREQUAL "stepd")
+    target_link_libraries(${name} PRIVATE stepd_sdk_code)
+    cmake_language(EVAL CODE "cmake_language(DEFER CALL stepd_precompile_headers ${name})")
+  endif()
   set_target_properties(${name} PROPERTIES
     PREFIX ""
     SUFFIX ".so"

@@ -9,10 +9,6 @@ endif()
 
 # The plugin: my_plugin.so
 stepd_add_plugin(my_plugin my_plugin.cpp)
-# A debug build compiles the SDK's headers once, which shortens every later build.
-if(CMAKE_BUILD_TYPE STREQUAL "Debug")
-  target_precompile_headers(my_plugin PRIVATE <stepd/plugin.hpp>)
-endif()
 
 # Its step as a function, with no daemon: crashed at every call it makes to its host.
 enable_testing()

@@ -6,7 +6,6 @@ add_library(trouble_module MODULE ${trouble}
   ${PROJECT_SOURCE_DIR}/host/executors/plugin_process/line_messages.cpp)
 target_compile_options(trouble_module PRIVATE -O0 -fno-sanitize=all)
 target_link_options(trouble_module PRIVATE -fno-sanitize=all LINKER:--exclude-libs,ALL)
-stepd_provide_json()  # the system's does not fit into a module
 target_link_libraries(trouble_module PRIVATE stepd_sdk stepd_build_options
   $<TARGET_FILE:stepd_model> $<TARGET_FILE:stepd_text> stepd_encoding re2
   stepd_plugin_json)

@@ -47,7 +47,6 @@ client stepctl and the bundled plugins.")
 set(CPACK_DEBIAN_SDK_PACKAGE_NAME stepd-dev)
 set(CPACK_DEBIAN_SDK_PACKAGE_SECTION libdevel)
 set(CPACK_DEBIAN_SDK_PACKAGE_ARCHITECTURE all)
-set(CPACK_DEBIAN_SDK_PACKAGE_DEPENDS "libboost1.81-dev | libboost-dev (>= 1.81)")
 set(CPACK_DEBIAN_SDK_PACKAGE_RECOMMENDS "cmake (>= 4.4), g++ (>= 4:16), stepd")
 # For sqlite_barrier.hpp, and for the client, alone.
 set(CPACK_DEBIAN_SDK_PACKAGE_SUGGESTS "libsqlite3-dev, libcurl4-openssl-dev")

@@ -3,7 +3,10 @@
 /// Each header has these definitions at its end, under `#if STEPD_DEFINITIONS`.
 #pragma once
 
-#if !defined(STEPD_SEPARATE_COMPILATION)
+// A build compiles `sdk.cpp` once for all its targets. A target whose own macros change the
+// standard library's types or the SDK's behaviour cannot share that code.
+#if !defined(STEPD_SEPARATE_COMPILATION) || defined(STEPD_PLAIN_DURATIONS) || \
+    defined(_GLIBCXX_DEBUG) || (defined(_GLIBCXX_USE_CXX11_ABI) && !_GLIBCXX_USE_CXX11_ABI)
 #define STEPD_DEFINITIONS 1
 #define STEPD_INLINE inline
 #elif defined(STEPD_SDK_SOURCE)
