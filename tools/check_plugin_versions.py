@@ -25,7 +25,7 @@ SOURCES = (".c", ".cpp", ".h", ".hpp", ".proto", ".txt", ".cmake")
 # Inputs of every plugin. Plugins do not use the SDK's subfolders, client/ and testing/.
 SHARED = ("CMakeLists.txt", "CMakePresets.json", "plugins/CMakeLists.txt", "sdk/CMakeLists.txt",
           "sdk/cmake/json.cpp", "sdk/cmake/plugin.map", "sdk/cmake/stepdPlugin.cmake",
-          "sdk/cmake/version.cmake", "sdk/include/stepd/*.h*",
+          "sdk/cmake/stepdBoost.cmake", "sdk/cmake/version.cmake", "sdk/include/stepd/*.h*",
           "tools/cmake/rooms.cmake", "tools/cmake/source_groups.py",
           "tools/cmake/*libraries.cmake", "tools/cmake/toolchain.cmake")
 DECLARATION = re.compile(r'^STEPD_(?:PLUGIN|NOTE)\(\s*"([^"]+)",\s*"(\d+(?:\.\d+)*)"', re.MULTILINE)

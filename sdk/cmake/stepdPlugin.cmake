@@ -112,28 +112,52 @@ function(stepd_bundle_libraries name)
       -D FOLDER=$<TARGET_FILE_DIR:${name}>/${folder} -P ${STEPD_CMAKE_DIR}/bundle_libraries.cmake)
 endfunction()
 
-# Precompiles the headers with which the plugin's sources begin. It runs at the end of the plugin's
-# directory, and leaves alone a plugin that has a precompiled header already, or whose compiler
-# lines go to other tools: ccache and clang-tidy do not work well with one.
-function(stepd_precompile_headers name)
+# Sets <result> to whether a precompiled header would disturb the target. It may have one already.
+# ccache, clang-tidy, C++ modules and a source's own options do not work well with one.
+function(stepd_excludes_precompiled_header name result)
   foreach(property PRECOMPILE_HEADERS PRECOMPILE_HEADERS_REUSE_FROM DISABLE_PRECOMPILE_HEADERS
-      CXX_COMPILER_LAUNCHER CXX_CLANG_TIDY EXPORT_COMPILE_COMMANDS)
+      CXX_COMPILER_LAUNCHER CXX_CLANG_TIDY EXPORT_COMPILE_COMMANDS
+      CXX_SCAN_FOR_MODULES CXX_MODULE_SETS CXX_MODULE_STD)
     get_target_property(value ${name} ${property})
     list(APPEND obstacles ${value})
   endforeach()
-  # A header is precompiled with the target's options, and before any source is generated.
+  get_target_property(libraries ${name} LINK_LIBRARIES)
+  foreach(library IN LISTS libraries)
+    if(TARGET ${library})
+      get_target_property(value ${library} INTERFACE_CXX_MODULE_SETS)
+      list(APPEND obstacles ${value})
+    endif()
+  endforeach()
   get_target_property(sources ${name} SOURCES)
   foreach(source IN LISTS sources)
     foreach(property COMPILE_DEFINITIONS COMPILE_FLAGS COMPILE_OPTIONS GENERATED)
       get_source_file_property(value ${source} ${property})
       list(APPEND obstacles ${value})
     endforeach()
+    cmake_path(ABSOLUTE_PATH source)
+    if(EXISTS ${source})
+      file(STRINGS ${source} imports REGEX "^import ")
+      list(APPEND obstacles ${imports})
+    endif()
   endforeach()
   list(FILTER obstacles EXCLUDE REGEX "NOTFOUND$|^(0|OFF|FALSE)$")
   file(REAL_PATH ${CMAKE_CXX_COMPILER} compiler)
   if(obstacles OR compiler MATCHES "ccache$")
+    set(${result} TRUE PARENT_SCOPE)
+  else()
+    set(${result} FALSE PARENT_SCOPE)
+  endif()
+endfunction()
+
+# Precompiles the headers with which the plugin's sources begin. It runs at the end of the plugin's
+# directory, when the project has set the plugin's properties.
+function(stepd_precompile_headers name)
+  stepd_excludes_precompiled_header(${name} excluded)
+  if(excluded)
     return()
   endif()
+  # g++ ignores a precompiled header in a source that is scanned for modules.
+  set_property(TARGET ${name} PROPERTY CXX_SCAN_FOR_MODULES OFF)
   set(header ${CMAKE_CURRENT_BINARY_DIR}/${name}_headers.hpp)
   add_custom_command(OUTPUT ${header} DEPFILE ${header}.d VERBATIM
     WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}

@@ -12,7 +12,7 @@ stepd_add_plugin(my_plugin my_plugin.cpp)
 
 # Its step as a function, with no daemon: crashed at every call it makes to its host.
 enable_testing()
-add_executable(my_plugin_test my_plugin.cpp my_plugin_test.cpp)
+add_executable(my_plugin_test my_plugin_test.cpp $<TARGET_OBJECTS:my_plugin>)
 target_link_libraries(my_plugin_test PRIVATE stepd::testing)
 add_test(NAME my_plugin_test COMMAND my_plugin_test)
 

@@ -74,6 +74,8 @@ def _(daemon):
     require(python["version"] == VERSION.replace("-dev", ".dev0"), python)
     node = json.loads((TREE / "sdk/node/package.json").read_text("utf-8"))
     require(node["version"] == VERSION, node)
+    port = json.loads((TREE / "sdk/vcpkg/stepd/vcpkg.json").read_text("utf-8"))
+    require(port["version-semver"] == VERSION, port)
     debian = run("dpkg-deb", "--field", sdk_package(daemon), "Version")
     require(re.sub(r"\+\d{14}\.", "+", debian) == version.replace("-", "~"), debian)
 

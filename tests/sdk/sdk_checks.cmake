@@ -41,6 +41,21 @@ add_test(NAME sdk/package COMMAND ${CMAKE_COMMAND} -D BUILD=${PROJECT_BINARY_DIR
   -D WORK=${package} -P ${CMAKE_CURRENT_LIST_DIR}/package.cmake)
 set_tests_properties(sdk/package PROPERTIES FIXTURES_SETUP sdk_package)
 
+set(boost ${installed}/share/cmake/stepd/boost)
+file(GLOB_RECURSE sdk_headers ${headers}/*.hpp)
+list(TRANSFORM sdk_headers PREPEND --include=)
+# -MG lets the headers of the database libraries be missing.
+add_test(NAME "sdk/the package has every Boost header that the SDK includes" COMMAND ${STEPD_GXX}
+  -std=c++20 -M -MG -I${headers} -I${boost}/added -I${boost}/base ${sdk_headers}
+  ${PROJECT_SOURCE_DIR}/sdk/cmake/json.cpp)
+set_tests_properties("sdk/the package has every Boost header that the SDK includes" PROPERTIES
+  FIXTURES_REQUIRED sdk_package FAIL_REGULAR_EXPRESSION "/include/boost/| boost/")
+
+add_test(NAME "sdk/a plugin precompiles only what all its sources include first"
+  COMMAND ${CMAKE_COMMAND} -D SCRIPT=${PROJECT_SOURCE_DIR}/sdk/cmake/leading_includes.cmake
+  -D WORK=${CMAKE_CURRENT_BINARY_DIR}/leading_includes
+  -P ${CMAKE_CURRENT_LIST_DIR}/leading_includes_test.cmake)
+
 # A project outside the tree.
 function(add_outside_test name c_compiler cxx_compiler)
   add_test(NAME sdk/outside_the_tree/${name} COMMAND ${CMAKE_COMMAND}
@@ -69,7 +84,7 @@ get_directory_property(stepd_sdk_VERSION DIRECTORY ${PROJECT_SOURCE_DIR}/sdk
   DEFINITION PROJECT_VERSION)
 add_test(NAME sdk/outside_the_tree/fetch_content COMMAND ${CMAKE_COMMAND}
   -D SDK=${PROJECT_SOURCE_DIR}/sdk -D WORK=${CMAKE_CURRENT_BINARY_DIR}/fetched
-  -D GENERATOR=${CMAKE_GENERATOR} -D STEPCTL=$<TARGET_FILE:stepctl>
+  -D GENERATOR=${CMAKE_GENERATOR} -D STEPCTL=$<TARGET_FILE:stepctl> -D BOOST=${Boost_INCLUDE_DIRS}
   -D VERSION=${stepd_sdk_VERSION} -P ${CMAKE_CURRENT_LIST_DIR}/fetched/check.cmake)
 
 # The tutorial as a reader follows it, who has CMake's usual variables in the environment.

@@ -15,9 +15,9 @@ namespace {
 constexpr std::size_t name_bytes_max = 40;
 
 /// Targets that CMake and the SDK keep for themselves.
-constexpr std::array<std::string_view, 9> taken{"all",     "clean",    "help",
-                                                "install", "package",  "edit_cache",
-                                                "test",    "validate", "stepd_plugin_json"};
+constexpr auto taken = std::to_array<std::string_view>(
+    {"all", "clean", "help", "install", "package", "edit_cache", "test", "validate", "stepd_boost",
+     "stepd_plugin_json", "stepd_sdk_code"});
 
 struct Project {
   std::string name;
