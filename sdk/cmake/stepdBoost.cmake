@@ -12,6 +12,7 @@ function(stepd_backport_boost_header header variable)
     string(REGEX REPLACE "(errc|detail/error_code|detail/error_category_impl)\\.hpp" error_code.hpp
       text "${text}")
     string(REPLACE throw_with_location throw_exception text "${text}")
+    string(REPLACE BOOST_CURRENT_LOCATION "boost::source_location()" text "${text}")
     string(REPLACE unsafe_get get text "${text}")
   elseif(header STREQUAL "boost/core/detail/string_view.hpp")
     string(REPLACE "!defined(BOOST_NO_CXX20_HDR_CONCEPTS)" "__cplusplus >= 202002L" text "${text}")

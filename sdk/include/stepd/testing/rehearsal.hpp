@@ -4,7 +4,6 @@
 #pragma once
 
 #include <algorithm>
-#include <boost/assert/source_location.hpp>
 #include <boost/json/value.hpp>
 #include <chrono>
 #include <concepts>
@@ -13,6 +12,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <source_location>
 #include <stdexcept>
 #include <stepd/json_text.hpp>
 #include <stepd/json_writer.hpp>
@@ -197,7 +197,7 @@ class Rehearsal {
   /// outside world after each run. Throws NotCrashSafe.
   template <class Arguments, class Check>
   void survives_every_crash(const Arguments& arguments, Check check,
-                            boost::source_location here = BOOST_CURRENT_LOCATION) {
+                            std::source_location here = std::source_location::current()) {
     const auto text = json_of_argument(arguments);
     const auto start = begin(record);
     const auto undisturbed = run_phase(Phase::execute, text, {});
@@ -217,7 +217,7 @@ class Rehearsal {
   /// is undone with its output unknown. Every time the compensation has to succeed.
   template <class Arguments, class Check>
   void undo_survives_every_crash(const Arguments& arguments, Check check,
-                                 boost::source_location here = BOOST_CURRENT_LOCATION) {
+                                 std::source_location here = std::source_location::current()) {
     const auto text = json_of_argument(arguments);
     const auto start = begin(record);
     static_cast<void>(run_phase(Phase::execute, text, {}));
@@ -257,7 +257,7 @@ class Rehearsal {
     std::string verb;
     Ending expected;
     Ending ending;
-    boost::source_location where;
+    std::source_location where;
   };
 
   static constexpr int calls_max = 1000;
