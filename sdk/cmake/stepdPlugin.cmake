@@ -9,6 +9,7 @@
 # libraries are built here, once per build tree, rather than shipped, so that they always fit the
 # Boost headers, the compiler and the sanitizer that the plugins themselves are built with.
 
+cmake_policy(SET CMP0116 NEW)  # DEPFILE would warn in a project that asks for an old CMake.
 set(STEPD_CMAKE_DIR ${CMAKE_CURRENT_LIST_DIR})
 include(${STEPD_CMAKE_DIR}/stepdBoost.cmake)
 
@@ -162,7 +163,7 @@ function(stepd_precompile_headers name)
   add_custom_command(OUTPUT ${header} DEPFILE ${header}.d VERBATIM
     WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}
     COMMAND ${CMAKE_COMMAND} "-DSOURCES=$<TARGET_PROPERTY:${name},SOURCES>" -D HEADER=${header}
-      -P ${STEPD_CMAKE_DIR}/leading_includes.cmake)
+      -P ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/leading_includes.cmake)
   target_sources(${name} PRIVATE ${header})
   target_precompile_headers(${name} PRIVATE $<$<COMPILE_LANGUAGE:CXX>:${header}>)
 endfunction()
