@@ -9,14 +9,10 @@ endif()
 
 # The plugin: my_plugin.so
 stepd_add_plugin(my_plugin my_plugin.cpp)
-# A debug build compiles the SDK's headers once, which shortens every later build.
-if(CMAKE_BUILD_TYPE STREQUAL "Debug")
-  target_precompile_headers(my_plugin PRIVATE <stepd/plugin.hpp>)
-endif()
 
 # Its step as a function, with no daemon: crashed at every call it makes to its host.
 enable_testing()
-add_executable(my_plugin_test my_plugin.cpp my_plugin_test.cpp)
+add_executable(my_plugin_test my_plugin_test.cpp $<TARGET_OBJECTS:my_plugin>)
 target_link_libraries(my_plugin_test PRIVATE stepd::testing)
 add_test(NAME my_plugin_test COMMAND my_plugin_test)
 
