@@ -105,11 +105,7 @@ BOOST_DESCRIBE_STRUCT(WakeTime, (), (time))
 class Flow {
  public:
   /// The SDK makes one for each call of the function.
-  Flow(Context& context, detail::Replay& replay, const detail::PluginSteps& steps)
-      : context_(&context),
-        ids_(context.facts()),
-        replay_(&replay),
-        requests_(context, replay, steps) {}
+  Flow(Context& context, detail::Replay& replay, const detail::PluginSteps& steps);
   Flow(const Flow&) = delete;
   Flow& operator=(const Flow&) = delete;
 
@@ -316,38 +312,25 @@ class Flow {
   /// Waits for the oldest event with any of these keys. Returns nothing after the timeout.
   std::optional<KeyedEvent> any_event(const std::vector<std::string>& keys,
                                       std::chrono::milliseconds timeout,
-                                      const OperationOptions& options = {}) {
-    return start_any_event(keys, timeout, options).get();
-  }
+                                      const OperationOptions& options = {});
   /// Waits for it without a time limit.
-  KeyedEvent any_event(const std::vector<std::string>& keys, const OperationOptions& options = {}) {
-    return start_any_event(keys, options).get();
-  }
+  KeyedEvent any_event(const std::vector<std::string>& keys, const OperationOptions& options = {});
   /// Starts to wait for an event with any of these keys, until the timeout.
   [[nodiscard]] Operation<std::optional<KeyedEvent>> start_any_event(
       const std::vector<std::string>& keys, std::chrono::milliseconds timeout,
-      const OperationOptions& options = {}) {
-    return {*replay_, add_multi_wait(keys, {.limit = 1, .timeout = timeout}, options),
-            &detail::first_event_or_timeout_in};
-  }
+      const OperationOptions& options = {});
   /// Starts to wait for it without a time limit.
   [[nodiscard]] Operation<KeyedEvent> start_any_event(const std::vector<std::string>& keys,
-                                                      const OperationOptions& options = {}) {
-    return {*replay_, add_multi_wait(keys, {.limit = 1}, options), &detail::first_event_in_result};
-  }
+                                                      const OperationOptions& options = {});
 
   /// Waits for a batch of events with these keys, oldest first. It is empty after its timeout:
   /// `flow.events({"row"}, {.limit = 100, .linger = 1s})`.
   std::vector<KeyedEvent> events(const std::vector<std::string>& keys, const EventBatch& batch,
-                                 const OperationOptions& options = {}) {
-    return start_events(keys, batch, options).get();
-  }
+                                 const OperationOptions& options = {});
   /// Starts to wait for a batch of events.
   [[nodiscard]] Operation<std::vector<KeyedEvent>> start_events(
       const std::vector<std::string>& keys, const EventBatch& batch,
-      const OperationOptions& options = {}) {
-    return {*replay_, add_multi_wait(keys, batch, options), &detail::events_in_result};
-  }
+      const OperationOptions& options = {});
 
   /// Sends an event to an instance of a workflow function of this plugin, as Client::send does, and
   /// returns the event's id. A rollback does not take the event back.
@@ -809,11 +792,7 @@ class Flow {
   /// Returns the winner's position in the list.
   [[nodiscard]] std::size_t race(std::vector<std::size_t> numbers);
 
-  [[nodiscard]] std::string next_seed() {
-    const detail::TurnOrigin* const origin = replay_->origin();
-    const std::string& key = origin != nullptr ? origin->idempotency_key : ids_.idempotency_key;
-    return key + "/" + std::to_string(replay_->draw());
-  }
+  [[nodiscard]] std::string next_seed();
 
   Context* context_;  // It may be used only while the function is live.
   detail::FunctionIds ids_;
@@ -824,6 +803,12 @@ class Flow {
 };
 
 #if STEPD_DEFINITIONS
+
+STEPD_INLINE Flow::Flow(Context& context, detail::Replay& replay, const detail::PluginSteps& steps)
+    : context_(&context),
+      ids_(context.facts()),
+      replay_(&replay),
+      requests_(context, replay, steps) {}
 
 STEPD_INLINE Operation<void> Flow::start_sleep(std::chrono::milliseconds duration,
                                                const OperationOptions& options) {
@@ -935,6 +920,47 @@ STEPD_INLINE std::size_t Flow::race(std::vector<std::size_t> numbers) {
   replay_->discard_losers(numbers, winner);
   return static_cast<std::size_t>(std::find(numbers.begin(), numbers.end(), winner) -
                                   numbers.begin());
+}
+
+STEPD_INLINE std::optional<KeyedEvent> Flow::any_event(const std::vector<std::string>& keys,
+                                                       std::chrono::milliseconds timeout,
+                                                       const OperationOptions& options) {
+  return start_any_event(keys, timeout, options).get();
+}
+
+STEPD_INLINE KeyedEvent Flow::any_event(const std::vector<std::string>& keys,
+                                        const OperationOptions& options) {
+  return start_any_event(keys, options).get();
+}
+
+STEPD_INLINE Operation<std::optional<KeyedEvent>> Flow::start_any_event(
+    const std::vector<std::string>& keys, std::chrono::milliseconds timeout,
+    const OperationOptions& options) {
+  return {*replay_, add_multi_wait(keys, {.limit = 1, .timeout = timeout}, options),
+          &detail::first_event_or_timeout_in};
+}
+
+STEPD_INLINE Operation<KeyedEvent> Flow::start_any_event(const std::vector<std::string>& keys,
+                                                         const OperationOptions& options) {
+  return {*replay_, add_multi_wait(keys, {.limit = 1}, options), &detail::first_event_in_result};
+}
+
+STEPD_INLINE std::vector<KeyedEvent> Flow::events(const std::vector<std::string>& keys,
+                                                  const EventBatch& batch,
+                                                  const OperationOptions& options) {
+  return start_events(keys, batch, options).get();
+}
+
+STEPD_INLINE Operation<std::vector<KeyedEvent>> Flow::start_events(
+    const std::vector<std::string>& keys, const EventBatch& batch,
+    const OperationOptions& options) {
+  return {*replay_, add_multi_wait(keys, batch, options), &detail::events_in_result};
+}
+
+STEPD_INLINE std::string Flow::next_seed() {
+  const detail::TurnOrigin* const origin = replay_->origin();
+  const std::string& key = origin != nullptr ? origin->idempotency_key : ids_.idempotency_key;
+  return key + "/" + std::to_string(replay_->draw());
 }
 
 #endif

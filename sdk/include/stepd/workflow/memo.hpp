@@ -43,19 +43,8 @@ class Memo final {
   [[nodiscard]] bool is_first_read(std::type_index type);
 
   /// Records a struct's fields, and returns those that it had in the last recorded turn.
-  template <DescribedStruct T>
-  [[nodiscard]] const std::set<std::string>& former_fields() {
-    const auto [former, is_first] = former_fields_.try_emplace(typeid(T));
-    if (!is_first) return former->second;
-    const std::string field = "fields/" + hex_of(hash_of(typeid(T).name()));
-    if (const auto known = recorded_->find(field); known != recorded_->end()) {
-      former->second = read_leniently<std::set<std::string>>(known->second.text());
-    }
-    std::set<std::string> names;
-    boost::mp11::mp_for_each<Members<T>>([&](auto member) { names.insert(member.name); });
-    if (names != former->second) new_fields_.emplace(field, JsonText(json_text_of(names)));
-    return former->second;
-  }
+  [[nodiscard]] const std::set<std::string>& former_fields(const std::type_info& type,
+                                                           const char* const* members);
 
   /// Returns the fields that the host has to merge into its record.
   [[nodiscard]] JsonFields changes(const Draws& drawn) const;
@@ -166,30 +155,26 @@ class AbsentFields final {
 
   template <class T>
   void restore_struct(T& value, const JsonView& json, const ValuePath& path) {
-    const auto* former = unknown_ == Unknown::is_former ? nullptr : &memo_->former_fields<T>();
-    auto given = fields_in(json);
-    std::string absent;
+    const auto given = members_in(json, path, typeid(T), member_names<Members<T>>);
+    auto next = given.begin();
     boost::mp11::mp_for_each<Members<T>>([&](auto member) {
       const ValuePath here(path, member.name);
-      if (const auto found = given.extract(member.name)) {
-        this->restore(value.*member.pointer, found.mapped(), here);
-        return;
-      }
-      const std::string pointer = here.pointer();
-      if (former == nullptr || !former->contains(member.name)) absent = pointer;
-      if (const JsonText* recorded = memo_->find(field_, pointer)) {
+      if (const std::optional<JsonView>& found = *next++) {
+        this->restore(value.*member.pointer, *found, here);
+      } else if (const JsonText* recorded = memo_->find(field_, here.pointer())) {
         JsonReader(rules_of_own_record)
             .read(JsonView(recorded->text()), value.*member.pointer, here);
       } else if constexpr (!has_part<IsOnlyRead, ValueOf<decltype(member)>>()) {
-        this->keep(pointer, value.*member.pointer);
+        this->keep(here.pointer(), value.*member.pointer);
       }
     });
-    if (former != nullptr) {
-      std::erase_if(given, [&](const auto& field) { return !former->contains(field.first); });
-    }
-    if (absent.empty() || given.empty()) return;
-    renaming_ = "has " + ValuePath(path, given.begin()->first).pointer() + " and lacks " + absent;
   }
+
+  /// Returns the JSON of each member, unless it is absent, and notes a renaming.
+  [[nodiscard]] std::vector<std::optional<JsonView>> members_in(const JsonView& json,
+                                                                const ValuePath& path,
+                                                                const std::type_info& type,
+                                                                const char* const* members);
 
   template <class T>
   void keep(const std::string& pointer, const T& value) {
@@ -262,6 +247,43 @@ STEPD_INLINE void Memo::advance(const Draws& drawn) {
   new_fields_.clear();
   has_new_long_from_ = false;
   draws_ = drawn;
+}
+
+STEPD_INLINE const std::set<std::string>& Memo::former_fields(const std::type_info& type,
+                                                              const char* const* members) {
+  const auto [former, is_first] = former_fields_.try_emplace(type);
+  if (!is_first) return former->second;
+  const std::string field = "fields/" + hex_of(hash_of(type.name()));
+  if (const auto known = recorded_->find(field); known != recorded_->end()) {
+    former->second = read_leniently<std::set<std::string>>(known->second.text());
+  }
+  std::set<std::string> names;
+  while (*members != nullptr) names.insert(*members++);
+  if (names != former->second) new_fields_.emplace(field, JsonText(json_text_of(names)));
+  return former->second;
+}
+
+STEPD_INLINE std::vector<std::optional<JsonView>> AbsentFields::members_in(
+    const JsonView& json, const ValuePath& path, const std::type_info& type,
+    const char* const* members) {
+  const auto* former =
+      unknown_ == Unknown::is_former ? nullptr : &memo_->former_fields(type, members);
+  auto given = fields_in(json);
+  std::vector<std::optional<JsonView>> values;
+  const char* absent = nullptr;
+  for (; *members != nullptr; ++members) {
+    const auto found = given.extract(*members);
+    values.push_back(found ? std::optional(found.mapped()) : std::nullopt);
+    if (!found && (former == nullptr || !former->contains(*members))) absent = *members;
+  }
+  if (former != nullptr) {
+    std::erase_if(given, [&](const auto& field) { return !former->contains(field.first); });
+  }
+  if (absent != nullptr && !given.empty()) {
+    renaming_ = "has " + ValuePath(path, given.begin()->first).pointer() + " and lacks " +
+                ValuePath(path, absent).pointer();
+  }
+  return values;
 }
 
 #endif
