@@ -63,12 +63,9 @@ engine::Outcome FlowCaller::run_function(const engine::CallRequest& request,
   engine::CallRequest whole = request;
   whole.turn = turn.json();
   whole.has_blobs = false;
-  engine::Outcome answer = run_whole(whole, ports, stop);
-  while (auto again = turn.json_after(answer)) {
-    whole.turn = *std::move(again);
-    answer = {};  // It may hold a lease that the next answer needs.
-    answer = run_whole(whole, ports, stop);
-  }
+  engine::Outcome answer = plugin_turns_.run(
+      std::move(whole), [&turn](std::string_view operations) { return turn.history(operations); },
+      [&](const engine::CallRequest& given) { return run_whole(given, ports, stop); });
   engine::Outcome outcome = turn.end(answer);
   outcome.cutter = std::move(answer.cutter);
   outcome.memory = std::move(answer.memory);

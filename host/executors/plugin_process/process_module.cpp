@@ -67,6 +67,7 @@ engine::Outcome ProcessModule::run(const engine::CallRequest& request, plugin::C
 ProcessPool::Demand ProcessModule::demand_of(const engine::CallRequest& request) {
   const bool has_heartbeat = request.heartbeat != engine::Duration::zero();
   ProcessPool::Demand demand{.timeout = has_heartbeat ? request.heartbeat : request.timeout};
+  if (request.is_function) demand.function = request.id.job;
   if (!request.is_suspect && !has_suspects_) return demand;
   const ProcessPool::StepKey step{request.id.job, request.step_index};
   const std::scoped_lock lock(mutex_);

@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include <boost/json.hpp>
-#include <set>
 #include <stdexcept>
 #include <utility>
 
@@ -11,8 +10,6 @@
 #include "base/json/json_cursor.hpp"
 #include "base/json/json_value.hpp"
 #include "base/schema/schema.hpp"
-#include "host/core/flow/functions/recorded_arguments.hpp"
-#include "host/core/rules/step_bodies.hpp"
 #include "host/core/runtime/clock.hpp"
 #include "host/executors/plugin_worker/messages.hpp"
 #include "host/executors/plugin_worker/session.hpp"
@@ -103,34 +100,13 @@ std::string fetch_history(Session& session, Call& call, std::string_view operati
   return std::string(history);
 }
 
-/// A plugin replays its function in every turn, and again for each portion of the recorded
-/// arguments that it asks to compare (H3).
 engine::Outcome run_turn(Session& session, Call& call, plugin::CallPorts& ports) {
-  engine::CallRequest request = call.request;
-  std::string json = request.turn.text();
-  json.insert(json.size() - 1, R"(,"history":)" + fetch_history(session, call, {}));
-  const text::JsonText turn(std::move(json));
-  request.turn = turn;
-  std::set<std::string> compared;
-  while (true) {
-    engine::Outcome outcome = call.step->contained->run(request, ports, call.stop.get_token());
-    if (!engine::is_workflow_changed(outcome.kind, outcome.error)) return outcome;
-    const std::string_view asked = text::child(outcome.turn.view(), "arguments");
-    if (asked.empty()) return outcome;
-    std::string elements;
-    for (const std::string& each : compared)
-      elements += R"(,{"fits":true,"operation":)" + each + '}';
-    const std::size_t compared_before = compared.size();
-    const std::string recorded = fetch_history(session, call, asked);
-    text::JsonCursor cursor(text::child(recorded, "arguments"));
-    for (cursor.open(); cursor.more();) {
-      const std::string_view element = cursor.take();
-      if (compared.emplace(text::child(element, "operation")).second)
-        elements.append(",") += element;
-    }
-    if (compared.size() == compared_before) return outcome;
-    request.turn = flow::with_arguments(turn, std::string_view(elements).substr(1));
-  }
+  return session.plugin_turns().run(
+      call.request,
+      [&](std::string_view operations) { return fetch_history(session, call, operations); },
+      [&](const engine::CallRequest& request) {
+        return call.step->contained->run(request, ports, call.stop.get_token());
+      });
 }
 
 }  // namespace

@@ -90,9 +90,7 @@ std::optional<Outcome> FunctionTurn::begin() {
     if (state_.results_bytes > results_bytes_max) {
       refuse_as_too_long("the results of the function's operations have more than 256 MiB");
     }
-    const storage::StepOfJob step{.job = call_.parent(), .step = call_.request.step_index};
-    json_ = turn_json(*call_.request.flow_job, recorded_, results,
-                      call_.request.on_worker ? "" : history_json(call_.reader, step, recorded_));
+    json_ = turn_json(*call_.request.flow_job, recorded_, results, {});
   });
   if (failure && is_answer(failure->kind)) {
     failure->output = untaken_in(recorded_);
@@ -111,16 +109,6 @@ std::string FunctionTurn::history(std::string_view operations) {
     }
     json = history_json(call_.reader, {.job = call_.parent(), .step = call_.request.step_index},
                         recorded_);
-  });
-  return json;
-}
-
-std::optional<text::JsonText> FunctionTurn::json_after(const Outcome& answer) {
-  std::optional<text::JsonText> json;
-  if (!engine::is_workflow_changed(answer.kind, answer.error)) return json;
-  history_failure_ = failure_of([&] {
-    const std::string_view asked = text::child(answer.turn.view(), "arguments");
-    json = json_with(operation_numbers(asked, recorded_.operations));
   });
   return json;
 }

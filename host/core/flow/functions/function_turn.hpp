@@ -2,7 +2,6 @@
 
 #include <cstdint>
 #include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -29,13 +28,11 @@ class FunctionTurn {
 
   /// Reads the results that have arrived. Returns an outcome if the function is not to be called.
   [[nodiscard]] std::optional<engine::Outcome> begin();
-  /// Returns what the function is given. A plugin's turn has the history.
+  /// Returns what the function is given, without the history.
   [[nodiscard]] const text::JsonText& json() const { return json_; }
-  /// Returns the history for a worker that asks, or nothing if it cannot be read now.
+  /// Returns the history, or nothing if it cannot be read now.
   /// If `operations` is a JSON list of numbers, it returns their recorded arguments instead.
   [[nodiscard]] std::string history(std::string_view operations = {});
-  /// Returns the turn with which to call a plugin again, if its answer asks for recorded arguments.
-  [[nodiscard]] std::optional<text::JsonText> json_after(const engine::Outcome& answer);
   /// Returns the `worker` of the last recorded turn, which may have the function in its cache.
   [[nodiscard]] std::uint64_t last_worker() const { return recorded_.worker; }
   /// Turns what the function has answered into the outcome to record.
@@ -58,7 +55,6 @@ class FunctionTurn {
   /// Returns whether that wait is still open.
   [[nodiscard]] bool continue_wait(engine::StepDefinition& wait, std::string_view operation);
   [[nodiscard]] RecordedArguments read_arguments(std::span<const std::uint32_t> operations) const;
-  [[nodiscard]] std::optional<text::JsonText> json_with(std::vector<std::uint32_t> operations);
 
   // These are defined in turn_reruns.cpp.
   [[nodiscard]] engine::TurnMark mark() const;
@@ -119,8 +115,7 @@ class FunctionTurn {
   std::optional<engine::Outcome> history_failure_;
   std::vector<std::string> late_;  // These successes came after the job's timeout (E14).
   bool has_late_failure_ = false;
-  std::set<std::uint32_t> compared_;  // A plugin has had the arguments of these operations.
-  TurnAnswer answer_;                 // It is valid only during `end`.
+  TurnAnswer answer_;  // It is valid only during `end`.
   /// These waits have ended without an event, and this turn hands over their results in this order.
   std::vector<std::pair<std::uint32_t, engine::JobId>> timers_;
 

@@ -14,7 +14,6 @@ using engine::OutcomeKind;
 
 constexpr std::size_t patches_bytes_max = std::size_t{32} << 10U;
 constexpr std::size_t patch_report_bytes_max = std::size_t{33} << 10U;
-constexpr std::size_t cache_bytes_max = 102;
 
 /// An absent field is an empty list.
 std::vector<std::string_view> elements_of_field(std::string_view list, const std::string& name) {

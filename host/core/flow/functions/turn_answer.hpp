@@ -10,6 +10,8 @@
 
 namespace stepd::flow {
 
+inline constexpr std::size_t cache_bytes_max = 102;  // This counts its quotation marks.
+
 inline constexpr std::uint32_t operations_max = 10'000;
 
 /// What a replay says about the job's patches (H3). The checksums are decimal numbers.

@@ -98,18 +98,4 @@ RecordedArguments FunctionTurn::read_arguments(std::span<const std::uint32_t> op
                             recorded_, operations, arguments_bytes_max);
 }
 
-/// Each repetition gives at least one operation that the plugin has not had, so they come to an
-/// end.
-std::optional<text::JsonText> FunctionTurn::json_with(std::vector<std::uint32_t> operations) {
-  std::erase_if(operations, [this](std::uint32_t each) { return compared_.contains(each); });
-  if (operations.empty()) return std::nullopt;
-  RecordedArguments read = read_arguments(operations);
-  for (const std::uint32_t each : compared_) {
-    read.json.append(R"(,{"operation":)").append(std::to_string(each)) += R"(,"fits":true})";
-  }
-  operations.resize(read.count);
-  compared_.insert(operations.begin(), operations.end());
-  return with_arguments(json_, read.json);
-}
-
 }  // namespace stepd::flow

@@ -31,6 +31,11 @@ Span patience_for_start(const ProcessPool::Demand& demand) {
   return std::clamp<Span>(demand.timeout / 10, wait_for_room_max, wait_for_start_max);
 }
 
+/// The multiplication spreads ids whose last digits are equal.
+std::uint64_t process_of(engine::JobId job, const ProcessLimits& limits) {
+  return ((static_cast<std::uint64_t>(job.value) * 0x9e3779b97f4a7c15U) >> 32U) % limits.count;
+}
+
 /// The message of an escaped exception begins with its type, in the plugins of all releases.
 bool is_out_of_memory(const engine::Error& error) {
   if (error.code != "exception" && error.code != "host_trouble") return false;
@@ -95,16 +100,21 @@ std::optional<ProcessPool::Lease> ProcessPool::try_acquire(const SharedBuild& bu
   return place(build, {.calls = calls});
 }
 
-/// Takes a seat in the process that has the fewest calls.
+/// Takes a seat in the preferred process, or else in the one that has the fewest calls.
 std::optional<ProcessPool::Lease> ProcessPool::place(const SharedBuild& build,
                                                      const Demand& demand) {
   build->was_used = true;
   if (limits_.count > 1 && !build->is_retired) fill(build, Eviction::none);
+  const auto rank = [&](const Slot& slot) {
+    const bool is_preferred =
+        demand.function && process_of(*demand.function, limits_) == slot.number;
+    return std::pair(!is_preferred, slot.calls);
+  };
   Slot* best = nullptr;
   for (Slot& slot : slots_) {
     if (slot.build != build) continue;
     note_if_dead(slot);
-    if (fits(slot, demand) && (best == nullptr || slot.calls < best->calls)) best = &slot;
+    if (fits(slot, demand) && (best == nullptr || rank(slot) < rank(*best))) best = &slot;
   }
   if (best == nullptr) return std::nullopt;
   auto seat = best->process->take_seat();

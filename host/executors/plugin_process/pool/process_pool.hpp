@@ -65,6 +65,8 @@ class ProcessPool final {
     std::optional<StepKey> suspect{};  // The call must run alone.
     engine::Duration timeout{};        // It runs while the call waits. Zero means none.
     std::size_t calls = 1;             // So many are sent ahead together.
+    /// The turns of this job prefer one process, which may keep its function (H2).
+    std::optional<engine::JobId> function{};
   };
 
   /// A call's place in a process.
