@@ -125,7 +125,8 @@ class Daemon {
                .clock = clock_,
                .counters = counters_,
                .job_logs = &job_logs_,
-               .progress = &progress_},
+               .progress = &progress_,
+               .observe = plugins_.call_observer()},
               host_settings(config, mark_.found().call), plugins_.load()),
         retention_(config, host_, access_.audit),
         member_(

@@ -40,6 +40,9 @@ class PluginService final : public http::PluginControl {
   explicit PluginService(Parts parts);
 
   [[nodiscard]] const plugin::PluginRegistry& registry() const { return registry_; }
+  [[nodiscard]] runtime::ObserveCalls call_observer() {
+    return std::bind_front(&contained::ProcessContainment::observe, &containment_);
+  }
 
   /// Loads what is in the folders now, and the builds that unsettled jobs still need.
   [[nodiscard]] runtime::LiveHost::Plugins load();

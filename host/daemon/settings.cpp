@@ -1,6 +1,7 @@
 #include "host/daemon/settings.hpp"
 
 #include "base/network/egress_rule.hpp"
+#include "base/system/usable_cores.hpp"
 #include "base/version/version.hpp"
 #include "host/config/log.hpp"
 #include "host/core/cluster/member.hpp"
@@ -112,6 +113,13 @@ runtime::HostSettings host_settings(const Config& config,
   runtime::HostSettings settings;
   settings.engine.calls_max = config.workers;
   settings.engine.spare_slots = config.spare_slots;
+  // A stated `concurrency` decides by itself, for example for calls that spin while a GPU works.
+  settings.engine.cores_of = [&config, cores = plugin::usable_cores()](std::string_view id) {
+    const auto named = config.process_of.find(id);
+    const auto& limits = named == config.process_of.end() ? config.process : named->second;
+    const bool runs_here = config.all_in_process || config.in_process.contains(id);
+    return runs_here || limits.concurrency != 0 ? 0 : cores;
+  };
   settings.engine.worker_lease = config.worker_lease;
   settings.engine.worker_outage = config.worker_outage.value_or(6 * config.worker_lease);
   if (!config.store.url.empty()) {

@@ -19,11 +19,12 @@ CallLanes::Plugin* CallLanes::plugin(std::string_view id) {
 void CallLanes::wait(Tenant& tenant, bool quick, ReadyStep step, Turn turn) {
   Share& share = tenant.share(quick);
   const std::int32_t level = turn.first ? priority_max + 1 : turn.priority;
-  Line& line = share.lines[{level, turn.plugin}];
+  Line& line = share.lines[{level, turn.plugin, turn.cores}];
   if (line.steps.empty()) {
     line.share = &share;
     line.level = level;
     line.plugin = turn.plugin;
+    line.cores = turn.cores;
     lane(quick).lines.push_back(&line);
   }
   const Place place{!turn.first, turn_of(turn.since, turn.priority), ++places_given_};
@@ -60,10 +61,19 @@ std::size_t CallLanes::waiting_for_quota(const Lane& lane) {
   return steps;
 }
 
+std::size_t CallLanes::waiting_for_cores(const Plugin* plugin) const {
+  std::size_t steps = 0;
+  for (const Line* line : steady_.lines) {
+    if (line->share->is_at_quota || (plugin != nullptr && line->plugin != plugin)) continue;
+    if (line->lacks_cores()) steps += line->steps.size();
+  }
+  return steps;
+}
+
 /// Linear in the number of lines, which the jobs in memory bound.
 std::vector<CallLanes::Line*>::iterator CallLanes::next_line(Lane& lane) {
   const auto may_start = [is_full = lane.taken >= lane.max](const Line* line) {
-    if (line->share->is_at_quota) return false;
+    if (line->share->is_at_quota || line->lacks_cores()) return false;
     return !is_full || (line->plugin != nullptr && line->plugin->taken < spare_slots_of_plugin);
   };
   auto best = std::ranges::find_if(lane.lines, may_start);

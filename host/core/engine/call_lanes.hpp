@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "host/core/engine/core_shares.hpp"
 #include "model/id.hpp"
 #include "model/time.hpp"
 
@@ -36,6 +37,7 @@ struct ReadyStep {
 /// priority or a higher one, the tenant with the fewest slots gets the next; those with equally
 /// many take turns. A tenant's compensations go before its other steps, whatever their priority.
 /// If the slow lane is full, the same order holds among the plugins that may take a spare slot.
+/// Steps for which the cores have no room are passed over (Q20).
 class CallLanes {
  public:
   /// Counts the slow calls of one plugin, without those that read a source.
@@ -55,19 +57,23 @@ class CallLanes {
     std::int32_t priority = 0;
   };
   struct Share;
-  /// A tenant's compensations, or its other steps of one priority, for one plugin; sorted by place.
+  /// A tenant's compensations, or its other steps of one priority, for one step type; sorted by
+  /// place.
   struct Line {
     Share* share = nullptr;
     std::int32_t level = 0;  // the priority; above all priorities for compensations
     Plugin* plugin = nullptr;
+    const CoreShares::Type* cores = nullptr;
     std::list<Waiting> steps{};
+
+    [[nodiscard]] bool lacks_cores() const { return cores != nullptr && !cores->has_room(); }
   };
   /// What a tenant has in one lane.
   struct Share {
     std::size_t taken = 0;
     std::size_t waiting = 0;
     std::uint64_t since = 0;  // its place in the round robin: lowest first
-    std::map<std::pair<std::int32_t, const Plugin*>, Line> lines{};  // by level and plugin
+    std::map<std::tuple<std::int32_t, const Plugin*, const CoreShares::Type*>, Line> lines{};
     bool is_at_quota = false;
   };
 
@@ -121,9 +127,13 @@ class CallLanes {
   [[nodiscard]] std::size_t ordinary_slots() const { return calls_max_; }
   /// Says whether all ordinary slots are taken, in lanes that have spare ones.
   [[nodiscard]] bool is_full() const { return spare_slots_ != 0 && steady_.taken >= steady_.max; }
-  /// Says whether all ordinary slots are taken, and spare ones are left.
+  /// Says whether they would be if the steps that wait for cores had taken theirs.
+  [[nodiscard]] bool is_booked() const {
+    return spare_slots_ != 0 && steady_.taken + waiting_for_cores() >= steady_.max;
+  }
+  /// Says whether all ordinary slots are booked, and spare ones are left.
   [[nodiscard]] bool uses_spare_slots() const {
-    return steady_.taken >= steady_.max && steady_.taken < steady_.max + spare_slots_;
+    return is_booked() && steady_.taken < steady_.max + spare_slots_;
   }
 
   struct Turn {
@@ -131,6 +141,7 @@ class CallLanes {
     TimePoint since{};
     std::int32_t priority = 0;
     Plugin* plugin = nullptr;  // It is null for a step that cannot take a spare slot.
+    const CoreShares::Type* cores = nullptr;  // It is null if the step never waits for a core.
   };
   void wait(Tenant& tenant, bool quick, ReadyStep step, Turn turn);
 
@@ -165,6 +176,9 @@ class CallLanes {
   [[nodiscard]] std::size_t waiting_for_slow_calls() const {
     return steady_.waiting - (tenants_at_quota_ == 0 ? 0 : waiting_for_quota(steady_));
   }
+
+  /// Counts the steps of one plugin, or of all.
+  [[nodiscard]] std::size_t waiting_for_cores(const Plugin* plugin = nullptr) const;
 
   /// The steps of a tenant that is at its quota get no slot and set no priority (Q12).
   void set_at_quota(Tenant& tenant, bool is_at_quota);

@@ -57,7 +57,8 @@ struct CallTrack {
   Duration lease{};                     // This is `WorkerCall::lease`.
   CallLanes::Plugin* plugin = nullptr;  // The call is counted there, unless this is null.
   CallStart start = CallStart::after_commit;
-  std::size_t large_bytes = 0;  // The call has taken these from LargeCalls.
+  std::size_t large_bytes = 0;        // The call has taken these from LargeCalls.
+  CoreShares::Type* cores = nullptr;  // The call is counted there, unless this is null.
 
   [[nodiscard]] bool is_over() const { return std::holds_alternative<FinishedCall>(state); }
   [[nodiscard]] const DetachedCall* detached() const { return std::get_if<DetachedCall>(&state); }

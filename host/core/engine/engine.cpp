@@ -50,7 +50,7 @@ Engine::State::State(EngineSettings given, std::shared_ptr<const Catalogue> type
 template <typename Condition>
 void Engine::State::drop(JobId id, const Condition& condition) {
   for (const CallTable::Call& call : calls.of(id)) {
-    if (condition(call) && !call.track.is_over()) free_slot(call.track, true);
+    if (condition(call) && !call.track.is_over()) free_slot({id, call.number}, call.track, true);
   }
   calls.erase_if(id, condition);
 }
@@ -160,6 +160,7 @@ Turn Engine::turn(std::span<Event> events, Now now) {
     is_in_tree ? state.follow_up_in_tree(*active, next) : state.follow_up(*active);
   }
   state.start_calls();
+  state.cores.plan_look(!state.host.ending && state.lanes.waiting_for_cores() != 0, now.steady);
   if (state.stalled.update(now.steady)) state.window.note_store_grew();
   output.changes.reserve(jobs.touched().size());
   output.effects.reserve(output.effects.size() + jobs.touched().size());
@@ -201,6 +202,7 @@ std::optional<SteadyPoint> Engine::wake_at() const {
   };
   consider(state_->window.wake_at());
   consider(state_->stalled.wake_at());
+  consider(state_->cores.wake_at());
   consider(state_->admission_timer.wake_at());
   consider(state_->messages.wake_at());
   consider(state_->worker_steps.wake_at());
@@ -212,6 +214,12 @@ std::optional<SteadyPoint> Engine::wake_at() const {
       !state_->jobs.touched().empty() || !output.requests.empty() || !output.postings.empty();
   if (has_more || !output.effects.empty()) earliest = state_->host.now.steady;
   return earliest;
+}
+
+std::optional<std::vector<CallId>> Engine::calls_to_observe() const {
+  const auto due = state_->cores.wake_at();
+  if (!due || *due > state_->host.now.steady) return std::nullopt;
+  return state_->cores.calls_to_observe();
 }
 
 void Engine::keep_events_for(Duration period) { state_->host.settings.events_kept = period; }

@@ -8,6 +8,7 @@
 #include <set>
 #include <span>
 #include <string>
+#include <string_view>
 #include <variant>
 #include <vector>
 
@@ -263,13 +264,22 @@ struct QuotasChanged {
   Quotas quotas{};
 };
 
+/// Answers `Engine::calls_to_observe` (Q20). Calls whose code is not running are left out.
+struct CallsObserved {
+  struct Thread {
+    bool is_runnable = false;  // It computes, or waits for a core.
+    Duration cpu{};            // The thread has used this since it began.
+  };
+  std::map<CallId, Thread> threads{};
+};
+
 using Event =
     std::variant<Submission, VerbRequested, CallReported, CallOverran, BlobOffered, JobsClaimed,
                  JobLoaded, WaitsMoved, CatalogueChanged, ShutdownAsked, ImportAsked, EventSent,
                  Mail, MessageSent, LetterAsked, SubscriptionAsked, DefinitionsAsked, FiringAsked,
                  SettingsChanged, HostsChanged, BodiesStarted, SlotsChanged, TrialAsked,
                  InstanceEdited, QuotasChanged, CallNamed, CallsKept, JobsWanted, CallsBuried,
-                 SessionLeft>;
+                 SessionLeft, CallsObserved>;
 
 // Effects -----------------------------------------------------------------------------------------
 
@@ -398,6 +408,9 @@ struct EngineSettings {
   std::size_t window = 1024;    // jobs of a backlog in memory; without one, half as many again
   std::size_t calls_max = 64;   // calls under way at most, quick ones apart
   std::size_t spare_slots = 0;  // These come on top, for plugins that have few calls (Q8).
+  // It returns the cores that a plugin's calls share (Q20). If it is empty or returns zero, they
+  // never wait for a core.
+  std::function<std::size_t(std::string_view plugin)> cores_of{};
   std::size_t quick_calls_max = 1024;
   Duration set_aside_after = std::chrono::seconds(5);  // a job idle for longer leaves memory
   std::uint32_t attention_after = 10;                  // attempts of a compensation (C5)
@@ -460,6 +473,10 @@ class Engine {
   /// steady ones as of the last turn.
   [[nodiscard]] std::optional<SteadyPoint> wake_at() const;
 
+  /// If this returns a list, the next turn must have a `CallsObserved` for those calls. `wake_at`
+  /// is then in the past.
+  [[nodiscard]] std::optional<std::vector<CallId>> calls_to_observe() const;
+
   /// No call is under way and every batch has been settled.
   [[nodiscard]] bool idle() const;
 
@@ -474,6 +491,7 @@ class Engine {
     std::size_t ready = 0;
     std::size_t in_calls = 0;
     std::size_t over_quota = 0;  // These of `ready` wait for their tenant's quota.
+    std::size_t for_cores = 0;   // These of `ready` wait for a core (Q20).
     friend bool operator==(const StepsNow&, const StepsNow&) = default;
   };
   [[nodiscard]] std::map<std::string, StepsNow, std::less<>> steps_now() const;

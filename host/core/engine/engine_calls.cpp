@@ -290,6 +290,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   const JobDefinition& definition = *job.definition;
   bool adds_slot = false;
   CallLanes::Plugin* plugin = nullptr;
+  CoreShares::Type* share = nullptr;
   if (pool != nullptr) {
     complete_for_worker(*request, active.state(), host.settings);
     workers.take(slot, *request);
@@ -297,6 +298,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   } else {
     adds_slot = is_source(job) && complete_source_call(active, *request, last_build, lanes, host);
     plugin = take_lane_slot(active, *request, lanes, host);
+    if (!request->quick && !is_source(job)) share = cores.begin(*request, host);
   }
   if (tenants.quotas()) quotas.update(*active.tenant);
   if (lanes.taken() > host.settings.calls_max + lanes.slots_added())
@@ -317,12 +319,14 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
                           .lease = job.steps[step].worker.lease,
                           .plugin = plugin,
                           .start = is_early ? CallStart::early : CallStart::after_commit,
-                          .large_bytes = large_bytes});
+                          .large_bytes = large_bytes,
+                          .cores = share});
   if (is_early) return output.effects.push_back({.action = StartCall{std::move(request)}});
   active.draft().effects.push_back(StartCall{std::move(request)});
 }
 
-void Engine::State::free_slot(const CallTrack& track, bool has_answered) {
+void Engine::State::free_slot(const CallId& id, const CallTrack& track, bool has_answered) {
+  if (track.cores != nullptr) CoreShares::end(*track.cores, id);
   if (track.worker_slot.type != nullptr) workers.give_back(track.worker_slot);
   if (!track.is_on_worker())
     lanes.give_back(track.tenant->lane_share(track.is_own), track.quick, track.plugin);

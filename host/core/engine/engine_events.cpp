@@ -97,12 +97,13 @@ void Engine::State::on(CallReported& event) {
   const bool has_worker_slot = track->worker_slot.type != nullptr;
   if (event.detachment) {
     if (!has_worker_slot) return;
-    free_slot(*track, true);
+    free_slot(event.call, *track, true);
     return detached_calls.detach(event, *track);
   }
   if (has_worker_slot) workers.measure(track->worker_slot, event, host.now.steady);
   const bool ran_here = !track->is_on_worker();
-  free_slot(*track, event.outcome.kind == OutcomeKind::succeeded);
+  if (track->cores != nullptr) cores.measure(*track->cores, event);
+  free_slot(event.call, *track, event.outcome.kind == OutcomeKind::succeeded);
   track->state = FinishedCall{};
   if (ran_here && !track->quick && !track->adds_slot)
     window.note_slow_call_ended(event.took, host.now.steady);

@@ -132,20 +132,21 @@ void Engine::State::queue_ready_steps(ActiveJob& active) {
     }
     if (!active.defers_permit(step) && !admissions.may_call(active, step)) continue;
     active.queue(step);
-    const bool quick = !active.size.is_large() && !is_source(active.state()) &&
-                       lanes.is_quick(called_type(active.state(), step));
+    const std::string_view type = called_type(active.state(), step);
+    const bool quick =
+        !active.size.is_large() && !is_source(active.state()) && lanes.is_quick(type);
     Duration waits_since = host.now.steady.time_since_epoch();
     if (active.tenant->quota.calls_max != 0 && active.permits.is_granted(step)) {
       // It has had its turn under the quota, and would lose the permit to later steps (Q12).
       waits_since -= std::max(host.now.wall - state.ready_since, Duration::zero()) + Duration(1);
     }
-    lanes.wait(
-        active.tenant->lane_share(active.state().definition->is_own), quick,
-        {active.state().id, step},
-        {.first = state.phase == Phase::compensate,
-         .since = TimePoint(waits_since),
-         .priority = tenants.priority_of(active.state()),
-         .plugin = quick ? nullptr : lane_plugin(called_type(active.state(), step), lanes, host)});
+    lanes.wait(active.tenant->lane_share(active.state().definition->is_own), quick,
+               {active.state().id, step},
+               {.first = state.phase == Phase::compensate,
+                .since = TimePoint(waits_since),
+                .priority = tenants.priority_of(active.state()),
+                .plugin = quick ? nullptr : lane_plugin(type, lanes, host),
+                .cores = quick ? nullptr : cores.type(type, *host.catalogue)});
   }
   if (!for_workers.empty()) worker_steps.wait(active, {for_workers.data(), for_workers.size()});
 }

@@ -2,6 +2,7 @@
 #include <utility>
 
 #include "host/core/engine/engine_state.hpp"
+#include "host/core/rules/step_bodies.hpp"
 
 /// What the engine tells the metrics and an operator about its jobs and calls.
 namespace stepd::engine {
@@ -19,6 +20,9 @@ std::map<std::string, Engine::StepsNow, std::less<>> Engine::steps_now() const {
       StepsNow& steps = by_type[job.definition->steps[step].type];
       ++(ready ? steps.ready : steps.in_calls);
       if (ready && active->tenant->is_at_quota()) ++steps.over_quota;
+      if (!ready || !active->is_queued(step) || active->tenant->is_at_quota()) continue;
+      const auto* share = state_->cores.type(called_type(job, step), *state_->host.catalogue);
+      if (share != nullptr && !share->has_room()) ++steps.for_cores;
     }
   }
   return by_type;

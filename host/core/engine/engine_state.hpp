@@ -16,6 +16,7 @@
 #include "host/core/engine/call_table.hpp"
 #include "host/core/engine/check_pace.hpp"
 #include "host/core/engine/child_jobs.hpp"
+#include "host/core/engine/core_shares.hpp"
 #include "host/core/engine/detached_calls.hpp"
 #include "host/core/engine/engine.hpp"
 #include "host/core/engine/host_context.hpp"
@@ -138,6 +139,7 @@ struct Engine::State {
   void release_parent_of(const ActiveJob& body);
 
   // Starting calls (engine_calls.cpp)
+  void on(CallsObserved& event) { cores.observe(event, host.now.steady); }
   void start_calls();
   void start_plugin_calls();
   /// Returns whether a step has had its turn.
@@ -148,7 +150,7 @@ struct Engine::State {
   /// A call on a worker comes with its pool and a free slot.
   void start_call(ActiveJob& active, StepIndex step, const StepType* pool = nullptr,
                   const WorkerSlots::Slot& slot = {}, const Rare<BarredWorkers>& barred = {});
-  void free_slot(const CallTrack& track, bool has_answered);
+  void free_slot(const CallId& id, const CallTrack& track, bool has_answered);
 
   // Calls that outlive their host (engine_adoption.cpp)
   void on(CallsKept& event);
@@ -186,6 +188,7 @@ struct Engine::State {
   TenantTable tenants;
   CallTable calls;
   LargeCalls large_calls;
+  CoreShares cores{host.settings};
   CallLanes lanes{{host.settings.calls_max, host.settings.quick_calls_max,
                    host.settings.quick_below, host.settings.spare_slots}};
   StalledPlugins stalled{lanes, host.settings.worker_lease / 4};

@@ -5,7 +5,7 @@
 namespace stepd::engine {
 
 bool StalledPlugins::check(SteadyPoint now) {
-  if (!lanes_.is_full()) {
+  if (!lanes_.is_booked()) {
     check_at_.reset();
     return !std::exchange(targets_, {}).empty();
   }
@@ -19,8 +19,9 @@ bool StalledPlugins::check(SteadyPoint now) {
   for (auto& [id, plugin] : lanes_.plugins()) {
     if (is_due && plugin.taken != 0) ++plugin.checks_without_end;
     if (plugin.checks_without_end < 2) continue;
-    held += plugin.taken;
-    if (plugin.taken >= spare_slots_of_plugin) found.push_back(plugin.target);
+    const std::size_t booked = plugin.taken + lanes_.waiting_for_cores(&plugin);
+    held += booked;
+    if (booked >= spare_slots_of_plugin) found.push_back(plugin.target);
   }
   if (held < lanes_.ordinary_slots()) found.clear();
   std::ranges::sort(found);

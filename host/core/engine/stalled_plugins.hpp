@@ -12,7 +12,8 @@
 namespace stepd::engine {
 
 /// Finds the plugins whose calls hold all ordinary slots and do not end (Q8). Claims pass over the
-/// backlog of such a plugin, so that the jobs behind it reach the spare slots.
+/// backlog of such a plugin, so that the jobs behind it reach the spare slots. A step that waits
+/// for a core counts as if it held a slot.
 class StalledPlugins final {
  public:
   /// A plugin is stalled after two checks without the end of a call.
@@ -21,7 +22,7 @@ class StalledPlugins final {
 
   /// Call it after the calls of a turn have started. Returns whether `targets` have changed.
   [[nodiscard]] bool update(SteadyPoint now) {
-    if (!check_at_ && !lanes_.is_full()) return false;
+    if (!check_at_ && !lanes_.is_booked()) return false;
     return check(now);
   }
   [[nodiscard]] std::optional<SteadyPoint> wake_at() const { return check_at_; }
@@ -41,7 +42,7 @@ class StalledPlugins final {
 
   CallLanes& lanes_;
   Duration check_every_;
-  std::optional<SteadyPoint> check_at_;  // It is set while the slow lane is full.
+  std::optional<SteadyPoint> check_at_;  // It is set while the slow lane is booked.
   std::vector<std::uint64_t> targets_;
 };
 

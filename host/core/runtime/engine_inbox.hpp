@@ -13,6 +13,9 @@
 
 namespace stepd::runtime {
 
+/// Returns what the threads of these calls are doing now. It must not wait for any of them.
+using ObserveCalls = std::function<engine::CallsObserved(const std::vector<engine::CallId>&)>;
+
 using StepsByType = std::map<std::string, engine::Engine::StepsNow, std::less<>>;
 
 /// What the engine thread is told. An outcome is always put in before any event that its effects

@@ -146,6 +146,7 @@ void EngineThread::turn(EngineMail& mail) {
     if (at_.early != nullptr) at_.early->settled(outcome.batch);
   }
   if (mail.events_kept) engine_->keep_events_for(*mail.events_kept);
+  if (const auto calls = engine_->calls_to_observe()) mail.events.emplace_back(at_.observe(*calls));
   std::span<engine::Event> rest = mail.events;
   do {
     const auto piece = rest.first(std::min(rest.size(), events_at_a_time));

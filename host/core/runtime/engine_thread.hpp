@@ -29,6 +29,7 @@ class EngineThread {
     // Called before `on_failure`, if it was an assertion. May be absent.
     std::function<void(const engine::FailedAssertion&)> on_assertion{};
     EarlyCalls* early = nullptr;  // It is set if `hand_on` leads through it.
+    ObserveCalls observe{};       // It is needed if `EngineSettings::cores_of` is set.
   };
 
   EngineThread(std::unique_ptr<engine::Engine> engine, Surroundings surroundings);

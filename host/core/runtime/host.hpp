@@ -130,6 +130,7 @@ struct StepLoad {
   std::size_t in_calls = 0;  // likewise; those calls among them that have not begun wait, too
   StepCount count;
   std::size_t over_quota = 0;  // These of `ready` wait for their tenant's quota.
+  std::size_t for_cores = 0;   // These of `ready` wait for a core (Q20).
 };
 
 /// What the outside may ask of the running host. Any thread; answers come when they are on disk.

@@ -118,7 +118,8 @@ void LiveHost::start_engine(
           .hand_on = [this](engine::Turn turn) { early_->hand_on(std::move(turn)); },
           .on_failure = [this](const std::string& why) { lose(HostLoss::engine_failed, why); },
           .on_assertion = on_assertion,
-          .early = early_.get()});
+          .early = early_.get(),
+          .observe = at_.observe});
   has_engine_ = true;
   inbox_.set_deputy([this] { return committer_->stand_in_for_engine(); });
 }
@@ -424,6 +425,7 @@ std::vector<StepLoad> LiveHost::step_loads() {
       load.ready = steps.ready;
       load.in_calls = steps.in_calls;
       load.over_quota = steps.over_quota;
+      load.for_cores = steps.for_cores;
     }
   }
   for (StepCounters::Line& line : at_.counters.lines()) {

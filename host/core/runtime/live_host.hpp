@@ -79,6 +79,7 @@ class LiveHost final : public Host, public AttemptSink {
     const StepCounters& counters;
     JobLogs* job_logs = nullptr;        // Without it, what calls log is not kept.
     ProgressBoard* progress = nullptr;  // Without it, only followers get the progress of calls.
+    ObserveCalls observe{};             // It is needed if `EngineSettings::cores_of` is set.
   };
   struct Plugins {
     std::shared_ptr<const engine::Catalogue> catalogue;  // shared with whoever asked; never changes

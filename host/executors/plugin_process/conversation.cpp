@@ -207,6 +207,7 @@ std::variant<engine::Outcome, Unheard> converse(LiveProcess::Seat& seat,
     seat.note_closed();
     return Unheard{};
   }
+  if (!request.quick) seat.note_sent(request.id);
   return hear_call(seat, request, ports, std::move(stop), limits);
 }
 

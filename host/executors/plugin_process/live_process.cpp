@@ -374,7 +374,22 @@ std::optional<engine::Duration> LiveProcess::cpu_of_line(std::uint32_t line) con
   const std::scoped_lock lock(mutex_);
   const pid_t thread = memory_.page().thread[line].load();
   if (death_ || thread <= 0) return std::nullopt;
-  return cpu_of_thread(process_, thread);
+  const auto seen = observe_thread(process_, thread);
+  return seen ? std::optional(seen->cpu) : std::nullopt;
+}
+
+/// A thread that /proc hides counts as asleep, so that it holds back no other call.
+engine::CallsObserved LiveProcess::observe(const std::vector<engine::CallId>& calls) const {
+  engine::CallsObserved seen;
+  const std::scoped_lock lock(mutex_);
+  for (const auto& line : lines_) {
+    const pid_t thread = memory_.page().thread[line->number].load();
+    if (death_ || thread <= 0 || !line->call || !std::ranges::contains(calls, *line->call))
+      continue;
+    seen.threads[*line->call] =
+        observe_thread(process_, thread).value_or(engine::CallsObserved::Thread{});
+  }
+  return seen;
 }
 
 void LiveProcess::kill_if_busy(std::uint32_t number, std::uint32_t serial) {

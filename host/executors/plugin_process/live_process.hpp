@@ -77,6 +77,8 @@ class LiveProcess final : public std::enable_shared_from_this<LiveProcess> {
   [[nodiscard]] std::filesystem::path scratch() const;
   /// Returns zero if it cannot be read.
   [[nodiscard]] std::uint64_t resident_bytes() const;
+  /// Returns what the threads of these calls are doing, as far as they run here.
+  [[nodiscard]] engine::CallsObserved observe(const std::vector<engine::CallId>& calls) const;
   /// Once it has started: it may be at work though no call is.
   [[nodiscard]] bool has_threads() const { return has_threads_; }
   void kill(Death::ByHost why);
@@ -101,6 +103,7 @@ class LiveProcess final : public std::enable_shared_from_this<LiveProcess> {
     std::atomic<std::uint32_t> serial{0};  // of its last call
     bool busy = false;                     // guarded by the process's mutex
     bool refused = false;                  // likewise: the process had no room to serve it
+    std::optional<engine::CallId> call;    // likewise; see `Seat::note_sent`
   };
 
   LiveProcess(ProcessFloor& floor, std::string plugin, std::filesystem::path module);
@@ -183,6 +186,8 @@ class LiveProcess::Seat final {
   /// So many calls may begin in the process, the first of them with the present serial; once. The
   /// number of the board where they are answered if they are several; nothing: none is free.
   [[nodiscard]] std::optional<std::uint32_t> open(std::uint16_t calls);
+  /// The line's thread works for this call from now on, which `observe` needs to know.
+  void note_sent(const engine::CallId& call);
   /// It is the next call's turn.
   void turn_to_next() { line_.serial.fetch_add(1); }
   /// The process has begun with the call whose turn it is.

@@ -34,6 +34,17 @@ void ProcessContainment::cancel_starts() {
   for (const auto& [plugin, pool] : pools_) pool->cancel_starts();
 }
 
+engine::CallsObserved ProcessContainment::observe(const std::vector<engine::CallId>& calls) {
+  engine::CallsObserved seen;
+  const std::scoped_lock lock(mutex_);
+  for (const auto& [plugin, pool] : pools_) {
+    for (const auto& process : pool->processes_with_calls()) {
+      seen.threads.merge(process->observe(calls).threads);
+    }
+  }
+  return seen;
+}
+
 std::shared_ptr<ProcessPool> ProcessContainment::pool_of(const std::string& plugin) {
   const std::scoped_lock lock(mutex_);
   if (const auto known = pools_.find(plugin); known != pools_.end()) return known->second;

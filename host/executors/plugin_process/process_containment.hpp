@@ -4,6 +4,7 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <vector>
 
 #include "host/executors/plugin_loader/containment.hpp"
 #include "host/executors/plugin_process/pool/process_pool.hpp"
@@ -27,6 +28,8 @@ class ProcessContainment final : public plugin::Containment {
 
   /// The host is stopping, so no deploy or reload waits any longer for a build to start.
   void cancel_starts();
+  /// Returns what the threads of these calls are doing. Any thread may call it.
+  [[nodiscard]] engine::CallsObserved observe(const std::vector<engine::CallId>& calls);
 
  private:
   [[nodiscard]] std::shared_ptr<ProcessPool> pool_of(const std::string& plugin);

@@ -16,6 +16,7 @@ LiveProcess::Seat::~Seat() {
   const std::scoped_lock lock(process_->mutex_);
   if (board_) process_->board_taken_[*board_] = false;
   line_.busy = false;
+  line_.call.reset();
   line_.refused = refused_;
 }
 
@@ -68,6 +69,11 @@ std::optional<std::uint32_t> LiveProcess::Seat::open(std::uint16_t calls) {
   sent_ = calls;
   gate().open(first_, calls);
   return board_.value_or(0);
+}
+
+void LiveProcess::Seat::note_sent(const engine::CallId& call) {
+  const std::scoped_lock lock(process_->mutex_);
+  line_.call = call;
 }
 
 bool LiveProcess::Seat::has_begun() const { return gate().has_begun(first_, serial() - first_); }

@@ -4,12 +4,13 @@
 
 #include <optional>
 
-#include "model/time.hpp"
+#include "host/core/engine/engine.hpp"
 
 namespace stepd::contained {
 
-/// What a thread of another process has had of a processor, as /proc tells it, in steps of 10 ms
-/// mostly. Nothing: there is no such thread.
-[[nodiscard]] std::optional<engine::Duration> cpu_of_thread(pid_t process, pid_t thread);
+/// Returns the state of a thread of another process, if /proc shows it. Its CPU time mostly rises
+/// in steps of 10 ms.
+[[nodiscard]] std::optional<engine::CallsObserved::Thread> observe_thread(pid_t process,
+                                                                          pid_t thread);
 
 }  // namespace stepd::contained

@@ -306,6 +306,9 @@ void write_calls(Page& page, const std::vector<runtime::StepLoad>& loads) {
   }
   page.family("steps_waiting", "gauge", "Steps that are ready and wait for a slot.");
   for (const auto& load : loads) page.sample(load.ready, {{"type", load.type}});
+  page.family("steps_waiting_for_cores", "gauge",
+              "Of those, the steps whose plugin keeps all cores busy.");
+  for (const auto& load : loads) page.sample(load.for_cores, {{"type", load.type}});
   page.family("step_calls_total", "counter", "Calls of steps that are over, by outcome.");
   for (const auto& load : loads) {
     for (std::size_t kind = 0; kind < load.count.ended.size(); ++kind) {

@@ -137,6 +137,9 @@ api::Status show_status(const Scope& scope, const api::ShowStatusRequest&) {
   for (const storage::Count& each : scope.host.reader().counts()) {
     status.jobs.emplace_back(engine::name_of(each.word), each.jobs);
   }
+  std::size_t for_cores = 0;
+  for (const runtime::StepLoad& load : scope.host.step_loads()) for_cores += load.for_cores;
+  status.steps_waiting_for_cores = for_cores;
   if (!retention.periods.empty()) {
     status.retention.emplace(retention.periods.begin(), retention.periods.end());
   }

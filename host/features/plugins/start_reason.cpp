@@ -24,4 +24,14 @@ void explain_failed_starts(const Scope& scope, std::vector<engine::Reason>& reas
   }
 }
 
+engine::Reason with_core_wait(const Scope& scope, engine::Reason reason, std::string_view type) {
+  if (reason.code != "ready") return reason;
+  for (const runtime::StepLoad& load : scope.host.step_loads()) {
+    if (load.type != type || load.for_cores == 0) continue;
+    reason.message = "waiting for a free core: the plugin of step type " + load.type +
+                     " keeps all cores busy; the wait uses no attempt and no timeout";
+  }
+  return reason;
+}
+
 }  // namespace stepd::http

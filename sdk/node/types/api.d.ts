@@ -1838,6 +1838,8 @@ export type Status = {
   }>;
   jobs_in_memory: number;
   calls_running: number;
+  /** Steps in memory that wait because their plugin keeps all cores busy. */
+  steps_waiting_for_cores?: number;
   /** Loaded ones. */
   plugins: number;
   /** Files of which nothing runs; /v1/plugins says why. */

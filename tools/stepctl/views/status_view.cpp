@@ -179,6 +179,10 @@ ExitCode view_status(const Session& session, const Answered& answered) {
                std::to_string(status.calls_running) + " calls, " +
                    std::to_string(status.jobs_in_memory) + " jobs in memory",
                screen);
+  if (const auto steps = status.steps_waiting_for_cores.value_or(0); steps != 0) {
+    text += line("cores", "all busy; " + counted(steps, "step") + " waiting (see: stepctl top)",
+                 screen);
+  }
   text += line("plugins",
                std::to_string(status.plugins) + " with " + counted(status.step_types, "step type"),
                screen);

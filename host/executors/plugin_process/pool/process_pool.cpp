@@ -94,6 +94,15 @@ std::variant<ProcessPool::Lease, NotNow> ProcessPool::acquire(const SharedBuild&
   return NotNow{"asked to stop before it began", {}};
 }
 
+std::vector<std::shared_ptr<LiveProcess>> ProcessPool::processes_with_calls() {
+  std::vector<std::shared_ptr<LiveProcess>> processes;
+  const std::scoped_lock lock(mutex_);
+  for (const Slot& slot : slots_) {
+    if (slot.calls != 0 && slot.process) processes.push_back(slot.process);
+  }
+  return processes;
+}
+
 std::optional<ProcessPool::Lease> ProcessPool::try_acquire(const SharedBuild& build,
                                                            std::size_t calls) {
   const std::scoped_lock lock(mutex_);

@@ -111,6 +111,8 @@ class ProcessPool final {
   /// Places so many ordinary calls on one seat, but only if there is room now.
   [[nodiscard]] std::optional<Lease> try_acquire(const SharedBuild& build, std::size_t calls);
 
+  [[nodiscard]] std::vector<std::shared_ptr<LiveProcess>> processes_with_calls();
+
   /// See plugin::ContainedModule for these three.
   void retire(const SharedBuild& build);
   void recall(const SharedBuild& build);

@@ -81,6 +81,7 @@ struct Blocker {
   std::shared_ptr<const engine::JobDefinition>
       body{};                          // `inside` has searched this; its job shares it.
   std::vector<Blocker> other_waits{};  // The same function waits for these events or times too.
+  std::string type{};                  // This is the type of the reason's step.
 };
 
 bool is_waiting_operation(const Blocker& blocker) {
@@ -318,6 +319,7 @@ class BlockerSearch {
         std::optional<engine::Permit> permit = permit_of(reason, job, mail.permits);
         found = Blocker{std::move(place), without_flow_call(job, std::move(reason)),
                         std::move(permit), std::move(path)};
+        if (step) found->type = job.definition->steps[*step].type;
       }
       keep_more_urgent(best, std::move(found));
     }
@@ -361,7 +363,7 @@ Reason reason_of_blocker(const Scope& scope, const engine::JobState& job, const 
                          const Blocker& found) {
   Reason cause = found.permit
                      ? with_semaphore(found.reason, *found.permit, scope, job.definition->tenant)
-                     : found.reason;
+                     : with_core_wait(scope, found.reason, found.type);
   const std::string id = engine::to_text(cause.child.value_or(job.id));
   cause.step = step;
   if (cause.gives_up_at) cause.gives_up_at = std::min(*cause.gives_up_at, end_of(job, found));
@@ -387,6 +389,9 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
     reasons.push_back(permit ? with_semaphore(reason, *permit, scope, tenant)
                              : without_flow_call(job, reason));
     reasons.back() = worker_reasons.completed(std::move(reasons.back()), job);
+    if (const auto step = engine::find_step(*job.definition, reason.step)) {
+      reasons.back() = with_core_wait(scope, reasons.back(), job.definition->steps[*step].type);
+    }
     std::optional<Blocker> found = search.below(job, reason);
     if (search.take_incomplete()) reasons.back().message += "; not all child jobs were searched";
     if (!found || (job.paused && found->reason.code == "paused")) continue;

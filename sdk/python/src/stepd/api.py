@@ -2201,6 +2201,8 @@ class Status(TypedDict):
     refusing_webhooks: NotRequired[list[Status_refusing_webhooks]]
     jobs_in_memory: int
     calls_running: int
+    # Steps in memory that wait because their plugin keeps all cores busy.
+    steps_waiting_for_cores: NotRequired[int]
     # Loaded ones.
     plugins: int
     # Files of which nothing runs; /v1/plugins says why.
