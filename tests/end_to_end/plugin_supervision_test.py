@@ -4,12 +4,14 @@
 import contextlib
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 from case import (
     Daemon, Skip, case, children_of, lives, main, require, require_in, shown, step, submit,
@@ -93,6 +95,61 @@ def _(daemon: Daemon) -> None:
 
     note.unlink()
     wait_for("the backlog is done", lambda: daemon.get("/v1/status")["jobs"]["succeeded"] == 1702)
+
+
+def start_on_one_core(daemon: Daemon) -> None:
+    cores = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, [min(cores)])
+    try:
+        daemon.start()
+    finally:
+        os.sched_setaffinity(0, cores)
+
+
+@case("Q20: a plugin's computing steps wait for a core, and its others and other plugins do not",
+      ("hash",), 'worker_lease = "2s"')
+def _(daemon: Daemon) -> None:
+    def submit_many(count: int, kind: str, then: str = "") -> list[str]:
+        job = {"steps": [step("it", kind, {"note": str(note), "then": then}, timeout="1h")]}
+        lines = f"{json.dumps(job)}\n" * count
+        return daemon.stepctl("-q", "job", "submit", "-", given=lines).stdout.split()
+
+    def calls_of(job: str) -> list[str]:
+        return [entry["outcome"] for entry in daemon.journal(job) if entry["type"] == "call_ended"]
+
+    def status() -> dict[str, Any]:
+        return daemon.get("/v1/status")
+
+    install(daemon)
+    start_on_one_core(daemon)
+    note = daemon.place / "note"
+    note.touch()
+    *computing, cancelled = submit_many(96, "leaky.compute")
+
+    wait_for_state(daemon, submit(daemon, HASH), "succeeded")
+    # A call that was caught at a slow page fault may have let a few more start.
+    require(status()["steps_waiting_for_cores"] >= 88, status())
+    require_in("waiting for a free core", daemon.stepctl("job", "why", cancelled).stdout)
+    require_in("all busy", daemon.stepctl("status").stdout)
+    require(re.search(r'^stepd_steps_waiting_for_cores{type="leaky.compute"} [89]\d$',
+                      daemon.ask("GET", "/metrics")[1], re.MULTILINE), "the metric is wrong")
+    daemon.stepctl("job", "cancel", cancelled, "--wait", check=False)
+    require(shown(daemon, cancelled)["state"] == "cancelled" and not calls_of(cancelled), "called")
+
+    sleeping = submit_many(63, "leaky.work", "wait")
+    wait_for("every slot is taken", lambda: status()["calls_running"] == 64)
+    daemon.stepctl("job", "cancel", *sleeping)
+    wait_for("only computing calls are left", lambda: status()["calls_running"] <= 8)
+
+    # These two must overtake a backlog that is larger than the window.
+    submit_many(1600, "leaky.compute")
+    for job in HASH, {"delay": "1ms", "steps": [step("it", *HASH)]}:
+        wait_for_state(daemon, submit(daemon, job), "succeeded")
+    require(status()["calls_running"] <= 8, status())
+
+    note.unlink()
+    wait_for("the backlog is done", lambda: status()["jobs"]["succeeded"] == 95 + 1600 + 3)
+    require(all(calls_of(job) == ["succeeded"] for job in computing), "a wait has used a call")
 
 
 @case("O5: silent calls that hold every slot are a problem", (),

@@ -244,6 +244,8 @@ function facts(status) {
         make("code", {}, status.storage.place)),
       fact("work", say("host.calls", { n: status.calls_running }), " · ",
         say("host.memory", { n: status.jobs_in_memory })),
+      status.steps_waiting_for_cores > 0 &&
+        fact("cores", say("host.for_cores", { n: status.steps_waiting_for_cores })),
       fact("plugins", make("a", { href: "/plugins" }, say("host.loaded", { n: status.plugins })),
         " · ", say("host.types", { n: status.step_types }))));
 }

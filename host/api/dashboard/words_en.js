@@ -38,7 +38,8 @@ export default {
   "rates.running": "running", "rates.waiting": "waiting", "rates.memory": "memory",
   "host.title": "Daemon", "host.version": "version", "host.started": "started",
   "host.storage": "storage", "host.work": "active", "host.plugins": "plugins",
-  "host.calls": ["{n} call", "{n} calls"],
+  "host.calls": ["{n} call", "{n} calls"], "host.cores": "cores",
+  "host.for_cores": ["all busy; {n} step waiting", "all busy; {n} steps waiting"],
   "host.memory": ["{n} job in memory", "{n} jobs in memory"], "host.loaded": "{n} loaded",
   "host.types": ["{n} step type", "{n} step types"],
 

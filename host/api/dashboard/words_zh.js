@@ -29,6 +29,7 @@ export default {
   "rates.waited": "等待 p99", "rates.running": "运行中", "rates.waiting": "排队", "rates.memory": "内存",
   "host.title": "守护进程", "host.version": "版本", "host.started": "启动时间", "host.storage": "存储",
   "host.work": "正在处理", "host.plugins": "插件", "host.calls": "{n} 次调用", "host.memory": "内存中 {n} 个任务",
+  "host.cores": "CPU 核心", "host.for_cores": "全部繁忙，{n} 个步骤在等待",
   "host.loaded": "已加载 {n} 个", "host.types": "{n} 种步骤类型",
 
   "filter.attention": "需要人工处理", "filter.apply": "筛选",

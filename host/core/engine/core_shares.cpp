@@ -28,11 +28,12 @@ void set_weights(CoreShares::Call& call, Duration weight, Duration reserved) {
   call.type->reserved += reserved - std::exchange(call.reserved, reserved);
 }
 
-/// Returns the CPU time that the call has used since the first look at it.
+/// Returns the CPU time that the call has been seen to use in one stretch.
 Duration note_look(CoreShares::Call& call, const CallsObserved::Thread& thread) {
-  if (!call.cpu_at_first_look) call.cpu_at_first_look = thread.cpu;
+  const Duration used = thread.cpu - call.thread_cpu.value_or(thread.cpu);
   call.looks_asleep = thread.is_runnable ? 0 : call.looks_asleep + 1;
-  return std::max(thread.cpu - *call.cpu_at_first_look, Duration::zero());
+  if (!call.thread_cpu || call.looks_asleep >= looks_until_asleep) call.thread_cpu = thread.cpu;
+  return std::max(used, Duration::zero());
 }
 
 void observe_plugin(CoreShares::Plugin& plugin, const CallsObserved& seen, SteadyPoint now) {
@@ -120,8 +121,12 @@ void CoreShares::measure(Type& type, const CallReported& report) const {
       std::max({settings_.worker_lease, report.took * patience_factor, type.patience * 7 / 8});
   Duration late = std::min(*cpu, type.cost_after_sleep);
   if (const auto early = call->used_before_sleep) {
-    late = std::clamp(*cpu - *early, Duration::zero(), cost_after_sleep_max);
-    late = std::min(late, std::exchange(type.last_cost_after_sleep, Duration(late)));
+    late = std::max(*cpu - *early, Duration::zero());
+    // Calls that would not use half of the cores even in all slots need no pacing.
+    const auto cores = type.plugin->capacity / whole_core;
+    if (2 * late * settings_.calls_max < report.took * cores) late = {};
+    const Duration before = std::exchange(type.last_cost_after_sleep, late);
+    late = std::min({late, before, cost_after_sleep_max});
   }
   type.cost_after_sleep = late;
 }

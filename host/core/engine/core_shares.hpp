@@ -46,7 +46,8 @@ class CoreShares final {
     Duration weight{};
     Duration reserved{};           // It paces the calls that compute only after they have slept.
     std::size_t looks_asleep = 0;  // They are counted in a row.
-    std::optional<Duration> cpu_at_first_look{};  // Earlier calls have used the same thread.
+    // The thread had used this when the call was first seen, or was last asleep.
+    std::optional<Duration> thread_cpu{};
     std::optional<Duration> used_before_sleep{};
   };
   struct Plugin {

@@ -80,7 +80,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "steps of {{ $labels.type }} wait more than five minutes for a worker: stepctl top"
-          description: "A type's steps wait over 5 minutes for a slot, on average. Run `stepctl top`; add workers or call slots."
+          description: "A type's steps wait over 5 minutes for a slot, on average. Run `stepctl top`; add workers, cores or call slots."
       # On a shared store, the calls of any host count.
       - alert: StepdNothingMoves
         expr: >-
@@ -121,7 +121,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "a job that could run has waited for more than 15 minutes: stepctl top, stepctl worker list"
-          description: "A job has waited over 15 minutes for a slot. Run `stepctl top` and `stepctl worker list`; add workers or call slots."
+          description: "A job has waited over 15 minutes for a slot. Run `stepctl top` and `stepctl worker list`; add workers, cores or call slots."
       - alert: StepdQueueBacklog
         expr: >-
           max without (instance, pod) (

@@ -52,6 +52,14 @@ int work(stepd::Context& call, const Work& wanted) {
   return ::getpid();
 }
 
+/// It keeps a core busy until the note is deleted.
+void compute(stepd::Context& call, const Work& wanted) {
+  while (fs::exists(wanted.note)) call.throw_if_stop_requested();
+}
+
 }  // namespace
 
-STEPD_PLUGIN("leaky", "1.0.0", plugin) { plugin.step<work>("leaky.work"); }
+STEPD_PLUGIN("leaky", "1.0.0", plugin) {
+  plugin.step<work>("leaky.work");
+  plugin.step<compute>("leaky.compute");
+}
