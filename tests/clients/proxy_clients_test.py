@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -10,7 +9,7 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "workers"))
 from applications import TREE, Application  # noqa: E402
-from case import case, main, require, require_in, step, wait_for, wait_for_state  # noqa: E402
+from case import case, main, require, step, wait_for, wait_for_state  # noqa: E402
 from harness import Fleet, listed_workers, submit  # noqa: E402
 from nginx import behind_nginx, token_file  # noqa: E402
 from relay import Relay  # noqa: E402
@@ -34,16 +33,6 @@ async def use_async_client(settings):
     require(update.kind == "settled" and update.data.state == "succeeded", update)
 
 
-def require_hint_at_ca_file(app):
-    """A client reports its last attempt, so a deadline in the handshake hides the hint."""
-    def error_other_than_timeout():
-        app.send("submit", job=NOOP)
-        message = app.reply()["message"]
-        return not re.search("timed out|timeout", message) and message
-
-    require_in("STEPD_CA_FILE", wait_for("a handshake ends in time", error_other_than_timeout))
-
-
 @case("X50: the clients follow jobs behind nginx while stepd restarts", ("demo", "wait"))
 def _(daemon):
     with behind_nginx(daemon) as front, contextlib.ExitStack() as stack:
@@ -53,8 +42,8 @@ def _(daemon):
         apps = [stack.enter_context(Application(daemon, language)) for language in LANGUAGES]
         for app in apps:
             app.fails("Refused", "bad_address", "connect", server=front.url + "?a", says="/PREFIX")
-            app.ask("connect", server=front.url, timeout_ms=500)
-            require_hint_at_ca_file(app)
+            app.ask("connect", server=front.url)
+            app.fails("NotAllowed", "cannot_connect", "submit", job=NOOP, says="STEPD_CA_FILE")
             app.ask("connect", **settings)
             job = app.ask("submit", job=waiting_for(app.language))["id"]
             app.send("follow", id=job, pause="row")

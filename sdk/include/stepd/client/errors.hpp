@@ -68,7 +68,7 @@ class Refused : public Error {
   using Error::Error;
 };
 
-/// The token is missing or wrong, or this daemon does not allow it.
+/// The token is missing or wrong, this daemon does not allow it, or its certificate is not trusted.
 class NotAllowed : public Error {
   using Error::Error;
 };

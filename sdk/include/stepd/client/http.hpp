@@ -43,7 +43,8 @@ struct HttpAnswer {
   End end = End::unsent;
   int status = 0;
   std::string body;
-  std::string trouble;                  // why it was not answered
+  std::string trouble;        // why it was not answered
+  bool is_untrusted = false;  // The certificate was refused, which no repeat would change.
   std::chrono::seconds retry_after{0};  // A proxy has asked the client to wait this long.
 };
 
@@ -182,6 +183,7 @@ class HttpConnection {
     if (code == CURLE_COULDNT_CONNECT && reason != 0) {
       answer_.trouble = std::strerror(static_cast<int>(reason));
     } else if (code == CURLE_PEER_FAILED_VERIFICATION) {
+      answer_.is_untrusted = true;
       answer_.trouble += " (check the host name, or trust the certificate with STEPD_CA_FILE)";
     }
   }

@@ -197,7 +197,8 @@ class Requests {
   [[nodiscard]] Span timeout() const { return timeout_; }
 
   /// The answer, good or not. Repeats while nobody answers or stepd says that it cannot now; throws
-  /// Unreachable or Unsure when the time is up.
+  /// Unreachable or Unsure when the time is up, and NotAllowed at once for an untrusted
+  /// certificate.
   [[nodiscard]] Told ask(const Asked& asked, Span at_most) {
     const TimeLeft time(at_most);
     Pause pause;
@@ -218,8 +219,9 @@ class Requests {
         refusal.detail += "; the request may have had its effect: check before you repeat it";
         throw Unsure(std::move(refusal), {});
       }
-      if (pause.wait(time, answer.retry_after)) continue;
+      if (!answer.is_untrusted && pause.wait(time, answer.retry_after)) continue;
       if (unsure && !asked.key.empty()) throw_unsure(std::move(refusal), asked.key);
+      if (answer.is_untrusted) throw NotAllowed(std::move(refusal));
       throw Unreachable(std::move(refusal));
     }
   }
@@ -275,6 +277,11 @@ class Requests {
       return refusal_in(answer.status, object_in(answer.body));
     }
     Refusal refusal;
+    if (answer.is_untrusted) {
+      refusal.code = "cannot_connect";
+      refusal.detail = "cannot connect to stepd at " + server_.name + ": " + answer.trouble;
+      return refusal;
+    }
     if (answer.status == 429 || answer.status == 500) refusal.status = answer.status;
     refusal.code = answer.end == HttpAnswer::End::lost ? "connection_lost" : "unreachable";
     refusal.detail = "no stepd answers at " + server_.name + ": " + answer.trouble;

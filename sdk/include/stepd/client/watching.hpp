@@ -101,6 +101,7 @@ class Watch {
       if (answered && answer.status >= 400 && !is_temporary(answer)) {
         throw_refusal(requests_.refusal_of(answer));
       }
+      if (answer.is_untrusted) throw NotAllowed(requests_.refusal_of(answer));
       if (time.now() <= Span(0)) return std::nullopt;
       if (heard_) {
         patience = TimeLeft(requests_.timeout());
