@@ -10,6 +10,7 @@
 #include <iostream>
 #include <span>
 #include <string>
+#include <system_error>
 #include <vector>
 
 #include "base/network/certificate_authorities.hpp"
@@ -20,6 +21,7 @@
 #include "host/daemon/config.hpp"
 #include "host/daemon/daemon.hpp"
 #include "host/daemon/exit_codes.hpp"
+#include "host/daemon/init_process.hpp"
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/start_check.hpp"
 #include "host/daemon/suspect_file.hpp"
@@ -181,6 +183,12 @@ int run(const Run& command, std::span<char*> arguments) {
   if (is_errand || command.moved) std::erase_if(loaded.problems, concerns_serving_alone);
   tell(loaded.problems);
   if (!loaded.problems.empty()) return exit_usage;
+  try {
+    continue_under_init();
+  } catch (const std::system_error& error) {
+    std::cerr << "stepd: " << error.what() << "\n";
+    return exit_failed;
+  }
   // What stepd makes is its own: jobs carry what others may not read.
   ::umask(077);
   log::set_up({.level = loaded.config.log_level,

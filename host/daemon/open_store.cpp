@@ -1,7 +1,5 @@
 #include "host/daemon/open_store.hpp"
 
-#include <unistd.h>
-
 #include <cerrno>
 #include <system_error>
 #include <utility>
@@ -120,11 +118,6 @@ void OpenStore::open_postgres(const Config& config) {
                .retention = config.retention};
   const engine::SteadyPoint asked_at = system_clock_.steady();
   database_clock_.adjust(hosts_->list().now, asked_at);
-  if (::getpid() != 1) return;
-  log::warn("lease not enforced while frozen" +
-            log::field("reason",
-                       "the kernel does not kill the first process of a container; run stepd "
-                       "under an init process (docker run --init)"));
 }
 
 /// The same sentence is logged once a minute at most.

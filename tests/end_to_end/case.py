@@ -30,6 +30,8 @@ from stores import chosen_store, on_postgres  # noqa: E402
 
 PYTHON = use_environment()
 SKIPPED = 77
+# The command behind this prefix is the first process of a pid namespace.
+CONTAINER = ("unshare", "--map-current-user", "--pid", "--mount-proc", "--kill-child")
 SETTLED = {"succeeded", "compensated", "failed", "cancelled", "discarded"}
 CASES = {}
 

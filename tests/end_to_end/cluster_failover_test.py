@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Hosts that die, freeze or lose their database, and databases that restart or fail over."""
 
+import os
 import signal
 import subprocess
 import sys
@@ -8,8 +9,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
-from case import (CASES, case, main, require, require_in, require_in_time, shown, step, submit,
-                  wait_for, wait_for_state, wait_for_step)
+from case import (CASES, CONTAINER, case, children_of, main, require, require_in, require_in_time,
+                  shown, step, submit, wait_for, wait_for_state, wait_for_step)
 from failover_support import (SLACK, accepted, add_hosts, calls_of, log_of, outcomes, post,
                               require_sound, run_on, start)
 from postgres import (LEASE, LONG_LEASE, Cluster, Proxy, Standby, failover_url, heard_states,
@@ -70,13 +71,21 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         busy, idle, survivor = add_hosts(cluster, LEASE, LEASE, LONG_LEASE)
+        # Where that is possible, the busy host is the first process of a container.
+        is_first = subprocess.run([*CONTAINER, "true"], check=False).returncode == 0
+        if is_first:
+            busy.command[:0] = CONTAINER
         witness = start(daemon, cluster)
         job = run_on(busy, witness, stubborn=True)
+        process = busy.process_id()
+        if is_first:
+            process, = children_of(*children_of(process))
 
-        busy.signal(signal.SIGSTOP)
+        os.kill(process, signal.SIGSTOP)
         idle.signal(signal.SIGSTOP)
 
-        require(busy.exit_code(LEASE) == -signal.SIGKILL, "the kernel did not kill it")
+        killed = 128 + signal.SIGKILL if is_first else -signal.SIGKILL
+        require(busy.exit_code(LEASE) == killed, "the kernel did not kill it")
         require("host1" in host_states(survivor), "it was buried before it died")
         require(wait_for_state(survivor, job, "succeeded")["output"] == "host3", "wrong host")
         require_sound(witness, 1)

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any
 
 from case import (
-    Daemon, Skip, case, children_of, lives, main, require, require_in, shown, step, submit,
-    wait_for, wait_for_state,
+    CONTAINER, Daemon, Skip, case, children_of, lives, main, require, require_in, shown, step,
+    submit, wait_for, wait_for_state,
 )
 from deployed_plugin import build as build_tiny
 
@@ -318,11 +318,10 @@ def _(daemon: Daemon) -> None:
 @case("U14: the first process of a container runs the worker in a child that a timer can kill", (),
       'worker_lease = "2s"\nworker_outage = "0s"')
 def _(daemon: Daemon) -> None:
-    container = ("unshare", "--map-current-user", "--pid", "--mount-proc", "--kill-child")
-    if subprocess.run([*container, "true"], check=False).returncode != 0:
+    if subprocess.run([*CONTAINER, "true"], check=False).returncode != 0:
         raise Skip("no pid namespace can be made here")
     daemon.start()
-    with worker(daemon, daemon.build / "tests/leaky.so", under=container) as outer:
+    with worker(daemon, daemon.build / "tests/leaky.so", under=CONTAINER) as outer:
         hang(daemon)
         first, = children_of(outer.pid)
         child, = children_of(first)

@@ -123,9 +123,7 @@ LeaseGuard::Standing LeaseGuard::enforce() {
   const std::scoped_lock in_order(runner_mutex_);
   std::unique_lock lock(mutex_);
   update_timer();
-  Standing standing{.allows_calls = allows_calls(),
-                    .running = running_.size(),
-                    .is_overdue = armed_for_ && now() > *armed_for_};
+  Standing standing{.allows_calls = allows_calls(), .running = running_.size()};
   if (standing.allows_calls) return standing;
   std::vector<engine::CallId> calls;
   for (auto& [call, state] : running_) {

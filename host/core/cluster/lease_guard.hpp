@@ -41,7 +41,6 @@ class LeaseGuard final : public runtime::AttemptRunner, public runtime::AttemptS
   struct Standing {
     bool allows_calls = false;
     std::size_t running = 0;  // Outside the lease, these are only the calls that must end.
-    bool is_overdue = false;  // calls run, and the process should have been killed
   };
   /// To be called several times a second: stops the calls once the lease requires it.
   Standing enforce();

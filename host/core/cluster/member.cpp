@@ -7,7 +7,6 @@
 #include <system_error>
 #include <utility>
 
-#include "base/system/exit_watch.hpp"
 #include "base/system/process_identity.hpp"
 #include "host/core/runtime/store_name.hpp"
 
@@ -248,8 +247,6 @@ void Member::follow(const storage::HostList& list) {
 
 engine::Duration Member::enforce() {
   const LeaseGuard::Standing standing = guard_.enforce();
-  // The first process of a container ignores the timer's signal.
-  if (standing.is_overdue) plugin::exit_unheard(EXIT_FAILURE);
   at_.host.release_waiters(!standing.allows_calls && standing.running != 0);
   const bool allowed = std::exchange(allowed_calls_, standing.allows_calls);
   if (allowed && !standing.allows_calls && standing.running != 0) {

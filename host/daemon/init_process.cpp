@@ -1,4 +1,4 @@
-#include "host/daemon/worker/init_process.hpp"
+#include "host/daemon/init_process.hpp"
 
 #include <sys/wait.h>
 #include <unistd.h>
@@ -16,9 +16,9 @@ void continue_under_init() {
   ::sigemptyset(&handled);
   for (const int signal : {SIGCHLD, SIGTERM, SIGINT, SIGHUP}) ::sigaddset(&handled, signal);
   ::pthread_sigmask(SIG_BLOCK, &handled, &before);
-  const pid_t worker = ::fork();
-  if (worker < 0) throw std::system_error(errno, std::generic_category(), "cannot fork");
-  if (worker == 0) {
+  const pid_t child = ::fork();
+  if (child < 0) throw std::system_error(errno, std::generic_category(), "cannot fork");
+  if (child == 0) {
     ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
     return;
   }
@@ -27,11 +27,10 @@ void continue_under_init() {
     const int signal = ::sigwaitinfo(&handled, &sent);
     // A terminal sends Ctrl-C to both processes, and a second one would end the grace period.
     const bool has_reached_both = signal == SIGINT && sent.si_code == SI_KERNEL;
-    if (signal > 0 && signal != SIGCHLD && !has_reached_both) ::kill(worker, signal);
+    if (signal > 0 && signal != SIGCHLD && !has_reached_both) ::kill(child, signal);
     int status = 0;
     for (pid_t ended = 0; (ended = ::waitpid(-1, &status, WNOHANG)) > 0;) {
-      if (ended == worker)
-        ::_exit(WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status));
+      if (ended == child) ::_exit(WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status));
     }
   }
 }
