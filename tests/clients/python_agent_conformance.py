@@ -18,10 +18,17 @@ class Engine:
     def __init__(self, client):
         self._client = client
         self._numbers = {}
-        self.worker = stepd.Worker(workflow_cache=0)
+        self.worker = None
 
     def durability(self):
+        """Each agent gets a worker of its own, because a running worker takes no more steps."""
+        self.stop()
+        self.worker = stepd.Worker(workflow_cache=0)
         return StepdDurability(self.worker)
+
+    def stop(self):
+        if self.worker:
+            self.worker.stop()
 
     async def run(self, agent, prompt):
         @self.worker.workflow("conformance.run")
@@ -59,4 +66,4 @@ class TestStepd(DurableEngineSuite):
         with stepd.Client() as client:
             engine = Engine(client)
             yield engine
-            engine.worker.stop()
+            engine.stop()

@@ -23,14 +23,15 @@ def _(daemon):
     with Project(daemon, PYTHONUNBUFFERED="1") as project:
         project.follow("pydantic-ai.md", {})
         require(project.served().count("cancelled the hotel") == 1, project.served())
-        project.shell(f"python3 {HERE}/python_agent_trip.py")
+        for name in "trip", "deploys", "records":
+            project.shell(f"python3 {HERE}/python_agent_{name}.py")
 
 
-@case("H3 C1: an agent survives kill -9 of its worker and undoes its booking", ("wait",))
+@case("H3 C1: an agent survives kill -9 and a renamed tool, and undoes its booking", ("wait",))
 def _(daemon):
     daemon.start()
     with Project(daemon) as project:
-        project.write("trip.py", (HERE / "python_agent_trip.py").read_text("utf-8"))
+        project.write("trip.py", source := (HERE / "python_agent_trip.py").read_text("utf-8"))
         project.write("effects", "")
 
         def effects():
@@ -46,6 +47,7 @@ def _(daemon):
         worker.kill()
         worker.wait()
         project.write("released", "")
+        project.write("trip.py", source.replace("def book(", "def reserve("))
         project.launch(command)
         # Otherwise stepd would wait 20 s for the dead worker to come back.
         daemon.stepctl("worker", "bury", f"{socket.gethostname()}:{worker.pid}")
@@ -54,8 +56,9 @@ def _(daemon):
         require(effects() == ["request 0", "request 1", "book Oslo Ada", "request 2", "hold",
                               "hold", "request 3", "cancel Oslo Ada room-7"], effects())
 
-        job = submit(daemon, ("trip.plan", {"script": [["book", {"city": "Rome", "nights": 9}]]}))
-        wait_for("a person is asked", lambda: "notify book Rome 9" in effects())
+        script = [["reserve", {"city": "Rome", "nights": 9}]]
+        job = submit(daemon, ("trip.plan", {"script": script}))
+        wait_for("a person is asked", lambda: "notify reserve Rome 9" in effects())
         daemon.stepctl("event", "send", f"approve/{job}/1")  # This is what `why` suggests.
         wait_for("`why` asks again", lambda: "approval:2 (send the data true or false)"
                  in daemon.stepctl("job", "why", job).stdout)

@@ -8,10 +8,12 @@ from pydantic_ai import durable_exec as durable  # type: ignore[import]
 from pydantic_ai import exceptions
 from pydantic_core import to_jsonable_python  # type: ignore[import]
 
+from ._steps_models import MaskedSecret
 from .steps import Failed, Outcome, Retry
 
 #: The function's code may handle these, as a fallback to another model does.
-_REBUILT = (exceptions.AgentRunError, exceptions.RetryModelRequest)
+_REBUILT = (exceptions.AgentRunError, exceptions.RetryModelRequest,
+            exceptions.UnsupportedSettingWarning)
 _RETRY_AFTER_SECONDS_MAX = 3600
 
 
@@ -44,6 +46,10 @@ def outcome_of(error: Exception, *, may_retry: bool) -> Outcome | None:
 
     Without `may_retry`, a capability of the agent handles temporary errors of a model.
     """
+    if isinstance(error, MaskedSecret):
+        return Failed("masked_secret", f"the secret in {error.place or 'the deps'} cannot reach a "
+                      'step, because stepd would have to store it: pass SecretStr(flow.secret('
+                      '"NAME")) in the deps, or let the tool read it from its module')
     is_permanent = _is_permanent(error)
     if not is_permanent and not isinstance(error, exceptions.ModelAPIError):
         return None

@@ -6,10 +6,16 @@ import typing
 from collections.abc import Callable
 from typing import Any
 
-from pydantic import PydanticUserError, TypeAdapter  # type: ignore[import,attr-defined]
+from pydantic import (  # type: ignore[import,attr-defined]
+    PydanticUserError, TypeAdapter, ValidationError,
+)
 from pydantic_ai import ModelMessage, ToolDefinition, UserError  # type: ignore[import]
 from pydantic_ai import durable_exec as durable
 from pydantic_ai.models import ModelRequestContext, ModelRequestParameters  # type: ignore[import]
+
+from ._steps_models import withhold_masked
+from ._value_parts import parts
+from ._values import Secret
 
 SPEC = durable.DurabilityEngineSpec(
     engine_name="stepd", durable_unit_noun="step", durable_container_noun="workflow function",
@@ -18,7 +24,8 @@ SPEC = durable.DurabilityEngineSpec(
     # A step may run on another worker, so it opens its own toolset.
     toolset_lifecycles={"function": "enter-outside-durable", "mcp": "enter-outside-durable",
                         "dynamic": "enter-never"},
-    unsupported_runtime_toolset_kinds=frozenset({"function", "mcp", "dynamic"}))
+    unsupported_runtime_toolset_kinds=frozenset({"function", "mcp", "dynamic"}),
+    _records_unit_failures=True)
 
 _CONTEXTS = ("ctx", "run_context")
 #: `ModelSettings` would drop the fields that only a provider's subclass has.
@@ -28,11 +35,29 @@ _REQUEST = {"messages": list[ModelMessage], "model_settings": _SETTINGS,
 _adapter = functools.cache(TypeAdapter)
 
 
+class ToolChanged(Exception):
+    """This worker's code has no tool that takes the call, as after a deploy."""
+
+
 def _without_function(value: object) -> None:
     """A tool's metadata may have its compensation, which a step looks up by itself."""
     if not callable(value):
         raise TypeError(f"{type(value).__name__} is not JSON, so it cannot reach a step: keep it "
                         "out of the agent's settings and metadata")
+
+
+def _without_secret(value: object) -> None:
+    if not isinstance(value, Secret):
+        raise ValueError(f"{type(value).__name__} is not JSON")
+
+
+def _with_secrets(value: Any, data: Any) -> Any:
+    """Puts each `flow.secret` back, also one from a SecretStr, so that stepd fills it in."""
+    if isinstance(secret := getattr(value, "_secret_value", value), Secret):
+        return secret
+    for _, part, key in parts(value, data) if isinstance(data, (dict, list)) else ():
+        data[key] = _with_secrets(part, data[key])
+    return data
 
 
 def _dump(kind: Any, value: Any) -> Any:
@@ -95,7 +120,8 @@ class _Transport:
 
     def _dump_deps(self, deps: Any) -> Any:
         try:
-            return _adapter(self._deps_type).dump_python(deps, mode="json", by_alias=True)
+            return _with_secrets(deps, _adapter(self._deps_type).dump_python(
+                deps, mode="json", by_alias=True, warnings=False, fallback=_without_secret))
         except (PydanticUserError, ValueError) as error:
             raise UserError(f"the deps of the agent {self._agent.name} are not JSON, which a step "
                             "needs: keep clients and connections in a module") from error
@@ -104,13 +130,29 @@ class _Transport:
         """A strict model takes JSON text, but not its Python form."""
         if data is None:
             return None
-        return _adapter(self._deps_type).validate_json(_adapter(Any).dump_json(data))
+        text = _adapter(Any).dump_json(data).decode()
+        return withhold_masked(_adapter(self._deps_type).validate_json(text), text)
 
     def _load_tool(self, data: dict[str, Any], ctx: Any) -> Any:
-        """A tool that a deploy has removed raises KeyError, so stepd retries the step."""
+        """Returns None for a tool that a deploy has removed."""
         renamed = {"original_name": data["original_name"]} if data["original_name"] else {}
-        return self.toolset.tool_for_tool_def(_load(ToolDefinition, data["definition"]), ctx=ctx,
-                                              **renamed)
+        definition = _load(ToolDefinition, data["definition"])
+        try:
+            return self.toolset.tool_for_tool_def(definition, ctx=ctx, **renamed)
+        except KeyError:
+            return None
+
+
+async def revalidated(toolset: Any, params: Any) -> Any:
+    """Converts a call's JSON arguments to the types of its tool, or raises ToolChanged."""
+    if params.tool is None:
+        raise ToolChanged(f"the tool {params.name} no longer exists")
+    try:
+        return await durable.revalidate_function_call(toolset, params, engine_spec=SPEC)
+    except ValidationError as error:
+        problems = "; ".join(": ".join([*map(str, each["loc"]), each["msg"]])
+                             for each in error.errors())
+        raise ToolChanged(f"the tool {params.name} takes other arguments ({problems})") from None
 
 
 def _carrying(kind: Any) -> Callable[..., _Transport]:
@@ -119,6 +161,9 @@ def _carrying(kind: Any) -> Callable[..., _Transport]:
 
 class Transports(durable.ParameterTransports):  # type: ignore[misc]
     """The transports of one agent."""
+
+    #: A model that forbids extra fields would refuse its own computed ones in the step.
+    _function_args_round_trip = True
 
     def __init__(self, agent: Any) -> None:
         self.agent = agent
@@ -137,4 +182,4 @@ class Transports(durable.ParameterTransports):  # type: ignore[misc]
     mcp_call = function_call
 
     async def prepare_function_call(self, toolset: Any, params: Any) -> Any:
-        return await durable.revalidate_function_call(toolset, params, engine_spec=SPEC)
+        return await revalidated(toolset, params)

@@ -100,6 +100,11 @@ class Memo:
         if self.fields.get(name) != value:
             self.fields[name] = self.changes[name] = value
 
+    def put_if_room(self, name: str, value: Any) -> None:
+        if self.fields.get(name) != value and (value is None or self._bytes <= _MEMO_BYTES_MAX):
+            self._bytes += len(canonical({name: value}))
+            self.put(name, value)
+
     def expect(self, trip: RoundTrip) -> None:
         """Records the keys of a type's classes, once for each version that a class has had."""
         for kind, keys in trip.keys_of_classes.items():

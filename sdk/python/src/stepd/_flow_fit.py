@@ -4,7 +4,7 @@ import contextlib
 import datetime
 import enum
 import os
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable, Container, Iterable, Iterator
 from typing import Any
 
 from ._flow_arguments import MULTI_WAIT, canonical, digest_of, event_keys, target_of, with_secrets
@@ -126,6 +126,14 @@ class RecordedArguments:
             return None
         self._is_narrow(number, args, record)
         return str(record["key"])
+
+    def read(self, numbers: list[int]) -> Iterator[tuple[int, Any]]:
+        """Yields the arguments of these operations, except those that stepd no longer has."""
+        while numbers:
+            portion: list[Json] = self._ask(numbers[:_ASKED_MAX]) if self._ask else [
+                {"operation": each, "args": self._exported.get(each)} for each in numbers]
+            yield from ((each["operation"], each["args"]) for each in portion if each.get("args"))
+            numbers = numbers[len(portion):]
 
     def _is_narrow(self, number: int, args: Json, record: Any) -> bool:
         if is_narrow := covers(args, record) and set(event_keys(record)) < set(args["keys"]):

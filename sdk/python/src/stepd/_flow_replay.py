@@ -429,6 +429,30 @@ class Replay(WarningLog):
         self._start_or_queue(operation)
         return operation
 
+    @property
+    def expected(self) -> Collection[str]:
+        """In a replay: the names of the recorded operations that are not started yet, in order."""
+        return self._expected
+
+    @property
+    def takes_new_operations(self) -> bool:
+        return not self.is_replaying or bool(self._has_more and not self._expected)
+
+    def repeat(self, id: str) -> Operation[Any]:
+        """Starts the `expected` operation of this id, whatever its step type and arguments are."""
+        request = {"step": id, "args": {}, "digest": self._expected[id][1]}
+        return self.add(request, b"", {}, id, without_notes)
+
+    def recorded_arguments(self, names: Iterable[str]) -> list[tuple[str, Json]]:
+        """Returns these `expected` names with their arguments, as far as stepd has them."""
+        assert self._record
+        by_number = {self._expected[name][0]: name for name in names}
+        try:
+            return [(by_number[number], without_notes(args))
+                    for number, args in self._record.read(list(by_number))]
+        except HistoryUnavailable as error:
+            self.loop.fail(error)
+
     def _compare(self, record: RecordedArguments, operation: Operation[Any], given: Any, *,
                  has_count: bool) -> str:
         """Compares an operation with its record, and returns the type under which that counts."""
@@ -681,7 +705,7 @@ class Replay(WarningLog):
             f"{self.call.step_type} {code}, but its history has {history}"))
 
     def _start(self, operation: Operation[Any]) -> None:
-        if self.is_replaying and (self._expected or not self._has_more):
+        if not self.takes_new_operations:
             operation._number = self._recorded_number(operation)
         else:
             operation._number = self._started

@@ -99,14 +99,22 @@ def _parts(value: Any) -> Iterator[tuple[str, Any]]:
                         for name, item in getattr(part, "__dict__", {}).items()]
 
 
+class MaskedSecret(ValueError):
+    """Code has read a secret of Pydantic that has arrived as asterisks. It stands in `place`."""
+
+    def __init__(self, place: str) -> None:
+        super().__init__(f"{place} has no value, because Pydantic sends a secret as asterisks: "
+                         "pass a secret of stepd, or give the field a serializer")
+        self.place = place
+
+
 @functools.cache
 def _withheld(kind: Any, place: str) -> type:
     """A subclass of the secret type `kind`, whose values can be passed on but cannot be read."""
     def read(secret: Any) -> Any:
         if sys._getframe(1).f_globals.get("__name__") in _MASKING_MODULES:
             return secret._secret_value
-        raise ValueError(f"{place} has no value, because Pydantic sends a secret as asterisks: "
-                         "pass a secret of stepd, or give the field a serializer")
+        raise MaskedSecret(place)
 
     return type(kind.__name__, (kind,), {
         "get_secret_value": read, "__hash__": lambda _: hash(_MASK),
@@ -120,9 +128,12 @@ def _withhold(secret: Any, place: str) -> Any:
 
 
 def load_model(kind: Any, value: Any) -> Any:
-    """A masked secret is refused only when it is read, because many steps never read it."""
     text = json.dumps(value, default=str)
-    model = _validate(kind, value, text)
+    return withhold_masked(_validate(kind, value, text), text)
+
+
+def withhold_masked(model: Any, text: str) -> Any:
+    """A masked secret is refused only when it is read, because many steps never read it."""
     for place, part in _parts(model) if _MASK in text else ():
         if getattr(part, "_secret_value", None) in (_MASK, _MASK.encode()):
             _withhold(part, place)

@@ -7,6 +7,7 @@ Outside a workflow function, the agent runs as it does without the capability.
 
 import asyncio
 import json
+import uuid
 import weakref
 from collections.abc import AsyncIterable, Callable, Mapping
 from concurrent.futures import Executor
@@ -14,39 +15,34 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from pydantic_ai import (  # type: ignore[import]
-    Agent, PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta, ToolDenied, UserError,
+    Agent, CallToolsNode, ModelEmptyResponseError, ModelResponse, ToolDenied, UserError,
 )
 from pydantic_ai import durable_exec as durable
 from pydantic_ai.capabilities import AbstractCapability  # type: ignore[import]
-from pydantic_ai.models import Model  # type: ignore[import]
-from pydantic_ai.models.function import FunctionModel  # type: ignore[import]
 
 from . import Flow, Worker, current_call, current_flow, from_json
-from ._agent_operations import Backend, checked_options, next_number
+from ._agent_operations import Backend, checked_options
+from ._agent_replay import RecordedCalls, is_stand_in, next_number
+from ._agent_streams import UNSTREAMED, ask_again_unstreamed, can_stream, is_cut_short, stream_text
 from ._agent_transports import SPEC
 from .steps import Step
 
 __all__ = ["StepdDurability", "WaitForApproval"]
 
+if not hasattr(durable.BaseDurabilityCapability, "_records_unit_usage"):
+    raise ImportError("stepd.pydantic_ai needs pydantic-ai-slim 2.86 or later: upgrade it")
+
+#: A history of stepd 1.4 has taken these changes of Pydantic AI without recording a patch.
+_UNRECORDED_PATCHES = frozenset({
+    "pydantic_ai:compacted_size", "pydantic_ai:deferred_wrapper_gate",
+    "pydantic_ai:model_fallback_judges_streamed_responses",
+    "pydantic_ai:runstream_text_waits_for_queued", "pydantic_ai:skip_already_held_at_end",
+    "pydantic_ai:wrapper_instructions_in_lowered_block",
+    "pydantic_ai:wrapper_relays_lowered_instructions",
+    "pydantic_ai.in_flight.no_drain_after_durable_wait"})
 #: A value may have 64 KiB, and the rest is for the keys and names of further calls.
 _APPROVALS_BYTES_MAX = 48 << 10
 _open_approvals: "weakref.WeakKeyDictionary[Flow, dict[str, Any]]" = weakref.WeakKeyDictionary()
-
-
-async def _stream_text(ctx: object, events: AsyncIterable[Any]) -> None:
-    call = current_call()
-    async for event in events:
-        if call and isinstance(event, PartStartEvent) and isinstance(event.part, TextPart):
-            if event.part.content:
-                call.stream(event.part.content)
-        elif call and isinstance(event, PartDeltaEvent) and isinstance(event.delta, TextPartDelta):
-            call.stream(event.delta.content_delta)
-
-
-def _can_stream(model: Any) -> bool:
-    if isinstance(model, FunctionModel):
-        return model.stream_function is not None
-    return not isinstance(model, Model) or type(model).request_stream is not Model.request_stream
 
 
 class StepdDurability(durable.BaseDurabilityCapability[Any]):  # type: ignore[misc]
@@ -61,12 +57,14 @@ class StepdDurability(durable.BaseDurabilityCapability[Any]):  # type: ignore[mi
     """
 
     engine_spec = SPEC
+    # A step has its own copy of the usage, and its failure is recorded like its result.
+    _records_unit_usage = _accepts_failed_token_count = _records_wrapper_toolset_leaves = True
 
     def __init__(self, worker: Worker, *, name: str | None = None,
                  models: Mapping[str, Any] | None = None,
                  model_options: Mapping[str, Any] | None = None, stream: bool = True) -> None:
         super().__init__(name=name, models=models,
-                         event_stream_handler=_stream_text if stream else None)
+                         event_stream_handler=stream_text if stream else None)
         self._worker, self._streams = worker, stream
         self._model_options = checked_options(model_options or {}, "the model")
         self._backend: Backend | None = None
@@ -87,7 +85,7 @@ class StepdDurability(durable.BaseDurabilityCapability[Any]):  # type: ignore[mi
     @property
     def has_wrap_run_event_stream(self) -> bool:
         return (self._streams and self.in_durable_context and self.agent is not None
-                and _can_stream(self.agent.model))
+                and can_stream(self.agent.model))
 
     async def wrap_run_event_stream(self, ctx: Any, *, stream: Any) -> AsyncIterable[Any]:
         """The model's step has streamed the text, so no event needs an operation of its own."""
@@ -95,11 +93,64 @@ class StepdDurability(durable.BaseDurabilityCapability[Any]):  # type: ignore[mi
             yield event
 
     async def wrap_run(self, ctx: Any, *, handler: Any) -> Any:
-        if not self.in_durable_context:
+        if not (flow := current_flow()):
             return await handler()
         # With any executor, plain callbacks go to the function's loop, which calls them inline.
-        with Agent.using_thread_executor(Executor()):
+        with (Agent.using_thread_executor(Executor()),
+              durable.replay_scope(is_replaying=lambda: flow._replay.is_replaying)):
             return await super().wrap_run(ctx, handler=handler)
+
+    async def before_node_run(self, ctx: Any, *, node: Any) -> Any:
+        if (flow := current_flow()) and isinstance(node, CallToolsNode):
+            if ctx.tool_manager and ctx.tool_manager.tools is not None:
+                await RecordedCalls(flow, self, ctx).restore_tools(node.model_response.tool_calls)
+        return await super().before_node_run(ctx, node=node)
+
+    async def on_activate(self, ctx: Any) -> None:
+        """A run that begins with the tool calls of its history has no tools before this hook."""
+        if (flow := current_flow()) and ctx.run_step == 0 and ctx.tool_manager:
+            responses = [each for each in ctx.messages if isinstance(each, ModelResponse)]
+            for response in responses[-1:]:
+                await RecordedCalls(flow, self, ctx).restore_tools(response.tool_calls)
+
+    async def before_tool_validate(self, ctx: Any, *, call: Any, tool_def: Any, args: Any) -> Any:
+        if flow := current_flow():
+            await RecordedCalls(flow, self, ctx).judge(call, args)
+        return args
+
+    async def _refuses_calls_to_withdrawn_tools(self, ctx: Any) -> bool:
+        return not any(map(is_stand_in, ctx.tool_manager.tools.values()))
+
+    async def _patched(self, patch_id: str) -> bool:
+        flow = current_flow()
+        return not flow or patch_id in _UNRECORDED_PATCHES or flow.patched(patch_id)
+
+    def _record_wrapper_toolset_leaves_in_run(self) -> bool:
+        flow = current_flow()
+        return not flow or flow.patched("pydantic_ai:record_wrapper_toolset_leaves")
+
+    async def _replay_stable_token(self, ctx: Any) -> str | None:
+        """A step that is retried finds by it the workspace that it has created."""
+        if not (flow := current_flow()):
+            return None
+        return uuid.uuid5(uuid.NAMESPACE_OID, f"{flow.job}/{next_number(flow, 'token')}").hex
+
+    async def _model_request_stream_operation(self, params: Any) -> Any:
+        if (call := current_call()) and call.checkpoint == UNSTREAMED:
+            response = await self._model_request_operation(params)
+            if self._streams and response.text:
+                call.stream(response.text)
+            return response
+        try:
+            return await super()._model_request_stream_operation(params)
+        except ModelEmptyResponseError:
+            raise ask_again_unstreamed() from None
+
+    def _completed_stream_result(self, params: Any, model: Any, streamed: Any, response: Any,
+                                 start: Any) -> Any:
+        if is_cut_short(response, streamed):
+            raise ask_again_unstreamed()
+        return super()._completed_stream_result(params, model, streamed, response, start)
 
     def get_default_run_id(self) -> str | None:
         return f"{flow.job}:{next_number(flow, 'run')}" if (flow := current_flow()) else None
