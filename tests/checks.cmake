@@ -19,7 +19,7 @@ add_test(NAME release_without_tests
 # Every run checks the lines that have changed since a commit up to which all were checked. Move
 # that commit forward to keep the run short. A long run checks all lines since linting began.
 set(tidy ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tools/check_tidy.py ${CMAKE_BINARY_DIR})
-add_test(NAME tidy COMMAND ${tidy} e67b7bb9)
+add_test(NAME tidy COMMAND ${tidy} ce54c5fe)
 add_test(NAME long/tidy COMMAND ${tidy})
 set_tests_properties(tidy PROPERTIES TIMEOUT 1800 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
 set_tests_properties(long/tidy PROPERTIES TIMEOUT 7200 SKIP_RETURN_CODE 77 LABELS long)
