@@ -2,6 +2,8 @@
 
 #include <Poco/Net/NetException.h>
 #include <Poco/Net/SecureStreamSocket.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 
 #include <cerrno>
 
@@ -11,6 +13,7 @@ namespace {
 namespace net = Poco::Net;
 
 constexpr long connect_seconds = 5;
+constexpr int probe_seconds = 10;
 
 net::StreamSocket secured(net::StreamSocket socket, const Address& address,
                           const std::string& ca_file) {
@@ -42,6 +45,10 @@ net::StreamSocket connect(const Address& address, const std::string& ca_file) {
       socket.connect(net::SocketAddress(address.host, address.port),
                      Poco::Timespan(connect_seconds, 0));
       socket.setNoDelay(true);
+      // Some answers may take any time, so only probes show that the path has died.
+      socket.setKeepAlive(true);
+      socket.setOption(IPPROTO_TCP, TCP_KEEPIDLE, probe_seconds);
+      socket.setOption(IPPROTO_TCP, TCP_KEEPINTVL, probe_seconds);
     }
     return address.has_tls ? secured(socket, address, ca_file) : socket;
   } catch (const net::ConnectionRefusedException&) {

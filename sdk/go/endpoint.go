@@ -46,9 +46,11 @@ type route struct {
 }
 
 func (e Endpoint) open() (r *route, err error) {
-	// Idle connections are dropped before stepd closes them, which would race with a request.
+	// Idle connections are dropped before stepd closes them, which would race with a request. With
+	// a proxy's HTTP/2, all requests share one connection, and only a ping shows that it is dead.
 	r = &route{server: cmp.Or(e.Server, defaultServer()), token: e.Token,
-		transport: &http.Transport{IdleConnTimeout: 5 * time.Second, MaxIdleConnsPerHost: 256}}
+		transport: &http.Transport{IdleConnTimeout: 5 * time.Second, MaxIdleConnsPerHost: 256,
+			HTTP2: &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 10 * time.Second}}}
 	if path := strings.TrimPrefix(r.server, "unix:"); path != r.server || path[0] == '/' {
 		r.url = "http://localhost"
 		r.transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {

@@ -79,6 +79,8 @@ class HttpConnection {
     set(CURLOPT_PROXY, "");  // $http_proxy is for other hosts
     set(CURLOPT_CONNECTTIMEOUT_MS, 5000L);
     set(CURLOPT_MAXAGE_CONN, 8L);  // stepd closes one that is idle for 10 s
+    // With a proxy's HTTP/2, libcurl would keep a dead connection after each timeout.
+    set(CURLOPT_HTTP_VERSION, static_cast<long>(CURL_HTTP_VERSION_1_1));
     set(CURLOPT_ERRORBUFFER, static_cast<char*>(error_));
     set(CURLOPT_WRITEFUNCTION, &HttpConnection::on_bytes);
     set(CURLOPT_WRITEDATA, static_cast<void*>(this));

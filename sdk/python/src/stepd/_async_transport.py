@@ -4,12 +4,13 @@ This module frames HTTP itself, because h11 is too slow for submits (docs/refere
 """
 
 import asyncio
+import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 
 from . import _capture, errors
-from ._transport import Attempts, Json, Transport, encode, error_in, headers_of
+from ._transport import IDLE_SECONDS_MAX, Attempts, Json, Transport, encode, error_in, headers_of
 from ._watch import Watch
 from .results import StreamUpdate, Update
 
@@ -78,11 +79,11 @@ class AsyncTransport:
 
     def __init__(self, settings: Transport) -> None:
         self.settings = settings
-        self._idle: dict[asyncio.AbstractEventLoop, list[_Streams]] = {}
+        self._idle: dict[asyncio.AbstractEventLoop, list[tuple[_Streams, float]]] = {}
 
     def close(self) -> None:
         """Closes the idle connections of the running loop."""
-        for _, writer in self._idle.pop(asyncio.get_running_loop(), ()):
+        for (_, writer), _ in self._idle.pop(asyncio.get_running_loop(), ()):
             writer.transport.abort()
 
     async def call(self, method: str, path: str, body: Any = None, *, key: str | None = None,
@@ -147,7 +148,8 @@ class AsyncTransport:
             raise self.settings.lost(error) from error
         finally:
             if response.is_reusable and response.status < 300:
-                self._idle.setdefault(asyncio.get_running_loop(), []).append((reader, writer))
+                self._idle.setdefault(asyncio.get_running_loop(), []).append(
+                    ((reader, writer), time.monotonic() + IDLE_SECONDS_MAX))
             else:
                 writer.transport.abort()
 
@@ -167,8 +169,8 @@ class AsyncTransport:
             self._idle.pop(loop, None)
         with suppress(KeyError, IndexError):
             while True:
-                reader, writer = self._idle[asyncio.get_running_loop()].pop()
-                if not reader.at_eof() and not writer.is_closing():
+                (reader, writer), expiry = self._idle[asyncio.get_running_loop()].pop()
+                if time.monotonic() < expiry and not reader.at_eof() and not writer.is_closing():
                     return reader, writer
                 writer.transport.abort()
         settings = self.settings

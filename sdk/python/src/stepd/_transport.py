@@ -26,6 +26,8 @@ if TYPE_CHECKING:  # A step process starts sooner without it, so the first reque
 
 Json = dict[str, Any]
 
+# A NAT or balancer forgets an idle connection without a word, and stepd closes one after 10 s.
+IDLE_SECONDS_MAX = 5
 SYSTEM_SOCKET = "/var/lib/stepd/stepd.sock"
 NETWORK_ADDRESS = re.compile(r"(tcp:|tls:|https?://)(\[[0-9a-fA-F:.]+\]|[\w.-]+)(?::(\d{1,5}))?"
                              r"((?:/[A-Za-z0-9._~-]+)*)/*")
@@ -158,10 +160,10 @@ class Backoff:
         return pause
 
 
-def _close_all(connections: list[http.client.HTTPConnection]) -> None:
+def _close_all(connections: list[tuple[http.client.HTTPConnection, float]]) -> None:
     with suppress(IndexError):
         while True:
-            connections.pop().close()
+            connections.pop()[0].close()
 
 
 def _is_closed_by_peer(connection: http.client.HTTPConnection) -> bool:
@@ -246,7 +248,7 @@ class Transport:
             self.prefix = parts[4]
             if secure:
                 self._tls = open_ca_file(ca_file) if ca_file else ssl.create_default_context()
-        self._idle: list[http.client.HTTPConnection] = []
+        self._idle: list[tuple[http.client.HTTPConnection, float]] = []  # Each has its expiry.
         self._process = os.getpid()
         weakref.finalize(self, _close_all, self._idle)
 
@@ -330,7 +332,7 @@ class Transport:
             raise self.lost(error) from error
         finally:
             if reusable:
-                self._idle.append(connection)
+                self._idle.append((connection, time.monotonic() + IDLE_SECONDS_MAX))
             else:
                 connection.close()
 
@@ -348,10 +350,12 @@ class Transport:
             self.close()
             self._process = os.getpid()
         with suppress(IndexError):
-            while _is_closed_by_peer(connection := self._idle.pop()):
+            while True:
+                connection, expiry = self._idle.pop()
+                if time.monotonic() < expiry and not _is_closed_by_peer(connection):
+                    connection.sock.settimeout(timeout)
+                    return connection
                 connection.close()
-            connection.sock.settimeout(timeout)
-            return connection
         from http.client import HTTPConnection, HTTPSConnection
         from ._transport_unix import UnixConnection
 
