@@ -191,6 +191,36 @@ func refusalOf[S any]() (message string) {
 	return
 }
 
+type (
+	tally      struct{ Count int }
+	innerTally struct{ tally }
+)
+
+func (c tally) Copied(*Flow, None) (int, error) { return c.Count, nil }
+func (c tally) copied(*Flow, None) (int, error) { return c.Count, nil }
+func (c *tally) kept(*Flow, None) (int, error)  { return c.Count, nil }
+
+func refusalToHandle[S any](method func(*S, *Flow, None) (int, error)) (message string) {
+	defer func() { message = fmt.Sprint(recover()) }()
+	NewClass[S]("test.class").Method[None, int]("count").Handle(NewWorker(WorkerConfig{}), method)
+	return
+}
+
+func TestAMethodWithAValueReceiverIsRefused(t *testing.T) {
+	for _, each := range [][2]string{
+		{refusalToHandle((*tally).Copied), "tally.Copied has a value receiver"},
+		{refusalToHandle((*tally).copied), "tally.copied has a value receiver"},
+		{refusalToHandle((*innerTally).Copied), "innerTally.Copied has a value receiver"},
+		{refusalToHandle((*tally).kept), "<nil>"},
+		{refusalToHandle((*innerTally).kept), "<nil>"},
+		{refusalToHandle(func(*tally, *Flow, None) (int, error) { return 0, nil }), "<nil>"},
+	} {
+		if !strings.Contains(each[0], each[1]) {
+			t.Errorf("got %q, not %q", each[0], each[1])
+		}
+	}
+}
+
 func TestAClassIsRefusedIfJSONWouldLoseItsData(t *testing.T) {
 	type (
 		line struct{ Cents, tip int }
