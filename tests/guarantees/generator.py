@@ -6,7 +6,9 @@ from dataclasses import dataclass
 
 KEYS = "abc"
 INSTANTS = 3
-LANGUAGES = ("yaml", "python", "yaml", "yaml", "node")
+# The functions' seeds go to the languages in turn, so that each gets exact and inexact stories.
+LANGUAGES = tuple(each for first, second in (("python", "node"), ("go", "python"), ("node", "go"))
+                  for each in ("yaml", first, "yaml", "yaml", second))
 # A timer's length is given in periods. The long one ends while a delay holds its job.
 SHORT, LONG = 0.02, 1.8
 

@@ -23,6 +23,7 @@ from applications import (NODE_MODULES, PYTHON, TREE, environment_of,  # noqa: E
 from case import (OutOfTime, Trouble, Unreachable, case, main, require,  # noqa: E402
                   require_in_time, wait_for)
 from generator import INSTANTS, Generator  # noqa: E402
+from go_programs import program  # noqa: E402
 from judge import CLOCK_ERROR, changed_winners, faults_of, have_same_story  # noqa: E402
 from ordinary_partner import OrdinaryPartner  # noqa: E402
 from postgres import Cluster  # noqa: E402
@@ -37,7 +38,8 @@ timeout = "15s"
 [quotas.tenants.backlog]
 calls_max = {Backlog.CALLS_MAX}
 """
-COMMANDS = {"python": [PYTHON, "-B", HERE / "function.py"], "node": ["node", HERE / "function.mjs"]}
+COMMANDS = {"python": [PYTHON, "-B", HERE / "function.py"], "node": ["node", HERE / "function.mjs"],
+            "go": [program("stories")]}
 LIBRARIES = {"PYTHONPATH": str(TREE / "sdk/python/src"), "NODE_PATH": str(NODE_MODULES)}
 # These are seconds between two instants. The next is tried if too many events came too late.
 PERIODS = (2, 5, 12)
