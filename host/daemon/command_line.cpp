@@ -195,6 +195,8 @@ Command parse_command_line(int argc, const char* const* argv) {
   // For stepd itself alone.
   app.add_option("--probe-plugin", probed)->group("");
   app.add_option("--restarts", run.restarts)->group("");
+  // For the packages' private daemons alone.
+  app.add_flag("--skip-time", run.skips_time)->group("");
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {

@@ -22,6 +22,7 @@ struct Run {
   bool compact = false;        // rewrite its SQLite file without free pages, and end
   bool doctor = false;         // examine it and end
   bool deep = false;           // The doctor verifies every record.
+  bool skips_time = false;     // An application's test may move the clock (T2).
   std::string restore;         // fill it from this backup and end
   std::string move_jobs;       // copy its jobs into the PostgreSQL of this URL and end
   std::string take_back_jobs;  // undo that and end

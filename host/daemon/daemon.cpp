@@ -32,6 +32,7 @@
 #include "host/daemon/settings.hpp"
 #include "host/daemon/startup_probes.hpp"
 #include "host/daemon/suspect_file.hpp"
+#include "host/daemon/time_skipper.hpp"
 #include "host/executors/plugin_loader/crash_mark.hpp"
 #include "host/executors/plugin_loader/module_caller.hpp"
 #include "host/features/access/secret_text.hpp"
@@ -186,7 +187,7 @@ class Daemon {
   Daemon(const Daemon&) = delete;
   Daemon& operator=(const Daemon&) = delete;
 
-  Ended run(StartupProbes& probes);
+  Ended run(StartupProbes& probes, bool skips_time);
 
  private:
   http::HttpSettings server_settings();
@@ -203,7 +204,7 @@ class Daemon {
   [[nodiscard]] bool start_host();
   void listen();
   void log_listening();
-  Ended serve();
+  Ended serve(bool skips_time);
   Ended end(const End& end);
 
   const Config& config_;  // It is that of the start.
@@ -415,10 +416,10 @@ bool Daemon::start_host() {
   return true;
 }
 
-Ended Daemon::run(StartupProbes& probes) {
+Ended Daemon::run(StartupProbes& probes, bool skips_time) {
   startup_probes_ = &probes;
   try {
-    return serve();
+    return serve(skips_time);
   } catch (const http::ListenError& error) {
     log::error("cannot listen" + field("reason", error.what()));
     dtm_grpc_.reset();
@@ -430,7 +431,7 @@ Ended Daemon::run(StartupProbes& probes) {
   }
 }
 
-Ended Daemon::serve() {
+Ended Daemon::serve(bool skips_time) {
   // Taking over the jobs needs a write. Reads do not, and are answered meanwhile (D4).
   const auto answer_reads = [this](const std::string& reason) {
     host_.wait_for_room(reason);
@@ -463,6 +464,8 @@ Ended Daemon::serve() {
   reports_.start();
   reloader_.start();
   listen();
+  std::optional<TimeSkipper> skipper;
+  if (skips_time) skipper.emplace(host_, scheduler_, storage_.own_clock());
   while (true) {
     if (const auto asked_to_end = ends_.wait(house_is_kept_every)) return end(*asked_to_end);
     keep_audit();
@@ -531,7 +534,8 @@ Ended Daemon::end(const End& end) {
 
 }  // namespace
 
-Ended run_daemon(const Config& config, const ConfigSource& source, const RaisedFileLimit& files) {
+Ended run_daemon(const Config& config, const ConfigSource& source, const RaisedFileLimit& files,
+                 bool skips_time) {
   const TokenFreeListeners listeners(config);
   export_egress_rules(config, listeners);
   // All are leaked on every way out but the orderly one: with calls under way nothing can be taken
@@ -550,7 +554,7 @@ Ended run_daemon(const Config& config, const ConfigSource& source, const RaisedF
     log::info("ending" + field("reason", asked->message));
     return Ended::in_order;
   }
-  const auto ended = daemon->run(probes);
+  const auto ended = daemon->run(probes, skips_time);
   if (ended != Ended::in_order) {
     (void)daemon.release();
     (void)storage.release();

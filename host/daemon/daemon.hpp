@@ -23,6 +23,6 @@ struct ConfigSource {
 /// down again. Logs what goes wrong. When calls do not end within the grace time after a signal,
 /// the process exits from in here: their threads cannot be taken down.
 [[nodiscard]] Ended run_daemon(const Config& config, const ConfigSource& source,
-                               const RaisedFileLimit& files);
+                               const RaisedFileLimit& files, bool skips_time);
 
 }  // namespace stepd::daemon

@@ -140,7 +140,7 @@ int run_or_restart(const Run& command, const LoadedConfig& loaded, const Surroun
       return exit_ok;
     }
     const RaisedFileLimit open_files;
-    switch (run_daemon(loaded.config, source, open_files)) {
+    switch (run_daemon(loaded.config, source, open_files, command.skips_time)) {
       case Ended::in_order:
         return exit_ok;
       case Ended::assertion_failed:

@@ -134,7 +134,7 @@ void OpenStore::warn_of_store(const std::string& sentence) {
 
 const runtime::Clock& OpenStore::clock() const {
   if (shared_ != nullptr) return database_clock_;
-  return system_clock_;
+  return own_clock_;
 }
 
 std::unique_ptr<cluster::Member> OpenStore::member_for(runtime::LiveHost& host,

@@ -9,6 +9,7 @@
 
 #include "host/config/config.hpp"
 #include "host/core/cluster/member.hpp"
+#include "host/core/runtime/skipping_clock.hpp"
 #include "host/daemon/end_watch.hpp"
 #include "host/features/egress/cluster_listeners.hpp"
 #include "storage/access_store.hpp"
@@ -45,6 +46,10 @@ class OpenStore {
   [[nodiscard]] storage::LinkReader& links() { return *links_; }
   [[nodiscard]] storage::AccessStore& access() { return *access_; }
   [[nodiscard]] const runtime::Clock& clock() const;
+  /// Returns the same clock, or null on PostgreSQL.
+  [[nodiscard]] runtime::SkippingClock* own_clock() {
+    return shared_ != nullptr ? nullptr : &own_clock_;
+  }
   /// Null on SQLite, like the next.
   [[nodiscard]] storage::Hosts* hosts() { return hosts_.get(); }
   [[nodiscard]] std::unique_ptr<cluster::Member> member_for(
@@ -61,6 +66,7 @@ class OpenStore {
   void warn_of_store(const std::string& sentence);
 
   const runtime::SystemClock system_clock_;
+  runtime::SkippingClock own_clock_{system_clock_};
   cluster::DatabaseClock database_clock_{system_clock_};
   std::optional<plugin::KillTimer> lock_timer_;  // ends a host that freezes under the lock (N17)
   std::mutex warning_mutex_;                     // guards the next two

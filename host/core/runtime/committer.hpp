@@ -108,6 +108,8 @@ class Committer {
   /// Any thread. If the committer is idle, it takes in the engine's mail before anything else, and
   /// this returns true. That saves a hand-off on the way to the commit.
   [[nodiscard]] bool stand_in_for_engine();
+  /// Any thread. Says whether it sleeps, and so has told the engine all that it has to tell.
+  [[nodiscard]] bool is_idle() const { return mailbox_.is_idle(); }
 
   /// Any thread. Records a turn that only removes settled jobs, ahead of those that a full disk
   /// holds (D12). It waits and returns the turn's replies, or none if nothing was recorded.

@@ -124,6 +124,23 @@ bool EngineThread::turn_here() {
   return !due || (sleeps_until_ && *sleeps_until_ <= *due);
 }
 
+std::optional<engine::Duration> EngineThread::skip_time(
+    SkippingClock& clock, engine::Duration most, const std::function<bool()>& is_committer_idle) {
+  const std::scoped_lock lock(turn_mutex_);
+  // The committer comes first, because it fills the inbox before it sleeps.
+  if (is_over_ || !is_committer_idle() || !at_.inbox.is_idle() || !engine_->idle()) return {};
+  engine::Duration by = most;
+  if (const auto due = engine_->wake_at()) {
+    const engine::Duration until_due = *due - skipped_ - at_.clock.steady();
+    if (until_due <= engine::Duration::zero()) return {};
+    by = std::min(by, until_due);
+  }
+  clock.skip(by);
+  skipped_ += by;
+  at_.inbox.wake();
+  return by;
+}
+
 void EngineThread::take_in_mail(bool is_last) {
   is_over_ = true;  // It stays so if the engine throws.
   try {
@@ -153,7 +170,7 @@ void EngineThread::turn(EngineMail& mail) {
     rest = rest.subspan(piece.size());
     const engine::Now now = at_.clock.now();
     turned_at_.store(now.steady, std::memory_order_relaxed);
-    auto turn = engine_->turn(piece, now);
+    auto turn = engine_->turn(piece, {.wall = now.wall, .steady = now.steady + skipped_});
     const bool says_something = turn.batch != 0 || !turn.effects.empty() || !turn.requests.empty();
     if (says_something) at_.hand_on(std::move(turn));
   } while (!rest.empty());
@@ -175,6 +192,7 @@ void EngineThread::turn(EngineMail& mail) {
 
 std::optional<engine::SteadyPoint> EngineThread::wake_at() const {
   auto due = engine_->wake_at();
+  if (due) *due -= skipped_;
   if (const auto end = at_.early != nullptr ? at_.early->wait_end() : std::nullopt) {
     due = std::min(*end, due.value_or(*end));
   }

@@ -12,6 +12,7 @@
 #include "host/core/runtime/clock.hpp"
 #include "host/core/runtime/early_calls.hpp"
 #include "host/core/runtime/engine_inbox.hpp"
+#include "host/core/runtime/skipping_clock.hpp"
 
 namespace stepd::runtime {
 
@@ -43,6 +44,11 @@ class EngineThread {
   /// Any other thread that holds no lock. If the engine's thread sleeps and has little mail, this
   /// takes that in. Returns false if the caller still has to wake the inbox.
   [[nodiscard]] bool turn_here();
+
+  /// Any other thread. Moves the host's clock to the engine's next timer, but by `most` at most,
+  /// and returns how far. It returns nothing while the engine or the committer has work (T2).
+  [[nodiscard]] std::optional<engine::Duration> skip_time(
+      SkippingClock& clock, engine::Duration most, const std::function<bool()>& is_committer_idle);
 
   /// Any other thread: starts no more calls, stops all but the requests that may write, and waits
   /// for their end (A12).
@@ -82,8 +88,9 @@ class EngineThread {
   std::atomic<engine::SteadyPoint> turned_at_{at_.clock.steady()};
   std::atomic<engine::SteadyPoint> woken_at_{turned_at_.load()};
 
-  std::mutex turn_mutex_;  // It guards the engine and the next five.
+  std::mutex turn_mutex_;  // It guards the engine and the next six.
   EngineMail mail_;
+  engine::Duration skipped_{};  // The engine's steady time is so far ahead of the clock's.
   std::optional<engine::SteadyPoint> sleeps_until_;
   bool is_over_ = false;
   bool winding_down_ = false;

@@ -155,6 +155,10 @@ Retention LiveHost::retention() const {
   return settings_.committer.retention;
 }
 
+std::optional<engine::Duration> LiveHost::skip_time(SkippingClock& clock, engine::Duration most) {
+  return engine_->skip_time(clock, most, [this] { return committer_->is_idle(); });
+}
+
 void LiveHost::finish_requests(engine::Duration patience) {
   if (is_up() && !refusing_.load()) engine_->finish_requests(at_.clock.steady() + patience);
 }

@@ -141,6 +141,10 @@ class LiveHost final : public Host, public AttemptSink {
   /// calls `then`, which must not block. Returns false instead if the host has ended.
   bool save_then(engine::BlobOffered offered, ReplyDesk::OnSaved then);
 
+  /// See `EngineThread::skip_time`. The clock is the host's own, and the host has started.
+  [[nodiscard]] std::optional<engine::Duration> skip_time(SkippingClock& clock,
+                                                          engine::Duration most);
+
   /// Begins an orderly stop: starts no more calls, and lets the requests that may write finish.
   /// Jobs, events and messages are still recorded (A12).
   void finish_requests(engine::Duration patience);

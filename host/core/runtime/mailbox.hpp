@@ -117,6 +117,12 @@ class Mailbox {
     return stirred_;
   }
 
+  /// Says whether the owner sleeps, and no item waits for it.
+  [[nodiscard]] bool is_idle() const {
+    const std::unique_lock lock(mutex_);
+    return asleep_ && contents_.size() == 0;
+  }
+
   [[nodiscard]] bool closed() const {
     const std::unique_lock lock(mutex_);
     return closed_;

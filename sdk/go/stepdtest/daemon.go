@@ -1,11 +1,16 @@
 package stepdtest
 
 import (
+	"bufio"
 	"cmp"
 	"context"
+	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,6 +25,10 @@ type Daemon struct {
 
 	t   testing.TB
 	log string
+
+	skipping sync.Mutex // It keeps each answer with its request.
+	skips    io.Writer
+	skipped  chan string
 }
 
 // StartDaemon starts the program $STEPD_PROGRAM, or else "stepd", with this TOML configuration and
@@ -35,20 +44,25 @@ func StartDaemon(t testing.TB, config string, flags ...string) *Daemon {
 	folder, err := os.MkdirTemp("/tmp", "stepd-test-")
 	must(err, "")
 	t.Cleanup(func() { os.RemoveAll(folder) })
-	d := &Daemon{t: t, log: filepath.Join(folder, "stepd.log"),
+	d := &Daemon{t: t, skipped: make(chan string, 1), log: filepath.Join(folder, "stepd.log"),
 		Endpoint: stepd.Endpoint{Server: "unix:" + folder + "/state/stepd.sock"}}
 	must(os.WriteFile(folder+"/stepd.toml", []byte(config), 0o600), "")
 	log, err := os.Create(d.log)
 	must(err, "")
-	defer log.Close()
 
 	program := exec.Command(cmp.Or(os.Getenv("STEPD_PROGRAM"), "stepd"), append([]string{"--state-dir",
-		folder + "/state", "--config", folder + "/stepd.toml", "--listen", d.Endpoint.Server}, flags...)...)
-	program.Stdout, program.Stderr, program.SysProcAttr = log, log, endsWithParent()
+		folder + "/state", "--config", folder + "/stepd.toml", "--listen", d.Endpoint.Server, "--skip-time"}, flags...)...)
+	program.Stderr, program.SysProcAttr = log, endsWithParent()
+	d.skips, err = program.StdinPipe()
+	must(err, "")
+	output, err := program.StdoutPipe()
+	must(err, "")
 	must(program.Start(), "; install it, or set STEPD_PROGRAM to its path")
 	running, ended := context.WithCancel(context.Background())
 	go func() {
+		d.readOutput(output, log)
 		program.Wait()
+		log.Close()
 		ended()
 	}()
 	t.Cleanup(func() {
@@ -62,6 +76,36 @@ func StartDaemon(t testing.TB, config string, flags ...string) *Daemon {
 	t.Cleanup(d.Client.Close)
 	must(d.Client.Request(running, "GET", "/v1/health/ready", nil, nil), "")
 	return d
+}
+
+// readOutput takes the answers to SkipTime out of what the daemon prints, until it ends.
+func (d *Daemon) readOutput(output io.Reader, log io.Writer) {
+	defer close(d.skipped)
+	for lines := bufio.NewReader(output); ; {
+		line, err := lines.ReadString('\n')
+		text, answer, isAnswer := strings.Cut(line, "skip-time: ")
+		if io.WriteString(log, text); isAnswer {
+			d.skipped <- strings.TrimSpace(answer)
+		} else if err != nil {
+			return
+		}
+	}
+}
+
+// SkipTime lets the duration pass in the daemon, without waiting for it. Sleeps, timeouts of events,
+// backoffs, delays and deadlines end in their order, and the work that each causes is done before the
+// clock moves on. It returns when no call is running, so SkipTime(0) waits until all jobs are waiting.
+//
+// Start the workers first. A step's own code runs in real time, as do its timeout and time.Now.
+// A schedule catches up afterwards, as if stepd had been down. The store must be SQLite, as by default.
+func (d *Daemon) SkipTime(duration time.Duration) {
+	d.t.Helper()
+	d.skipping.Lock()
+	defer d.skipping.Unlock()
+	fmt.Fprintf(d.skips, "%dus\n", duration.Microseconds())
+	if answer := <-d.skipped; answer != "done" {
+		d.t.Fatalf("cannot skip %v: %s", duration, cmp.Or(answer, "stepd has ended"))
+	}
 }
 
 // Log returns the daemon's log so far.

@@ -1,5 +1,6 @@
 // Package stepdtest helps to test an application: [Context] calls a handler without a daemon, a
-// [Recorder] shows what the application has enqueued, and [StartDaemon] starts a private stepd.
+// [Recorder] shows what the application has enqueued, and [StartDaemon] starts a private stepd,
+// whose time a test can skip.
 package stepdtest
 
 import (
