@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/json/json_text.hpp"
+#include "model/content_hash.hpp"
 #include "model/id.hpp"
 #include "model/instance_state.hpp"
 #include "model/message.hpp"
@@ -93,12 +94,20 @@ struct RequestEnd {
   friend bool operator==(const RequestEnd&, const RequestEnd&) = default;
 };
 
+/// The checked job of an outbox's row.
+struct OutboxJob {
+  Spawn spawn{};
+  ContentHash content{};  // It is empty unless the job has a key (J3).
+  friend bool operator==(const OutboxJob&, const OutboxJob&) = default;
+};
+
 /// What only the host adds to an outcome, for stepd.flow, workflow functions and outboxes.
 struct FlowOutcome {
-  text::JsonText shared_values{};              // stored with the spawns, as a memo of the step (B5)
-  std::string failed_type{};                   // of the innermost step whose error this is (B2)
-  std::vector<std::string> discarded{};        // These children are to roll back (G3).
-  std::map<std::string, Spawn> outbox_jobs{};  // Each starts with the message of that name (Q16).
+  text::JsonText shared_values{};        // stored with the spawns, as a memo of the step (B5)
+  std::string failed_type{};             // of the innermost step whose error this is (B2)
+  std::vector<std::string> discarded{};  // These children are to roll back (G3).
+  /// Each starts with the message of that name (Q16).
+  std::map<std::string, OutboxJob> outbox_jobs{};
   std::vector<ReturnedEvent> returned{};
   std::string hidden_effect{};   // The job asks for attention because of this fact (H9).
   text::JsonText values{};       // These replace all values of the function; empty: no change (H7).

@@ -73,6 +73,8 @@ class ExchangeRows {
   virtual void clear_attention(JobId job) = 0;
   /// False: it must not come from its origin, and is not made.
   [[nodiscard]] virtual bool make(const NewJob& child) = 0;
+  /// Says whether the job has a key that names another one (J3).
+  [[nodiscard]] virtual bool is_duplicate(const NewJob& job) = 0;
 
   // Events
   [[nodiscard]] virtual std::optional<EventLine> event(const std::string& tenant,

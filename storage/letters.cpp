@@ -1,9 +1,11 @@
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "base/json/canonical.hpp"
 #include "base/json/json_value.hpp"
 #include "model/cause_digest.hpp"
+#include "model/codec.hpp"
 #include "model/source_message.hpp"
 #include "storage/delivery_names.hpp"
 #include "storage/exchange.hpp"
@@ -85,6 +87,15 @@ std::string explain_conflict(const MessageLine& first, bool has_same_content) {
                                            : "with"} +
          " another exchange, routing key or type; give each message its own message_id, and "
          "replay this one unless it was delivered before";
+}
+
+/// Returns the consumer of an outbox's row as it was before the engine started the row's job for
+/// it. It then runs, and submits that job like a client (P15).
+NewJob unstarted(NewJob consumer) {
+  const std::vector<engine::Entry> first_row{engine::Submitted{}};
+  consumer.first_row = engine::encode(first_row);
+  consumer.head = {.word = engine::JobWord::queued, .due = consumer.at};
+  return consumer;
 }
 
 }  // namespace
@@ -278,8 +289,11 @@ bool Exchange::deliver(LetterRow& letter, const Delivery& to, const Address& add
                       "stepd delivers it as soon as its type has a subscription"};
     }
   } else {
-    made_jobs_ = make(*to.job, letter.message) || made_jobs_;
-    if (to.child) start(*to.child);
+    const bool is_key_taken = to.child && rows_.is_duplicate(*to.child);
+    made_jobs_ =
+        (is_key_taken ? make(unstarted(*to.job), letter.message) : make(*to.job, letter.message)) ||
+        made_jobs_;
+    if (to.child && !is_key_taken) start(*to.child);
     queue(letter, to.job->id);
     letter.state = LetterState::taken;
   }

@@ -108,10 +108,11 @@ func Outbox(tx Tx) OutboxWriter { return OutboxWriter{tx: tx} }
 // Tenant names the owner, if several tenants share the database. The default is the first.
 func (o OutboxWriter) Tenant(name string) OutboxWriter { return OutboxWriter{o.tx, name} }
 
-// Submit writes a job, which cannot have a key. It returns the id of the message that carries it.
+// Submit writes a job, and returns the id of the message that carries it. If the job's key names a
+// job already, the row starts none. If that job has other content, the row asks for attention.
 func (o OutboxWriter) Submit(ctx context.Context, job Job) (id string, _ error) {
 	fields := job.fields()
-	for _, name := range []string{"key", "on_settled", "transaction"} {
+	for _, name := range []string{"on_settled", "transaction"} {
 		if fields[name] != nil {
 			return "", newError(ErrRefused, "not_in_outbox", "a job in an outbox cannot have %q: remove it", name)
 		}

@@ -116,6 +116,9 @@ class Edited final : public ExchangeRows {
   bool make(const NewJob& child) override {
     return std::holds_alternative<Committed>(accept_job(edit_, *letter_rows(edit_), child));
   }
+  bool is_duplicate(const NewJob& job) override {
+    return static_cast<DerivationRows&>(edit_).duplicate_of(job).has_value();
+  }
 
   std::optional<EventLine> event(const std::string& tenant, const std::string& id) override {
     for (const auto& [number, row] : record_.events) {

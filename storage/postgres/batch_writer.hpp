@@ -35,6 +35,7 @@ class BatchWriter final : public ExchangeRows {
   void wake(JobId job, TimePoint now) override { jobs_.wake(job, now); }
   void clear_attention(JobId job) override { jobs_.clear_attention(job); }
   bool make(const NewJob& child) override;
+  bool is_duplicate(const NewJob& job) override { return jobs_.duplicate_of(job).has_value(); }
 
   std::optional<EventLine> event(const std::string& tenant, const std::string& id) override {
     return events_.find(tenant, id);

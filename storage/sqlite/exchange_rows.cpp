@@ -151,6 +151,9 @@ class Written final : public ExchangeRows {
   bool make(const NewJob& child) override {
     return std::holds_alternative<Committed>(accept_job(jobs_, letters_, child));
   }
+  bool is_duplicate(const NewJob& job) override {
+    return static_cast<DerivationRows&>(jobs_).duplicate_of(job).has_value();
+  }
 
   std::optional<EventLine> event(const std::string& tenant, const std::string& id) override {
     return rows_.events().find(tenant, id);

@@ -67,7 +67,7 @@ class Shop:
         output = {"cart": cart, **EXACT}
         job = {"name": cart, "steps": [step("it", "demo.noop")]}
         if form == "outbox":
-            job |= {"args": output, "output": made("ref", "/args")}
+            job |= {"key": cart, "args": output, "output": made("ref", "/args")}
         else:
             job |= {"key": cart, "output": made("ref", "/steps/transaction/output"),
                     "transaction": {"check_after": "1h"}}
@@ -187,7 +187,8 @@ def bad_input(shop, seller):
         if not seller.is_typed:
             app.fails("DatabaseFailed", "transaction_open", **shop.order("nested"))
         order = shop.order("outbox")
-        app.fails("Refused", "not_in_outbox", **order | {"job": {**order["job"], "key": "k"}})
+        app.fails("Refused", "not_in_outbox", **order | {"job": {
+            **order["job"], "key": "k", "on_settled": "rerun_unsuccessful"}})
     if shop.driver == "mongodb" and seller.language != "c++":
         app.fails("DatabaseFailed", "not_majority", **shop.order("manual", w=[1]))
     elif shop.driver != "mongodb":

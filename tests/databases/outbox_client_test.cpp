@@ -80,7 +80,7 @@ TEST_CASE("an outbox takes a function that runs SQL and refuses what stepd could
   const std::string id = outbox.submit(mail());
 
   CHECK(sql.find("'" + id + "', 'acme', 'job'") != std::string::npos);
-  CHECK_THROWS_AS(outbox.submit(mail().key("order-7")), stepd::client::Refused);
+  CHECK_THROWS_AS(outbox.submit(mail().rerun_unsuccessful()), stepd::client::Refused);
   CHECK_THROWS_AS(outbox.publish(""), stepd::client::Refused);
   CHECK_THROWS_AS(outbox.publish("shop.ordered", {}, "o'neil"), stepd::client::Refused);
   CHECK_THROWS_AS(Outbox([](const std::string&) { return 0; }).submit(mail()),

@@ -54,6 +54,33 @@ def open_shop(daemon):
     return shop
 
 
+def share_keys_with_clients(daemon, shop, service):
+    def job(key, name=None, **fields):
+        return {"key": key, "args": {"name": name or key}, "steps": NAMED, **fields}
+
+    def needing_attention():
+        jobs = daemon.get("/v1/jobs?attention=true")["jobs"]
+        return {each["name"]: each["id"] for each in jobs}
+
+    submit(daemon, job("unique client"))
+    rows = [job("unique client"), job("unique row"), job("unique row", "unique other"),
+            job("unique mended", deadline="soon")]
+    with shop:
+        shop.executemany("INSERT INTO stepd_outbox (id, kind, content) VALUES (?, 'job', ?)",
+                         [(f"unique-{at}", json.dumps(row)) for at, row in enumerate(rows)])
+    wait_for("two rows are refused", lambda: len(needing_attention()) == 2)
+    held = needing_attention()
+    require_in("key_taken", daemon.stepctl("job", "why", held.pop("stepd.submit")).stdout)
+    require(post(daemon, "jobs", job("unique row"))["existing"], "the row has not taken its key")
+    service.outcome = lambda name: "refused" if name == "unique mended" else "succeeded"
+    daemon.stepctl("job", "resolve", *held.values(), "job", "--reason", "mended",
+                   "--output", json.dumps(job("unique mended") | {"name": "mended"}))
+    wait_for("the failure of a committed job needs attention (P16)",
+             lambda: "mended" in needing_attention())
+    ran = sorted(service.names("unique"))
+    require(ran == ["unique client", "unique mended", "unique row"], ran)
+
+
 @case("Q16: the jobs of an outbox keep their order under every overlap policy",
       (*PLUGINS, "sqlite"), SHOP + "outbox = true\n")
 def _(daemon):
@@ -71,6 +98,9 @@ def _(daemon):
     rows += [version(overlap, f"{overlap} {doc} {number}", doc)
              for overlap in SURVIVORS for doc in range(3) for number in range(5)]
     rows[2] = {"workflow": "index", "args": rows[2]["args"]}
+    for at in range(1, len(rows), 2):
+        rows[at]["key"] = f"key-{at}"
+    rows += rows[1::2]  # A key that is repeated starts nothing (P15).
     shop = open_shop(daemon)
     write_rows()
     daemon.kill()
@@ -88,6 +118,7 @@ def _(daemon):
             require(ran == numbers, f"{overlap} ran the versions {ran} of document {doc}")
     path = "/v1/jobs?name=sqlite.start&state=succeeded&limit=200"
     wait_for("all deliveries end", lambda: len(daemon.get(path)["jobs"]) == len(rows))
+    share_keys_with_clients(daemon, shop, service)
 
 
 @case("Q16: a prepared job takes its place at its submit or else at its acceptance",

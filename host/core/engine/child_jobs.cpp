@@ -174,7 +174,8 @@ NewJob ChildJobs::undo_of(const JobState& job, StepIndex step, const Spawn& spaw
 }
 
 /// The consumer's job is recorded as if its call had started the child, so the keys are the same.
-void ChildJobs::start_outbox_job(SentMessage& row, const Spawn& spawn) {
+void ChildJobs::start_outbox_job(SentMessage& row, const OutboxJob& job) {
+  const Spawn& spawn = job.spawn;
   for (Delivery& delivery : row.deliveries) {
     if (!delivery.job) continue;
     NewJob& consumer = *delivery.job;
@@ -185,7 +186,12 @@ void ChildJobs::start_outbox_job(SentMessage& row, const Spawn& spawn) {
         StepMoved{.effect = Effect::done, .to = Succeeded{}, .output = text::JsonText("{}")}};
     consumer.first_row = encode(first_row);
     consumer.head = {.word = JobWord::waiting};
-    delivery.child = child_of(define(fresh(consumer.id, std::move(definition)), 0, spawn), spawn);
+    JobDefinition child = define(fresh(consumer.id, std::move(definition)), 0, spawn);
+    // A job with `idempotency: key` has brought its root along (A14).
+    if (!spawn.definition->key_root.empty()) child.key_root = spawn.definition->key_root;
+    NewJob made = child_of(child, spawn);
+    if (!child.key.empty()) made.key = SubmitKey{.key = child.key, .content = job.content};
+    delivery.child = std::move(made);
   }
 }
 

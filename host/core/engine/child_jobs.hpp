@@ -18,7 +18,7 @@ class ChildJobs final {
   [[nodiscard]] JobDefinition define(const JobState& job, StepIndex step, const Spawn& spawn) const;
   [[nodiscard]] NewJob child_of(const JobDefinition& definition, const Spawn& spawn);
   [[nodiscard]] NewJob undo_of(const JobState& job, StepIndex step, const Spawn& spawn);
-  void start_outbox_job(SentMessage& row, const Spawn& spawn);
+  void start_outbox_job(SentMessage& row, const OutboxJob& job);
 
  private:
   const HostContext& host_;

@@ -387,7 +387,7 @@ void MessageRouter::publish(ActiveJob& active, StepIndex step, const Outcome& ou
     if (!has_given_id) wish.id = own_id;
     const bool is_received = is_source(job) || wish.name == rerouted_name;
     const bool holds_job = outcome.flow && outcome.flow->outbox_jobs.contains(wish.name);
-    const Spawn* checked = holds_job ? &outcome.flow->outbox_jobs.at(wish.name) : nullptr;
+    const OutboxJob* checked = holds_job ? &outcome.flow->outbox_jobs.at(wish.name) : nullptr;
     SentMessage& sent = active.draft().messages.emplace_back(message_of(std::move(wish), from));
     if (checked != nullptr) children_.start_outbox_job(sent, *checked);
     // The broker forgets the message, so a dead letter without a subscriber keeps it (M3).

@@ -125,7 +125,8 @@ class LiveHost::Answers final {
                                    ? parse(wish.json, rules.limits, own.get())
                                    : job_of_one_step(wish, call_.step, rules.limits);
     if (!parsed.problems.empty()) return told(parsed.problems);
-    if (!parsed.definition.key.empty()) {
+    const bool has_key = !parsed.definition.key.empty();
+    if (has_key && !engine::starts_outbox_jobs(call_.type)) {
       return "/key: must be left out: a job that a step starts is named by the step's own key for "
              "it";
     }
@@ -163,6 +164,8 @@ class LiveHost::Answers final {
     engine::QueueLookup queues = stored_queues(reader_, call_.tenant);
     const std::vector<text::Problem> unfit = engine::check_queues(validated.definition, queues);
     if (!unfit.empty()) return told(unfit);
+    // A child could not give way to the job that has its key, so a helper submits this one (P15).
+    if (has_key) return engine::submit_child(call_, wish.json);
     if (validated.definition.admission) host_.learn_queues();
     return std::make_shared<const engine::JobDefinition>(std::move(validated.definition));
   }

@@ -83,7 +83,8 @@ void require_possible(const std::vector<engine::Spawn>& spawns, Phase phase,
   require(spawns.empty() || phase != Phase::probe, "a probe that starts jobs");
   std::set<std::string_view> keys;
   for (const engine::Spawn& spawn : spawns) {
-    if (spawn.definition && engine::submits_for_call(*spawn.definition)) {
+    if (spawn.definition && engine::submits_for_call(*spawn.definition) &&
+        spawn.key != engine::outbox_child_key) {
       require(spawn.key == engine::submit_key(phase, ++submits), "a submit out of order");
       continue;
     }

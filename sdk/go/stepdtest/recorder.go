@@ -72,12 +72,23 @@ func (r *Recorder) Tx(_ context.Context, statement string) (int64, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if row[1] == "job" {
-		r.jobs = append(r.jobs, content)
+		r.add(content)
 	} else {
 		correlation := strings.ReplaceAll(strings.TrimSuffix(strings.TrimPrefix(row[3], "'"), "'"), "''", "'")
 		r.messages = append(r.messages, stepd.Message{Type: row[2], Correlation: correlation, Body: json.RawMessage(content)})
 	}
 	return 1, err
+}
+
+// add needs the mutex. It keeps the job, unless an earlier one has its key.
+func (r *Recorder) add(text []byte) stepd.Submitted {
+	var job struct{ Key string }
+	json.Unmarshal(text, &job)
+	existing := job.Key != "" && r.idsByKey[job.Key] != ""
+	if !existing {
+		r.idsByKey[job.Key], r.jobs = rand.Text(), append(r.jobs, text)
+	}
+	return stepd.Submitted{ID: r.idsByKey[job.Key], Key: job.Key, Existing: existing}
 }
 
 type transport struct{ *Recorder }
@@ -99,13 +110,7 @@ func (r transport) RoundTrip(request *http.Request) (*http.Response, error) {
 		answers.Encode(map[string]any{"id": message.ID, "type": message.Type})
 	case strings.HasPrefix(target, "POST /v1/jobs") && r.takesAll(target, body):
 		for line := range bytes.Lines(body) {
-			var job struct{ Key string }
-			json.Unmarshal(line, &job)
-			_, existing := r.idsByKey[job.Key]
-			if !existing {
-				r.idsByKey[job.Key], r.jobs = rand.Text(), append(r.jobs, bytes.TrimSpace(line))
-			}
-			answers.Encode(stepd.Submitted{ID: r.idsByKey[job.Key], Key: job.Key, Existing: existing})
+			answers.Encode(r.add(bytes.TrimSpace(line)))
 		}
 	default:
 		response.WriteHeader(http.StatusBadRequest)

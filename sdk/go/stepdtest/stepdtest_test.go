@@ -38,6 +38,7 @@ func TestARecorderShowsWhatAClientAndAnOutboxHaveEnqueued(t *testing.T) {
 	send.Submit(ctx, r.Client, mail{"ada"}, stepd.WithKey("a"))
 	again, _ := send.Submit(ctx, r.Client, mail{"ada"}, stepd.WithKey("a"))
 	r.Client.SubmitMany(ctx, []stepd.Job{send.Job(mail{"bob"}), send.Job(mail{"cy"})})
+	stepd.Outbox(r.Tx).Submit(ctx, send.Job(mail{"ada"}, stepd.WithKey("a")))
 	stepd.Outbox(r.Tx).Submit(ctx, stepd.NewJob(send.With(mail{"di"}), send.With(mail{"ed"})))
 	message := stepd.Message{Type: "mail.sent", Body: mail{"ada"}, Correlation: "it's 7"}
 	r.Client.Publish(ctx, message)

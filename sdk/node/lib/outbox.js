@@ -31,9 +31,9 @@ class Outbox {
     this.#tenant = options.tenant || null;
   }
 
-  /** @param {Omit<JobToSubmit, "key" | "on_settled" | "transaction">} job */
+  /** @param {Omit<JobToSubmit, "on_settled" | "transaction">} job */
   async submit(job) {
-    for (const field of ["key", "on_settled", "transaction"]) {
+    for (const field of ["on_settled", "transaction"]) {
       if (Object(job)[field] === undefined) continue;
       throw new errors.Refused(`a job in an outbox cannot have \`${field}\`: remove it`,
         "not_in_outbox");

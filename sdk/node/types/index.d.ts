@@ -277,7 +277,7 @@ export class Client {
     Promise<Response>;
 }
 
-export type OutboxOptions = Omit<StartOptions, "key" | "on_settled" | "transaction">;
+export type OutboxOptions = Omit<StartOptions, "on_settled" | "transaction">;
 
 /**
  * Writes jobs and messages to `stepd_outbox` in the open transaction; stepd may be down. stepd
@@ -286,8 +286,8 @@ export type OutboxOptions = Omit<StartOptions, "key" | "on_settled" | "transacti
 export class Outbox {
   /** If several tenants share the database, `tenant` names the owner. Default: the first. */
   constructor(connection: Connection, options?: { tenant?: string });
-  /** Resolves to the id of the message that carries the job. */
-  submit(job: Omit<AnyJob, "key" | "on_settled" | "transaction">): Promise<string>;
+  /** Resolves to the id of the message that carries the job. A repeated `key` starts no job. */
+  submit(job: Omit<AnyJob, "on_settled" | "transaction">): Promise<string>;
   /** Like `Client.start`, but resolves like `submit`. */
   start<Args>(target: Startable<Args>, ...rest: ArgsAnd<Args, Overrides<OutboxOptions>>):
     Promise<string>;

@@ -178,6 +178,7 @@ engine::Outcome FunctionSubmits::submit(const engine::CallRequest& call) const {
   job.submitter = engine::submitter_name(child.parent->job);
   const bool is_for_call = engine::submits_for_call(child);
   if (is_for_call) job.trace = child.trace;
+  job.from_outbox = child.from_outbox;
   job.tags = tags_to_submit(host_.reader(), job.tags, child);
   JobOffer offer{.encoded = engine::encode(job), .key = std::move(key)};
   offer.definition = std::make_shared<const engine::JobDefinition>(std::move(job));

@@ -43,10 +43,10 @@ class Outbox {
   explicit Outbox(const Database&& database, std::string tenant = {}) = delete;
 
   /// Has the job started once stepd has fetched it, and returns the id of the message that brings
-  /// it. It has no key: the transaction that writes it is what makes it one job. What stepd then
+  /// it. If the job's key names a job already, the row starts none. What stepd then
   /// does not accept waits to be mended (`stepctl job list --attention`).
   std::string submit(const Job& job) const {
-    for (const char* const member : {"key", "on_settled", "transaction"}) {
+    for (const char* const member : {"on_settled", "transaction"}) {
       if (!job.json().contains(member)) continue;
       throw Refused(Refusal::own("not_in_outbox", std::string("a job in an outbox has no ") +
                                                       member + ": leave that out"));

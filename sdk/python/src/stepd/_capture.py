@@ -71,6 +71,10 @@ class Capture:
             self._keys[job["key"]] = job_id, job
         return answer
 
+    def takes_key(self, row_id: str, job: _Json) -> bool:
+        """Says whether a committed row of an outbox is the first job with its key, if any."""
+        return not job.get("key") or self._keys.setdefault(job["key"], (row_id, job))[0] == row_id
+
     def add_message(self, message: _Json) -> _Json:
         message_id = message.get("id") or str(new_id())
         is_repeated = message_id in self.messages

@@ -187,4 +187,4 @@ class TaskKit:
             raise errors.Error(
                 "the kit cannot read stepd_outbox to see what was rolled back: pass an open, "
                 "synchronous connection as TaskKit(worker, outbox=...)", "no_outbox") from error
-        return has_row
+        return has_row and self._capture.takes_key(row_id, sent.content)

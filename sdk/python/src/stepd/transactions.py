@@ -344,9 +344,10 @@ class Outbox:
     def submit(self, job: Mapping[str, Any], *, id: uuid.UUID | None = None) -> str:
         """Returns the id of the row, and of the message that carries the job.
 
-        Pass a new `id` if the job must contain it.
+        Pass a new `id` if the job must contain it. If the job's `key` names a job already, the row
+        starts none.
         """
-        for field in ("key", "on_settled", "transaction"):
+        for field in ("on_settled", "transaction"):
             if field in job:
                 raise errors.Refused(f"a job in an outbox cannot have `{field}`: remove it",
                                      "not_in_outbox")
@@ -356,7 +357,7 @@ class Outbox:
 
     @typed_start
     def start(self, target: object, /, *values: Any, **args: Any) -> str:
-        """Submits a step or a workflow as `Client.start` does, but without a key."""
+        """Submits a step or a workflow as `Client.start` does. For a key, use `submit`."""
         return self.submit(job_of(target, values, args))
 
     def publish(self, type: str, body: Any = None, *,
