@@ -9,6 +9,7 @@ from typing import Any
 import stepd
 from pydantic_ai import (
     Agent, DeferredToolRequests, FunctionToolset, ModelResponse, TextPart, Tool, ToolCallPart,
+    UserPromptPart,
 )
 from pydantic_ai.models.function import FunctionModel
 from pydantic_ai.toolsets import DynamicToolset
@@ -20,8 +21,9 @@ SCRIPT = [[{"day": "2030-01-02"}, {"day": "2030-01-03", "nights": 2}], [{"day": 
 
 
 def respond(messages: list[Any], _: object) -> ModelResponse:
-    script = json.loads(messages[0].parts[-1].content)
-    if (done := sum(isinstance(each, ModelResponse) for each in messages)) < len(script):
+    start, script = [(index, json.loads(part.content)) for index, each in enumerate(messages)
+                     for part in each.parts if isinstance(part, UserPromptPart)][-1]
+    if (done := sum(isinstance(each, ModelResponse) for each in messages[start:])) < len(script):
         return ModelResponse([ToolCallPart("book", args, f"call-{done}-{index}")
                               for index, args in enumerate(script[done])])
     return ModelResponse([TextPart("done")])
@@ -35,10 +37,13 @@ def book_nights(day: date, nights: int) -> str:
     return "booked"
 
 
+#: It records that `book` was offered, so Pydantic AI takes that tool for withdrawn once it is gone.
+EARLIER = Agent(FunctionModel(respond), tools=[book]).run_sync("[]").all_messages()
 UNDONE = {"stepd": {"compensate": lambda: None}}
 VERSIONS: dict[str, Any] = {
     "plain": lambda: {"tools": [Tool(book)]},
     "absent": lambda: {},
+    "searched": lambda: {"tools": [Tool(book, defer_loading=True)]},
     "parameter": lambda: {"tools": [Tool(book_nights, name="book")]},
     "approval": lambda: {"tools": [Tool(book, requires_approval=True)]},
     "validator": lambda: {"tools": [Tool(book, sequential=True, metadata=UNDONE,
@@ -58,7 +63,7 @@ def deploy(version: str) -> tuple[WorkflowKit, Any]:
     @worker.workflow("trip.plan")
     async def plan(flow: stepd.Flow) -> None:
         await asyncio.gather(agent.run(json.dumps(SCRIPT)), agent.run(json.dumps(SCRIPT[1:])))
-        result = await pausing.run(json.dumps(SCRIPT[1:]))
+        result = await pausing.run(json.dumps(SCRIPT[1:]), message_history=EARLIER)
         if isinstance(requests := result.output, DeferredToolRequests):
             await pausing.run(message_history=result.all_messages(),
                               deferred_tool_results=requests.build_results(approve_all=True))
@@ -71,7 +76,8 @@ def deploy(version: str) -> tuple[WorkflowKit, Any]:
 
 def main() -> None:
     deployed = {version: deploy(version) for version in VERSIONS}
-    for before, (kit, plan) in deployed.items():
+    for before in "plain", "absent", "approval", "validator", "toolset":
+        kit, plan = deployed[before]
         ended = kit.run(plan)
         assert ended.succeeded and not ended.warnings, ended
         for after, (other, _) in deployed.items():

@@ -8,7 +8,8 @@ from typing import Annotated, Any
 import httpx2
 import stepd
 from pydantic import AfterValidator, SecretStr
-from pydantic_ai import Agent, RunContext, UsageLimits
+from pydantic_ai import Agent, CombinedToolset, FunctionToolset, RunContext, UsageLimits
+from pydantic_ai.capabilities import AbstractCapability
 from pydantic_ai.models.openai import OpenAIChatModel
 from pydantic_ai.providers.openai import OpenAIProvider
 from stepd.pydantic_ai import StepdDurability
@@ -51,13 +52,20 @@ class Deps:
     reads: bool
 
 
-signer = Agent("test", name="signer", deps_type=Deps, capabilities=[StepdDurability(worker)])
-
-
-@signer.tool
 async def sign(ctx: RunContext[Deps]) -> None:
     effects.append(ctx.deps.reads and ctx.deps.key.get_secret_value())
     await Agent("test").run("Check the signature", usage=ctx.usage)
+
+
+class Signing(AbstractCapability[Deps]):
+    """A tool that a capability adds in this way runs as a step too."""
+
+    def get_wrapper_toolset(self, toolset: Any) -> Any:
+        return CombinedToolset([toolset, FunctionToolset([sign], id="signing")])
+
+
+signer = Agent("test", name="signer", deps_type=Deps,
+               capabilities=[Signing(), StepdDurability(worker)])
 
 
 @worker.workflow("agent.sign")

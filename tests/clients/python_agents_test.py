@@ -23,8 +23,14 @@ def _(daemon):
     with Project(daemon, PYTHONUNBUFFERED="1") as project:
         project.follow("pydantic-ai.md", {})
         require(project.served().count("cancelled the hotel") == 1, project.served())
-        for name in "trip", "deploys", "records":
-            project.shell(f"python3 {HERE}/python_agent_{name}.py")
+        project.shell(f"python3 {HERE}/python_agent_trip.py")
+
+
+@case("H3: an agent's history fits changed tools, and has whole answers, usage and no secret", ())
+def _(daemon):
+    with Project(daemon) as project:
+        project.shell(f"python3 {HERE}/python_agent_deploys.py")
+        project.shell(f"python3 {HERE}/python_agent_records.py")
 
 
 @case("H3 C1: an agent survives kill -9 and a renamed tool, and undoes its booking", ("wait",))

@@ -110,6 +110,8 @@ class RecordedCalls:
         for name in dict.fromkeys(call.tool_name for call in calls):
             if (tool := tools.get(name)) and tool.tool_def.kind == "output":
                 continue
+            if tool and not self._ctx.is_tool_available(tool.tool_def):
+                tool = None
             traits = today = {"unknown": True} if not tool else _traits(
                 tool.tool_def.kind, tool.tool_def.sequential, bool(tool.args_validator_func),
                 retries.get(name) and tool.max_retries)
@@ -122,7 +124,7 @@ class RecordedCalls:
             if traits == today:
                 continue
             if "unknown" in traits:
-                del tools[name]
+                tools.pop(name, None)
             else:
                 tools[name] = self._with_traits(tool or await self._stand_in(name), traits)
 

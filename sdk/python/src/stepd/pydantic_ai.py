@@ -7,7 +7,6 @@ Outside a workflow function, the agent runs as it does without the capability.
 
 import asyncio
 import json
-import uuid
 import weakref
 from collections.abc import AsyncIterable, Callable, Mapping
 from concurrent.futures import Executor
@@ -128,12 +127,6 @@ class StepdDurability(durable.BaseDurabilityCapability[Any]):  # type: ignore[mi
     def _record_wrapper_toolset_leaves_in_run(self) -> bool:
         flow = current_flow()
         return not flow or flow.patched("pydantic_ai:record_wrapper_toolset_leaves")
-
-    async def _replay_stable_token(self, ctx: Any) -> str | None:
-        """A step that is retried finds by it the workspace that it has created."""
-        if not (flow := current_flow()):
-            return None
-        return uuid.uuid5(uuid.NAMESPACE_OID, f"{flow.job}/{next_number(flow, 'token')}").hex
 
     async def _model_request_stream_operation(self, params: Any) -> Any:
         if (call := current_call()) and call.checkpoint == UNSTREAMED:
