@@ -59,7 +59,7 @@ constexpr CallsObserved::Thread runnable{.is_runnable = true};
 
 }  // namespace
 
-TEST_CASE("Q20: computing calls get a core each, also if other programs keep them from it") {
+TEST_CASE("Q20: computing calls get a core each also if other programs keep them from it") {
   TwoCores host;
   CHECK(host.fill() == 2);
 
@@ -81,7 +81,7 @@ TEST_CASE("Q20: calls that sleep get all slots although none ends") {
   }
 }
 
-TEST_CASE("Q20: short calls keep all slots, even if they are always seen runnable") {
+TEST_CASE("Q20: short calls keep all slots even if they are always seen runnable") {
   TwoCores host;
   for (int round = 0; round < 6; ++round) {
     host.fill();
@@ -119,7 +119,7 @@ TEST_CASE("Q20: long calls that poll are not paced") {
   CHECK(host.fill() == 4);
 }
 
-TEST_CASE("Q20: calls that spin without a timeout let further ones start, ever more slowly") {
+TEST_CASE("Q20: calls that spin without a timeout let further ones start ever more slowly") {
   TwoCores host;
   host.fill({});
 
