@@ -79,6 +79,7 @@ class LiveHost final : public Host, public AttemptSink {
     const StepCounters& counters;
     JobLogs* job_logs = nullptr;        // Without it, what calls log is not kept.
     ProgressBoard* progress = nullptr;  // Without it, only followers get the progress of calls.
+    ObserveCalls observe{};             // It is needed if `EngineSettings::cores_of` is set.
   };
   struct Plugins {
     std::shared_ptr<const engine::Catalogue> catalogue;  // shared with whoever asked; never changes
@@ -139,6 +140,10 @@ class LiveHost final : public Host, public AttemptSink {
   /// Saves a call's blob without waiting, before anything that is reported later. Another thread
   /// calls `then`, which must not block. Returns false instead if the host has ended.
   bool save_then(engine::BlobOffered offered, ReplyDesk::OnSaved then);
+
+  /// See `EngineThread::skip_time`. The clock is the host's own, and the host has started.
+  [[nodiscard]] std::optional<engine::Duration> skip_time(SkippingClock& clock,
+                                                          engine::Duration most);
 
   /// Begins an orderly stop: starts no more calls, and lets the requests that may write finish.
   /// Jobs, events and messages are still recorded (A12).

@@ -65,6 +65,8 @@ class ProcessPool final {
     std::optional<StepKey> suspect{};  // The call must run alone.
     engine::Duration timeout{};        // It runs while the call waits. Zero means none.
     std::size_t calls = 1;             // So many are sent ahead together.
+    /// The turns of this job prefer one process, which may keep its function (H2).
+    std::optional<engine::JobId> function{};
   };
 
   /// A call's place in a process.
@@ -108,6 +110,8 @@ class ProcessPool final {
                                                     const std::stop_token& stop);
   /// Places so many ordinary calls on one seat, but only if there is room now.
   [[nodiscard]] std::optional<Lease> try_acquire(const SharedBuild& build, std::size_t calls);
+
+  [[nodiscard]] std::vector<std::shared_ptr<LiveProcess>> processes_with_calls();
 
   /// See plugin::ContainedModule for these three.
   void retire(const SharedBuild& build);

@@ -43,7 +43,8 @@ struct HttpAnswer {
   End end = End::unsent;
   int status = 0;
   std::string body;
-  std::string trouble;                  // why it was not answered
+  std::string trouble;        // why it was not answered
+  bool is_untrusted = false;  // The certificate was refused, which no repeat would change.
   std::chrono::seconds retry_after{0};  // A proxy has asked the client to wait this long.
 };
 
@@ -78,6 +79,8 @@ class HttpConnection {
     set(CURLOPT_PROXY, "");  // $http_proxy is for other hosts
     set(CURLOPT_CONNECTTIMEOUT_MS, 5000L);
     set(CURLOPT_MAXAGE_CONN, 8L);  // stepd closes one that is idle for 10 s
+    // With a proxy's HTTP/2, libcurl would keep a dead connection after each timeout.
+    set(CURLOPT_HTTP_VERSION, static_cast<long>(CURL_HTTP_VERSION_1_1));
     set(CURLOPT_ERRORBUFFER, static_cast<char*>(error_));
     set(CURLOPT_WRITEFUNCTION, &HttpConnection::on_bytes);
     set(CURLOPT_WRITEDATA, static_cast<void*>(this));
@@ -182,6 +185,7 @@ class HttpConnection {
     if (code == CURLE_COULDNT_CONNECT && reason != 0) {
       answer_.trouble = std::strerror(static_cast<int>(reason));
     } else if (code == CURLE_PEER_FAILED_VERIFICATION) {
+      answer_.is_untrusted = true;
       answer_.trouble += " (check the host name, or trust the certificate with STEPD_CA_FILE)";
     }
   }
