@@ -109,8 +109,9 @@ def start_on_one_core(daemon: Daemon) -> None:
 @case("Q20: a plugin's computing steps wait for a core, and its others and other plugins do not",
       ("hash",), 'worker_lease = "2s"')
 def _(daemon: Daemon) -> None:
-    def submit_many(count: int, kind: str, then: str = "") -> list[str]:
-        job = {"steps": [step("it", kind, {"note": str(note), "then": then}, timeout="1h")]}
+    def submit_many(count: int, kind: str, until_gone: Path) -> list[str]:
+        until_gone.touch()
+        job = {"steps": [step("it", kind, {"note": str(until_gone), "then": "wait"}, timeout="1h")]}
         lines = f"{json.dumps(job)}\n" * count
         return daemon.stepctl("-q", "job", "submit", "-", given=lines).stdout.split()
 
@@ -122,9 +123,8 @@ def _(daemon: Daemon) -> None:
 
     install(daemon)
     start_on_one_core(daemon)
-    note = daemon.place / "note"
-    note.touch()
-    *computing, cancelled = submit_many(96, "leaky.compute")
+    note, other_note = daemon.place / "note", daemon.place / "other note"
+    *computing, cancelled = submit_many(96, "leaky.compute", note)
 
     wait_for_state(daemon, submit(daemon, HASH), "succeeded")
     # A call that was caught at a slow page fault may have let a few more start.
@@ -133,22 +133,23 @@ def _(daemon: Daemon) -> None:
     require_in("all busy", daemon.stepctl("status").stdout)
     require(re.search(r'^stepd_steps_waiting_for_cores{type="leaky.compute"} [89]\d$',
                       daemon.ask("GET", "/metrics")[1], re.MULTILINE), "the metric is wrong")
-    daemon.stepctl("job", "cancel", cancelled, "--wait", check=False)
-    require(shown(daemon, cancelled)["state"] == "cancelled" and not calls_of(cancelled), "called")
+    daemon.stepctl("job", "cancel", cancelled)
+    wait_for_state(daemon, cancelled, "cancelled")
+    require(not calls_of(cancelled), "a waiting step was called")
 
-    sleeping = submit_many(63, "leaky.work", "wait")
+    submit_many(63, "leaky.work", other_note)
     wait_for("every slot is taken", lambda: status()["calls_running"] == 64)
-    daemon.stepctl("job", "cancel", *sleeping)
+    other_note.unlink()
     wait_for("only computing calls are left", lambda: status()["calls_running"] <= 8)
 
     # These two must overtake a backlog that is larger than the window.
-    submit_many(1600, "leaky.compute")
+    submit_many(1600, "leaky.compute", note)
     for job in HASH, {"delay": "1ms", "steps": [step("it", *HASH)]}:
         wait_for_state(daemon, submit(daemon, job), "succeeded")
     require(status()["calls_running"] <= 8, status())
 
     note.unlink()
-    wait_for("the backlog is done", lambda: status()["jobs"]["succeeded"] == 95 + 1600 + 3)
+    wait_for("the backlog is done", lambda: status()["jobs"]["succeeded"] == 95 + 63 + 1600 + 3)
     require(all(calls_of(job) == ["succeeded"] for job in computing), "a wait has used a call")
 
 
