@@ -69,7 +69,7 @@ struct Session {
   Stage stage = Stage::working;
   engine::SteadyPoint renewed_at{};  // The last `pong` or `welcome` was sent then.
   bool is_silent = false;            // Half of the lease has passed since.
-  bool is_leaving = false;           // The worker itself has sent `drain`.
+  bool is_leaving = false;           // The worker has sent `drain`, and has a grace period.
   bool awaits_token = false;  // Its token has ended, and it has not resumed with another (U1).
   bool is_drained = false;    // An operator has drained the worker's name (U22).
   std::optional<engine::SteadyPoint> died_at{};  // Its process was found to have ended then (U15).

@@ -297,7 +297,7 @@ void SessionTable::receive(Session& session, const Message& message) {
   if (type == "drain") {
     // Kept calls get no `stop`, so the host could not end in order without detaching them.
     if (session.stage != Stage::keeping) session.stage = Stage::draining;
-    session.is_leaving = true;
+    session.is_leaving = !message.flag("finishes_calls");
     return note_change();
   }
   calls_.receive(session, type, message);

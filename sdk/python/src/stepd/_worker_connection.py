@@ -20,7 +20,6 @@ from ._worker_link import LIMITS, Link, encode, now, post
 from ._worker_session import OpenCall, Session, call_in
 from ._worker_socket import Socket
 
-DRAIN = b'{"type":"drain"}'
 TICK_SECONDS = 0.1
 _WELCOME_SECONDS = 10
 _PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.1, 2.0
@@ -89,6 +88,11 @@ class Connection(ABC):
 
     def is_leaving(self) -> bool:
         return self._grace_ends < math.inf
+
+    def drain_line(self) -> bytes:
+        """A worker whose grace period has no end can report its calls to a restarted stepd."""
+        is_endless = self._grace_ends >= sys.maxsize
+        return b'{"type":"drain","finishes_calls":true}' if is_endless else b'{"type":"drain"}'
 
     async def work(self) -> errors.Error | None:
         """Returns None if the worker has left in good order."""
@@ -203,14 +207,15 @@ class Connection(ABC):
             host.end_session()
 
     def _leave(self, grace: float) -> None:
-        if not self.is_leaving():
-            if (calls := self.executor.calls()) and grace < math.inf:
+        was_leaving = self.is_leaving()
+        self._grace_ends = min(self._grace_ends, now() + min(grace, sys.maxsize))
+        if not was_leaving:
+            if (calls := self.executor.calls()) and grace < sys.maxsize:
                 _log.info("leaving; running calls (%d) have %g s to end", len(calls), grace)
             for host in self.hosts:
                 if host.session:
-                    host.session.unacknowledged.append(DRAIN)
+                    host.session.unacknowledged.append(self.drain_line())
             self.executor.drain()
-        self._grace_ends = min(self._grace_ends, now() + min(grace, sys.maxsize))
         self.flush()
 
     def _has_left(self) -> bool:
@@ -476,7 +481,7 @@ class HostConnection:
                 if elsewhere:
                     self._split_off(old, elsewhere)
         if worker.is_leaving():
-            new.unacknowledged.insert(0, DRAIN)
+            new.unacknowledged.insert(0, worker.drain_line())
         self.session = new
         if not self.is_draining:
             worker.begin_session(welcome)
