@@ -47,7 +47,8 @@ def new_project(project):
     return settings
 
 
-@case("P15 P16: Django's tasks follow their guide and keep Django's interface", ("sqlite",), CONFIG)
+@case("P15 P16 U12: Django's tasks follow their guide and interface and run once",
+      ("sqlite",), 'stop_grace = "2s"' + CONFIG)
 def _(daemon):
     with Project(daemon) as project:
         settings = new_project(project)
@@ -60,15 +61,24 @@ def _(daemon):
         project.write("manage.py", (daemon.place / "shop/manage.py").read_text("utf-8"))
         project.write("mysite/settings.py", settings + """
 USE_TZ, TIME_ZONE = False, "Asia/Tokyo"
-TASKS = {alias: {"BACKEND": "stepd.django_tasks.StepdBackend", "QUEUES": ["default", "mail"],
-                 "OPTIONS": {"MODULES": ["shop.jobs"], "ATTEMPTS": attempts}}
-         for alias, attempts in (("default", 1), ("patient", 2))}
+TASKS = {alias: {"BACKEND": "stepd.django_tasks.StepdBackend", "QUEUES": queues,
+                 "OPTIONS": {"MODULES": ["library"], "ATTEMPTS": attempts}}
+         for alias, attempts, queues in (("default", 1, ["default", "mail"]), ("patient", 2, []))}
 """)
+        project.write("library.py", "from django.tasks import task\n@task\ndef listed(): pass\n")
+        project.write("shop/script.py", "raise SystemExit('a module without tasks was imported')\n")
         project.write("shop/__init__.py", "")
         worker = project.launch("python3 manage.py stepd_worker --label default")
         project.shell("python3 manage.py shell -c 'import shop.jobs; shop.jobs.check()'")
         worker.terminate()
-        worker.wait()
+        wait_for("the worker is leaving", lambda: "leaving once the running" in project.served())
+        wait_for("stepd knows that", lambda: "draining" in str(daemon.get("/v1/workers")))
+        daemon.stop()
+        daemon.start()
+        successor = project.launch("python3 manage.py stepd_worker")
+        project.shell("python3 manage.py shell -c 'import shop.jobs as j; j.check_after_deploy()'")
+        successor.terminate()
+        require(worker.wait() == successor.wait() == 0, project.served())
     require("private" not in daemon.log.read_text("utf-8"), daemon.last_words())
 
 

@@ -3,19 +3,29 @@
 A project may use both at once, and each has its own classes and signals.
 """
 
+import functools
 import hashlib
 import importlib
 import importlib.util
 import json
+import logging
+import pkgutil
 import re
-from collections.abc import Mapping
-from datetime import datetime
+import sys
+from collections.abc import Iterator, Mapping
+from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 from django.apps import apps  # type: ignore[import]
 from django.conf import settings  # type: ignore[import]
 from django.utils import timezone  # type: ignore[import]
 from django.utils.module_loading import module_has_submodule  # type: ignore[import]
+
+_SIGNS_OF_TASKS = (re.compile(rb"(?m)^@(\w+\.)*task\b"),
+                   re.compile(rb"(?m)^\s*(from|import) django([._]| import )tasks\b"))
+_TESTS = re.compile(r"tests?(_.*)?|.*_tests?|conftest")
+_log = logging.getLogger("stepd.worker")
 
 
 class TaskApi:
@@ -57,15 +67,56 @@ def remember(task: Any) -> None:
     known_tasks.setdefault(step_type_of(task), task)
 
 
+def _modules_with_tasks(package: str, folder: Path) -> Iterator[str]:
+    """Reads the sources, since importing every module would also run the project's scripts."""
+    for _, name, is_package in pkgutil.iter_modules([folder]):
+        file = folder / name / "__init__.py" if is_package else folder / f"{name}.py"
+        # An app inside another is searched only if it is installed.
+        if _TESTS.fullmatch(name) or (folder / name / "apps.py").exists():
+            continue
+        if file.exists() and all(each.search(file.read_bytes()) for each in _SIGNS_OF_TASKS):
+            yield f"{package}.{name}"
+        if is_package:
+            yield from _modules_with_tasks(f"{package}.{name}", folder / name)
+
+
+@functools.cache
+def _import_scattered_tasks() -> None:
+    """Django allows a task in any module, so this searches the apps and the settings' package."""
+    folders = {app.name: app.path for app in apps.get_app_configs()
+               if not app.name.startswith("django.")}
+    project = (settings.SETTINGS_MODULE or "").partition(".")[0]
+    for path in getattr(sys.modules.get(project), "__path__", ()):
+        folders[project] = path
+    for package, folder in folders.items():
+        for name in _modules_with_tasks(package, Path(folder)):
+            try:
+                _import_module(name)
+            except Exception as error:  # It may belong to a feature that the project does not use.
+                _log.warning("the tasks of %s cannot run, because its import has failed: %r",
+                             name, error)
+
+
+def _import_module(name: str) -> None:
+    for value in list(vars(importlib.import_module(name)).values()):
+        # `isinstance` would evaluate lazy objects, such as the settings.
+        if any(issubclass(type(value), api.types.Task) for api in APIS):
+            remember(value)
+
+
 def import_tasks(modules: list[str]) -> None:
-    """Imports each app's `tasks` and these modules. Their tasks may name any backend."""
+    """Imports these modules and those with the project's tasks, which may name any backend."""
     of_apps = [f"{app.name}.tasks" for app in apps.get_app_configs()
                if module_has_submodule(app.module, "tasks")]
     for name in *of_apps, *modules:
-        for value in list(vars(importlib.import_module(name)).values()):
-            # `isinstance` would evaluate lazy objects, such as the settings.
-            if any(issubclass(type(value), api.types.Task) for api in APIS):
-                remember(value)
+        _import_module(name)
+    _import_scattered_tasks()
+
+
+def time_text(time: datetime) -> str:
+    if timezone.is_naive(time):
+        time = timezone.make_aware(time, timezone.get_default_timezone())
+    return time.astimezone(UTC).isoformat()
 
 
 def local_time(text: str | None) -> datetime | None:

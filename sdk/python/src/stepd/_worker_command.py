@@ -28,7 +28,8 @@ _OPTIONS = (
     ("--build", "build", str, "LABEL", "the version of the code (default: $STEPD_BUILD)"),
     ("--label", "labels", str, "NAME", "a label that `runs_on` can name; repeatable"),
     ("--grace", "grace", float, "SECONDS",
-     "the time for running calls after a signal (default: 20, or 1 with --reload)"),
+     "the time for running calls after a signal (default: 20; unlimited for Django's tasks; 1 "
+     "with --reload)"),
     ("--stop-limit", "stop_limit", float, "SECONDS",
      "kill the process of a call that ignores a stop for this long (default: 60)"),
 )

@@ -11,9 +11,9 @@ import json
 import re
 import uuid
 from collections.abc import Iterator, Mapping
-from datetime import UTC, datetime
 from typing import Any
 
+from django.core import checks  # type: ignore[import]
 from django.core.exceptions import ImproperlyConfigured  # type: ignore[import]
 from django.db import DEFAULT_DB_ALIAS, connections  # type: ignore[import]
 from django.utils import timezone  # type: ignore[import]
@@ -21,20 +21,25 @@ from django.utils import timezone  # type: ignore[import]
 from . import Client, Job, NotFound, literal
 from ._django_task_api import (
     APIS, TaskApi, api_of, import_tasks, json_data, known_tasks, local_time, new_result, remember,
-    step_type_of, update,
+    step_type_of, time_text, update,
 )
 from .django import enqueue
 
-__all__ = ["StepdBackend"]
+__all__ = ["StepdBackend", "TaskInterrupted"]
 
 _OPTIONS = {"ATTEMPTS": 1, "DATABASE": DEFAULT_DB_ALIAS, "MODULES": [], "TENANT": None}
 _TAG = "django_task"
+_FAILURES = "task_failed", "task_interrupted"
+
+
+class TaskInterrupted(Exception):
+    """The class of a result's error if the task's process crashed or was killed."""
 
 
 class StepdBackend(APIS[0].base_backend):  # type: ignore[misc,name-defined]
     """Enqueues a task as a row of the outbox, in the caller's transaction.
 
-    Its `OPTIONS` are `ATTEMPTS` (default: 1), `MODULES` with tasks outside the apps' `tasks`,
+    Its `OPTIONS` are `ATTEMPTS` (default: 1), `MODULES` with tasks outside the installed apps,
     the alias of the `DATABASE` that has the outbox, and stepd's `TENANT`.
     """
 
@@ -64,6 +69,13 @@ class StepdBackend(APIS[0].base_backend):  # type: ignore[misc,name-defined]
         """The class that the decorator `task` makes."""
         return self._api.types.Task
 
+    def check(self, **kwargs: Any) -> list[checks.CheckMessage]:
+        """Django's system checks call this."""
+        if self.options["DATABASE"] in connections:
+            return []
+        return [checks.Error(f'in TASKS["{self.alias}"], DATABASE is {self.options["DATABASE"]!r}',
+                             hint="Use an alias of DATABASES.", id="stepd.E001")]
+
     def validate_task(self, task: Any) -> None:
         """Also refuses a queue whose name cannot be a worker's label."""
         api = api_of(task)
@@ -76,13 +88,16 @@ class StepdBackend(APIS[0].base_backend):  # type: ignore[misc,name-defined]
     def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
         """Sends no request. Arguments that stepd would refuse raise an error before the commit."""
         self.validate_task(task)
-        id, run_after = uuid.uuid4(), task.run_after and _time_text(task.run_after)
+        id, run_after = uuid.uuid4(), task.run_after and time_text(task.run_after)
         data = {"args": json_data(args), "kwargs": json_data(kwargs), "enqueued": {
-            "id": str(id), "at": _time_text(timezone.now()), "backend": self.alias,
+            "id": str(id), "at": time_text(timezone.now()), "backend": self.alias,
             "queue": task.queue_name, "priority": int(task.priority), "run_after": run_after}}
         job = {"name": task.module_path, "priority": int(task.priority), "tags": {_TAG: str(id)},
-               "runs_on": task.queue_name, "expected_errors": ["task_failed"],
+               "expected_errors": ["task_failed"],
                "steps": [{"id": "task", "step": step_type_of(task), "args": literal(data)}]}
+        # A worker cannot have a label for a queue that only `using` names, so it checks by itself.
+        if self.queues or task.queue_name == known_tasks[step_type_of(task)].queue_name:
+            job["runs_on"] = task.queue_name
         enqueue(job | ({"run_at": run_after} if run_after else {}), id=id,
                 using=self.options["DATABASE"], tenant=self.options["TENANT"])
         result = new_result(task, **data)
@@ -123,12 +138,6 @@ class StepdBackend(APIS[0].base_backend):  # type: ignore[misc,name-defined]
         return new_result(known_tasks[step["step"]], **step["args"].get("$literal", step["args"]))
 
 
-def _time_text(time: datetime) -> str:
-    if timezone.is_naive(time):
-        time = timezone.make_aware(time, timezone.get_default_timezone())
-    return time.astimezone(UTC).isoformat()
-
-
 def _tagged_job(client: Client, id: str) -> Job | None:
     """After a rerun, this is the newest job."""
     try:
@@ -158,25 +167,47 @@ def _journal(client: Client, job: Job) -> Iterator[tuple[str, Any]]:
         after = page["next"]
 
 
-def _with_outcome(result: Any, job: Job, client: Client) -> Any:
-    types = api_of(result.task).types
+def _attempts(client: Client, job: Job) -> Iterator[dict[str, Any]]:
+    """Yields the calls that have run the task, each with its start `at`, `worker` and `error`.
+
+    An interrupted call has run it only if a later call reports that.
+    """
+    calls: list[dict[str, Any]] = []
     for at, entry in _journal(client, job):
         if entry["type"] == "call_started":
-            update(result, started_at=result.started_at or local_time(at),
-                   last_attempted_at=local_time(at))
-            result.worker_ids.append(job.step("task").get("worker", ""))
-        elif entry["type"] == "call_ended" and entry["outcome"] == "not_started":
-            del result.worker_ids[-1:]
-        elif entry["type"] == "call_ended":
-            result.worker_ids[-1:] = [entry.get("worker", "")]
-            details = (entry.get("error") or {}).get("details") or {}
-            if "exception_class_path" in details:
-                result.errors.append(types.TaskError(**details))
+            calls.append({"at": at, "worker": job.step("task").get("worker", "")})
+        elif entry["type"] == "call_ended" and calls:
+            calls[-1] = entry | {"at": calls[-1]["at"]}
+    unreported = None
+    for call in calls:
+        code = (call.get("error") or {}).get("code")
+        if code in _FAILURES or call.get("outcome") == "succeeded":
+            ran = unreported if code == "task_interrupted" and unreported else call
+            yield ran | {"error": call.get("error")}
+            unreported = None
+        elif call.get("outcome") != "not_started" and (call.get("outcome") or not unreported):
+            unreported = call
+    if unreported:
+        yield unreported | {"error": None}
+
+
+def _with_outcome(result: Any, job: Job, client: Client) -> Any:
+    types, attempts = api_of(result.task).types, list(_attempts(client, job))
+    for attempt in attempts:
+        update(result, started_at=result.started_at or local_time(attempt["at"]),
+               last_attempted_at=local_time(attempt["at"]))
+        result.worker_ids.append(attempt.get("worker", ""))
+        if "exception_class_path" in (details := (attempt["error"] or {}).get("details") or {}):
+            result.errors.append(types.TaskError(**details))
     if job.succeeded:
         update(result, status=types.TaskResultStatus.SUCCESSFUL, _return_value=job.output)
+    elif job.settled and attempts and attempts[-1].get("outcome") == "succeeded":
+        # The task has finished in spite of a cancel.
+        update(result, status=types.TaskResultStatus.SUCCESSFUL,
+               _return_value=job.step("task").get("output"))
     elif job.settled:
         update(result, status=types.TaskResultStatus.FAILED)
-        if not job.error or job.error.code != "task_failed":  # An operator has ended it.
+        if not job.error or job.error.code not in _FAILURES:  # An operator has ended it.
             result.errors.append(types.TaskError(exception_class_path="stepd.Cancelled",
                                                  traceback=job["reason"] or ""))
     elif job.step("task")["state"] == "running":

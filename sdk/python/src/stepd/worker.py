@@ -95,6 +95,8 @@ class Worker(Registry):
     """
 
     _serves_workflows = True
+    #: Under a supervisor, each call runs alone in a process. Such a worker has no workflows.
+    _isolates_calls = False
 
     def __init__(self, address: str | None = None, token: str | None = None, concurrency: int = 8,
                  *, name: str | None = None, build: str | None = None, grace: float = 20,

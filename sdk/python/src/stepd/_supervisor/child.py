@@ -30,7 +30,7 @@ from .._worker_slots import Slots
 from .._worker_threads import handling_signals, start_step_loop
 from .._worker_timeouts import TimeoutRaiser
 from ..worker import _SLOTS_MAX, Worker
-from .options import Options
+from .options import PROCESSES_MAX, Options
 from .pipe import DESCRIPTORS, Pipe, Scoreboard
 
 _PULSE_SECONDS = 0.2
@@ -64,6 +64,10 @@ class StepRunner:
         if worker.concurrency * options.processes > _SLOTS_MAX:
             raise errors.Error(f"--processes {options.processes} with a concurrency of "
                                f"{worker.concurrency} makes over {_SLOTS_MAX} slots: lower one")
+        if worker._isolates_calls and worker.concurrency * options.processes > PROCESSES_MAX:
+            raise errors.Error(f"each task has a process, and --processes {options.processes} with "
+                               f"a concurrency of {worker.concurrency} makes over {PROCESSES_MAX}: "
+                               "lower one")
         worker._take_over_process()
         settings, hello = worker._prepare(os.getppid())
         ca_file = worker.ca_file or os.environ.get("STEPD_CA_FILE")
@@ -74,6 +78,7 @@ class StepRunner:
             "token_file": token and {"path": token.path, "content": token.content.hex()},
             "server": settings.server, "ca_file": os.path.abspath(ca_file) if ca_file else None,
             "folder": os.getcwd(), "grace": min(worker.grace, sys.maxsize), "exits": worker.exits,
+            "isolates_calls": worker._isolates_calls,
             "signals": [int(each) for each in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
                         if handles_signal(each)],
         }, "the description"))
@@ -90,7 +95,8 @@ class StepRunner:
         try:
             self._step_loop = start_step_loop(self._loop, self.ended)
             # Green threads, which share the connection's loop, have no other real thread.
-            self._lends_main_thread = worker.concurrency == 1 and self._step_loop is not self._loop
+            self._lends_main_thread = ((worker.concurrency == 1 or worker._isolates_calls)
+                                       and self._step_loop is not self._loop)
             if options.raise_at_timeout and not self._lends_main_thread:
                 raise errors.Error("--raise-at-timeout can interrupt only the main thread: use "
                                    "--concurrency 1, without gevent or eventlet")

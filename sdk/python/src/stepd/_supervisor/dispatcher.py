@@ -18,7 +18,6 @@ from .process import BLOCKED_SECONDS, Kill, RelayedCall, StepProcess
 _STUBBORN_SECONDS = 1.0  # A call that has not obeyed its stop by then is ignoring it.
 _REPLACE_BLOCKED_SECONDS = 5
 _LEFTOVER_SECONDS = 5  # A failed call's programs have this long, if the kill hurts no other call.
-_SPARE_SECONDS = 10
 _SLOW_CALL_SECONDS = 0.02
 _CLOCK_MARGIN_SECONDS = 0.05
 _PIPE_BYTES_PER_SECOND = 4 << 20  # A busy step process reads a call at least this fast.
@@ -31,6 +30,8 @@ class Dispatcher:
     `hello` is that of a single process.
     """
 
+    _spare_seconds = 10
+
     def __init__(self, link: Link, hello: Json, options: Options) -> None:
         self._link = link
         self._options = options
@@ -40,6 +41,8 @@ class Dispatcher:
         self._full_capacity = self._slots * options.processes, self._turn_slots * options.processes
         self._reported_capacity = self._full_capacity
         self.processes: list[StepProcess] = []
+        #: So many run ordinary calls at most.
+        self.processes_max = options.processes
         self.is_draining = False
         #: No further process can start, so isolated calls must take turns with the others.
         self.lacks_spares = False
@@ -164,12 +167,15 @@ class Dispatcher:
         for process in self.processes:
             idle_seconds = now() - max(process.ready_at, process.last_result_at)
             if not process.calls and process not in kept and (
-                    process.is_retired or idle_seconds > _SPARE_SECONDS):
+                    process.is_retired or idle_seconds > self._spare_seconds):
                 process.dismiss()
         self.dispatch()
 
     def missing_processes(self) -> int:
         return self._options.processes + len(self._waiting_isolated) - len(self._usable())
+
+    def takes_calls(self) -> bool:
+        return bool(self.shared_processes())
 
     def shared_processes(self) -> list[StepProcess]:
         """Those that take ordinary calls now."""
@@ -238,7 +244,7 @@ class Dispatcher:
         if process.calls_taken == self._options.calls_max:
             process.retire("it has reached --calls-max")
 
-    def _report_capacity(self) -> None:
+    def _capacity(self) -> tuple[int, int]:
         """Replacements do not raise the concurrency, but a call that ignores its stop is extra."""
         shared = self.shared_processes()
         capacity = self._full_capacity
@@ -250,6 +256,10 @@ class Dispatcher:
             capacity = (min(len(shared) * self._slots + len(held) - turns,
                             capacity[0] + len(self._stubborn_calls())),
                         len(shared) * self._turn_slots + turns)
+        return capacity
+
+    def _report_capacity(self) -> None:
+        capacity = self._capacity()
         if self.kept_slots:
             capacity = max(capacity[0] - self.kept_slots, 0), capacity[1]
         if capacity != self._reported_capacity:

@@ -5,7 +5,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-_PROCESSES_MAX = 256
+PROCESSES_MAX = 256
 
 
 class Options(NamedTuple):
@@ -35,8 +35,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def parse(module: str, flags: Mapping[str, Any]) -> Options:
     """Raises a ValueError that names the flag."""
     processes, calls_max = flags["processes"], flags["calls_max"]
-    if not 1 <= processes <= _PROCESSES_MAX:
-        raise ValueError(f"--processes is {processes}: use an integer from 1 to {_PROCESSES_MAX}")
+    if not 1 <= processes <= PROCESSES_MAX:
+        raise ValueError(f"--processes is {processes}: use an integer from 1 to {PROCESSES_MAX}")
     if calls_max is not None and calls_max < 1:
         raise ValueError(f"--calls-max is {calls_max}: use an integer from 1")
     return Options(module, processes, calls_max, _size(flags["memory_max"]),

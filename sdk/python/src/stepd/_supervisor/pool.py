@@ -5,6 +5,7 @@ import contextlib
 import logging
 import math
 import os
+import sys
 
 from .. import errors
 from .._transport import Json
@@ -73,7 +74,10 @@ class Pool:
         """The default is the Worker's own grace period."""
         self._is_leaving = True
         for connection in self._connections:
-            connection.leave(connection.grace if grace is None else grace)
+            seconds = connection.grace if grace is None else grace
+            if seconds >= sys.maxsize and connection.dispatcher.calls():
+                _log.info("leaving once the running calls have ended; a second signal kills them")
+            connection.leave(seconds)
         for process in self._starting():
             process.kill(Kill("the worker was leaving"))
         self.changed.set()
@@ -82,7 +86,7 @@ class Pool:
         """Why the worker takes no calls."""
         if self._is_leaving:
             return "the worker is leaving"
-        if not self._current or not self._current.dispatcher.shared_processes():
+        if not self._current or not self._current.dispatcher.takes_calls():
             return "no step process takes calls"
         return None if self._current.connected.is_set() else "not connected to stepd"
 
@@ -109,7 +113,8 @@ class Pool:
         self._suspects = 0
         if self._failures_beside or self._failures_alone and not any(self._processes.values()):
             missing = min(missing, 1)
-        room = 2 * (self._options.processes + ISOLATED_SLOTS_MAX) - len(self._processes)
+        usual = self._current.dispatcher.processes_max if self._current else self._options.processes
+        room = 2 * (usual + ISOLATED_SLOTS_MAX) - len(self._processes)
         if self._current:
             self._current.dispatcher.lacks_spares = self._failures_beside > 0 or room <= 0
         # A dead process may yet turn out to be a failed start, which a pause must follow.

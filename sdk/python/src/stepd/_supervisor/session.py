@@ -12,6 +12,7 @@ from .._worker_link import LIMITS, now
 from .._worker_session import OpenCall
 from .._worker_socket import new_framing
 from .dispatcher import Dispatcher
+from .isolating import IsolatingDispatcher
 from .options import Options
 from .process import StepProcess
 
@@ -39,7 +40,8 @@ class SupervisedConnection(Connection):
             "slots": slots, "turn_slots": hello["turn_slots"] * options.processes,
             "isolated_slots": min(slots, ISOLATED_SLOTS_MAX),
         }, asyncio.get_running_loop())
-        self.dispatcher = Dispatcher(self.link, hello, options)
+        kind = IsolatingDispatcher if ready.get("isolates_calls") else Dispatcher
+        self.dispatcher = kind(self.link, hello, options)
         self.executor = self.dispatcher
         self.grace: float = ready["grace"]
         self._exits: bool = ready["exits"]
