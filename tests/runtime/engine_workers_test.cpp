@@ -229,6 +229,24 @@ TEST_CASE("U4: a call that no pool can read asks for attention and then runs on 
   CHECK(host.started.back().attempt == 1);
 }
 
+TEST_CASE("J8: an outbox's job asks for attention when no worker has had its step for long") {
+  HostWithPools host;
+  const JobId submitted = host.submit(job_of({plain("b")}));
+  const auto definition = std::make_shared<JobDefinition>(*job_of({plain("b")}));
+  definition->from_outbox = true;
+  const JobId enqueued = host.submit(definition);
+  host.pass(9min);
+  CHECK_FALSE(host.head(enqueued).attention);
+
+  host.pass(2min);
+  CHECK(host.head(enqueued).attention);
+  CHECK_FALSE(host.head(submitted).attention);
+
+  host.connect({{.slots = 2}});
+  CHECK(host.started.size() == 2);
+  CHECK_FALSE(host.head(enqueued).attention);
+}
+
 TEST_CASE("U6: after a restart a worker's call counts as running for a whole lease") {
   HostWithPools host;
   host.connect({{.slots = 2}});

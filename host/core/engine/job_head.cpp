@@ -33,13 +33,21 @@ std::string need_of(const JobState& job, StepIndex step, const Catalogue& catalo
   return loaded != nullptr && loaded->pool == PoolState::serving ? other_build_of(type) : type;
 }
 
-/// A job on disk gets no timer, so its due time brings it back to be looked at (U13).
-void watch_labelled_undos(const JobState& job, JobHead& head, const HostContext& host) {
+/// Says whether nothing offers this ready step of an outbox's job, whose sender got no warning.
+bool is_unserved_from_outbox(const JobState& job, StepIndex step, const Catalogue& catalogue) {
+  return job.definition->from_outbox && std::holds_alternative<Ready>(job.steps[step].condition) &&
+         obstacle(job, step, catalogue) == Obstacle::type_missing;
+}
+
+/// A job on disk gets no timer, so its due time brings it back to be looked at (J8, U13).
+void watch_unserved_steps(const JobState& job, JobHead& head, const HostContext& host) {
   for (const StepIndex step : job.progress.active) {
-    const auto overdue_at = label_overdue_at(job, step);
+    const bool is_unserved = is_unserved_from_outbox(job, step, *host.catalogue);
+    const auto overdue_at = is_unserved ? job.steps[step].ready_since + unfit_attention_after
+                                        : label_overdue_at(job, step);
     if (!overdue_at) continue;
     const bool is_overdue = *overdue_at <= host.now.wall;
-    if (is_overdue && lacks_labelled_worker(job, step, *host.catalogue)) {
+    if (is_overdue && (is_unserved || lacks_labelled_worker(job, step, *host.catalogue))) {
       head.attention = true;
     } else if (!head.due) {
       head.due = is_overdue ? host.now.wall + unfit_attention_after : *overdue_at;
@@ -107,7 +115,7 @@ JobHead head_of(const ActiveJob& active, bool is_held, const WorkerSteps& worker
       (head.word == JobWord::queued && !stays_queued) || head.word == JobWord::running;
   if (is_idle && !can_go_on && (!head.needs.empty() || lacks_permit)) head.word = JobWord::waiting;
   head.due = can_go_on ? std::optional(host.now.wall) : active.due();
-  if (!head.needs.empty()) watch_labelled_undos(job, head, host);
+  if (!head.needs.empty()) watch_unserved_steps(job, head, host);
   if (builds.has_foreign_targets() && active.awaits_quota() &&
       (head.needs == quota_need || also_needs.contains(std::string(quota_need)))) {
     also_needs.insert(own_quota_need(builds.foreign_targets()));
