@@ -72,9 +72,11 @@ def _(daemon):
     with Cluster(daemon) as cluster:
         busy, idle, survivor = add_hosts(cluster, LEASE, LEASE, LONG_LEASE)
         # Where that is possible, the busy host is the first process of a container.
-        is_first = subprocess.run([*CONTAINER, "true"], check=False).returncode == 0
+        # In a user namespace, root could not reach the database's socket.
+        container = [word for word in CONTAINER if os.geteuid() != 0 or "user" not in word]
+        is_first = subprocess.run([*container, "true"], check=False).returncode == 0
         if is_first:
-            busy.command[:0] = CONTAINER
+            busy.command[:0] = container
         witness = start(daemon, cluster)
         job = run_on(busy, witness, stubborn=True)
         process = busy.process_id()
