@@ -99,7 +99,9 @@ Answer run_route(const Scope& scope, const Route& route, Request& request) {
 }
 
 Answer carry_out(const Scope& scope, const Route& route, Request& request) {
-  if (!is_audited(scope, route.operation)) return run_route(scope, route, request);
+  if (!is_audited(scope, route.operation) || only_counts(scope, request)) {
+    return run_route(scope, route, request);
+  }
   // Shared by the two ways in which the request may end.
   const auto announced = std::make_shared<Announced>(scope, deed_of(scope, request));
   const auto finish = [announced](Reply reply) {

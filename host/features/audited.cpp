@@ -63,6 +63,10 @@ access::Deed deed_of(const Scope& scope, Request& request) {
   deed.on_behalf_of = said("actor");
   deed.request = said("request_id");
   deed.reason = said("reason");
+  // A letter's number is gone with the letter, so the answer names its message as the object.
+  if (deed.verb == "discard_letter" || deed.verb == "replay_letter") {
+    deed.details = "letter=" + std::exchange(deed.object, {});
+  }
   if (deed.verb == "erase_data") return deed;  // The audit must not keep the erased value (D15).
   for (const char* name : {"verb",        "filter", "expect",
                            "step",        "from",   "to",
@@ -79,6 +83,11 @@ access::Deed deed_of(const Scope& scope, Request& request) {
   }
   if (const std::string to = host_in(said("post")); !to.empty()) deed.details += " post=" + to;
   return deed;
+}
+
+bool only_counts(const Scope& scope, Request& request) {
+  return request.operation.find("expect") != nullptr &&
+         plain_member(body_for_audit(scope, request), "expect").empty();
 }
 
 void note(const Scope& scope, access::Deed deed, std::string outcome) {
@@ -124,8 +133,13 @@ void Announced::conclude_by(const Reply& reply) {
       reply.content_type == "application/x-ndjson" ? std::string_view() : reply.body;
   const bool has_counted = plain_member(said, "carried_out") == "false";
   const std::string made = plain_member(said, "job");
-  conclude({.object = plain_member(said, "id"),
-            .details = made.empty() ? plain_member(said, "summary") : "job=" + made,
+  const std::string message = plain_member(said, "message");
+  std::string details = made.empty() ? plain_member(said, "summary") : "job=" + made;
+  if (!message.empty()) {
+    details.append(details.empty() ? "" : " ") += "subscriber=" + plain_member(said, "subscriber");
+  }
+  conclude({.object = message.empty() ? plain_member(said, "id") : message,
+            .details = std::move(details),
             .request = plain_member(said, "request_id"),
             .outcome = reply.status >= 400 ? plain_member(said, "code")
                        : has_counted       ? "only_counted"

@@ -16,6 +16,9 @@ namespace stepd::http {
 /// The same with what the query and the body ask for, without any of the data that they carry.
 [[nodiscard]] access::Deed deed_of(const Scope& scope, Request& request);
 
+/// A bulk action without `expect` changes nothing.
+[[nodiscard]] bool only_counts(const Scope& scope, Request& request);
+
 /// For what has to work on a full disk, too.
 void note(const Scope& scope, access::Deed deed, std::string outcome);
 

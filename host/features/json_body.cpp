@@ -93,6 +93,13 @@ std::string checked_name(const Scope& scope, std::string_view field,
   return checked_text(field, std::move(value), scope.settings.limits.name_bytes_max);
 }
 
+std::string narrowing_name(const Scope& scope, std::string_view field,
+                           std::optional<std::string> value) {
+  if (value == "")
+    invalid("wrong_value", "/" + std::string(field), "is empty: give a value, or omit it");
+  return checked_name(scope, field, std::move(value));
+}
+
 std::string required_text(std::string_view field, std::optional<std::string> value,
                           std::size_t bytes_max) {
   if (!value || value->empty()) {

@@ -44,6 +44,9 @@ void read_body(const Scope& scope, const api::Target& request, Body& body) try {
                                        std::size_t bytes_max);
 [[nodiscard]] std::string checked_name(const Scope& scope, std::string_view field,
                                        std::optional<std::string> value);
+/// This is for a field whose absence widens a request, so it refuses an empty one (X6).
+[[nodiscard]] std::string narrowing_name(const Scope& scope, std::string_view field,
+                                         std::optional<std::string> value);
 /// These also refuse a field that is absent or empty.
 [[nodiscard]] std::string required_text(std::string_view field, std::optional<std::string> value,
                                         std::size_t bytes_max);

@@ -60,6 +60,11 @@ std::map<std::string, TenantLine> tenants_of(const MemoryRecord& record) {
   for (const auto& [number, event] : record.events) named(event.tenant);
   for (const auto& [number, message] : record.messages) named(message.tenant);
   for (const auto& [name, state] : record.states) named(std::get<0>(name));
+  using enum engine::DefinitionKind;
+  for (const auto& [key, row] : record.definitions) {
+    const std::array kinds{workflow, subscription, queue, schedule, webhook};
+    if (!row.deleted_at && std::ranges::contains(kinds, key.kind)) named(key.tenant);
+  }
   for (const auto& [number, letter] : record.letters) {
     if (letter.state != LetterState::dead) continue;
     TenantLine& tenant = named(record.messages.at(letter.message).tenant);

@@ -31,7 +31,8 @@ SELECT current_setting('server_version'),
 FROM letter WHERE state = 3)";
 static_assert(static_cast<int>(DeadReason::no_instance) == 2);
 
-/// One look into each of three indexes finds the next tenant.
+/// One look into each index finds the next tenant. The kinds are those that users apply to a
+/// tenant.
 constexpr const char* select_tenant_lines = R"(
 WITH RECURSIVE named (name, place) AS (
   SELECT $1, 0
@@ -42,6 +43,11 @@ WITH RECURSIVE named (name, place) AS (
                (SELECT tenant FROM event WHERE tenant > named.name AND number > 0
                 ORDER BY 1 LIMIT 1),
                (SELECT tenant FROM instance_state WHERE tenant > named.name ORDER BY 1 LIMIT 1),
+               (SELECT first.tenant FROM unnest('{0, 1, 2, 4, 6}'::smallint[]) AS wanted (kind),
+                  LATERAL (SELECT tenant FROM definition WHERE kind = wanted.kind
+                           AND tenant > named.name AND deleted_at IS NULL
+                           ORDER BY 1 LIMIT 1) AS first
+                ORDER BY 1 LIMIT 1),
                CASE WHEN named.name < 'default' THEN 'default'::bytea END), place + 1
   FROM named WHERE name IS NOT NULL AND place < $2)
 SELECT name, flagged.*, dead.*

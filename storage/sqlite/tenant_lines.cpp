@@ -15,6 +15,8 @@ SELECT coalesce(min(name), '') FROM (
   UNION ALL SELECT min(tenant) FROM message WHERE tenant > ?1
   UNION ALL SELECT min(tenant) FROM event WHERE tenant > ?1
   UNION ALL SELECT min(tenant) FROM instance_state WHERE tenant > ?1
+  UNION ALL SELECT min(tenant) FROM definition WHERE tenant > ?1 AND deleted_at IS NULL
+    AND kind IN ('workflow', 'subscription', 'queue', 'schedule', 'webhook')
   UNION ALL SELECT 'default' WHERE 'default' > ?1))sql";
 
 // NOLINTNEXTLINE(bugprone-throwing-static-initialization): only without memory

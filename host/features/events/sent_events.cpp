@@ -24,7 +24,7 @@ engine::SentEvent event_in(const Scope& scope, const api::SendEventRequest& requ
       .data = checked_json("data", body.data.view(), scope.settings.limits.inline_output_max())};
   if (event.id.empty()) event.id = fresh_id();
   if (event.data.empty()) event.data = text::JsonText("null");
-  const std::string job = checked_name(scope, "job", body.job);
+  const std::string job = narrowing_name(scope, "job", body.job);
   if (job.empty()) return event;
   event.job = engine::parse_job_id(job);
   if (!event.job) invalid("wrong_value", "/job", "is \"" + job + "\", not a job id");

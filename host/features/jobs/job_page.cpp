@@ -12,6 +12,7 @@
 #include "host/core/rules/step_bodies.hpp"
 #include "host/core/rules/why.hpp"
 #include "host/features/hosts/host_reasons.hpp"
+#include "host/features/jobs/explain/awaited_operations.hpp"
 #include "host/features/jobs/explain/awaited_resume.hpp"
 #include "host/features/jobs/explain/body_trouble.hpp"
 #include "host/features/jobs/explain/permit_reason.hpp"
@@ -109,6 +110,10 @@ void look_at(runtime::Host& host, ListedJob& job, bool explained) {
     const engine::Reason& reason = engine::is_settled(word) ? reasons.back() : reasons.front();
     job.waits_for = reason.message;
     job.waits_code = reason.code;
+    if (reason.code == "waiting_for_body") {
+      const std::string labels = awaited_operations(host.reader(), state);
+      if (!labels.empty()) job.waits_for = "waiting for " + labels;
+    }
     const auto permit = permit_of(reason, state, loaded->mail.permits);
     if (permit && is_held_by_schedule(host.reader(), *permit)) {
       job.waits_for = "waiting until schedule " + permit->owner.name + " is resumed";

@@ -332,6 +332,7 @@ api::Why show_why(const Scope& scope, const api::ShowWhyRequest& request) {
   }
   if (scope.host.is_draining()) add_only_host_draining(reasons, job);
   why.reasons = reason_fields(reasons);
+  why.undoable = if_true(is_undoable(scope.host.reader(), loaded, job));
   if (is_resumable(scope, loaded, job)) {
     why.resumable = true;
     why.resumable_with_latest = if_true(is_resumable_with_latest(scope, loaded, job));

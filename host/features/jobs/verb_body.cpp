@@ -31,7 +31,7 @@ std::string_view word_of(Verb::Truth truth) {
 }
 
 void read_rerun(Verb& verb, const Scope& scope, const api::ActOnJobs& body) {
-  verb.step = checked_name(scope, "from", body.from);
+  verb.step = narrowing_name(scope, "from", body.from);
   verb.latest = body.latest == true;
   verb.from_failure = body.failed == true;
   verb.repeats_cleanups = body.repeat_cleanups == true;
@@ -104,7 +104,7 @@ Verb asked_in(const Scope& scope, const api::ActOnJobs& body, Verb::Kind kind) {
   verb.kind = kind;
   verb.actor = checked_name(scope, "actor", body.actor);
   verb.reason = checked_text("reason", body.reason, reason_bytes_max);
-  if (kind == Verb::Kind::retry) verb.step = checked_name(scope, "step", body.step);
+  if (kind == Verb::Kind::retry) verb.step = narrowing_name(scope, "step", body.step);
   if (kind == Verb::Kind::cancel) verb.skips_cleanup = body.force == true;
   if (kind == Verb::Kind::rerun) read_rerun(verb, scope, body);
   if (body.priority) verb.priority = static_cast<std::int32_t>(body.priority->value);

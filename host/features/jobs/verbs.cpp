@@ -105,7 +105,24 @@ Verb with_output_cut(const Scope& scope, const engine::LoadedJob& loaded, Verb v
   return verb;
 }
 
+/// The outermost job would still read as succeeded, and show no trace of the undo (B1).
+std::optional<engine::Refused> objection_to_undo(const engine::LoadedJob& job) try {
+  const engine::JobDefinition definition = engine::decode_definition(job.definition);
+  if (!definition.enclosure) return std::nullopt;
+  const std::string outermost = engine::to_text(definition.enclosure->outermost);
+  return engine::Refused{
+      engine::Refused::Why::wrong_state,
+      "job " + engine::to_text(job.id) + " runs a part of job " + outermost +
+          " and cannot be undone alone; undo that job, or cancel it if it has not settled",
+      {{"show_why", outermost}}};
+} catch (const engine::UnreadableRecord&) {
+  return std::nullopt;  // The engine answers for a damaged job.
+}
+
 engine::Verdict ask(const Scope& scope, const engine::LoadedJob& job, const Verb& verb) {
+  if (verb.kind == Verb::Kind::undo) {
+    if (auto refused = objection_to_undo(job)) return *std::move(refused);
+  }
   if (auto refused = decide_for_dtm(scope, job, verb)) return *std::move(refused);
   if (auto problem = output_problem(scope, job, verb)) throw Refusal(*std::move(problem));
   return act_prepared(scope, {job.id},

@@ -94,6 +94,7 @@ Replayed replayed_as(const Scope& scope, engine::JobId job) {
 api::LetterAnswer answer_about(const storage::LetterLine& letter, std::string verb,
                                const Replayed& result) {
   return {.number = letter.number.value,
+          .message = letter.message.id,
           .subscriber = letter.subscriber,
           .verb = std::move(verb),
           .job = maybe_text(result.job),
@@ -474,7 +475,9 @@ api::LetterAnswer discard_letter(const Scope& scope, const api::DiscardLetterReq
   const std::string actor = actor_of(scope, request.actor);
   const storage::LetterLine letter = find_letter(scope, request);
   const engine::LetterAsked asked = discard_of(letter, request.tenant);
-  note_answer(scope, asked, scope.host.see_to(asked), " actor=" + in_quotes(actor));
+  note_answer(scope, asked, scope.host.see_to(asked),
+              " actor=" + in_quotes(actor) +
+                  (request.reason ? " reason=" + in_quotes(*request.reason) : ""));
   return answer_about(letter, "discard", {});
 }
 

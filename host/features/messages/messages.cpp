@@ -19,7 +19,7 @@ engine::Publish message_in(const Scope& scope, const api::MessageToPublish& body
   engine::Publish message{.id = checked_name(scope, "id", body.id),
                           .type = required_name(scope, "type", body.type),
                           .correlation = checked_name(scope, "correlation", body.correlation),
-                          .to = checked_name(scope, "to", body.to),
+                          .to = narrowing_name(scope, "to", body.to),
                           .body = checked_json("body", body.body.view(), bytes_max),
                           .headers = checked_json("headers", body.headers.view(),
                                                   engine::message_limits::headers_bytes_max)};

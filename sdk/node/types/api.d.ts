@@ -1068,6 +1068,8 @@ export type Letter = {
 
 export type LetterAnswer = {
   number: number;
+  /** The id of the letter's message. */
+  message?: string;
   subscriber: string;
   verb: "replay" | "discard";
   accepted: true;
@@ -2095,6 +2097,8 @@ export type StrandedSteps = {
   problems: Array<{
     job: string | null;
     schedule: string | null;
+    /** This instance of the class `step_type` has a stored state, and the code lacks the class. */
+    instance?: string;
     step: string;
     step_type: string;
     message: string;
@@ -2503,6 +2507,8 @@ export type Why = {
     silent_for: MaybeSpan;
   } | null;
   reasons: Array<WhyReason>;
+  /** Only if true: the job has succeeded, and an undo may find something to compensate. */
+  undoable?: boolean;
   /**
    * Only if true: a rerun with `failed` can continue the job. A loop of over 300 bodies is not
    * examined.

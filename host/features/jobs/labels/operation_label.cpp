@@ -62,9 +62,13 @@ bool is_wait(const engine::JobDefinition& body) {
 
 text::JsonText operation_summary(const engine::JobState& body, const engine::Catalogue& catalogue) {
   if (!is_wait(*body.definition)) return argument_summary(*body.definition, catalogue);
-  const std::string_view output = body.steps.front().output.view();
-  const std::string_view field = engine::is_multi_wait(*body.definition) ? "events" : "data";
-  return summary_of(output.empty() ? "" : text::child(output, field));
+  std::string_view event = body.steps.front().output.view();
+  if (engine::is_multi_wait(*body.definition)) {
+    const std::string_view events = text::child(event, "events");
+    if (!text::child(events, "1").empty()) return summary_of(events);
+    event = text::child(events, "0");
+  }
+  return summary_of(text::child(event, "data"));
 }
 
 }  // namespace stepd::http

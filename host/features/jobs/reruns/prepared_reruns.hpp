@@ -41,4 +41,8 @@ enum class RerunOf : std::uint8_t { job, filter, dead_letter };
 [[nodiscard]] bool is_resumable_with_latest(const Scope& scope, const engine::LoadedJob& loaded,
                                             const engine::JobState& job);
 
+/// Says whether an undo would be accepted, and may find something to compensate.
+[[nodiscard]] bool is_undoable(storage::Reader& reader, const engine::LoadedJob& loaded,
+                               const engine::JobState& job);
+
 }  // namespace stepd::http

@@ -6,6 +6,7 @@
 
 #include "host/core/flow/functions/rerun_plan.hpp"
 #include "host/core/rules/derived_job.hpp"
+#include "host/core/rules/function_rules.hpp"
 #include "host/features/definitions/named_jobs.hpp"
 #include "host/features/jobs/reruns/prepared_reruns.hpp"
 #include "host/features/jobs/reruns/repeated_effects.hpp"
@@ -103,6 +104,26 @@ bool is_resumable_with_latest(const Scope& scope, const engine::LoadedJob& loade
          (has_many_bodies(job) || std::holds_alternative<flow::ResumePlan>(
                                       resume_plan_of(scope, loaded, job, latest.get())));
 } catch (const Refusal&) {
+  return false;
+}
+
+bool is_undoable(storage::Reader& reader, const engine::LoadedJob& loaded,
+                 const JobState& job) try {
+  constexpr std::size_t examined_max = 20;
+  if (job.settled != engine::SettledState::succeeded || job.definition->enclosure ||
+      loaded.imported_at || reader.undo_of(job.id) ||
+      std::holds_alternative<Refused>(engine::derive(job, {.kind = Verb::Kind::undo}))) {
+    return false;
+  }
+  // A function counts as a saga step, also if none of its operations has a compensation.
+  if (job.steps.size() != 1 || !engine::is_function(job, 0) || job.definition->origin) return true;
+  const auto operations = reader.settled_children(job.id, 0, 0, examined_max + 1);
+  return operations.size() > examined_max ||
+         std::ranges::any_of(operations, [&reader](const storage::ChildLine& line) {
+           const auto body = reader.find(line.job);
+           return body && engine::has_anything_to_undo(engine::fold(*body));
+         });
+} catch (const engine::UnreadableRecord&) {
   return false;
 }
 

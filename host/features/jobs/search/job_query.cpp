@@ -187,12 +187,13 @@ JobQuery job_query_of(const Scope& scope, const std::string& tenant,
   JobFilters given = filters_in(filter);
   given.state = texts_in(filter.state.view());
   given.tag = texts_in(filter.tag.view());
-  given.name = checked_name(scope, "name", filter.name);
-  given.key = checked_name(scope, "key", filter.key);
   const auto reject = [](std::string_view name, const std::string& sentence) {
     invalid("wrong_value", "/filter/" + std::string(name), sentence);
   };
-  return checked_query(tenant, given, {reject}, scope.host.now().wall);
+  const SearchTerms terms{reject};
+  given.name = checked_name(scope, "name", terms.one("name", filter.name));
+  given.key = checked_name(scope, "key", terms.one("key", filter.key));
+  return checked_query(tenant, given, terms, scope.host.now().wall);
 }
 
 }  // namespace stepd::http

@@ -1032,6 +1032,8 @@ class Why(TypedDict):
     # Only on a shared store: the host that holds the job.
     holder: NotRequired[Why_holder | None]
     reasons: list[WhyReason]
+    # Only if true: the job has succeeded, and an undo may find something to compensate.
+    undoable: NotRequired[bool]
     # Only if true: a rerun with `failed` can continue the job. A loop of over 300 bodies is not
     # examined.
     resumable: NotRequired[bool]
@@ -1373,6 +1375,8 @@ class DeadLetterPage(TypedDict):
 
 class LetterAnswer(TypedDict):
     number: int
+    # The id of the letter's message.
+    message: NotRequired[str]
     subscriber: str
     verb: Literal["replay", "discard"]
     accepted: Literal[True]
@@ -2405,6 +2409,8 @@ class WorkerBurial(TypedDict):
 class StrandedSteps_problems(TypedDict):
     job: str | None
     schedule: str | None
+    # This instance of the class `step_type` has a stored state, and the code lacks the class.
+    instance: NotRequired[str]
     step: str
     step_type: str
     message: str
