@@ -188,6 +188,33 @@ class Page:
             codes = {"windowsVirtualKeyCode": 13} if key == "Enter" else {}
             self._ask("Input.dispatchKeyEvent", type=kind, key=key, **own, **codes)
 
+    def tab_to(self, selector, text=""):
+        """Presses Tab until such an element, whose text begins with this one, has the focus."""
+        fits = f"""(each) => each.matches({json.dumps(selector)}) && !each.disabled &&
+          each.textContent.startsWith({json.dumps(text)})"""
+        self.wait(f"[...document.querySelectorAll('body *')].some({fits})")
+        for _ in range(150):
+            if self.value(f"({fits})(document.activeElement)"):
+                return
+            self.press("Tab")
+        raise AssertionError(f"the keyboard does not reach {selector} {text}")
+
+    def type(self, text):
+        for key in text:
+            self.press(key)
+
+    def lose_next_answer(self):
+        """The daemon gets the next change, and the page gets a network error."""
+        self.value("""{
+          const real = fetch;
+          globalThis.fetch = async (path, options) => {
+            const answer = await real(path, options);
+            if (!options.method) return answer;
+            globalThis.fetch = real;
+            throw new TypeError("Failed to fetch");
+          };
+        }""")
+
     def picture(self, file):
         size = self._ask("Page.getLayoutMetrics")["cssContentSize"]
         area = {"x": 0, "y": 0, "width": size["width"], "height": min(size["height"], 2000),

@@ -100,7 +100,8 @@ def _(daemon):
     for times in (1, 2):
         daemon.stepctl("apply", "-", given=json.dumps({
             "kind": "workflow", "name": "greet", "description": HOSTILE,
-            "args_schema": {"required": ["who"], "properties": {"who": {"type": "string"}}},
+            "args_schema": {"required": ["who"], "properties": {"who": {"type": "string"},
+                                                                "age": {"type": "integer"}}},
             "steps": [step("it", "demo.greet", {"name": {"$ref": "/args/who"}, "times": times})]}))
     with Browser() as browser:
         page = Page(browser)
@@ -111,10 +112,18 @@ def _(daemon):
         page.click("#versions a")
         page.wait_for_text("#definition", '"times": 1')
         require_calm(page)
+        require_in('"who": ""', page.text("#start textarea"))
+        page.write("#start textarea", '{"who": 7, "age": "old"}')
         page.click("#start button")
-        page.wait_for_text("#start .bad", "/args/who")
+        page.wait_for_text("#start .bad", "who: must be a string")
+        require_in("age: must be", page.text("#start .bad"))
         page.write("#start textarea", '{"who": "Ada"}')
+        page.lose_next_answer()
         page.click("#start button")
+        page.wait_for_text("#start .bad", "the job may have started")
+        page.write("#start textarea", '{"who": "Bob"}')
+        page.click("#start button")
+        page.click("#start .bad a")
         page.wait("location.pathname.startsWith('/jobs/')")
         job = wait_for_state(daemon, page.value("location.pathname.slice(6)"), "succeeded")
         require((job["workflow"]["version"], job["output"]) == (1, {"text": "hello Ada"}), job)
@@ -406,11 +415,11 @@ def _(daemon):
     with Browser() as browser:
         page = Page(browser)
         page.open(at(daemon, f"/jobs/{job}?step=ask"))
-        page.wait_for_text("#why .typed", f"stepctl --tenant default event send k --job {job}")
+        page.click("#why button", "Send event")
+        page.wait_for_text("dialog .typed", f"stepctl --tenant default event send k --job {job}")
         require("POST" not in page.text("#why"), page.text("#why"))
         require_in([*(f" {number},\n" for number in numbers), '"7.0\\" 1.0"'],
                    page.text(".values pre"))
-        page.click(".details button", "Send event")
         confirm(page, event=listed)
         require_in(listed, daemon.ask("GET", "/v1/events")[1])
         page.click("#journal button")
@@ -448,8 +457,12 @@ def _(daemon):
         page.wait(f"location.pathname === '/jobs/{job}'")
         require_calm(page)
 
+        page.open(at(daemon, "/quotas"))
+        page.wait("document.querySelector('.live.good')")
+        page.value("globalThis.fetch = () => new Promise(() => {}); 0")
+        page.wait_for_text(".live", "not live since")
         page.open(at(daemon, "/"))
-        page.wait_for_text(".live", "live")
+        page.wait("document.querySelector('.live.good')")
         daemon.kill()
         page.wait_for_text(".live", "not live since")
 

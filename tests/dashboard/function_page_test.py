@@ -64,7 +64,7 @@ def _(daemon):
         page.open(at(daemon, f"/jobs/{shop.job}"))
         page.click("#steps .name button", "approval")
         page.click("[data-id='order[0]/details'] button", "Skip")
-        page.wait_for_text("dialog", "Skip: approval (order[0])")
+        page.wait_for_text("dialog", "Skip: approval")
 
         accept_arguments(shop, page)
 

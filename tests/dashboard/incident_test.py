@@ -81,7 +81,7 @@ def _(daemon):
         require_in(["acme", "charge declined The card issuer answered"], page.text("#jobs .row"))
 
         page.click("#jobs .row a", "order")
-        page.wait_for_text("#why", "step charge was abandoned: declined: The card issuer")
+        page.wait_for_text("#why", "Failed at charge — declined: The card issuer")
         require(page.value("location.search") == "?tenant=acme", "the address lacks the tenant")
         require("END" not in page.value("document.querySelector('#why').innerText"), "not folded")
         page.click("#why summary")
@@ -213,7 +213,10 @@ def _(daemon):
     wait_for("both are dead", lambda: daemon.get("/v1/dead-letters")["total"] == 2)
     with Browser() as browser:
         page = Page(browser)
-        page.open(at(daemon, "/dead-letters?since=1h"))
+        page.open(at(daemon, "/dead-letters?since=yesterdy"))
+        page.wait_for_text(".notice", "not a duration")
+        page.write(".filter input[name=since]", "1h")
+        page.click(".filter button")
         page.wait_for_rows("#dead", 2)
         page.write("#dead input[name=error]", "cancelled")
         page.click("#dead .filter button")

@@ -32,13 +32,15 @@ def _(daemon):
         page.wait_for_text(".details", "0 calls")
         require(page.text(".details .verbs") == "", "a rerun from that step would be refused")
         page.click("#verbs .confirm", "Resume from failure")
-        require_in(["Kept: send[0].", "old keys: send[1].", "--failed"], page.text("dialog"))
+        require_in(["Kept: send (iteration 0).", "old keys: send (iteration 1).", "--failed"],
+                   page.text("dialog"))
         page.picture(daemon.build / "results" / "dashboard" / "resume.png")
         confirm(page)
         page.wait_for_text("#job h1", "succeeded")
+        page.wait_for_text("[data-id='send[0]']", "kept")
         page.picture(daemon.build / "results" / "dashboard" / "resumed.png")
-        page.open(at(daemon, f"/jobs/{jobs[0]}"))
-        page.wait_for_text("#not-resumable", "already been rerun")
+        page.click("#story [data-id=resumes] a")
+        page.wait_for_text("#story", "has resumed or rerun this one")
         require("Resume from failure" not in page.text("#verbs"), "it is offered again")
 
         page.open(at(daemon, "/"))

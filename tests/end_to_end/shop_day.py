@@ -72,8 +72,8 @@ async def album(flow: stepd.Flow, images: int) -> None:
 
 
 @contextlib.contextmanager
-def open_shop(daemon: Daemon) -> Iterator[None]:
-    (daemon.place / "shop.py").write_text(SHOP, encoding="utf-8")
+def open_shop(daemon: Daemon, more_code: str = "") -> Iterator[None]:
+    (daemon.place / "shop.py").write_text(SHOP + more_code, encoding="utf-8")
     variables = environment_of(daemon) | {"PYTHONPATH": str(TREE / "sdk/python/src")}
     with (daemon.place / "worker.log").open("ab") as log, subprocess.Popen(
             [PYTHON, "-B", "-m", "stepd", "worker", "shop"], cwd=daemon.place, env=variables,

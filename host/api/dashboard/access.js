@@ -2,6 +2,7 @@
 // stands in a header: a cookie the browser would send by itself, and to every port of the host.
 
 import { jsonText, parseJson } from "./exact_json.js";
+import { say } from "./language.js";
 
 // A proxy may serve stepd below a path. Everywhere else in the page, paths lack this prefix.
 const PREFIX = new URL("..", import.meta.url).pathname.slice(0, -1);
@@ -13,11 +14,12 @@ const RESUME_PATIENCE = 600_000; // A resume reads every body of its jobs.
 /** What the daemon said no to, or that it said nothing (`status` 0). */
 export class Refused extends Error {
   constructor(status, problem) {
-    super(problem.detail ?? problem.code);
+    super(status === 0 ? say("no.answer") : problem.detail ?? problem.code);
     this.status = status;
     this.code = problem.code;
     this.errors = problem.errors ?? [];
     this.tenant = problem.tenant;
+    this.id = problem.id;
     // It may have been recorded all the same: the same request, sent again, tells.
     this.isUnsure = status === 0 || problem.code === "unsure";
   }
@@ -154,8 +156,8 @@ async function answerOf(path, options) {
   try {
     answer = await fetch(prefixed(path),
       { ...options, cache: "no-store", redirect: hasSignOn() ? "manual" : "follow" });
-  } catch (error) {
-    throw new Refused(0, { code: "unreachable", detail: error.message });
+  } catch {
+    throw new Refused(0, { code: "unreachable" });
   }
   if (answer.ok) return answer;
   // Some proxies redirect to their sign-in page when their session has ended.
@@ -170,8 +172,8 @@ async function documentOf(path, options, patience = PATIENCE) {
   const answer = await answerOf(path, { ...options, signal: AbortSignal.timeout(patience) });
   try {
     return parseJson(await answer.text());
-  } catch (error) {
-    throw new Refused(0, { code: "unreachable", detail: error.message });
+  } catch {
+    throw new Refused(0, { code: "unreachable" });
   }
 }
 
@@ -184,13 +186,25 @@ export async function readFile(path) {
   return (await answerOf(path, { headers: headers() })).blob();
 }
 
-/** Asks for a change; without a body to send it is a removal. */
-export function change(method, path, body, owner) {
+/** The path of the last change whose answer was lost. */
+let unansweredPath = null;
+
+/**
+ * Asks for a change; without a body to send it is a removal. If a repeat finds the thing removed,
+ * that is no refusal, and the answer is `{is_gone: true}`.
+ */
+export async function change(method, path, body, owner) {
   const own = headers(owner);
-  if (body === undefined) return documentOf(path, { method, headers: own });
-  own["Content-Type"] = "application/json";
-  return documentOf(path, { method, headers: own, body: jsonText(body) },
-    body.failed ? RESUME_PATIENCE : PATIENCE);
+  if (body !== undefined) own["Content-Type"] = "application/json";
+  try {
+    return await documentOf(path, { method, headers: own, body: body && jsonText(body) },
+      body?.failed ? RESUME_PATIENCE : PATIENCE);
+  } catch (fault) {
+    const removes = method === "DELETE" || fault.code === "no_such_letter";
+    if (path === unansweredPath && removes && fault.status === 404) return { is_gone: true };
+    if (fault.isUnsure) unansweredPath = path;
+    throw fault;
+  }
 }
 
 /** Reads an event stream until it ends or `signal` does; `tell(type, document)` for each event. */

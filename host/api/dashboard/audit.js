@@ -19,7 +19,10 @@ const FIELDS = [{ name: "by", example: "token:ann" }, { name: "verb", example: "
   { name: "object" }, { name: "of_tenant" }, { name: "since", example: "24h" }];
 
 /** @param {Entry} entry */
-function objectOf({ object, tenant: owner }) {
+function objectOf({ object, tenant: owner, verb, details }) {
+  if (object && verb.endsWith("_letter") && details?.startsWith("letter=")) {
+    return make("a", { href: ofTenant(owner, "/messages", { id: object }) }, object);
+  }
   return object && owner && isJobId(object)
     ? make("a", { class: "id", href: ofTenant(owner, `/jobs/${object}`) }, object) : object;
 }
@@ -28,6 +31,7 @@ function objectOf({ object, tenant: owner }) {
 function outcomeOf({ verb, outcome }) {
   if (verb === "plugin") return stateMark(outcome);
   if (outcome === "done") return stateMark("ok", say("audit.done"));
+  if (outcome === "only_counted") return stateMark("skipped", say("audit.dry_run"));
   return outcome === "unknown" ? stateMark("waiting", say("audit.unknown"))
     : stateMark("fault", outcome);
 }
@@ -57,6 +61,7 @@ export function audit(page) {
     check.run(() => read("/v1/audit:verify", tenant(), CHECK_PATIENCE), page.redraw);
   return {
     title: () => say("nav.audit"),
+    filterForm: () => filterForm("/audit", FIELDS, page),
     every: () => (query.has("before") ? 0 : 5000),
     load: () =>
       read(address("/v1/audit", { ...filter, before: query.get("before"), limit: PAGE_ROWS })),

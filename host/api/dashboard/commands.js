@@ -108,17 +108,17 @@ export function eachCommand(commands) {
   return { line: (values) => commands.map((command) => command.line(values)).join("\n"), send };
 }
 
-function eventCommand(job, step) {
+function eventCommand(job) {
   return {
-    line: ({ event }) =>
-      line(["event", "send", step.waits_for], { "--job": job.id, "--data": event }),
-    send: ({ event }, id) => change("POST", "/v1/events",
-      { id, key: step.waits_for, job: job.id, data: event ? verbatim(event) : null }),
+    line: ({ key, event }) =>
+      line(["event", "send", key || "KEY"], { "--job": job.id, "--data": event }),
+    send: ({ key, event }, id) => change("POST", "/v1/events",
+      { id, key, job: job.id, data: event ? verbatim(event) : null }),
   };
 }
 
 export function stepCommand(verb, job, step) {
-  if (verb === "event") return eventCommand(job, step);
+  if (verb === "event") return eventCommand(job);
   const path = `/v1/jobs/${job.id}:${verb}`;
   if (verb === "rerun") {
     return {
@@ -172,7 +172,7 @@ export function letterCommand(verb, letter) {
   return {
     line: (values) => line(["message", verb, letter.number], flagsOf(values), owner),
     send: (values, id) => (verb === "discard"
-      ? change("DELETE", address(path, { actor: ACTOR }), undefined, owner)
+      ? change("DELETE", address(path, { actor: ACTOR, reason: values.reason }), undefined, owner)
       : change("POST", `${path}:replay`, bodyOf(values, id), owner)),
   };
 }
@@ -214,7 +214,7 @@ export function definitionCommand(kind, verb, name, key = "") {
   const path = `/v1/${kind}s/${encodeURIComponent(name)}`;
   const fieldsOf = ({ from, to, force, even_if_busy: evenIfBusy, reason }) =>
     ({ from: instantOf(from), to: instantOf(to), force: force ?? evenIfBusy, key, reason });
-  const typed = ["limit", "host", "worker"].includes(kind) ? hostLine : line;
+  const typed = ["limit", "host", "worker", "plugin"].includes(kind) ? hostLine : line;
   return {
     line: (values) => typed([kind, verb, name], Object.fromEntries(
       Object.entries(fieldsOf(values)).map(([field, value]) => [`--${field}`, value]))),

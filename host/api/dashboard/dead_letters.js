@@ -67,6 +67,7 @@ export function deadLetters(page) {
   say(early ? "letters.early" : "nav.dead_letters"), make("b", {}, countText(given.total, given)));
   return {
     title: () => say("nav.dead_letters"),
+    filterForm: () => filterForm(PATH, FIELDS, page, kept),
     every: () => (query.has("before") || ticks.rows.length > 0 ? 0 : 5000),
     load: () => ticks.hold(() => Promise.all([ask(false), ask(true)])),
     /** @param {LetterPage[]} given */

@@ -45,9 +45,12 @@ export function columnTable(columns, rows, idOf) {
   return dataTable({ columns, rows, idOf, words: "definition" });
 }
 
-/** @param {Kind} kind @param {string} verb @param {Definition} each @param {PageContext} page */
-function definitionButton(kind, verb, each, page) {
-  return verbButton("definition_verb", verb, null,
+/**
+ * @param {Kind} kind @param {string} verb @param {Definition} each @param {PageContext} page
+ * @param {?string} [obstacle]
+ */
+function definitionButton(kind, verb, each, page, obstacle = null) {
+  return verbButton("definition_verb", verb, obstacle,
     () => askAboutDefinition(kind, verb, each.name, page));
 }
 
@@ -61,11 +64,11 @@ function pauseOrResume(each) {
  * @param {PageContext} page
  * @param {{kind: Kind, verbs: string[], state: (each: any) => any, columns: Column[],
  *   details: (each: any) => any[], related?: (each: any) => Promise<object>,
- *   mayPause?: boolean}} own
+ *   mayPause?: boolean, obstacle?: (verb: string, each: any) => ?string}} own
  *   `related` reads what else the page of one definition shows.
  */
 export function definitionsView(page,
-  { kind, verbs, state, columns, details, related, mayPause = true }) {
+  { kind, verbs, state, columns, details, related, obstacle, mayPause = true }) {
   const [name, after, key] = ["name", "after", "key"].map((each) => page.query.get(each));
   const plural = `${kind}s`;
   /** @type {Column[]} */
@@ -86,7 +89,7 @@ export function definitionsView(page,
     given.definition.description && make("p", {}, given.definition.description),
     make("div", { class: "verbs", id: "verbs" },
       [...(mayPause ? [pauseOrResume(given)] : []), ...verbs, "delete"].map(
-        (verb) => definitionButton(kind, verb, given, page))),
+        (verb) => definitionButton(kind, verb, given, page, obstacle?.(verb, given)))),
     details(given),
     make("details", { id: "definition" }, make("summary", {}, say("workflow.definition")),
       make("pre", {}, jsonText(given.definition, 2)))];

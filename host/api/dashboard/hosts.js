@@ -1,6 +1,6 @@
 // The hosts that share a PostgreSQL store: their states, their work and their step types.
 
-import { address, hasAllTenants, hasRole, read } from "./access.js";
+import { address, hasAllTenants, read } from "./access.js";
 import { columnTable, definitionFacts } from "./definitions.js";
 import { make } from "./dom.js";
 import { number, say } from "./language.js";
@@ -53,8 +53,9 @@ function thisHostNote(host) {
 function hostButton(host, all, page) {
   const verb = { active: "drain", silent: "bury" }[host.state] ?? "resume";
   const isUnique = all.filter((other) => other.name === host.name).length === 1;
-  return verbButton("definition_verb", verb, hasRole("administer") ? null : "no.role",
-    () => askAboutDefinition("host", verb, isUnique ? host.name : String(host.epoch), page));
+  return verbButton("definition_verb", verb, null,
+    () => askAboutDefinition("host", verb, isUnique ? host.name : String(host.epoch), page),
+    "administer");
 }
 
 /** @param {Host[]} all @param {PageContext} page */

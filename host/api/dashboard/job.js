@@ -6,22 +6,21 @@ import { Children } from "./job_children.js";
 import { factsList, journalTable, valueBlock } from "./job_facts.js";
 import { Logs } from "./job_logs.js";
 import { stepsTable } from "./job_steps.js";
+import { happenings, readNeighbours, storyLinks } from "./job_story.js";
 import { Streams } from "./job_stream.js";
-import { stepsWithBodies } from "./job_tree.js";
+import { joinTree, stepsWithBodies } from "./job_tree.js";
 import { jobValueBlock } from "./job_values.js";
 import { say } from "./language.js";
 import { stateMark } from "./marks.js";
 import { startedBy } from "./messages.js";
 import { reasonsList } from "./reasons.js";
 import { readReruns, resumeButton, resumeRefusal } from "./reruns.js";
+import { TreeReader } from "./tree_reader.js";
 import { askAboutJob, verbButton } from "./verb_dialog.js";
 import { isSettled, JOB_VERBS, PREPARED_VERBS } from "./verbs.js";
 
 const ROWS_AT_ONCE = 1000;
 const STEPS_AT_ONCE = 200;
-const ITERATIONS_AT_ONCE = 10;
-const OPERATIONS_AT_ONCE = 200;
-const PAGES_MAX = 30; // that are asked for unprompted
 const FROM_NOW_ON = Number.MAX_SAFE_INTEGER;
 
 /** The journal as far as it was asked for; each look reads only what has come since. */
@@ -59,25 +58,28 @@ function stepInNeed(job, why) {
   return found?.id ?? "";
 }
 
-/** The daemon shows three operations of a nested function, unless `pages` names it. */
-async function readTree(job, pages, state) {
-  const hasFunction = job.steps.some((step) => step.workflow_function);
-  state.pageSize = hasFunction ? OPERATIONS_AT_ONCE : ITERATIONS_AT_ONCE;
-  const tree = await read(address(`/v1/jobs/${job.id}/tree`, { limit: state.pageSize, summary: true,
-    from: [...pages].map(([loop, first]) => `${loop}[${first}]`),
-    include: state.chosen.replaceAll("catch:", "") }));
-  const cut = tree.steps.filter(({ path, next, bodies }) => bodies[0]?.operation &&
-    next !== null && path.includes("]") && !pages.has(path))
-    .slice(0, Math.max(PAGES_MAX - pages.size, 0));
-  for (const { path } of cut) pages.set(path, 0);
-  return cut.length > 0 ? readTree(job, pages, state) : tree;
+/** Returns the key of what the state's word alone would hide. */
+function asideOfState(job) {
+  if (job.reasons.some(({ code }) => code === "cleaning_up")) return "job.cleaning_up";
+  return job.undo?.state === "compensated" ? "job.undone" : job.settles_as && "job.in_finally";
+}
+
+function headAndSteps(job, { why, neighbours, rows, message }, state, page) {
+  const joined = joinTree(job, rows, job.tree);
+  const aside = asideOfState(job);
+  return [make("section", { id: "job" }, make("h1", {}, job.name || job.id, " ",
+    job.tags.instance && [make("span", {}, job.tags.instance), " "], stateMark(job.state),
+    aside && make("small", { class: "quiet" }, " ", say(aside))),
+  startedBy(message, job), reasonsList(why, job, joined.steps, page),
+  happenings(job, rows, joined.steps), storyLinks(job, neighbours), verbs(job, page),
+  resumeRefusal(job)), stepsTable(job, joined, state, page)];
 }
 
 export function job({ subject, query, redraw, look, go }) {
   const path = `/v1/jobs/${subject}`;
   const page = { look, go };
   const journal = new Journal(path);
-  const pages = new Map(); // the first iteration that is shown, by the path of the loop
+  const trees = new TreeReader();
   let hasSettled = false;
   const state = { chosen: query.get("step"), shown: STEPS_AT_ONCE, progress: new Map(),
     opened: new Set(), isZoomed: null,
@@ -96,10 +98,7 @@ export function job({ subject, query, redraw, look, go }) {
       if (hasSettled) look(); // The daemon says whether a rerun can begin at this step.
     },
     turn: (loop, first) => {
-      for (const inner of pages.keys()) {
-        if (inner.startsWith(`${loop}[`)) pages.delete(inner);
-      }
-      pages.set(loop, first);
+      trees.turn(loop, first);
       look();
     },
     showMore: () => {
@@ -136,20 +135,17 @@ export function job({ subject, query, redraw, look, go }) {
       origin = start;
       state.chosen ??= stepInNeed(found, why);
       hasSettled = isSettled(found);
-      const [reruns, logged, children, tree] = await Promise.all([
+      const [reruns, logged, children, tree, neighbours] = await Promise.all([
         readReruns(found, state.chosen), logs.load(),
         found.children && kin.load(found),
-        stepsWithBodies(found).length > 0 ? readTree(found, pages, state) : null]);
-      return { found: { ...found, reruns, reasons: why.reasons }, why, logged, children, tree };
+        stepsWithBodies(found).length > 0 ? trees.read(found, state.chosen) : null,
+        readNeighbours(found, why.reasons)]);
+      state.pageSize = trees.pageSize;
+      return { found: { ...found, reruns, reasons: why.reasons, undoable: why.undoable, tree }, why,
+        logged, children, neighbours };
     },
-    draw: ({ found, why, logged, children, tree }) => [
-      make("section", { id: "job" }, make("h1", {}, found.name || found.id, " ",
-        found.tags.instance && [make("span", {}, found.tags.instance), " "],
-        stateMark(found.state),
-        found.settles_as && make("small", { class: "quiet" }, " ", say("job.in_finally"))),
-      startedBy(origin.message, found), reasonsList(why, found, tree), verbs(found, page),
-      resumeRefusal(found)),
-      stepsTable(found, journal.rows, state, page, tree),
+    draw: ({ found, logged, children, ...given }) => [
+      headAndSteps(found, { ...given, rows: journal.rows, message: origin.message }, state, page),
       journal.next !== null && make("p", { class: "verbs" }, say("job.calls_cut"),
         make("button", { onclick: readOn }, say("job.more_journal"))),
       streams.draw(), logs.draw(logged, found.id),

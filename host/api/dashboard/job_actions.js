@@ -11,7 +11,8 @@ import { isSettled, statesFor } from "./verbs.js";
 
 /**
  * @typedef {import("./tables.js").Filter} Filter
- * @typedef {{state: string, error?: any, attention?: boolean, rerun?: unknown}} Job
+ * @typedef {{state: string, error?: any, attention?: boolean, rerun?: unknown,
+ *   body?: boolean}} Job
  * @typedef {{jobs: Job[], isWhole: boolean, count: import("./job_filter.js").Count}} List
  */
 
@@ -26,13 +27,13 @@ function isStuck(job) {
  */
 const FITS = {
   retry: (job) => isStuck(job) || job.state === "waiting",
-  rerun_failed: (job) => statesFor("rerun_failed").includes(job.state) && !job.rerun,
+  rerun_failed: (job) => statesFor("rerun_failed").includes(job.state) && !job.rerun && !job.body,
   resume: (job) => job.state === "paused",
   pause: (job) => !isSettled(job) && job.state !== "paused",
-  rerun: isSettled,
+  rerun: (job) => isSettled(job) && !job.body,
   cancel: (job) => !isSettled(job) && job.state !== "compensating",
-  undo: (job) => job.state === "succeeded",
-  delete: isSettled,
+  undo: (job) => job.state === "succeeded" && !job.body,
+  delete: (job) => isSettled(job) && !job.body,
 };
 
 /** @param {Job} job */

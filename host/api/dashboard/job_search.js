@@ -1,11 +1,11 @@
 // The search field of the job list. A typed term becomes a filter, and each filter is a chip.
 
-import { address, read } from "./access.js";
+import { address } from "./access.js";
 import { make } from "./dom.js";
 import { TEXT_FILTERS, TIME_FILTERS } from "./job_filter.js";
+import { errorFilters, hasJobs, namesJob } from "./job_lookup.js";
 import { say } from "./language.js";
 import { dropDown, submitted } from "./tables.js";
-import { isJobId } from "./texts.js";
 import { clock, day, instantOf } from "./times.js";
 
 /**
@@ -28,12 +28,6 @@ const OFFERED_SWITCHES = [["retrying", "true"], ["has_rerun", "false"],
 /** @type {Record<string, string>} */
 const TAG_WORDS = { failed_connection: "filter.connection", failed_step: "filter.failed_step" };
 
-/** A key or a correlation id may look like a job's id. @param {string} text */
-export async function namesJob(text) {
-  return isJobId(text) && read(`/v1/jobs/${text.toLowerCase()}/why`)
-    .then(() => true, (fault) => fault.code === "no_such_job" && Boolean(fault.tenant));
-}
-
 /**
  * A date or time without a zone is in the browser's zone. The daemon checks any other text.
  * @param {string} text
@@ -54,6 +48,22 @@ function withTerm(filter, term) {
     return { ...filter, [name]: [...new Set([...filter[name], value])] };
   }
   return { ...filter, [name]: TIME_FILTERS.includes(name) ? timeBound(value) : value };
+}
+
+/**
+ * A key may look like a tag, and an error may be named by its class or stand alone.
+ * @param {Filter} filter @param {string} term @returns {Promise<Filter>}
+ */
+async function withFoundTerm(filter, term) {
+  const [, name, value] = TERM.exec(term) ?? ["", "", term];
+  if (!value) return filter;
+  if (!name && TAG.test(term)) {
+    return await hasJobs({ key: term }) ? { ...filter, key: term } : withTerm(filter, term);
+  }
+  const mayBeError = name === "error" || (!name && !await hasJobs({ prefix: term }));
+  const found = mayBeError ? await errorFilters(value) : [];
+  const error = found.find(({ retrying }) => retrying || !filter.retrying);
+  return error ? { ...filter, ...error } : withTerm(filter, term);
 }
 
 /** Returns the start of a day in the browser's zone. @param {number} daysAgo */
@@ -155,8 +165,10 @@ export function jobSearch(filter, go) {
   /** @param {Event} event */
   const onsubmit = async (event) => {
     const { terms } = submitted(event);
-    go(await namesJob(terms) ? `/jobs/${terms.toLowerCase()}`
-      : address("/jobs", terms.split(TERM_END).reduce(withTerm, filter)));
+    const wanted = await terms.split(TERM_END).reduce(
+      async (/** @type {Filter} */ before, /** @type {string} */ term) =>
+        withFoundTerm(await before, term), filter);
+    go(await namesJob(terms) ? `/jobs/${terms.toLowerCase()}` : address("/jobs", wanted));
   };
   const chips = activeChips(filter);
   return make("form", { class: "job-search", role: "search", onsubmit },

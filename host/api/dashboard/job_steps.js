@@ -5,7 +5,6 @@ import { groupFans } from "./fans.js";
 import { valueBlock } from "./job_facts.js";
 import { flowOutline, typeLabel } from "./job_flow.js";
 import { operationCount, seriesOf } from "./job_operations.js";
-import { joinTree } from "./job_tree.js";
 import { jobValueBlock, pointerTo } from "./job_values.js";
 import { number, say, word } from "./language.js";
 import { stateMark, toneOf } from "./marks.js";
@@ -25,6 +24,7 @@ import { isSettled, STEP_VERBS } from "./verbs.js";
 const DRAWN_MAX = 200; // steps and groups; more of them are lines without a graph
 const CALLS_LISTED = 20; // of one step, the latest
 const TROUBLED_SHOWN = 5; // of a closed group
+const NEWEST_LINES = 20; // A function always shows so many of its last lines.
 const DEPTH_MAX = 4; // of the indentation
 const TROUBLED = ["parked", "retrying", "abandoned"];
 
@@ -32,21 +32,21 @@ const URGENCY = [
   "parked", "retrying", "stopping", "running", "abandoned", "suspended", "left", "ready"];
 
 /** A rerun can begin at an operation of a function that is a step of the job itself. */
-function operationRerun(job, { operation, path }, page) {
+function operationRerun(job, { operation, label, path }, page) {
   const [, id] = /^([^[]+)\[\d+\]$/.exec(path) ?? [];
   if (!operation || operation.startsWith("deferred ") || !isSettled(job) || job.body_of ||
     job.origin?.kind === "undo" || !job.steps.some((step) => step.id === id) ||
     !STEP_VERBS.rerun.applies(job, { id: path })) return null;
   return make("div", { class: "verbs" },
     verbButton("step_verb", "rerun", null,
-      () => askAboutStep("rerun", job, { id: path }, page, `${operation} (${path})`)));
+      () => askAboutStep("rerun", job, { id: path }, page, label ?? operation)));
 }
 
 /** A verb goes to the body that is shown, although its path may lead to a later one by now. */
 function stepVerbs(outermost, shown, page) {
   const { job, step } = shown.inBody ?? { job: outermost, step: shown };
   if (shown.inBody && isSettled(job)) return operationRerun(outermost, shown, page);
-  const name = shown.operation && `${shown.operation} (${shown.path})`;
+  const name = shown.label ?? shown.operation;
   return make("div", { class: "verbs" }, Object.entries(STEP_VERBS)
     .filter(([verb, { applies }]) => (verb === "rerun") === isSettled(job) && applies(job, step))
     .map(([verb]) => verbButton("step_verb", verb, null,
@@ -103,7 +103,8 @@ function details(step, { job, page, scale }) {
       make("a", { href: `/jobs/${step.inBody.job.id}` }, say("flow.open_body"))],
     step.kept_from && [" · ", say("step.kept_from"), " ",
       make("a", { href: `/jobs/${step.kept_from}` }, step.kept_from)]),
-  step.error && make("div", { class: "error" }, folded(errorText(step.error))),
+  step.error && step.shownState !== "cancelled" &&
+    make("div", { class: "error" }, folded(errorText(step.error))),
   crashBlock("backtrace", say("step.backtrace"), crash?.backtrace),
   crashBlock("sanitizer", say("step.sanitizer_report"), crash?.sanitizer_report),
   jobValueBlock(say("step.args"), step.args, owner.job.id, `${pointer}/args`),
@@ -112,18 +113,27 @@ function details(step, { job, page, scale }) {
   callsTable(step, scale), stepVerbs(job, step, page));
 }
 
+/** Names the events that have come, if the step has waited for several keys. */
+function cameKeys({ type, args, output }) {
+  const events = type === "stepd.events" && args?.keys?.length > 1 && output?.events;
+  return Array.isArray(events) && [...new Set(events.map(({ key }) => key))].join(", ");
+}
+
 /** A step of a handler is marked, because it may have the path of a step of the body. */
 function nameOf(step) {
   const { path, inHandler, operation, compensates, hasWon, timed_out: timedOut } = step;
   const parts = shortPath(path).split(/(?=\.)/).map((part) => [make("wbr"), part]);
   const quiet = (content) => make("span", { class: "quiet" }, " ", content);
+  const kept = (step.kept || step.kept_from) && quiet(say("step.kept"));
   if (step.label) {
-    return [step.label, summaryLine(step.summary), step.lost && quiet(say("race.loser")),
+    const came = cameKeys(step);
+    return [step.label, came && [" → ", make("b", {}, came)], summaryLine(step.summary), kept,
+      step.lost && quiet(say("race.loser")),
       step.output?.timed_out === true && quiet(word("outcome", "timed_out"))];
   }
   if (operation) return [operation, quiet(parts), hasWon && quiet(say("race.winner"))];
   return [parts, inHandler && quiet("catch"), compensates && quiet(say("legend.compensate")),
-    timedOut && quiet(word("outcome", "timed_out"))];
+    kept, timedOut && quiet(word("outcome", "timed_out"))];
 }
 
 /** A label that stepd has made already says what type the operation has. */
@@ -186,31 +196,38 @@ function pager(step, { turn, pageSize }, depth) {
   const { path, from, next, iterations } = step.entry;
   if (!iterations || (from === 0 && next === null)) return null;
   const { started } = iterations;
+  const base = step.workflow_function ? 1 : 0; // Only a loop's iterations are named by index.
   const button = (key, index, isOffered) => make("button", { "data-id": key, disabled: !isOffered,
     onclick: () => turn(path, Math.max(index, 0)) }, say(key));
   return make("p", { class: `pager ${indented(depth)}` }, make("span", { class: "quiet" },
     say(step.workflow_function ? "function.page" : "flow.page",
-      { first: from, last: (next ?? started) - 1, n: started })),
+      { first: from + base, last: (next ?? started) - 1 + base, n: started })),
   button("list.first", 0, from > 0), button("flow.previous", from - pageSize, from > 0),
   button("list.next", next, next !== null),
   button("flow.last", started - pageSize, next !== null));
 }
 
-/** Waits that have lost a race appear only on request, and a long series is one group. */
+/**
+ * Waits that have lost a race appear only on request, and so do the early operations of a long
+ * function that have ended well. A long series is one group.
+ */
 function innerLines(step, below, given, depth) {
-  const id = `${step.id}/lost`;
-  const isOpen = given.opened.has(id);
-  const lost = step.bodies.filter((body) => body.lost);
-  const shown = step.bodies.filter((body) =>
-    !body.lost || isOpen || body.steps.some((each) => each.id === given.chosen));
-  return [lost.length > 0 && make("tr", { class: indented(depth), "data-id": id }, below(),
-    make("td", { class: "name", colspan: 5 }, make("button", { class: "plain fold quiet",
-      "aria-expanded": String(isOpen), onclick: () => given.toggle(id) },
-    say("race.losers", { n: lost.length })))),
-  seriesOf(shown).map(({ id: first, label, bodies }) => (label
-    ? groupLines({ id: first, label, members: bodies.map((body) => body.steps[0]) }, below(), below,
-      given, depth)
-    : bodyLines(bodies[0], below, given, depth)))];
+  const isOpen = (part) => given.opened.has(`${step.id}/${part}`);
+  const isChosen = (body) => given.chosen.startsWith(body.path);
+  const fold = (part, key, n) => n > 0 &&
+    make("tr", { class: indented(depth), "data-id": `${step.id}/${part}` }, below(),
+      make("td", { class: "name", colspan: 5 }, make("button", { class: "plain fold quiet",
+        "aria-expanded": String(isOpen(part)), onclick: () => given.toggle(`${step.id}/${part}`) },
+      say(key, { n }))));
+  const all = seriesOf(step.bodies.filter((body) =>
+    !body.lost || isOpen("lost") || isChosen(body)));
+  const early = all.slice(0, step.workflow_function ? -NEWEST_LINES : 0).filter(({ bodies }) =>
+    bodies.every((body) => ["succeeded", "compensated"].includes(body.state) && !isChosen(body)));
+  return [fold("lost", "race.losers", step.bodies.filter((body) => body.lost).length),
+    fold("early", "function.early", early.flatMap(({ bodies }) => bodies).length),
+    all.filter((each) => isOpen("early") || !early.includes(each)).map(({ id, label, bodies }) =>
+      (label ? groupLines({ id, label, members: bodies.map((body) => body.steps[0]) }, below(),
+        below, given, depth) : bodyLines(bodies[0], below, given, depth)))];
 }
 
 /** The step's line, its control flow, its details if it is chosen, and its bodies. */
@@ -278,8 +295,8 @@ function zoomChoice(isZoomed, zoom) {
 }
 
 /** `state`: {chosen, shown, opened, isZoomed, progress, pageSize}, and functions to change it. */
-export function stepsTable(job, rows, state, page, tree) {
-  const { steps, calls } = joinTree(job, rows, tree);
+export function stepsTable(job, { steps, calls }, state, page) {
+  const { tree } = job;
   const all = groupFans(steps);
   const hasGraph = all.length <= DRAWN_MAX;
   // Those that somebody may be looking for come first where not all are drawn.

@@ -6,13 +6,16 @@ import { callsIn } from "./timeline.js";
  * @typedef {{job: any, rows: any[]}} Run
  * @typedef {{path: string, iteration: ?number, handler: boolean, step_paths: string[], run: Run,
  *   undo?: Run, operation?: string, compensation?: boolean, racer?: string,
- *   timed_out?: boolean, label?: string, summary?: object, lost?: boolean}} Body
+ *   timed_out?: boolean, label?: string, summary?: object, lost?: boolean,
+ *   kept?: boolean}} Body
  * @typedef {{job: string, step: string, path: string, bodies: Body[], from?: number,
- *   next?: ?number, iterations?: {started: number}, winner?: ?string}} Entry A step with bodies.
+ *   next?: ?number, iterations?: {started: number}, winner?: ?string,
+ *   kept_below?: number}} Entry A step with bodies.
  * @typedef {{steps: Entry[], truncated: boolean}} Tree
  * @typedef {{job: string, rows: any[], place: (step: any, index: number) => object}} Owner
  */
 
+const STOPS = ["not_needed", "parent_turned_back", "cancelled"]; // These codes are no failures.
 const UNDER_WAY = ["ready", "running", "stopping", "retrying", "suspended", "parked"];
 
 /**
@@ -43,9 +46,24 @@ function isShown(step, call) {
     Boolean(step.workflow_function && call.phase === "execute" && call.error);
 }
 
-/** @param {any} step */
-function stateOf(step) {
-  if (step.state === "abandoned" && step.error?.code === "not_needed") return "cancelled";
+/** Whether anything inside the step has been undone, or may have been. @param {any} step */
+function hasUndoneWork({ entry, bodies }) {
+  return (entry?.from ?? 0) > 0 || Boolean(entry?.next) || bodies.some((/** @type {any} */ body) =>
+    body.steps.some((/** @type {any} */ each) => each.shownState === "compensated"));
+}
+
+/**
+ * A rollback leaves a function or loop `compensated` even if it has found nothing to undo.
+ * @param {any} step @param {any[]} calls @param {any} owner
+ */
+function stateOf(step, calls, owner) {
+  if (step.state === "abandoned" && STOPS.includes(step.error?.code)) return "cancelled";
+  const last = calls.findLast((call) => call.phase === "execute");
+  if (step.state === "compensated" && (step.flow || step.workflow_function) && last &&
+    (!hasUndoneWork(step) || (owner.state === "failed" && owner.left.length === 0))) {
+    if (owner.error?.step === (step.inBody?.step ?? step).id) return "failed";
+    return last.outcome === "succeeded" ? "succeeded" : "cancelled";
+  }
   return (step.hasBodies || step.label) && step.state === "suspended" ? "waiting" : step.state;
 }
 
@@ -79,7 +97,7 @@ export function joinTree(job, rows, tree) {
       const inside = bodies.flatMap((body) => body.steps)
         .flatMap((each) => calls.get(each.id) ?? []).filter((call) => !call.isExtent);
       const called = own.get(step.id) ?? [];
-      joined.shownState = stateOf(joined);
+      joined.shownState = stateOf(joined, called, joined.inBody?.job ?? job);
       joined.ownCalls = called.filter((/** @type {any} */ call) => isShown(joined, call))
         .map((/** @type {any} */ call) =>
           (joined.compensates ? { ...call, phase: "compensate" } : call));
@@ -97,7 +115,7 @@ export function joinTree(job, rows, tree) {
   function joinBody(body, above, winner) {
     const name = body.operation ?? body.racer;
     const hasWon = body.racer !== undefined && body.racer === winner;
-    const { label, summary, lost } = body;
+    const { label, summary, lost, kept } = body;
     const mark = body.handler ? `${above}catch:` : above;
     const latest = (body.undo ?? body.run).job;
     /** @type {Owner} */
@@ -106,7 +124,7 @@ export function joinTree(job, rows, tree) {
         (run && (!isUndo || run.job.id > job.id) ? run.rows : [])),
       place: (step, index) => ({ id: mark + body.step_paths[index], path: body.step_paths[index],
         inHandler: body.handler, inBody: { job: latest, step }, compensates: body.compensation,
-        timed_out: body.timed_out,
+        timed_out: body.timed_out, kept,
         ...(latest.steps.length === 1 && { operation: name, hasWon, label, summary, lost }) }) };
     return { ...body, id: `${mark}${body.path}/body`, state: latest.state, operation: name,
       hasWon, steps: joinSteps(latest.steps, owner, mark) };

@@ -13,7 +13,7 @@ import {
 import { clamped, errorLine, shortPath, summaryLine } from "./texts.js";
 import { distance, moment, span } from "./times.js";
 
-function duration(job) {
+export function duration(job) {
   if (!job.settled_at) return "";
   return span(Math.max(new Date(job.settled_at) - new Date(job.created_at), 0));
 }
@@ -37,7 +37,8 @@ export function jobReason({ error, waits_for: sentence, waits_code: code, needs 
     errorLine(error), error.truncated && "…");
   }
   return sentence && clamped(knows(`waits.${code}`)
-    ? make("span", { title: sentence }, say(`waits.${code}`, { type: needs })) : sentence);
+    ? make("span", { title: sentence }, say(`waits.${code}`, { type: needs, sentence }))
+    : sentence);
 }
 
 /** @param {{tenant: string, rerun: ?{job: string, state: ?string}}} job */
@@ -98,11 +99,14 @@ export function jobs(page) {
   const filter = jobFilterIn(query);
   const ticks = new Ticks(page, (job) => job.id);
   const load = async () => {
-    const [found, count] = await Promise.all([
-      readChosen("/v1/jobs", { ...apiFilter(filter), before: query.get("before"), limit: PAGE_ROWS,
-        with_tags: true, with_summary: true }),
-      readCount(filter)]);
-    return { ...found, count, isWhole: found.next === null && !query.has("before") };
+    const list = (more) => readChosen("/v1/jobs",
+      { ...apiFilter(filter), limit: PAGE_ROWS, with_tags: true, with_summary: true, ...more });
+    const mayBeKey = filter.prefix && !filter.key && !query.has("before");
+    const [found, count, exact] = await Promise.all([list({ before: query.get("before") }),
+      readCount(filter), mayBeKey ? list({ key: filter.prefix, prefix: null }) : { jobs: [] }]);
+    const rows = new Map([...exact.jobs, ...found.jobs].map((job) => [job.id, job]));
+    return { ...found, jobs: [...rows.values()], count,
+      isWhole: found.next === null && !query.has("before") };
   };
   // The field stays on the page, so that a filter which the daemon refuses can be corrected.
   const keepRefusal = (fault) => {

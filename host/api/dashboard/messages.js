@@ -1,6 +1,6 @@
 // Published messages: the list, and one message with its body and its deliveries.
 
-import { ofTenant, read, readChosen, tenant } from "./access.js";
+import { address, hasRole, ofTenant, read, readChosen, tenant } from "./access.js";
 import { make } from "./dom.js";
 import { valueBlock } from "./job_facts.js";
 import { number, say, word } from "./language.js";
@@ -12,6 +12,7 @@ import { clamped, errorText, folded } from "./texts.js";
 import { distance, moment } from "./times.js";
 import { askAboutLetter, verbButton } from "./verb_dialog.js";
 
+const JOBS_ASKED_MAX = 20; // of the deliveries of one message
 const FIELDS = [{ name: "type" }, { name: "correlation" }];
 
 /** `row` is a line of a list; without a tenant it is of the current one. */
@@ -59,6 +60,7 @@ export function letterButtons(letter, page) {
 }
 
 export function letterState(letter) {
+  if (letter.isInLine) return stateMark("waiting", say("delivery.in_line"));
   return stateMark(letter.state, say(`delivery.${letter.state}`));
 }
 
@@ -73,11 +75,41 @@ function deliveries(letters, page) {
         ["", "act", (letter) => letterButtons(letter, page)]] }));
 }
 
+/** A delivery counts as made once it has a job, which may still wait for an earlier message. */
+async function withPlaceInLine(letter, place) {
+  if (letter.state !== "taken" || !letter.job || place >= JOBS_ASKED_MAX) return letter;
+  const [why] = await Promise.allSettled([read(`/v1/jobs/${letter.job}/why`)]);
+  const isInLine = why.value?.reasons.some(({ code }) => code === "waiting_for_predecessor");
+  return { ...letter, isInLine };
+}
+
+/** A discard removes the delivery, so only the audit log knows of it. */
+async function readDiscards(id) {
+  if (!hasRole("administer")) return [];
+  const filter = { verb: "discard_letter", object: id, of_tenant: tenant() };
+  const { audit } = await read(address("/v1/audit", filter));
+  return audit.filter(({ outcome }) => outcome === "done");
+}
+
+function discardsSection(rows) {
+  return rows.length > 0 && make("section", { id: "discards" },
+    make("h2", {}, say("message.discards")),
+    dataTable({ rows, idOf: (entry) => entry.number, columns: [
+      ["time", "nowrap", ({ at }) => moment(at)], ["actor", "name", ({ actor }) => actor],
+      ["subscriber", "name", ({ details }) => details.split(" subscriber=")[1]],
+      ["reason", "wide", ({ reason }) => folded(reason ?? "")]] }));
+}
+
 function oneMessage(id, page) {
   return {
     title: (message) => message?.type ?? say("nav.messages"),
     every: () => 5000,
-    load: () => read(`/v1/messages/${encodeURIComponent(id)}`),
+    load: async () => {
+      const [message, discards] =
+        await Promise.all([read(`/v1/messages/${encodeURIComponent(id)}`), readDiscards(id)]);
+      const letters = await Promise.all(message.letters.map(withPlaceInLine));
+      return { ...message, letters, discards };
+    },
     draw: (message) => [make("h1", {}, message.type), make("div", { class: "columns" },
       make("section", { id: "message" }, factList([["column.id", make("code", {}, message.id)],
         ["column.correlation", correlationLink(message)],
@@ -87,7 +119,7 @@ function oneMessage(id, page) {
         make("p", { class: "quiet" }, say("message.no_body")),
       Object.keys(message.headers).length > 0 &&
         valueBlock(say("message.headers"), message.headers, true))),
-    deliveries(message.letters, page)],
+    deliveries(message.letters, page), discardsSection(message.discards)],
   };
 }
 

@@ -8,13 +8,16 @@ import {
 } from "./access.js";
 import { fit, inOrder, make } from "./dom.js";
 import { learnWhetherShared } from "./hosts.js";
-import { namesJob } from "./job_search.js";
+import { hasJobs, namesJob } from "./job_lookup.js";
 import { listen, showKeys } from "./keys.js";
 import { language, say, speak } from "./language.js";
 import { navigation, pageAt, sameListOf, tenantChooser } from "./navigation.js";
-import { clock } from "./times.js";
+import { clock, day } from "./times.js";
 
 const NEWS_BREATH = 250; // milliseconds between two looks, however much happens
+
+const SLOW_BREATH_MAX = 30_000; // A slow daemon is asked at least so often.
+const LIVE_SLACK = 3000; // A page counts as live until its next look is so late.
 
 const header = make("header");
 const menu = make("nav", { id: "menu" });
@@ -34,13 +37,19 @@ function showMenu(isShown) {
   drawHeader();
 }
 
+/** Returns the tone and the word for the age of what is shown. */
+function freshness({ at, fault, view, given }) {
+  const every = view.every(given);
+  if (!fault && !every) return ["quiet", "live.as_of"];
+  const isLate = Date.now() - at >= every + LIVE_SLACK;
+  return fault || isLate ? ["bad", "live.lost"] : ["good", "live.on"];
+}
+
 function liveness() {
   if (!visit?.at) return make("span", { class: "live quiet" }, "…");
-  const time = clock(visit.at);
-  const [tone, text] = visit.fault ? ["bad", say("live.lost", { time })]
-    : visit.view.every(visit.given) ? ["good", say("live.on")]
-      : ["quiet", say("live.as_of", { time })];
-  return make("span", { class: `live ${tone}`, role: "status" }, text);
+  const [tone, key] = freshness(visit);
+  const time = `${day(visit.at) === day(new Date()) ? "" : `${day(visit.at)} `}${clock(visit.at)}`;
+  return make("span", { class: `live ${tone}`, role: "status" }, say(key, { time }));
 }
 
 async function find(event) {
@@ -48,7 +57,7 @@ async function find(event) {
   const wanted = event.target.elements.wanted.value.trim();
   if (!wanted) return;
   event.target.reset();
-  if (/^[\w.-]+=/.test(wanted) && !wanted.endsWith("=")) {
+  if (/^[\w.-]+=/.test(wanted) && !wanted.endsWith("=") && !await hasJobs({ key: wanted })) {
     go(address("/jobs", { tag: wanted }));
     return;
   }
@@ -178,6 +187,9 @@ function showFault(own, fault) {
   }
   notice.hidden = fault.status === 0 && Boolean(own.given);
   notice.textContent = fault.status === 0 ? say("live.unreachable") : inOrder(fault.message);
+  if (!own.given && own.view.filterForm) { // A filter that was refused can then be corrected.
+    fit(main, make("main", {}, make("h1", {}, own.view.title()), own.view.filterForm()));
+  }
   drawHeader();
 }
 
@@ -194,9 +206,12 @@ async function look(own) {
     const given = await own.view.load();
     if (own !== visit || own.hasEnded) return;
     if (own.fault) attend(own); // its stream broke as well
-    Object.assign(own, { given, at: new Date(), fault: null });
+    const isNew = given !== own.given; // A list with selected rows keeps its last answer.
+    Object.assign(own, { given, fault: null });
     notice.hidden = true;
     drawAll();
+    if (isNew) own.at = new Date();
+    drawHeader();
   } catch (fault) {
     if (own !== visit || own.hasEnded) return;
     if (fault.status === undefined) throw fault;
@@ -217,7 +232,8 @@ function plan(own) {
   own.isStale = false;
   if (isNews) own.isAwaited = true;
   // What takes the daemon long is asked for less often.
-  const breath = isNews ? Math.max(NEWS_BREATH, own.took * 2) : Math.max(every, own.took * 10);
+  const breath = isNews ? Math.max(NEWS_BREATH, own.took * 2)
+    : Math.max(every, Math.min(own.took * 10, SLOW_BREATH_MAX));
   if (isNews || every) own.timer = setTimeout(look, breath, own);
 }
 
@@ -336,5 +352,6 @@ addEventListener("popstate", () => {
   main.replaceChildren();
   arrive();
 });
+setInterval(() => visit?.at && drawHeader(), 1000);
 listen(go);
 arrive();

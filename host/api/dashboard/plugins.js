@@ -5,7 +5,9 @@ import { make } from "./dom.js";
 import { number, say } from "./language.js";
 import { stateMark } from "./marks.js";
 import { note, rates } from "./rates.js";
+import { dataTable } from "./tables.js";
 import { stepTypeLink } from "./texts.js";
+import { askAboutDefinition, verbButton } from "./verb_dialog.js";
 
 const ORDER = ["refused", "withdrawn", "loaded", "replaced"];
 
@@ -29,19 +31,25 @@ export function typeName(type, functions) {
     functions.has(type) && make("span", { class: "quiet" }, ` (${say("function.kind")})`)];
 }
 
-/** The step types with what their calls came to since the daemon began. */
-function offered(plugin, usage, functions) {
-  return make("ul", { class: "types" }, plugin.step_types.map((type) => {
-    const used = usage.get(type);
-    return make("li", {}, typeName(type, functions), used?.callsEver > 0 &&
-      make("span", { class: "quiet" }, " ", say("plugin.calls", { n: used.callsEver })),
-    used?.failedEver > 0 &&
-      make("span", { class: "bad" }, " ",
-        say("plugin.failed", { failed: number(used.failedEver) })));
-  }));
+/** The daemon counts calls by step type, so they belong to no build's card. */
+function callsSection(found, functions) {
+  const rows = rates().types.filter(({ type, callsEver }) =>
+    callsEver > 0 && found.some((plugin) => plugin.step_types.includes(type)));
+  return rows.length > 0 && make("section", { id: "calls" }, make("h2", {}, say("plugin.calls")),
+    dataTable({ rows, idOf: ({ type }) => type, words: "rates", columns: [
+      ["type", "name", ({ type }) => typeName(type, functions)],
+      ["calls", "n", ({ callsEver }) => number(callsEver)],
+      ["failed", "n", ({ failedEver: n }) =>
+        make("span", { class: n > 0 && "bad" }, number(n))]] }));
 }
 
-function card(plugin, usage, functions) {
+function restartButton({ id, state, in_process: isInProcess }, page) {
+  return state === "loaded" && !isInProcess && make("div", { class: "verbs" },
+    verbButton("definition_verb", "restart", null,
+      () => askAboutDefinition("plugin", "restart", id, page), "administer"));
+}
+
+function card(plugin, functions, page) {
   return make("section", { class: "plugin", "data-id": `${plugin.file} ${plugin.module}` },
     make("h2", {}, plugin.id ?? plugin.file.split("/").at(-1), " ", plugin.version ?? "", " ",
       stateMark(plugin.state)),
@@ -50,10 +58,12 @@ function card(plugin, usage, functions) {
     make("p", { class: "quiet" }, make("code", {}, plugin.file),
       plugin.module && [" · ", say("plugin.build"), " ", make("code", {}, plugin.module)]),
     limits(plugin) && make("p", { class: "quiet" }, limits(plugin)),
-    offered(plugin, usage, functions));
+    make("ul", { class: "types" },
+      plugin.step_types.map((type) => make("li", {}, typeName(type, functions)))),
+    restartButton(plugin, page));
 }
 
-export function plugins() {
+export function plugins(page) {
   return {
     title: () => say("nav.plugins"),
     every: () => 5000,
@@ -64,11 +74,9 @@ export function plugins() {
       return { functions, found: all.plugins.toSorted((one, other) =>
         ORDER.indexOf(one.state) - ORDER.indexOf(other.state)) };
     },
-    draw: ({ found, functions }) => {
-      const usage = new Map(rates().types.map((type) => [type.type, type]));
-      return [make("h1", {}, say("nav.plugins")),
-        found.length === 0 ? make("p", { class: "quiet" }, say("plugin.none"))
-          : found.map((plugin) => card(plugin, usage, functions))];
-    },
+    draw: ({ found, functions }) => [make("h1", {}, say("nav.plugins")),
+      found.length === 0 ? make("p", { class: "quiet" }, say("plugin.none"))
+        : found.map((plugin) => card(plugin, functions, page)),
+      callsSection(found, functions)],
   };
 }

@@ -1,13 +1,15 @@
 // Why a job is where it is: the language's sentence for the reason's code if it has one, with what
 // the step itself tells, and else the daemon's own sentence.
 
-import { line, stepCommand } from "./commands.js";
+import { line } from "./commands.js";
 import { definitionLink } from "./definitions.js";
 import { make } from "./dom.js";
 import { hostLink } from "./hosts.js";
+import { ending } from "./job_story.js";
 import { knows, say, word } from "./language.js";
 import { errorText, folded, shortPath } from "./texts.js";
 import { distance } from "./times.js";
+import { askAboutEvent, verbButton } from "./verb_dialog.js";
 
 /** Without the HTTP request that the daemon appends: the page has a button or a list for it. */
 function withoutRequest({ message, next }) {
@@ -16,10 +18,14 @@ function withoutRequest({ message, next }) {
   return at < 0 ? message : message.slice(0, at);
 }
 
-/** A link to the queue, limit, schedule or worker that the reason's next request is about. */
-function gateLink({ next }) {
+/** A link to the queue, limit, schedule, worker or job that the reason's next request is about. */
+function gateLink({ next, code }) {
   if (next?.[0]?.endsWith(":bury"))
     return [" → ", make("a", { href: "/workers" }, say("nav.workers"))];
+  const [, first] = / \/v1\/jobs\/([^/]+)\/why$/.exec(next?.[0]) ?? [];
+  if (first && code === "waiting_for_predecessor") {
+    return [" → ", make("a", { href: `/jobs/${first}` }, say("flow.open"))];
+  }
   const [, kind, name] = / \/v1\/(queue|limit|schedule)s\/([^?:]+)/.exec(next?.[0]) ?? [];
   return kind && [" → ", definitionLink(kind, name)];
 }
@@ -62,23 +68,27 @@ function byOperations(reasons, tree) {
     const body = bodies.find(({ run }) => run.job.id === reason.child);
     const [, message] = reason.message.split(`(job ${reason.child}): `);
     return body && message ? { ...reason, message, child: undefined, label: body.label,
-      operation: body.run.job.steps[0] } : reason;
+      operation: body.run.job.steps[0], owner: body.run.job } : reason;
   });
   return told.filter(({ code, step, child }) => code !== "waiting_for_body" || child ||
     !told.some((other) => other.label && other.step === step));
 }
 
 /** Each with the step that it is about and the time it holds until. */
-export function reasonsList(why, job, tree) {
-  const reasons = byOperations(why.reasons, tree);
+export function reasonsList(why, job, steps, page) {
+  const reasons = byOperations(why.reasons, job.tree);
   return make("ul", { class: "why", id: "why" }, reasons.map((reason) => {
+    const end = reason.code === "settled" && ending(job, steps);
+    if (end) return make("li", {}, end);
     const step = reason.operation ?? job.steps.find((each) => each.id === reason.step);
     const isWait = step?.type.startsWith("wait.") || step?.type === "stepd.events";
+    const wantsEvent = reason.code === "waiting_for_event" && step?.waits_for;
+    const send = wantsEvent && [" ",
+      verbButton("step_verb", "event", null, () => askAboutEvent(reason.owner ?? job, step, page))];
     if (reason.label && isWait && step.state === "suspended") {
       return make("li", {}, say("why.operation_waits"), " ", make("b", {}, reason.label),
-        reason.until && [" (", distance(reason.until), ")"]);
+        reason.until && [" (", distance(reason.until), ")"], send);
     }
-    const wantsEvent = reason.code === "waiting_for_event" && step?.waits_for;
     return make("li", {}, reason.step &&
       make("b", { title: reason.path }, reason.label ?? shortPath(reason.path ?? reason.step), " "),
       sentence(reason, job, step), reason.until && [" (", distance(reason.until), ")"],
@@ -86,7 +96,7 @@ export function reasonsList(why, job, tree) {
       reason.code === "parked" && !reason.child && step?.error &&
         make("div", { class: "error" }, folded(errorText(step.error))),
       reason.child && [" ", make("a", { href: `/jobs/${reason.child}` }, say("flow.open"))],
-      wantsEvent && make("code", { class: "typed" }, stepCommand("event", job, step).line({})));
+      send);
   }), why.part_of && make("li", { id: "part-of" }, say("job.part_of"), " ",
     make("a", { href: `/jobs/${why.part_of}` }, say("flow.open"))),
   why.holder && make("li", { id: "holder", class: "quiet" }, say("hosts.holder"), " ",

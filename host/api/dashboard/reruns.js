@@ -4,12 +4,14 @@ import { address, read } from "./access.js";
 import { jobCommand } from "./commands.js";
 import { make } from "./dom.js";
 import { say } from "./language.js";
+import { pathInWords } from "./texts.js";
 import { after, ask, verbButton } from "./verb_dialog.js";
-import { isSettled, statesFor } from "./verbs.js";
+import { hasVersions, isSettled, statesFor } from "./verbs.js";
 
 /**
  * @typedef {{refusal: ?string} & Record<typeof PLAN_LISTS[number], string[]>} Plan
- * @typedef {{workflow?: object, reruns: {resume?: Plan, whole?: Plan}}} JobWithPlans
+ * @typedef {{reruns: {resume?: Plan & {already_rerun?: boolean}, whole?: Plan}, workflow: any,
+ *   steps: [any], tree: ?import("./job_tree.js").Tree}} JobWithPlans
  */
 
 const PLAN_LISTS = /** @type {const} */ (["kept", "same_key", "new_key", "cleanups"]);
@@ -32,10 +34,11 @@ export async function readReruns(job, step) {
   return { resume, whole, from, step };
 }
 
-/** @param {Plan} plan */
-function planText(plan) {
+/** @param {Plan} plan @param {JobWithPlans} job */
+function planText(plan, { tree }) {
   const listed = (/** @type {string[]} */ paths) =>
-    paths.slice(0, PATHS_SHOWN).join(", ") + (paths.length > PATHS_SHOWN ? ", …" : "");
+    paths.slice(0, PATHS_SHOWN).map((path) => pathInWords(path, tree)).join(", ") +
+    (paths.length > PATHS_SHOWN ? ", …" : "");
   return PLAN_LISTS.filter((name) => plan[name].length > 0)
     .map((name) => say(`resume.${name}`, { steps: listed(plan[name]) })).join(" ");
 }
@@ -48,8 +51,8 @@ export function resumeButton(job, page) {
   const plan = job.reruns.resume;
   if (!plan || plan.refusal) return null;
   const button = verbButton("verb", "rerun_failed", null, () => ask({
-    title: say("verb.rerun_failed"), does: `${say("does.rerun_failed")} ${planText(plan)}`,
-    fields: [...(job.workflow ? ["latest"] : []),
+    title: say("verb.rerun_failed"), does: `${say("does.rerun_failed")} ${planText(plan, job)}`,
+    fields: [...(hasVersions(job) ? ["latest"] : []),
       ...(plan.cleanups.length > 0 ? ["repeat_cleanups!"] : []), "reason"],
     outcome: after(page), command: jobCommand("rerun_failed", job) }));
   button.classList.toggle("confirm", !button.disabled);
@@ -57,10 +60,10 @@ export function resumeButton(job, page) {
 }
 
 /**
- * Says why a failed job cannot be resumed, unless it cannot be rerun at all.
+ * Says why a failed job cannot be resumed, unless it has been, or cannot be rerun at all.
  * @param {JobWithPlans} job
  */
 export function resumeRefusal({ reruns: { resume, whole } }) {
-  return resume?.refusal && !whole?.refusal &&
+  return resume?.refusal && !resume.already_rerun && !whole?.refusal &&
     make("p", { id: "not-resumable", class: "quiet" }, resume.refusal);
 }

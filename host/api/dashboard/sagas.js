@@ -4,6 +4,7 @@ import { address, ofTenant, read, readChosen } from "./access.js";
 import { make } from "./dom.js";
 import { instanceButtons } from "./instance_verbs.js";
 import { valueBlock } from "./job_facts.js";
+import { jobValueBlock } from "./job_values.js";
 import { say } from "./language.js";
 import { stateMark } from "./marks.js";
 import { jobLinkOf, letterState, messageLink, messagesTable } from "./messages.js";
@@ -18,7 +19,7 @@ import { distance, moment } from "./times.js";
  *   ended_at: ?string, awaits_resume: boolean, version?: number, changed_at?: string,
  *   damaged?: boolean}} SagaLine
  * @typedef {SagaLine & {saved: unknown, timeouts: {name: string, due: string}[],
- *   letters: object[], method?: string, waiting?: number}} Saga
+ *   letters: object[], method?: string, waiting?: number, loop: any}} Saga
  */
 
 /** @returns {import("./tables.js").Field[]} */
@@ -74,24 +75,44 @@ function facts(saga) {
     saga.ended_at && ["column.ended", moment(saga.ended_at)]]);
 }
 
+/**
+ * A function keeps its instance's state in its job, so that job is read too.
+ * @param {string} name @param {string} correlation
+ */
+async function readSaga(name, correlation) {
+  const saga = await read(address(`/v1/sagas/${encodeURIComponent(name)}`, { correlation }));
+  const [job] = await Promise.allSettled([saga.version === undefined && saga.state &&
+    read(`/v1/jobs/${saga.job}?summary=true`)]);
+  const found = job.status === "fulfilled" && job.value;
+  return { ...saga, loop: found?.steps?.[0].workflow_function ? found : null };
+}
+
+/** @param {Saga} saga */
+function savedState({ saved, loop }) {
+  if (loop) {
+    return [jobValueBlock(say("instance.began_with"), loop.args, loop.id, "/args"),
+      valueBlock(say("job.values"), loop.values, true)];
+  }
+  return valueBlock(say("saga.saved"), saved, true) ??
+    make("p", { class: "quiet" }, say("saga.nothing_saved"));
+}
+
 /** @param {string} name @param {string} correlation @param {import("./tables.js").Page} page */
 function oneSaga(name, correlation, page) {
   return {
     title: () => `${name} ${correlation}`,
     every: () => 3000,
-    load: () => Promise.all([
-      read(address(`/v1/sagas/${encodeURIComponent(name)}`, { correlation })),
+    load: () => Promise.all([readSaga(name, correlation),
       read(address("/v1/messages", { correlation, limit: PAGE_ROWS }))]),
     /** @param {[Saga, {messages: object[], next: ?number}]} given */
     draw: ([saga, { messages, next }]) => [
-      make("h1", {}, name, " ", sagaMark(saga)),
+      make("h1", {}, name, " ", make("span", {}, correlation), " ", sagaMark(saga)),
       saga.awaits_resume && make("p", { id: "awaits-resume" }, say("instance.resume_about")),
       instanceButtons(saga, page),
       make("div", { class: "columns" },
         make("section", { id: "saga" }, facts(saga)),
-        make("section", { id: "saved" }, valueBlock(say("saga.saved"), saga.saved, true) ??
-          make("p", { class: "quiet" }, say("saga.nothing_saved")))),
-      saga.version === undefined && pending(saga),
+        make("section", { id: "saved" }, savedState(saga))),
+      saga.version === undefined && (!saga.loop || saga.letters.length > 0) && pending(saga),
       make("section", { id: "messages" }, make("h2", {}, say("saga.messages")),
         messages.length === 0 ? emptyNote(say("message.none")) : messagesTable(messages, {}),
         next !== null && make("p", {},

@@ -3,6 +3,7 @@
 import { address, read } from "./access.js";
 import { definitionFacts, definitionsView, taggedJobsLink } from "./definitions.js";
 import { make } from "./dom.js";
+import { duration, jobReason } from "./jobs.js";
 import { number, say } from "./language.js";
 import { OPEN_STATES, stateMark } from "./marks.js";
 import { distance, moment } from "./times.js";
@@ -12,7 +13,8 @@ import { distance, moment } from "./times.js";
  *   last_job: ?string, missed: number, skipped: number, error: ?string,
  *   consecutive_failures: number, last_failed_job: ?string, blocked_by: ?string,
  *   next: string[], next_starts?: string[]}} Schedule
- * @typedef {{id: string, state: string, waits_for: ?string}} JobLine
+ * @typedef {{id: string, state: string, created_at: string, waits_for: ?string,
+ *   waits_code: ?string, needs: ?string, error: any}} JobLine
  * @typedef {{newest: JobLine[], unsettled: JobLine[]}} ScheduleJobs
  */
 
@@ -67,8 +69,10 @@ function jobLines(id, jobs) {
   return jobs.length > 0 && make("section", { id }, make("h2", {}, say(`schedule.${id}`)),
     make("table", { class: "list" }, make("tbody", {}, jobs.map((job) =>
       make("tr", { class: "row", "data-id": job.id }, make("td", {}, stateMark(job.state)),
-        make("td", {}, make("a", { class: "id", href: `/jobs/${job.id}` }, job.id)),
-        make("td", { class: "wide" }, job.waits_for))))));
+        make("td", { class: "nowrap" },
+          make("a", { href: `/jobs/${job.id}` }, moment(job.created_at))),
+        make("td", { class: "n" }, duration(job)),
+        make("td", { class: "wide" }, jobReason(job)))))));
 }
 
 /** @param {Schedule & ScheduleJobs} schedule */
@@ -77,7 +81,9 @@ function scheduleDetails(schedule) {
   const { workflow } = definition.job;
   const settings = ["start", "end", "overlap", "catch_up", "catch_up_window"].map((name) =>
     definition[name] && [name, make("code", {}, definition[name])]);
-  return [schedule.error && make("p", { class: "error", id: "refusal" },
+  const obstacle = overlapObstacle("run", schedule);
+  return [obstacle && make("p", { class: "quiet", id: "no-room" }, say(obstacle)),
+  schedule.error && make("p", { class: "error", id: "refusal" },
     say("schedule.refused"), " ", make("span", { lang: "en" }, schedule.error)),
   definitionFacts([["fires", timing(schedule)], ...settings,
     workflow && ["workflow",
@@ -99,10 +105,20 @@ function lastFiring({ last_at: last, last_job: job, attention }) {
   return job && !attention ? make("a", { href: `/jobs/${job}` }, distance(last)) : distance(last);
 }
 
+/**
+ * The overlap policy would cancel an extra job at once.
+ * @param {string} verb @param {Schedule & ScheduleJobs} schedule
+ */
+function overlapObstacle(verb, { definition: { overlap = "skip" }, unsettled }) {
+  const room = { skip: 1, queue_one: 2 }[/** @type {string} */ (overlap)] ?? Infinity;
+  return verb === "run" && unsettled.length >= room ? "schedule.no_room" : null;
+}
+
 /** @param {import("./definitions.js").PageContext} page */
 export function schedules(page) {
   return definitionsView(page, { kind: "schedule", verbs: ["run", "backfill"],
     state: scheduleState, details: scheduleDetails, related: readScheduleJobs,
+    obstacle: overlapObstacle,
     columns: [["fires", "", timing], ["next", "n", ({ next_at: next }) => next && distance(next)],
       ["last", "n", lastFiring], ["missed", "n", ({ missed }) => number(missed)]] });
 }

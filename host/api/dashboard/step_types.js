@@ -96,6 +96,8 @@ function typeFailures({ type, retrying, failed }) {
   };
   const parts = [part(say("retrying.title"), retrying, { retrying: true }),
     part(say("type.failures"), failed, failed.filter ?? {})].filter(Boolean);
+  // A function's failures count under the types of its operations, so it may well have some.
+  if (parts.length === 0 && type.workflow_function) return null;
   return make("section", { id: "failures" }, parts.length > 0 ? parts
     : [make("h2", {}, say("type.failures")), emptyNote(say("failures.none"))]);
 }

@@ -25,6 +25,12 @@ export function codeText(code) {
   return code.startsWith(CLASS_PREFIX) ? code.slice(CLASS_PREFIX.length) : code;
 }
 
+/** A word may be a code, or the class of an exception. @param {string} text */
+export function errorCodesOf(text) {
+  const mayBeClass = /^[\w.:]+$/.test(text) && /[A-Z]|::/.test(text);
+  return mayBeClass && !text.startsWith(CLASS_PREFIX) ? [text, CLASS_PREFIX + text] : [text];
+}
+
 /** The message of an exception begins with its class. @param {?Failure} [error] */
 export function errorText(error) {
   if (!error) return "";
@@ -76,6 +82,28 @@ export function stepTypeLink(type) {
  */
 export function shortPath(path) {
   return path.replace(/(?<=^|\.)(([^.[\]]+)(?:\[\d+\])?)(?:\.\2)+$/, "$1");
+}
+
+/**
+ * Words a path such as daily[0..1] for people. Operations go by their labels.
+ * @param {string} path @param {?import("./job_tree.js").Tree} tree
+ */
+export function pathInWords(path, tree) {
+  if (path.endsWith("..]")) return say("path.rest", { step: path.slice(0, path.lastIndexOf("[")) });
+  const [, loop, first, last = first, rest] = /^(.*)\[(\d+)(?:\.\.(\d+))?\](.*)$/.exec(path) ?? [];
+  if (!loop) return path;
+  const n = Number(last) - Number(first) + 1;
+  const bodies = tree?.steps.findLast((entry) => entry.path === loop)?.bodies ?? [];
+  if (!bodies[0]?.operation) {
+    return say("path.iterations", { n, step: shortPath(loop + rest), first, last });
+  }
+  const labels = bodies.filter(({ iteration }) => Number(iteration) >= Number(first) &&
+    Number(iteration) <= Number(last)).map(({ label }) => label);
+  if (labels.length < n) return say("function.operations", { n });
+  return [...new Set(labels)].map((label) => {
+    const times = labels.filter((each) => each === label).length;
+    return times > 1 ? `${label} × ${times}` : label;
+  }).join(", ");
 }
 
 /** @param {string} text */

@@ -8,12 +8,17 @@ const GOOD = ["succeeded", "suspended", "no_effect"];
 const NEUTRAL = ["cancelled", "interrupted", "not_started", "lost"];
 const WAITS = ["retrying", "suspended", "parked"];
 
-/** By step, from the rows of the journal: [{call, phase, from, to, outcome, error, worker}]. */
+/**
+ * By step, from the rows of the journal: [{call, phase, from, to, outcome, error, worker, woken}].
+ * `woken` is the end of the wait that a call has begun.
+ */
 export function callsIn(rows) {
   const calls = new Map();
   for (const row of rows) {
     const at = Date.parse(row.at);
     for (const entry of row.entries) {
+      const last = entry.type === "step_moved" && calls.get(entry.step)?.at(-1);
+      if (last?.outcome === "suspended" && entry.state !== "suspended") last.woken ??= at;
       if (entry.type !== "call_started" && entry.type !== "call_ended") continue;
       if (!calls.has(entry.step)) calls.set(entry.step, []);
       const own = calls.get(entry.step);
@@ -59,8 +64,8 @@ function waitsOf(step, calls, scale) {
   if (step.hasBodies) return [];
   return calls.flatMap((call, place) => {
     const next = calls[place + 1];
-    const waits = next ? call.outcome !== "succeeded" : WAITS.includes(step.state);
-    const to = next?.from ?? scale.end;
+    const waits = next ? call.outcome !== "succeeded" : call.woken || WAITS.includes(step.state);
+    const to = next?.from ?? call.woken ?? scale.end;
     if (!waits || call.to === null || to <= call.to) return [];
     return draw("line", { class: "pause", x1: percent(scale.at(call.to)),
       x2: percent(scale.at(to)), y1: 12, y2: 12 },
@@ -94,13 +99,21 @@ export function barsPicture(steps, calls, scale) {
   extents, steps.map((step) => waitsOf(step, calls.get(step.id) ?? [], scale)), bars);
 }
 
-/** From the first call to the end of the last or of its wait; empty if nothing was called. */
+/**
+ * From the first call to the end of the last or of its wait; empty if nothing was called. The time
+ * between a step's success and its compensation does not count.
+ */
 export function lengthOf(steps, calls, scale) {
   const own = steps.flatMap((step) => calls.get(step.id) ?? []);
   if (own.length === 0) return "";
-  const least = steps.some((step) => step.shownState === "waiting") ? scale.now : 0;
-  const length = own.reduce((last, call) => Math.max(last, call.to ?? scale.now), least) -
-    own.reduce((first, call) => Math.min(first, call.from), Infinity);
+  const waits = steps.some((step) => step.state === "suspended");
+  const endOf = ({ to, outcome, woken }) =>
+    woken ?? (to === null || (waits && outcome === "suspended") ? scale.now : to);
+  const isWhole = steps.some((step) => step.hasBodies);
+  const phases = Map.groupBy(own, ({ phase }) => !isWhole && phase === "compensate").values();
+  const length = [...phases].reduce((sum, some) => sum +
+    some.reduce((last, call) => Math.max(last, endOf(call)), isWhole && waits ? scale.now : 0) -
+    some.reduce((first, call) => Math.min(first, call.from), Infinity), 0);
   return length < 1 ? `< 1 ${say("unit.ms")}` : span(length);
 }
 

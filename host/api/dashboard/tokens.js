@@ -16,9 +16,19 @@ import { ask } from "./verb_dialog.js";
  *   expires: string}} TokenForm
  */
 
-/** @param {string} text */
+/**
+ * A text without a name, such as ",", stays for the daemon to refuse: an absent list grants all.
+ * @param {string} text
+ */
 function namesIn(text) {
-  return text.split(/[\s,]+/).filter(Boolean);
+  const names = text.split(/[\s,]+/).filter(Boolean);
+  return text && names.length === 0 ? [text] : names;
+}
+
+/** @param {TokenForm} form */
+function tokenWords({ tenants }) {
+  const key = tenants ? "tokens.add_does_some" : "tokens.add_does";
+  return { title: say("tokens.add"), does: say(key, { tenants: namesIn(tenants).join(", ") }) };
 }
 
 /** A tenant in the request's header would limit the token to it. @param {TokenForm} form */
@@ -32,7 +42,7 @@ function addToken(form) {
 
 /** @param {() => void} look */
 function askForNewToken(look) {
-  ask({ title: say("tokens.add"), does: say("tokens.add_does"), unsure: say("tokens.unsure"),
+  ask({ reword: tokenWords, unsure: say("tokens.unsure"),
     fields: ["name!", "role!", "tenants", "steps", "expires"],
     choices: ["read", "submit", "operate", "administer", "observe", "work"],
     command: {

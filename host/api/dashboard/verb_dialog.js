@@ -9,14 +9,18 @@ import {
   replayEachCommand, stepCommand,
 } from "./commands.js";
 import { number, say } from "./language.js";
-import { JOB_VERBS, PREPARED_VERBS, STEP_VERBS } from "./verbs.js";
+import { pathInWords } from "./texts.js";
+import { awaitedKeys, hasVersions, JOB_VERBS, PREPARED_VERBS, STEP_VERBS } from "./verbs.js";
+
+function roleOf(verb) {
+  return ["event", "check", "submit"].includes(verb) ? "submit" : "operate";
+}
 
 /** The button of a verb; what role or state forbid cannot be pressed, and says why. */
-export function verbButton(words, verb, obstacle, act) {
-  const role = ["event", "check", "submit"].includes(verb) ? "submit" : "operate";
+export function verbButton(words, verb, obstacle, act, role = roleOf(verb)) {
   const against = hasRole(role) ? obstacle : "no.role";
   return make("button", { "data-id": verb, disabled: against !== null,
-    title: against && say(against), onclick: act }, say(`${words}.${verb}`));
+    title: against && say(against, { role }), onclick: act }, say(`${words}.${verb}`));
 }
 
 function freshId() {
@@ -40,6 +44,10 @@ function control(name, choices) {
   if (["from", "to", "run_at"].includes(name)) {
     return make("input", { ...own, type: "datetime-local", step: 1 });
   }
+  if (name === "key") { // Of several keys none is chosen, so that Enter approves nothing.
+    return make("select", own, [...(choices.length > 1 ? [""] : []), ...choices].map((key) =>
+      make("option", { value: key }, key || say("field.choose"))));
+  }
   if (name !== "truth" && name !== "role") return make("input", own);
   return make("select", own,
     choices.map((choice) => make("option", { value: choice }, say(`${name}.${choice}`))));
@@ -52,6 +60,12 @@ function field(text, { choices, initial = {} }) {
   input.required = text.endsWith("!");
   return make("label", {}, say(`field.${name}`),
     !input.required && make("small", {}, say("field.optional")), input);
+}
+
+/** A key that was chosen is sent as it is, also with blanks around it. */
+function valueOf({ type, checked, value }) {
+  if (type === "checkbox") return checked;
+  return type === "select-one" ? value : value.trim();
 }
 
 /** What is no JSON is told of before it is sent. */
@@ -91,7 +105,7 @@ export function ask(asked) {
   const dialog = make("dialog", {});
   const values = () => Object.fromEntries(
     [...fields.querySelectorAll("[name]")].map((each) =>
-      [each.name, each.type === "checkbox" ? each.checked : each.value.trim()]));
+      [each.name, valueOf(each)]));
   const retype = () => {
     judge(fields);
     typed.textContent = asked.command.line(values());
@@ -152,6 +166,7 @@ export function after({ go, look }) {
       return "";
     }
     look();
+    if (answer.is_gone) return say("dialog.gone");
     if (answer.dead) return say("letter.dead_again", { n: 1 });
     return answer.changed === false ? say("dialog.so_already") : "";
   };
@@ -168,29 +183,40 @@ async function repeatedEffects(job, query) {
   const { repeats = [], repeats_more: hasMore } =
     await read(address(`/v1/jobs/${job.id}/rerun-plan`, { ...query, with_repeats: true }));
   const mayResume = job.reruns.resume && !job.reruns.resume.refusal;
+  const named = repeats.map((each) => pathInWords(/\((.*)\)$/.exec(each)?.[1] ?? each, job.tree));
   return (repeats.length > 0 || hasMore) && make("div", { id: "repeats" },
     make("p", { class: "warning" }, say("rerun.repeats")),
-    make("ul", {}, [...repeats, hasMore && "…"].map((each) => each && make("li", {}, each))),
+    make("ul", {}, [...named, hasMore && "…"].map((each) => each && make("li", {}, each))),
     mayResume && make("p", {}, say("rerun.or_resume")));
 }
 
 export async function askAboutJob(verb, job, page) {
-  const mayUseLatest = verb === "rerun" && job.workflow && job.origin?.kind !== "undo" &&
+  const mayUseLatest = verb === "rerun" && hasVersions(job) && job.origin?.kind !== "undo" &&
     job.steps.at(-1)?.id !== "transaction";
+  const details = verb === "rerun" && await repeatedEffects(job, { whole: true });
+  const mustRepeat = details && job.state === "succeeded"; // There is no failure to resume from.
   const fields = [...(mayUseLatest ? ["latest"] : []),
     ...acceptField(verb, job.steps),
-    ...(JOB_VERBS[verb] ?? PREPARED_VERBS[verb]).fields];
+    ...(mustRepeat ? ["again!", "reason"] : (JOB_VERBS[verb] ?? PREPARED_VERBS[verb]).fields)];
   const outcome = verb !== "delete" ? after(page) : () => {
     page.go("/jobs");
     return "";
   };
-  ask({ title: say(`verb.${verb}`), does: say(`does.${verb}`), fields, outcome,
-    details: verb === "rerun" && await repeatedEffects(job, { whole: true }),
+  const title = say(verb === "cancel" ? "verb.cancel_job" : `verb.${verb}`);
+  ask({ title, does: say(`does.${verb}`), fields, outcome, details,
     command: jobCommand(verb, job) });
 }
 
+export function askAboutEvent(job, step, page) {
+  const reword = ({ key }) => ({ does: say("step_does.event"),
+    title: key ? say("event.send", { key }) : say("step_verb.event") });
+  ask({ ...reword({}), reword, fields: STEP_VERBS.event.fields, choices: awaitedKeys(step),
+    outcome: after(page), command: stepCommand("event", job, step) });
+}
+
 export async function askAboutStep(verb, job, step, page, name = step.id) {
-  ask({ title: `${say(`step_verb.${verb}`)}: ${name}`, does: say(`step_does.${verb}`),
+  if (verb === "event") return askAboutEvent(job, step, page);
+  return ask({ title: `${say(`step_verb.${verb}`)}: ${name}`, does: say(`step_does.${verb}`),
     fields: [...acceptField(verb, [step]), ...STEP_VERBS[verb].fields], outcome: after(page),
     details: verb === "rerun" && await repeatedEffects(job, { from: step.id }),
     choices: step.phase === "compensate" ? ["undone"] : ["done", "none"],
@@ -199,7 +225,7 @@ export async function askAboutStep(verb, job, step, page, name = step.id) {
 
 export function askAboutLetter(verb, letter, page) {
   ask({ title: say(`letter_verb.${verb}`), does: say(`letter_does.${verb}`),
-    fields: verb === "replay" ? ["latest", "reason"] : [], outcome: after(page),
+    fields: verb === "replay" ? ["latest", "reason"] : ["reason"], outcome: after(page),
     command: letterCommand(verb, letter) });
 }
 
@@ -213,6 +239,7 @@ export function askAboutDefinition(kind, verb, name, page, key = "") {
       page.look();
       return say("schedule.backfilled", answer);
     },
+    restart: () => say("plugin.restarted"),
     try: ({ breakers, under_way: underWay, waiting }) => {
       page.look();
       if (breakers > 0) return waiting > 0 ? "" : say("semaphore.next_is_trial");
@@ -247,7 +274,7 @@ function bulkWords(kind, verb, n) {
   const prefix = kind === "letters" ? "letter_" : "";
   return { title: `${say(`${prefix}verb.${verb}`)}: ${say(`${kind}.n`, { n })}`,
     does: `${say("many.each")} ${say(`${prefix}does.${verb}`)}`,
-    fields: { delete: [], discard: [], replay: ["latest", "reason"],
+    fields: { delete: [], replay: ["latest", "reason"],
       rerun_failed: ["latest", "reason", "repeat_cleanups"],
       rerun: ["again", "reason"] }[verb] ?? ["reason"] };
 }

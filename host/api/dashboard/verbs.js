@@ -28,9 +28,19 @@ function awaitsRetry(job, step) {
   return job.reasons.some(({ code }) => !CALM_REASONS.includes(code));
 }
 
+/** The step's `waits_for` has only the first key of a wait for several. */
+export function awaitedKeys(step) {
+  return step.type === "stepd.events" ? step.args.keys : [step.waits_for];
+}
+
 /** Whether the job can still be rolled back. */
 function mayRollBack(job) {
   return !job.past_pivot && !job.settles_as;
+}
+
+/** Whether the job runs a stored workflow. A function has no versions. */
+export function hasVersions({ workflow, steps: [first] }) {
+  return Boolean(workflow) && !(first.workflow_function && first.type === workflow.name);
 }
 
 /** Whether a new job can be made from this one. */
@@ -65,12 +75,8 @@ export const JOB_VERBS = {
   },
   rerun: { fields: ["again", "reason"],
     applies: (job) => mayDerive(job) && !job.reruns.whole?.refusal },
-  undo: {
-    fields: ["reason"],
-    applies: (job) =>
-      mayDerive(job) && job.state === "succeeded" && job.undo?.state !== "compensated",
-  },
-  delete: { fields: [], applies: isSettled },
+  undo: { fields: ["reason"], applies: (job) => Boolean(job.undoable) },
+  delete: { fields: [], applies: (job) => isSettled(job) && !job.body_of },
 };
 
 /** Of a job that waits for its transaction; others do not show them. */
@@ -96,8 +102,9 @@ export const STEP_VERBS = {
       !(step.phase === "compensate" && step.state === "parked"),
   },
   event: {
-    fields: ["event"],
-    applies: (job, step) => step.state === "suspended" && Boolean(step.waits_for),
+    fields: ["key!", "event"],
+    applies: (job, step) => step.state === "suspended" && Boolean(step.waits_for) &&
+      !["wait.sleep", "wait.until"].includes(step.type),
   },
   rerun: {
     fields: ["reason"],

@@ -109,7 +109,7 @@ export default {
   "waits.waiting_for_message": "等待 Saga 的下一条消息",
   "waits.waiting_for_children": "等待子任务结束", "waits.children_open": "等待子任务结束",
   "waits.waiting_for_skipped_bodies": "等待被跳过步骤的子任务",
-  "waits.waiting_for_body": "等待子任务结束", "waits.waiting_for_undo": "等待子任务被撤销",
+  "waits.waiting_for_body": "等待子任务结束（{sentence}）", "waits.waiting_for_undo": "等待子任务被撤销",
   "waits.waiting_to_repeat": "等待下一次迭代", "waits.waiting_for_queue": "等待队列的许可",
   "waits.waiting_for_limit": "等待限流规则的许可",
   "waits.waiting_for_predecessor": "等待关联 ID 相同的较早消息",

@@ -81,7 +81,7 @@ function workerBuild(worker) {
 /** @param {string} name @param {boolean} isDrained @param {PageContext} page */
 function drainButton(name, isDrained, page) {
   const verb = isDrained ? "resume" : "drain";
-  return verbButton("definition_verb", verb, hasRole("operate") ? null : "no.role",
+  return verbButton("definition_verb", verb, null,
     () => askAboutDefinition("worker", verb, name, page));
 }
 
@@ -122,22 +122,34 @@ function absentDrains(drained, all, page) {
 /** @param {Awaited[]} rows @param {PageContext} page */
 function awaitedSection(rows, page) {
   /** @param {Awaited} worker */
-  const buryButton = ({ name }) => verbButton("definition_verb", "bury",
-    hasRole("administer") ? null : "no.role",
-    () => askAboutDefinition("worker", "bury", name, page));
+  const buryButton = ({ name }) => verbButton("definition_verb", "bury", null,
+    () => askAboutDefinition("worker", "bury", name, page), "administer");
   return rows.length > 0 && make("section", { id: "awaited" },
     make("h2", {}, say("workers.awaited")),
     dataTable({ rows, words: "workers", idOf: ({ name }) => name, columns: [
       ["name", "name", ({ name }) => (name === "unknown" ? say("workers.unknown") : name)],
       ["awaited_calls", "n", ({ calls }) => number(calls)],
-      ["repeated", "n", ({ until }) => distance(until)], ["", "act", buryButton]] }));
+      ["repeated", "n", ({ until }) => distance(until)], ["", "act", buryButton]] }),
+    !hasRole("administer") && make("p", { class: "quiet" }, say("workers.bury_role")));
 }
 
-/** @param {Capacity[]} rows @param {Set<string>} functions */
-function poolTable(rows, functions) {
+/**
+ * A draining worker counts too, as long as its calls do.
+ * @param {Capacity} pool @param {Worker[]} all
+ */
+function withWorkers(pool, all) {
+  const own = all.filter((worker) => worker.pool === pool.pool);
+  return { ...pool, listed: own.length, slots: own.reduce((sum, { slots }) => sum + slots, 0) };
+}
+
+/** @param {Capacity[]} pools @param {Worker[]} all @param {Set<string>} functions */
+function poolTable(pools, all, functions) {
+  const rows = pools.map((pool) => withWorkers(pool, all));
   return dataTable({ rows, words: "workers", idOf: ({ pool }) => pool,
     columns: [["state", "", ({ state }) => workerMark(state)], ["pool", "name", poolName],
-      ["count", "n", (each) => number(each.workers)], ["calls", "n", slotsInUse],
+      ["count", "n", ({ listed, workers: n }) => [number(listed),
+        n < listed && make("div", { class: "warning" }, say("workers.taking_calls", { n }))]],
+      ["calls", "n", slotsInUse],
       ["types", "wide", (/** @type {Capacity} */ each) =>
         each.step_types.map((type, place) => [place > 0 && ", ", typeName(type, functions)])],
       ["since", "n", ({ since }) => distance(since)]] });
@@ -171,7 +183,7 @@ export function workers(page) {
         absentDrains(drained, all, page)),
       awaitedSection(awaited, page),
       pools.length > 0 && make("section", { id: "pools" },
-        make("h2", {}, say("workers.pools")), poolTable(pools, functions)),
+        make("h2", {}, say("workers.pools")), poolTable(pools, all, functions)),
       make("section", { id: "backlogs" }, make("h2", {}, say("workers.backlogs")),
         backlogs.length === 0 ? emptyNote(say("workers.no_backlog")) : backlogTable(backlogs)),
       callSection(all, "running"), callSection(all, "failures")],
