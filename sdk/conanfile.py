@@ -3,9 +3,9 @@
 import re
 from pathlib import Path
 
-from conan import ConanFile
-from conan.tools.cmake import CMake, cmake_layout
-from conan.tools.files import copy
+from conan import ConanFile  # type: ignore[import-not-found]
+from conan.tools.cmake import CMake, cmake_layout  # type: ignore[import-not-found]
+from conan.tools.files import copy  # type: ignore[import-not-found]
 
 
 class StepdRecipe(ConanFile):
