@@ -2,5 +2,9 @@
 // exceptions can only use the C interface, and needs none of it.
 #ifdef __cpp_exceptions
 #define STEPD_SDK_SOURCE
+#ifdef __cpp_rtti
 #include <stepd/workflow.hpp>
+#else
+#include <stepd/plugin.hpp>
+#endif
 #endif

@@ -1,7 +1,7 @@
 # The SDK builds on the project's own Boost, so that a plugin never contains two of them. If that
 # is older than 1.81 or missing, a copy of some Boost headers fills in. The copy has two folders:
 #
-#   added/  what Boost 1.74 lacks: JSON, Describe, PFR and two more headers, which build on it
+#   added/  what Boost 1.74 lacks: JSON, Describe and two more headers, which build on it
 #   base/   what these and the SDK include of Boost 1.74's libraries, for a project without them
 
 # Rewrites what an added header, whose text is in <variable>, needs of a Boost newer than 1.74.
@@ -28,7 +28,7 @@ endfunction()
 # Makes the copy in <folder> from the Boost whose include folder is <source>. Unchanged files keep
 # their times, so that configuring again rebuilds nothing.
 function(stepd_copy_boost source folder)
-  set(queue boost/json.hpp boost/json/src.hpp boost/describe.hpp boost/pfr.hpp boost/mp11.hpp)
+  set(queue boost/json.hpp boost/json/src.hpp boost/describe.hpp boost/mp11.hpp)
   file(GLOB_RECURSE sdk_headers ${STEPD_CMAKE_DIR}/../include/*.hpp)
   foreach(header IN LISTS sdk_headers)
     file(STRINGS ${header} lines REGEX "^#include <boost/")
@@ -49,7 +49,7 @@ function(stepd_copy_boost source folder)
     list(TRANSFORM included REPLACE "^.*[<\"]" "")
     list(APPEND queue ${included})
     set(copy ${folder}/base/${header})
-    if(header MATCHES "^boost/(json|describe|pfr|system/result|core/detail/string_view)[./]")
+    if(header MATCHES "^boost/(json|describe|system/result|core/detail/string_view)[./]")
       set(copy ${folder}/added/${header})
     endif()
     set(old "")

@@ -15,8 +15,8 @@ struct KeptTurns : Shop {
 
   stepd::testing::Ending take(const std::string& fields, std::size_t operations) {
     stepd::testing::Rehearsal call(plugin, "shop.order");
-    call.record.turn =
-        R"({"keep": true, "operations": )" + std::to_string(operations) + fields + '}';
+    call.record.turn = R"({"keep": true, "instance": "ada.lovelace@example.com", "operations": )" +
+                       std::to_string(operations) + fields + '}';
     return call.execute(stepd::Nothing{});
   }
   static std::string cache_of(const stepd::testing::Ending& ending) {
@@ -38,13 +38,14 @@ struct KeptTurns : Shop {
     return [this](Flow& flow) {
       ++starts;
       const std::string_view job = flow.job_id();
+      const std::string_view instance = flow.instance();
       const std::shared_ptr<void> local(nullptr, [&](void*) {
         flow.info("this needs no call");
         ends += flow.job_id() == job ? 1 : 0;
       });
       flow.sleep(1s);
       flow.sleep(1s);
-      return job == flow.job_id();
+      return job == flow.job_id() && instance.data() == flow.instance().data();
     };
   }
 

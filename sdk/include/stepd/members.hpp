@@ -1,6 +1,7 @@
 #pragma once
 
 #include <algorithm>
+#include <boost/core/typeinfo.hpp>
 #include <boost/describe.hpp>
 #include <boost/mp11/algorithm.hpp>
 #include <cstddef>
@@ -11,7 +12,6 @@
 #include <string_view>
 #include <tuple>
 #include <type_traits>
-#include <typeinfo>
 #include <utility>
 
 /// The members of a described struct, and the check that its description names all of them.
@@ -180,10 +180,10 @@ consteval Coverage coverage_of() {
 
 /// This is a class of the program that has failed `has_undescribed_bytes`. It is set before main,
 /// or while the plugin is loaded.
-inline const std::type_info* partly_described_class = nullptr;
+inline const char* partly_described_class = nullptr;
 
 /// Throws std::logic_error, which names the class.
-[[noreturn]] void refuse_description(const std::type_info& type);
+[[noreturn]] void refuse_description(const char* type);
 
 #if __has_builtin(__builtin_clear_padding) && !defined(__clang__)
 
@@ -223,7 +223,7 @@ template <class T, class... Base, class... Member>
   if constexpr (!std::is_abstract_v<T> && (NonVirtualBase<Base, T> && ...)) {
     if (data_bytes<T>() >
         (data_bytes<ValueOf<Member>>() + ... + 0) + table_pointers<T> * sizeof(void*)) {
-      partly_described_class = &typeid(T);
+      partly_described_class = BOOST_CORE_TYPEID(T).name();
       return true;
     }
   }
@@ -242,16 +242,16 @@ void require_whole_description([[maybe_unused]] const T& value) {
   if constexpr (coverage_of<T>() == Coverage::unknown) {
 #if __has_builtin(__builtin_dump_struct)
     static const bool is_partial = dump_of(value).has_undescribed;
-    if (is_partial) refuse_description(typeid(T));
+    if (is_partial) refuse_description(BOOST_CORE_TYPEID(T).name());
 #elif __has_builtin(__builtin_clear_padding)
-    if (is_partly_described<T>) refuse_description(typeid(T));
+    if (is_partly_described<T>) refuse_description(BOOST_CORE_TYPEID(T).name());
 #endif
   }
 }
 
 #if STEPD_DEFINITIONS
 
-STEPD_INLINE void refuse_description(const std::type_info& type) {
+STEPD_INLINE void refuse_description(const char* type) {
   throw std::logic_error("the description of " + type_name(type) +
                          " does not name all its bases and members; add them, or leave them out "
                          "on purpose with a stepd::Conversion");

@@ -269,7 +269,7 @@ STEPD_INLINE Plugin::Plugin(std::string_view id, std::string_view version)
 
 STEPD_INLINE const stepd_plugin& Plugin::abi() {
   if (abi_.struct_size != 0) return abi_;
-  if (const auto* type = detail::partly_described_class) detail::refuse_description(*type);
+  if (const auto* type = detail::partly_described_class) detail::refuse_description(type);
   for (const auto& record : records_) {
     record->abi.defaults = borrowed("1.4");  // Only a host of release 1.4 reads it.
     if (record->abi.is_workflow == 0 && record->abi.is_message_saga == 0) add_policies(*record);

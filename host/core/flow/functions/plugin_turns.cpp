@@ -78,8 +78,10 @@ engine::Outcome replay(engine::CallRequest& request, unsigned long operations,
   const bool is_long =
       operations >= long_operations ||
       engine::whole_size(request.args.view()) + engine::whole_size(history) >= long_bytes;
+  // A retry runs on the call's own thread, where a bug gets its stack trace and a crash its blame.
+  const bool keeps = is_long && request.attempt == 1;
   request.turn = with_fields(request.turn.text(),
-                             is_long ? R"("keep":true,"history":)" : R"("history":)", history);
+                             keeps ? R"("keep":true,"history":)" : R"("history":)", history);
   return compare_arguments(request, read, call);
 }
 

@@ -249,7 +249,7 @@ class Flow {
     }
   }
 
-  /// Waits without holding a thread. A negative duration counts as zero.
+  /// Waits without holding a call slot. A negative duration counts as zero.
   void sleep(std::chrono::milliseconds duration, const OperationOptions& options = {}) {
     start_sleep(duration, options).get();
   }
@@ -884,9 +884,9 @@ STEPD_INLINE std::string Flow::create(std::string_view type, const detail::AnyAr
 
 STEPD_INLINE void Flow::require_own_arguments(const std::type_info& given) {
   if (own_arguments_ == nullptr || *own_arguments_ == given) return;
-  replay_->fail("bad_operation", "flow.continue_as_new has a " + detail::type_name(given) +
+  replay_->fail("bad_operation", "flow.continue_as_new has a " + detail::type_name(given.name()) +
                                      "; pass the function's own " +
-                                     detail::type_name(*own_arguments_));
+                                     detail::type_name(own_arguments_->name()));
 }
 
 STEPD_INLINE std::size_t Flow::index_of_next(std::vector<std::size_t> numbers) {

@@ -36,6 +36,8 @@ STEPD_INLINE bool Replay::is_followed_by(const Turn& next) const {
 
 STEPD_INLINE void Replay::advance(Turn next) {
   next.history = std::move(turn_.history);
+  next.instance = std::move(turn_.instance);  // The function may hold views of these two.
+  next.origins = std::move(turn_.origins);
   for (const auto& each : new_.started()) next.history.operations.push_back({name_of(each.first)});
   recorded_started_ += new_.started().size();
   new_.forget_started();
