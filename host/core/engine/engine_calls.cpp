@@ -290,7 +290,6 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   const JobDefinition& definition = *job.definition;
   bool adds_slot = false;
   CallLanes::Plugin* plugin = nullptr;
-  CoreShares::Type* share = nullptr;
   if (pool != nullptr) {
     complete_for_worker(*request, active.state(), host.settings);
     workers.take(slot, *request);
@@ -298,7 +297,6 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   } else {
     adds_slot = is_source(job) && complete_source_call(active, *request, last_build, lanes, host);
     plugin = take_lane_slot(active, *request, lanes, host);
-    if (!request->quick && !is_source(job)) share = cores.begin(*request, host);
   }
   if (tenants.quotas()) quotas.update(*active.tenant);
   if (lanes.taken() > host.settings.calls_max + lanes.slots_added())
@@ -307,6 +305,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   const bool is_busy = workers.has_waiting() || (slot.type != nullptr && slot.type->is_behind) ||
                        jobs.touched().size() > early_turn_jobs_max;
   const bool is_early = !has_permit && !is_busy && may_start_early(active, *request, calls);
+  const bool is_counted = pool == nullptr && !request->quick && !is_source(job);
   calls.add(request->id, {.step = step,
                           .phase = request->phase,
                           .quick = request->quick,
@@ -320,7 +319,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
                           .plugin = plugin,
                           .start = is_early ? CallStart::early : CallStart::after_commit,
                           .large_bytes = large_bytes,
-                          .cores = share});
+                          .cores = is_counted ? cores.begin(*request, host) : nullptr});
   if (is_early) return output.effects.push_back({.action = StartCall{std::move(request)}});
   active.draft().effects.push_back(StartCall{std::move(request)});
 }
