@@ -128,7 +128,7 @@ func (c *Client) attempt(ctx context.Context, r request, deadline time.Time) ([]
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
 	if err != nil {
-		return nil, c.lost(err)
+		return nil, c.lost(ctx, err)
 	}
 	return text, nil
 }
@@ -167,7 +167,7 @@ func (c *Client) open(ctx context.Context, r request) (*http.Response, *Error) {
 	response, err := c.transport.RoundTrip(outgoing)
 	switch {
 	case err != nil && connected.Load():
-		return nil, c.lost(err)
+		return nil, c.lost(ctx, err)
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return nil, newError(ErrNotAllowed, "cannot_connect", "cannot connect to stepd at %s: %w%s",
 			c.route.server, err, link.CertificateRemedy)
@@ -188,7 +188,9 @@ func (c *Client) open(ctx context.Context, r request) (*http.Response, *Error) {
 	return nil, failure
 }
 
-func (c *Client) lost(cause error) *Error {
+// lost prefers the context's cause, which HTTP/2 would report as if the caller's own had ended.
+func (c *Client) lost(ctx context.Context, cause error) *Error {
+	cause = cmp.Or(context.Cause(ctx), cause)
 	return newError(ErrUnreachable, "connection_lost", "no response from stepd at %s: %w", c.route.server, cause)
 }
 

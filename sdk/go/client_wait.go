@@ -110,7 +110,7 @@ func (w *watch) read(parent context.Context) (connected bool, _ error) {
 	for event := map[string]string{}; ; silence.Reset(silenceMax) {
 		line, err := lines.ReadString('\n')
 		if err != nil {
-			return true, w.client.lost(err)
+			return true, w.client.lost(ctx, err)
 		}
 		if line = strings.TrimRight(line, "\r\n"); line != "" {
 			name, value, _ := strings.Cut(line, ":")
