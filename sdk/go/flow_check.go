@@ -67,10 +67,15 @@ func (w *Worker) Replay(exported []byte) error {
 	return nil
 }
 
-// ReplayRunning calls [Worker.Replay] for each running job of the worker's functions in the client's
-// tenant, apart from jobs that are pinned to their build. Call it before a deploy; it changes no job.
-// It also reads up to 1,000 stored states of each class, and reports those that would park a request.
-// It returns the number of functions that it has replayed, and joins the errors.
+// ReplayRunning is the check before a deploy. It compares the worker's code with what the client's
+// tenant has under way, apart from jobs that are pinned to their build, and changes nothing. It reports:
+//
+//   - a running function that would park, as [Worker.Replay] does;
+//   - a job or a schedule whose step or compensation is gone, or whose arguments no longer fit;
+//   - a class with stored states that is gone, and those of a class's first 1,000 states that would park a request.
+//
+// Call it while the old workers are connected, because stepd compares the code with theirs. It returns
+// the number of functions that it has replayed, and joins the errors. A misfit is [ErrWorkflowChanged].
 func (w *Worker) ReplayRunning(ctx context.Context, client *Client) (replayed int, _ error) {
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(w.functions())) {
@@ -91,7 +96,43 @@ func (w *Worker) ReplayRunning(ctx context.Context, client *Client) (replayed in
 			}
 		}
 	}
-	return replayed, errors.Join(append(faults, w.checkStates(ctx, client))...)
+	return replayed, errors.Join(append(faults, w.checkPending(ctx, client), w.checkStates(ctx, client))...)
+}
+
+// checkPending has stepd find what no replay shows: the steps still to run, and what the code lacks.
+func (w *Worker) checkPending(ctx context.Context, client *Client) error {
+	w.mu.Lock()
+	steps, err := w.descriptions()
+	w.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	var faults []error
+	for body := map[string]any{"steps": steps}; body["after"] != ""; {
+		var page struct {
+			Problems []struct {
+				Job, Schedule, Instance, Message string
+				StepType                         string `json:"step_type"`
+			}
+			Next string
+		}
+		// The request changes nothing, so any key lets the client repeat it.
+		if err := client.call(ctx, post("/v1/step-types:check", "check", body), &page); err != nil {
+			return errors.Join(append(faults, err)...)
+		}
+		for _, p := range page.Problems {
+			owner := "job " + p.Job
+			if p.Schedule != "" {
+				owner = "schedule " + p.Schedule
+			} else if p.Job == "" {
+				owner = fmt.Sprintf("the instance %q", p.Instance)
+			}
+			faults = append(faults, fmt.Errorf("stepd: %s of %s: %w", p.StepType, owner,
+				&turnFault{code: codeChanged, message: p.Message}))
+		}
+		body["after"] = page.Next
+	}
+	return errors.Join(faults...)
 }
 
 func (w *Worker) checkStates(ctx context.Context, client *Client) error {

@@ -10,7 +10,8 @@ var (
 	// ErrNoEvent means that the [Timeout] of a wait has passed. A function that returns this error
 	// fails with the code "timed_out", and rolls back.
 	ErrNoEvent error = Refuse("timed_out", "no event has arrived in time")
-	// ErrWorkflowChanged means that a function's code does not fit its history; see [Worker.Replay].
+	// ErrWorkflowChanged means that the code does not fit a function's history, or other work that is
+	// under way; see [Worker.Replay] and [Worker.ReplayRunning].
 	ErrWorkflowChanged = errors.New("the function does not fit its history")
 )
 

@@ -3,6 +3,7 @@ package stepd
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -145,15 +146,10 @@ func (w *Worker) linkConfig(base context.Context) (none link.Config, _ error) {
 	case c.Grace < time.Millisecond || c.StopLimit < time.Millisecond:
 		return none, fmt.Errorf("stepd: Grace (%v) and StopLimit (%v) must be at least 1ms", c.Grace, c.StopLimit)
 	}
-	descriptions := map[string]any{}
-	for name, h := range w.handlers {
-		text, err := values.Encode(h.description())
-		if err != nil {
-			return none, fmt.Errorf("stepd: an option of %s is not JSON: %w", name, err)
-		}
-		descriptions[name] = text
+	steps, err := w.descriptions()
+	if err != nil {
+		return none, err
 	}
-	steps, _ := values.Encode(descriptions)
 	route, err := c.Endpoint.open()
 	if err != nil {
 		return none, err
@@ -163,6 +159,19 @@ func (w *Worker) linkConfig(base context.Context) (none link.Config, _ error) {
 		Build: c.Build, Labels: c.Labels, Slots: c.Concurrency, Steps: steps, StopLimit: c.StopLimit,
 		Logger: c.Logger, Run: func(call *link.Call) { w.run(base, call) }, Stuck: w.reportStuck,
 		TurnSlots: w.turnSlots(), Forget: w.flows.forget}, nil
+}
+
+// descriptions needs the mutex. It returns the worker's step types as stepd reads them.
+func (w *Worker) descriptions() (json.RawMessage, error) {
+	descriptions := map[string]any{}
+	for name, h := range w.handlers {
+		text, err := values.Encode(h.description())
+		if err != nil {
+			return nil, fmt.Errorf("stepd: an option of %s is not JSON: %w", name, err)
+		}
+		descriptions[name] = text
+	}
+	return values.Encode(descriptions)
 }
 
 // Stop takes no more calls, and waits for those that run. After [WorkerConfig.Grace] it ends their

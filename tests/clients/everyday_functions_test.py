@@ -122,8 +122,8 @@ def _(daemon):
             {"id": "each", "for_each": "[1]", "steps": [{"id": "it", "step": "app.retired"}]}]}))
         for language in COMMANDS:
             listed = would_park(daemon, language, "2")
-            require_in("lacks the function", listed[job])
-            require(sum("lacks the function" in line for line in listed.values()) == 2,
+            require_in("lacks the step type", listed[job])
+            require(sum("lacks the step type" in line for line in listed.values()) == 2,
                     f"{language} omits the function in a loop's body: {listed}")
         join(daemon, {"app.retired": {"workflow": True}, "app.say": {}})
         for language in COMMANDS:

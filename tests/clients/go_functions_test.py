@@ -121,6 +121,11 @@ def _(daemon):
         outer = submit(daemon, ("shop.outer", {"do": "deployed"}))
         for job in *jobs.values(), outer:
             wait_for("it waits", lambda: "waiting for event" in why(daemon, job))
+        later = submit(daemon, {"delay": "1h", "steps": [step("it", "shop.remind")]})
+        for change, words in ("field", "Locale"), ("removed", "lacks the step type"):
+            checked = replay(None, change)
+            require(checked.stdout == "6 true\n", checked)
+            require_in([f"shop.remind of job {later}", words], checked.stderr)
     require(replay(None, "harmless").stdout == "6 false\n", replay(None, "harmless"))
     checked = replay(None, "step")
     require(checked.stdout == "6 true\n" and checked.stderr.count(changes["step"]) == 5, checked)

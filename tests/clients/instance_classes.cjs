@@ -84,7 +84,8 @@ class MigratedCard extends RenamedCard {
   }
 }
 
-worker.instance("shop.card", [FirstCard, SecondCard, RenamedCard, MigratedCard][VERSION - 1], {
+const Card = [FirstCard, SecondCard, RenamedCard][VERSION - 1] ?? MigratedCard;
+worker.instance(VERSION === 5 ? "shop.pass" : "shop.card", Card, {
   requests: VERSION === 2 ? ["add", "visit"] : ["add"],
 });
 

@@ -117,7 +117,8 @@ class MigratedCard(RenamedCard):
         return {"total" if name == "cents" else name: value for name, value in state.items()}
 
 
-worker.instance("shop.card")((FirstCard, SecondCard, RenamedCard, MigratedCard)[VERSION - 1])
+worker.instance("shop.pass" if VERSION == 5 else "shop.card")(
+    (FirstCard, SecondCard, RenamedCard, MigratedCard)[min(VERSION, 4) - 1])
 
 
 @worker.workflow("shop.loop")

@@ -184,6 +184,8 @@ def change_a_class(daemon: Daemon, language: str) -> None:
         test.replies(behind, 3110)
         test.replies(test.request("card/ada", "add", cents=100), 3180)
         test.holds("card/ada", {"total": 3180, "visits": 2})
+        if language != "c++":  # Version 5 renames the class.
+            require_in(["shop.card", "ada", "lacks the class"], objection(daemon, language, 5))
 
 
 def keep_answered_requests(test: Instances) -> None:

@@ -1,10 +1,13 @@
+#include <algorithm>
 #include <boost/json/value.hpp>
 #include <map>
 #include <set>
 #include <string>
 #include <tuple>
 #include <utility>
+#include <vector>
 
+#include "base/json/json_cursor.hpp"
 #include "base/json/json_value.hpp"
 #include "host/core/definition/argument_check.hpp"
 #include "host/core/definition/value_reads.hpp"
@@ -15,16 +18,18 @@
 #include "host/executors/workers/step_description.hpp"
 #include "host/features/json_body.hpp"
 #include "host/features/routes.hpp"
+#include "host/features/workers/worker_figures.hpp"
 #include "model/damage.hpp"
 
-/// Finds the pending steps and the schedules that a worker's next version could not run (H6).
+/// Finds the pending steps, schedules and classes that a worker's next version would strand (H6).
 namespace stepd::http {
 namespace {
 
-/// One step that would be stranded. Exactly one of `job` and `schedule` is set.
+/// One step that would be stranded. Exactly one of `job`, `schedule` and `instance` is set.
 struct StrandedStep {
   std::string job{};
   std::string schedule{};
+  std::string instance{};
   std::string step{};
   std::string type{};
   std::string message{};
@@ -38,6 +43,8 @@ bool needs_own_undo(const engine::JobState& job, engine::StepIndex step) {
          !std::holds_alternative<engine::Compensated>(condition) &&
          !std::holds_alternative<engine::Left>(condition);
 }
+
+std::string_view prefix_of(std::string_view type) { return type.substr(0, type.find('.') + 1); }
 
 class DeployCheck {
  public:
@@ -56,7 +63,24 @@ class DeployCheck {
     if (body.removed) removed_.insert(body.removed->begin(), body.removed->end());
   }
 
-  /// A function that has started an operation is left to the replay of its history.
+  /// The code replaces the pools that are most like it, so their other types go with them, unless
+  /// a further pool has them.
+  void replace_pools(std::vector<PoolFigures> pools) {
+    std::erase_if(pools, [](const PoolFigures& pool) { return pool.workers == 0; });
+    std::size_t most = 1;
+    for (const PoolFigures& pool : pools) most = std::max(most, likeness(pool));
+    std::set<std::string> replaced;
+    std::set<std::string> kept;
+    for (const PoolFigures& pool : pools) {
+      (likeness(pool) == most ? replaced : kept)
+          .insert(pool.step_types.begin(), pool.step_types.end());
+    }
+    for (const std::string& type : replaced) {
+      if (!kept.contains(type) && !types_.contains(type)) removed_.insert(type);
+    }
+  }
+
+  /// A function that has started an operation is left to the replay of its history, if it exists.
   void add_job(const engine::JobState& job) {
     const engine::JobDefinition& definition = *job.definition;
     if (definition.pin == engine::Pin::exact) return;
@@ -71,7 +95,9 @@ class DeployCheck {
       } else if (needs_own_undo(job, step)) {
         add_step(definition, definition.steps[step], state.args, engine::Phase::compensate);
       }
-      if (!is_ahead || (is_function(job, step) && state.children.spawned_in_row != 0)) continue;
+      const bool is_replayed = is_function(job, step) && state.children.spawned_in_row != 0 &&
+                               types_.contains(definition.steps[step].type);
+      if (!is_ahead || is_replayed) continue;
       add_step(definition, definition.steps[step], state.args);
     }
   }
@@ -79,6 +105,22 @@ class DeployCheck {
   void add_schedule(const std::string& name, const engine::JobDefinition& job) {
     owner_ = {.schedule = name};
     for (const engine::StepDefinition& step : job.steps) add_step(job, step, {});
+  }
+
+  /// Says whether all methods in the row of a class are removed, and the code has no new one.
+  [[nodiscard]] bool lacks_class(const engine::StoredDefinition& row) const {
+    if (row.damaged || has_type_below(row.key.name + '.')) return false;
+    const boost::json::value methods = text::value_of(text::child(row.content.view(), "methods"));
+    return std::ranges::all_of(methods.as_object(), [&](const auto& method) {
+      return is_removed(row.key.name + '.' + std::string(method.key()));
+    });
+  }
+
+  void add_state(const storage::StateLine& state) {
+    found_.insert({.instance = state.correlation,
+                   .type = state.saga,
+                   .message = "would lose its state, like all its instances: this code lacks the "
+                              "class; keep it, or delete the states (see: stepctl instance list)"});
   }
 
   [[nodiscard]] const std::set<StrandedStep>& found() const { return found_; }
@@ -97,9 +139,30 @@ class DeployCheck {
     if (types_.contains(type) || (known != nullptr && known->pool != engine::PoolState::vacant)) {
       return false;
     }
-    const std::string prefix = type.substr(0, type.find('.') + 1);
+    return has_type_below(std::string(prefix_of(type)));
+  }
+
+  [[nodiscard]] bool has_type_below(const std::string& prefix) const {
     const auto next = types_.lower_bound(prefix);
     return next != types_.end() && next->first.starts_with(prefix);
+  }
+
+  /// Says whether the code has a type with this one's prefix and arguments.
+  [[nodiscard]] bool is_renamed(const std::string& name) const {
+    const engine::StepType* old = catalogue_.find(name);
+    return old != nullptr && std::ranges::any_of(types_, [&](const auto& own) {
+             return prefix_of(own.first) == prefix_of(name) &&
+                    own.second.args_schema == old->args_schema;
+           });
+  }
+
+  /// Each common type counts for two. A pool whose types are all renamed counts for one.
+  [[nodiscard]] std::size_t likeness(const PoolFigures& pool) const {
+    const auto common = std::ranges::count_if(
+        pool.step_types, [this](const std::string& type) { return types_.contains(type); });
+    if (common != 0) return 2 * static_cast<std::size_t>(common);
+    const auto renamed = [this](const std::string& type) { return is_renamed(type); };
+    return std::ranges::all_of(pool.step_types, renamed) ? 1 : 0;
   }
 
   /// A part beyond 1 MiB stays a stand-in, which fits every schema (Z4).
@@ -171,9 +234,19 @@ std::size_t check_schedules(DeployCheck& check, const Scope& scope, const std::s
   return count;
 }
 
+/// The first instance stands for its class.
+void check_classes(DeployCheck& check, storage::Reader& reader, const std::string& tenant) {
+  for (const auto& row : reader.definitions_of_kind(engine::DefinitionKind::instance)) {
+    if (!check.lacks_class(row)) continue;
+    const auto first = reader.instance_states({.tenant = tenant, .saga = row.key.name}, {}, 1);
+    if (!first.empty()) check.add_state(first.front());
+  }
+}
+
 api::StrandedStepsProblem stranded_problem(const StrandedStep& stranded) {
   return {.job = unless_empty(stranded.job),
           .schedule = unless_empty(stranded.schedule),
+          .instance = unless_empty(stranded.instance),
           .step = stranded.step,
           .step_type = stranded.type,
           .message = stranded.message};
@@ -189,6 +262,8 @@ api::StrandedSteps check_step_types(const Scope& scope, const api::CheckStepType
   const auto catalogue = scope.host.catalogue();
   values::PartReader parts(scope.host.reader(), request.tenant);
   DeployCheck check(request.body, *catalogue, parts);
+  check.replace_pools(pool_figures(*catalogue, listed_workers(scope)));
+  if (!after) check_classes(check, scope.host.reader(), request.tenant);
   const std::size_t schedules = after ? 0 : check_schedules(check, scope, request.tenant);
   storage::JobFilter filter{};
   filter.tenant = request.tenant;

@@ -129,6 +129,8 @@ func handleCard(w *stepd.Worker) {
 			return card.Visits, nil
 		})
 		return
+	case "5":
+		renamed = stepd.NewClass[renamedCard]("shop.pass")
 	case "4":
 		renamed = renamed.WithMigration(func(stored map[string]any) error {
 			if cents, isOld := stored["cents"]; isOld {

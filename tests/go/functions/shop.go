@@ -48,10 +48,19 @@ func handleShop(w *stepd.Worker) {
 		<-ctx.Done()
 		return stepd.None{}, ctx.Err()
 	}, stepd.ReadOnly())
+	if change == "field" {
+		handleReminder[struct{ Locale string }](w)
+	} else if change != "removed" {
+		handleReminder[stepd.None](w)
+	}
 	stepd.NewWorkflow[task, any]("shop.outer").Handle(w, func(flow *stepd.Flow, t task) (any, error) {
 		return shop.Run(flow, t)
 	})
 	shop.Handle(w, func(flow *stepd.Flow, t task) (any, error) { return tasks[t.Do](flow) })
+}
+
+func handleReminder[A any](w *stepd.Worker) {
+	stepd.NewStep[A, stepd.None]("shop.remind").Handle(w, stepd.NoOutput(func(context.Context, A) error { return nil }))
 }
 
 // replay checks the history on the standard input, or else all running jobs.

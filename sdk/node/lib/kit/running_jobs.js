@@ -3,7 +3,7 @@
 // stepd check the pending steps and the schedules against its step types.
 
 const { Client } = require("../client.js");
-const { NotAllowed, NotFound } = require("../errors.js");
+const { NotFound } = require("../errors.js");
 const { loadState } = require("../instances/request.js");
 const { Registry } = require("../registry.js");
 const { descriptionsOf } = require("../worker/descriptions.js");
@@ -15,11 +15,11 @@ const UNDER_WAY = ["ready", "running", "retrying", "suspended", "parked"];
 const STATES_MAX = 1000;
 
 /**
- * Resolves to the answer, or to undefined after the expected error.
- * @type {(client: Client, path: string, expected?: Function) => Promise<any>}
+ * Resolves to the answer, or to undefined if there is no such thing.
+ * @type {(client: Client, path: string) => Promise<any>}
  */
-const find = (client, path, expected = NotFound) => client.request("GET", path).catch((error) => {
-  if (!(error instanceof expected)) throw error;
+const find = (client, path) => client.request("GET", path).catch((error) => {
+  if (!(error instanceof NotFound)) throw error;
 });
 
 /**
@@ -41,26 +41,12 @@ async function* runningSteps(client, type) {
 }
 
 /**
- * Resolves to the types that only the pools which are most like this code serve.
- * @param {Client} client Its token may be limited to some tenants, and then sees no pool.
- * @param {Registry} worker
- */
-async function replacedTypes(client, worker) {
-  /** @type {{ workers: number, step_types: string[] }[]} */
-  const listed = (await find(client, "/v1/workers", NotAllowed))?.pools ?? [];
-  const pools = listed.filter((pool) => pool.workers > 0).map((pool) => pool.step_types);
-  const shared = pools.map((types) => types.filter((type) => Registry.entry(worker, type)).length);
-  const others = pools.filter((_, index) => shared[index] < Math.max(1, ...shared)).flat();
-  return pools.flat().filter((type) => !others.includes(type));
-}
-
-/**
  * Yields the job, the type and the problem of each running function.
  * @param {Client} client
  * @param {Registry} worker
- * @param {string[]} replaced
+ * @param {Set<string>} reported stepd has found a problem with these types.
  */
-async function* verdicts(client, worker, replaced) {
+async function* verdicts(client, worker, reported) {
   const kit = new WorkflowKit(worker);
   /** @type {{ type: string, workflow_function?: boolean }[]} */
   const types = (await find(client, "/v1/step-types")).step_types;
@@ -74,9 +60,8 @@ async function* verdicts(client, worker, replaced) {
         yield [job, type, await kit.replay(history).catch((error) => (
           error instanceof WorkflowChanged
             ? `would park: ${error.message}` : `would have a bug: ${error}`))];
-      } else if (replaced.includes(type)) {
-        yield [job, type, "would wait for a worker: this code lacks the function; keep it"];
       } else {
+        if (reported.has(type)) break;
         console.error(`not checked: ${type} has running jobs, and is not in this code`);
         break;
       }
@@ -85,28 +70,27 @@ async function* verdicts(client, worker, replaced) {
 }
 
 /**
- * Prints the pending steps and the schedules that this code could not run, and counts them.
- * @param {Client} client
- * @param {Registry} worker
- * @param {string[]} replaced
- * @param {Set<string>} reported These jobs have been printed.
+ * Yields the steps still to run and the classes that this code lacks or does not fit.
+ * @type {(client: Client, worker: Registry) => AsyncGenerator<any>}
  */
-async function checkPending(client, worker, replaced, reported) {
+async function* pendingProblems(client, worker) {
   const steps = descriptionsOf(Registry.entries(worker));
-  const removed = [...new Set(replaced)].filter((type) => !Object.hasOwn(steps, type));
-  let found = 0;
   for (let after; after !== null;) {
     /** @type {any} */
-    const page = await client.request("POST", "/v1/step-types:check", { steps, removed, after });
-    for (const { job, schedule, step_type: type, message } of page.problems) {
-      if (reported.has(job)) continue;
-      found += 1;
-      console.log(job ?? `schedule:${schedule}`, type, message);
-    }
+    const page = await client.request("POST", "/v1/step-types:check", { steps, after });
+    yield* page.problems;
     after = page.next;
   }
-  if (found > 0) console.error(`${found} pending steps of jobs and schedules would not run`);
-  return found;
+}
+
+/** @type {(problems: any[]) => number} Prints and counts them. */
+function printPending(problems) {
+  for (const { job, schedule, instance, step_type: type, message } of problems) {
+    console.log(job ?? (schedule ? `schedule:${schedule}` : `instance:${instance}`), type, message);
+  }
+  const { length } = problems;
+  if (length > 0) console.error(`${length} pending steps, schedules and classes would be stranded`);
+  return length;
 }
 
 /**
@@ -153,9 +137,10 @@ async function checkStates(client, worker) {
  */
 async function replayRunningJobs(worker, options) {
   const client = new Client(options);
-  const [replaced, reported] = [await replacedTypes(client, worker), new Set()];
+  const pending = await Array.fromAsync(pendingProblems(client, worker));
+  const [types, reported] = [new Set(pending.map((each) => each.step_type)), new Set()];
   let [replayed, stopped] = [0, 0];
-  for await (const [job, type, problem] of verdicts(client, worker, replaced)) {
+  for await (const [job, type, problem] of verdicts(client, worker, types)) {
     replayed += 1;
     if (!problem) continue;
     stopped += 1;
@@ -163,7 +148,7 @@ async function replayRunningJobs(worker, options) {
     console.log(job, type, problem);
   }
   console.error(`${stopped} of ${replayed} running functions would stop`);
-  stopped += await checkPending(client, worker, replaced, reported);
+  stopped += printPending(pending.filter(({ job }) => !reported.has(job)));
   stopped += await checkStates(client, worker);
   await new Promise((resolve) => process.stdout.write("", resolve));
   return stopped > 0 ? 1 : 0;

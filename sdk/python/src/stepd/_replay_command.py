@@ -40,17 +40,19 @@ def run(options: Mapping[str, Any]) -> None:
     try:
         with Client(options["server"], token_file=options["token_file"],
                     ca_file=options["ca_file"], tenant=options["tenant"]) as client:
-            replaced = _replaced_types(client, set(steps))
-            for job, step_type, problem in _verdicts(client, steps, replaced):
+            pending = list(_pending_problems(client, steps))
+            for job, step_type, problem in _verdicts(client, steps,
+                                                     {each["step_type"] for each in pending}):
                 replayed += 1
                 if problem:
                     stopped.append((job, step_type))
                     print(job, step_type, problem, flush=True)
             listed = set(stopped)
-            for each in _pending_problems(client, steps, replaced):
+            for each in pending:
                 if (each["job"], each["step_type"]) not in listed:
                     stranded += 1
-                    print(each["job"] or f"schedule:{each['schedule']}", each["step_type"],
+                    kind = "schedule" if each["schedule"] else "instance"
+                    print(each["job"] or f"{kind}:{each[kind]}", each["step_type"],
                           each["message"], flush=True)
             for unreadable, line in enumerate(_state_problems(client, steps), 1):
                 print(line, flush=True)
@@ -58,7 +60,7 @@ def run(options: Mapping[str, Any]) -> None:
         sys.exit(f"stepd: {error}")
     print(f"{len(stopped)} of {replayed} running functions would stop", file=sys.stderr)
     if stranded:
-        print(f"{stranded} pending steps of jobs and schedules would not run", file=sys.stderr)
+        print(f"{stranded} pending steps, schedules and classes would be stranded", file=sys.stderr)
     if unreadable:
         print(f"{unreadable} stored states would stop their instances", file=sys.stderr)
     if stopped or stranded or unreadable:
@@ -87,11 +89,9 @@ def _instances(client: Client, name: str) -> Iterator[Json]:
         query["after"] = page["next"]
 
 
-def _pending_problems(client: Client, steps: Mapping[str, Step[Any, Any]],
-                      replaced: set[str]) -> Iterator[Json]:
-    """Yields the steps still to run whose type or arguments this code does not take."""
-    body = {"steps": {name: step._describe(for_worker=True) for name, step in steps.items()},
-            "removed": sorted(replaced - steps.keys())}
+def _pending_problems(client: Client, steps: Mapping[str, Step[Any, Any]]) -> Iterator[Json]:
+    """Yields the steps still to run and the classes that this code lacks or does not fit."""
+    body = {"steps": {name: step._describe(for_worker=True) for name, step in steps.items()}}
     while True:
         page = client.request("POST", "/v1/step-types:check", body)
         yield from page["problems"]
@@ -101,7 +101,7 @@ def _pending_problems(client: Client, steps: Mapping[str, Step[Any, Any]],
 
 
 def _verdicts(client: Client, steps: Mapping[str, object],
-              replaced: set[str]) -> Iterator[tuple[str, str, str | None]]:
+              reported: set[str]) -> Iterator[tuple[str, str, str | None]]:
     """Yields the job, the type and the problem of each running function."""
     types = client.request("GET", "/v1/step-types")["step_types"]
     own = {name for name, step in steps.items() if isinstance(step, Workflow)}
@@ -110,24 +110,11 @@ def _verdicts(client: Client, steps: Mapping[str, object],
             if isinstance(function := steps.get(name), Workflow):
                 if history := _found(client, f"/v1/jobs/{job}/history?step={step}"):
                     yield job, name, _problem(function, history)
-            elif name in replaced:
-                yield job, name, "would wait for a worker: this code lacks the function; keep it"
             else:
-                print(f"not checked: {name} has running jobs, and is not in this code",
-                      file=sys.stderr)
+                if name not in reported:
+                    print(f"not checked: {name} has running jobs, and is not in this code",
+                          file=sys.stderr)
                 break
-
-
-def _replaced_types(client: Client, own: set[str]) -> set[str]:
-    """Returns the types that only the pools which are most like this code serve."""
-    try:
-        pools = [set(each["step_types"]) for each in client.request("GET", "/v1/workers")["pools"]
-                 if each["workers"]]
-    except errors.NotAllowed:  # The token is limited to some tenants.
-        return set()
-    most = max([1, *(len(pool & own) for pool in pools)])
-    others = [pool for pool in pools if len(pool & own) < most]
-    return {name for pool in pools for name in pool}.difference(*others)
 
 
 def _running_steps(client: Client, step_type: str) -> Iterator[tuple[str, str]]:
