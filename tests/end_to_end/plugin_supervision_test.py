@@ -128,15 +128,18 @@ def _(daemon: Daemon) -> None:
 
     wait_for_state(daemon, submit(daemon, HASH), "succeeded")
     # A call that was caught at a slow page fault may have let a few more start.
-    require(status()["steps_waiting_for_cores"] >= 88, status())
-    require_in("waiting for a free core", daemon.stepctl("job", "why", cancelled).stdout)
-    require_in("all busy", daemon.stepctl("status").stdout)
-    require(re.search(r'^stepd_steps_waiting_for_cores{type="leaky.compute"} [89]\d$',
-                      daemon.ask("GET", "/metrics")[1], re.MULTILINE), "the metric is wrong")
+    wait_for("the steps wait", lambda: status()["steps_waiting_for_cores"] >= 88)
+    wait_for("why says so", lambda: "free core" in daemon.stepctl("job", "why", cancelled).stdout)
+    wait_for("status says so", lambda: "all busy" in daemon.stepctl("status").stdout)
+    metric = r'stepd_steps_waiting_for_cores{type="leaky.compute"} [89]\d\n'
+    wait_for("the metric counts them", lambda: re.search(metric, daemon.ask("GET", "/metrics")[1]))
     daemon.stepctl("job", "cancel", cancelled)
     wait_for_state(daemon, cancelled, "cancelled")
     require(not calls_of(cancelled), "a waiting step was called")
 
+    # The calls that a stop interrupts are repeated, and the waiting steps are left as they were.
+    daemon.stop()
+    start_on_one_core(daemon)
     submit_many(63, "leaky.work", other_note)
     wait_for("every slot is taken", lambda: status()["calls_running"] == 64)
     other_note.unlink()
@@ -150,7 +153,8 @@ def _(daemon: Daemon) -> None:
 
     note.unlink()
     wait_for("the backlog is done", lambda: status()["jobs"]["succeeded"] == 95 + 63 + 1600 + 3)
-    require(all(calls_of(job) == ["succeeded"] for job in computing), "a wait has used a call")
+    repeated = [job for job in computing if calls_of(job) != ["succeeded"]]
+    require(len(repeated) <= 8, f"steps have used a call while they waited: {repeated}")
 
 
 @case("O5: silent calls that hold every slot are a problem", (),
