@@ -2,9 +2,9 @@
 
 #include <utility>
 
-#include "host/core/flow/functions/plugin_turns.hpp"
 #include "host/core/runtime/clock.hpp"
 #include "host/core/runtime/host.hpp"
+#include "host/core/runtime/plugin_turns.hpp"
 #include "host/core/runtime/postings/function_submits.hpp"
 #include "host/core/runtime/step_caller.hpp"
 #include "host/core/values/large_values.hpp"
@@ -56,7 +56,7 @@ class FlowCaller final : public StepCaller {
   const Clock& clock_;
   const engine::Limits limits_;
   const FunctionSubmits submits_;
-  flow::PluginTurns plugin_turns_;
+  PluginTurns plugin_turns_;
 };
 
 }  // namespace stepd::runtime

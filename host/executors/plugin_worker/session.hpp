@@ -1,6 +1,6 @@
 #pragma once
 
-#include "host/core/flow/functions/plugin_turns.hpp"
+#include "host/core/runtime/plugin_turns.hpp"
 #include "host/executors/plugin_worker/host_session.hpp"
 
 namespace stepd::plugin_worker {
@@ -47,7 +47,7 @@ class Session {
   /// The result is sent after the next `wake` or `tick`.
   void finish(Call& call, engine::Outcome outcome);
   void wake();
-  [[nodiscard]] flow::PluginTurns& plugin_turns() { return plugin_turns_; }
+  [[nodiscard]] runtime::PluginTurns& plugin_turns() { return plugin_turns_; }
 
  private:
   /// The caller holds the lock.
@@ -56,7 +56,7 @@ class Session {
   SharedState shared_;
   std::uint64_t last_ask_ = 0;               // The lock guards it, and `slots_`.
   std::size_t slots_ = shared_.offer.slots;  // Earlier builds have the others.
-  flow::PluginTurns plugin_turns_;
+  runtime::PluginTurns plugin_turns_;
   CallThreads steps_;
   CallThreads turns_;
 };

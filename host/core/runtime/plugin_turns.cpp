@@ -1,4 +1,4 @@
-#include "host/core/flow/functions/plugin_turns.hpp"
+#include "host/core/runtime/plugin_turns.hpp"
 
 #include <optional>
 #include <set>
@@ -10,7 +10,7 @@
 #include "host/core/rules/step_bodies.hpp"
 #include "model/large_value.hpp"
 
-namespace stepd::flow {
+namespace stepd::runtime {
 namespace {
 
 /// A replay costs less than a thread until a function has so many operations, or so many bytes of
@@ -67,7 +67,7 @@ engine::Outcome compare_arguments(engine::CallRequest& request,
         elements.append(",") += element;
     }
     if (compared.size() == compared_before) return answer;
-    request.turn = with_arguments(turn, std::string_view(elements).substr(1));
+    request.turn = flow::with_arguments(turn, std::string_view(elements).substr(1));
   }
 }
 
@@ -106,10 +106,10 @@ bool PluginTurns::take_kept(std::string_view cache, const engine::ModuleHash& bu
 
 void PluginTurns::note_kept(const engine::Outcome& answer, const engine::ModuleHash& build) {
   const auto [cache, kept] = text::fields_named(answer.turn.view(), "cache", "kept");
-  if (kept != "true" || cache.size() > cache_bytes_max) return;
+  if (kept != "true" || cache.size() > flow::cache_bytes_max) return;
   const std::scoped_lock lock(mutex_);
   if (kept_.size() == kept_max) kept_.clear();
   kept_.emplace(cache, build);
 }
 
-}  // namespace stepd::flow
+}  // namespace stepd::runtime

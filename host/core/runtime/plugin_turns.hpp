@@ -9,7 +9,7 @@
 #include "model/call_request.hpp"
 #include "model/outcome.hpp"
 
-namespace stepd::flow {
+namespace stepd::runtime {
 
 /// Gives a plugin the turn of a function, in the daemon or in `stepd worker`. A plugin cannot ask
 /// for anything during a turn, so it is called again with what it has lacked: the history if it no
@@ -35,4 +35,4 @@ class PluginTurns final {
   std::map<std::string, engine::ModuleHash, std::less<>> kept_;
 };
 
-}  // namespace stepd::flow
+}  // namespace stepd::runtime
