@@ -86,7 +86,7 @@ def _(daemon):
         page.wait_for_text("#why", "case/4711")
         titles = page.value("[...document.querySelectorAll('#verbs button')].map("
                             "(each) => each.disabled && each.title)")
-        require(set(titles) == {"The role of this session does not allow it."}, f"verbs: {titles}")
+        require(set(titles) == {"This needs the role operate."}, f"verbs: {titles}")
         kept = page.value("JSON.stringify([localStorage, sessionStorage, document.cookie])")
         require(token.strip() not in kept, "the token is kept")
 
