@@ -6,7 +6,10 @@ import contextvars
 import os
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
+from unittest.mock import patch
 
 import asyncpg
 import psycopg
@@ -228,8 +231,29 @@ async def check_steps_have_own_threads():
     await serving
 
 
+async def check_idle_connections():
+    """A NAT has forgotten each connection that has been idle for a minute."""
+    async def answer_once(reader, writer):
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
+        await reader.read()
+        writer.close()
+
+    address = f"unix:{os.getcwd()}/nat.sock"
+    async with (await asyncio.start_unix_server(answer_once, "nat.sock"),
+                stepd.AsyncClient(address, timeout=20) as own):
+        with stepd.Client(address, timeout=20) as blocking:
+            for minutes in 0, 1:
+                later = SimpleNamespace(monotonic=lambda by=60 * minutes: time.monotonic() + by)
+                with (patch("stepd._transport.time", later),
+                      patch("stepd._async_transport.time", later)):
+                    await own.request("GET", "/v1/status")
+                    await asyncio.to_thread(blocking.request, "GET", "/v1/status")
+
+
 async def requests():
     await check_waiters()
+    await check_idle_connections()
     await check_lost_response()
     async with stepd.AsyncClient(os.environ["PORT_SERVER"], token=os.environ["TOKEN"]) as remote:
         job = await remote.submit(waiting_job("never"))

@@ -167,7 +167,10 @@ def test_other_transactions_enqueue_if_they_commit(task_kit, tmp_path):
             other.begin()
             stepd.Outbox(other).start(mail, end)
             getattr(other, end)()
-    assert receivers(kit) == ["committed", "commit"]
+    for end in "rollback", "commit", "commit":
+        stepd.Outbox(db).submit(mail.job("once") | {"key": "once"})
+        getattr(db, end)()
+    assert receivers(kit) == ["committed", "commit", "once"]
 
     kit = task_kit(worker)
     stepd.Outbox(db).start(mail, "closed")

@@ -70,13 +70,14 @@ def share_keys_with_clients(daemon, shop, service):
                          [(f"unique-{at}", json.dumps(row)) for at, row in enumerate(rows)])
     wait_for("two rows are refused", lambda: len(needing_attention()) == 2)
     held = needing_attention()
-    require_in("key_taken", daemon.stepctl("job", "why", held.pop("stepd.submit")).stdout)
+    require_in("key_taken", daemon.stepctl("job", "why", held["stepd.submit"]).stdout)
+    daemon.stepctl("job", "cancel", held.pop("stepd.submit"))
     require(post(daemon, "jobs", job("unique row"))["existing"], "the row has not taken its key")
     service.outcome = lambda name: "refused" if name == "unique mended" else "succeeded"
     daemon.stepctl("job", "resolve", *held.values(), "job", "--reason", "mended",
                    "--output", json.dumps(job("unique mended") | {"name": "mended"}))
     wait_for("the failure of a committed job needs attention (P16)",
-             lambda: "mended" in needing_attention())
+             lambda: [*needing_attention()] == ["mended"])
     ran = sorted(service.names("unique"))
     require(ran == ["unique client", "unique mended", "unique row"], ran)
 
