@@ -129,6 +129,7 @@ def _new_worker() -> Worker:
                  "modules in the option MODULES")
     declared = {task.queue_name for task in known_tasks.values()}
     queues = {queue for backend in backends for queue in backend.queues or declared}
+    # `django.setup` keeps FORCE_SCRIPT_NAME in a context variable, which `reverse` reads.
     worker = Worker(labels=sorted(queues), grace=math.inf, isolate_context=False)
     worker._isolates_calls = True
     for step_type, task in list(known_tasks.items()):

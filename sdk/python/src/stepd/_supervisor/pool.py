@@ -22,6 +22,7 @@ _PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.2, 300
 _PROBATION_SECONDS = 5  # A process that dies sooner without a call has failed to start.
 _SLOW_START_SECONDS = 60
 _LAST_SECONDS = 6  # Even SIGKILL does not end a process that hangs in a driver.
+_RESULTS_SECONDS = 120  # A grace period without end waits so long for stepd to take the results.
 _log = logging.getLogger("stepd.worker")
 
 
@@ -61,6 +62,9 @@ class Pool:
                 self._close(connection)
             self._start_missing()
             self._instruct_watcher()
+            for connection in self._connections if self._is_leaving else ():
+                if connection.grace >= sys.maxsize and not connection.dispatcher.calls():
+                    connection.leave(_RESULTS_SECONDS)
             if self._is_leaving and not self._connections:
                 give_up_at = min(give_up_at, now() + _LAST_SECONDS)
                 if not self._processes or now() >= give_up_at:
