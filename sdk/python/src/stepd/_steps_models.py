@@ -95,8 +95,11 @@ def _parts(value: Any) -> Iterator[tuple[str, Any]]:
             items = part.values() if isinstance(part, dict) else part
             pending += [(place, item) for item in items]
         elif is_model(type(part)) or dataclasses.is_dataclass(part):
-            pending += [(f"{type(part).__name__}.{name}", item)
-                        for name, item in getattr(part, "__dict__", {}).items()]
+            fields = getattr(part, "__dict__", {})
+            if dataclasses.is_dataclass(part):  # It may have slots.
+                fields = {each.name: getattr(part, each.name, None)
+                          for each in dataclasses.fields(part)} | fields
+            pending += [(f"{type(part).__name__}.{name}", item) for name, item in fields.items()]
 
 
 class MaskedSecret(ValueError):
