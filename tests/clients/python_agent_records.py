@@ -7,10 +7,14 @@ from typing import Annotated, Any
 
 import httpx2
 import stepd
-from pydantic import AfterValidator, SecretStr
-from pydantic_ai import Agent, CombinedToolset, FunctionToolset, RunContext, UsageLimits
-from pydantic_ai.capabilities import AbstractCapability
+from pydantic import AfterValidator, BaseModel, SecretStr, computed_field
+from pydantic_ai import (
+    Agent, CombinedToolset, FunctionToolset, ModelAPIError, RequestUsage, RunContext,
+    UnsupportedSettingWarning, UsageLimits,
+)
+from pydantic_ai.capabilities import AbstractCapability, ModelFallback
 from pydantic_ai.models.openai import OpenAIChatModel
+from pydantic_ai.models.test import TestModel
 from pydantic_ai.providers.openai import OpenAIProvider
 from stepd.pydantic_ai import StepdDurability
 from stepd.steps import Refused
@@ -38,15 +42,16 @@ def answer(request: httpx2.Request) -> httpx2.Response:
 
 client = httpx2.AsyncClient(transport=httpx2.MockTransport(answer))
 model = OpenAIChatModel("mock", provider=OpenAIProvider(api_key="none", http_client=client))
-adviser = Agent(model, name="adviser", capabilities=[StepdDurability(worker)])
+advisers = {name: Agent(model, name=name, capabilities=[StepdDurability(worker)])
+            for name in ("usual", "terse")}
 
 
 @worker.workflow("agent.advise")
-async def advise(flow: stepd.Flow, events: int) -> str:
-    return (await adviser.run(str(events))).output
+async def advise(flow: stepd.Flow, events: int, adviser: str) -> str:
+    return (await advisers[adviser].run(str(events))).output
 
 
-@dataclass
+@dataclass(slots=True)
 class Deps:
     key: SecretStr
     reads: bool
@@ -102,15 +107,58 @@ async def booked(flow: stepd.Flow, fails: bool) -> str:
     return output
 
 
+class Counting(TestModel):
+    async def count_tokens(self, *_: Any) -> RequestUsage:
+        if self.model_name == "down":
+            raise ModelAPIError(self.model_name, "the count has failed")
+        return RequestUsage(input_tokens=1)
+
+
+class Unstoppable(Counting):
+    unsupported_settings = frozenset({"stop_sequences"})
+
+
+class Square(BaseModel, extra="forbid"):
+    side: int
+
+    @computed_field  # type: ignore[prop-decorator]
+    @property
+    def area(self) -> int:
+        return self.side ** 2
+
+
+def draw(square: Square) -> None:
+    effects.append(square)
+
+
+spares = {"unstoppable": Unstoppable(model_name="unstoppable"), "last": Counting(model_name="last")}
+drawer = Agent(Counting(model_name="down"), name="drawer", tools=[draw], capabilities=[
+    ModelFallback(*spares.values(), fallback_on=(ModelAPIError, UnsupportedSettingWarning)),
+    StepdDurability(worker, models=spares)])
+
+
+@worker.workflow("agent.draw")
+async def drawn(flow: stepd.Flow) -> str | None:
+    result = await drawer.run("Draw", model_settings={"stop_sequences": ["END"]},
+                              usage_limits=UsageLimits(count_tokens_before_request=True))
+    return result.response.model_name
+
+
 def run(function: Any, *given: Any, **args: Any) -> Any:
     effects[:] = given
     return WorkflowKit(worker, secrets={"signing": "hunter2"}).run(function, **args)
 
 
 def main() -> None:
-    for events, requests in (3, ["stream"]), (1, ["stream", "plain"]), (0, ["stream", "plain"]):
-        ended = run(advise, events=events)
-        assert (ended.output, effects) == ("Refund half.", requests), (ended, effects)
+    both = ["stream", "plain"]
+    for adviser, cases in (("usual", [(3, ["stream"]), (1, both), (1, both), (0, both)]),
+                           ("terse", [(2, both), (2, both), (2, ["plain"])])):
+        for events, requests in cases:
+            ended = run(advise, events=events, adviser=adviser)
+            assert (ended.output, effects) == ("Refund half.", requests), (ended, effects)
+
+    ended = run(drawn)
+    assert (ended.output, effects) == ("last", [Square(side=0)]), (ended, effects)
 
     ended = run(signed, by_name=True)
     assert (ended.output, effects) == (3, ["hunter2"]), (ended, effects)

@@ -14,6 +14,8 @@ from .steps import Suspend
 
 #: The checkpoint of a model request whose stream has ended early.
 UNSTREAMED = "unstreamed"
+#: If a model's first streams lack a finish reason so often, its provider is taken to send none.
+UNFINISHED_STREAMS_MAX = 2
 
 
 async def stream_text(ctx: object, events: AsyncIterable[Any]) -> None:
@@ -38,14 +40,13 @@ def is_cut_short(response: Any, stream: Any) -> bool:
         return False
     if response.finish_reason is None and response.provider_response_id:
         return True
-    return bool(response.state == "incomplete" or response.finish_reason == "stop"
+    return bool(response.state == "incomplete" or response.finish_reason in ("stop", "tool_call")
                 and not getattr(stream, "_has_finish_reason", True))
 
 
 def ask_again_unstreamed() -> Suspend:
-    """A whole answer needs no last event, so this also serves a provider that never sends one."""
+    """An answer without a stream cannot be cut short unnoticed."""
     if call := current_call():
         call.log.warning("the model's stream has ended without a finish reason, so the request is "
-                         "repeated without a stream: if it always does, pass stream=False to "
-                         "StepdDurability")
+                         "repeated without a stream")
     return Suspend(after=0, checkpoint=UNSTREAMED)

@@ -7,7 +7,9 @@ Outside a workflow function, the agent runs as it does without the capability.
 
 import asyncio
 import json
+import math
 import weakref
+from collections import defaultdict
 from collections.abc import AsyncIterable, Callable, Mapping
 from concurrent.futures import Executor
 from datetime import datetime, timedelta
@@ -22,7 +24,9 @@ from pydantic_ai.capabilities import AbstractCapability  # type: ignore[import]
 from . import Flow, Worker, current_call, current_flow, from_json
 from ._agent_operations import Backend, checked_options
 from ._agent_replay import RecordedCalls, is_stand_in, next_number
-from ._agent_streams import UNSTREAMED, ask_again_unstreamed, can_stream, is_cut_short, stream_text
+from ._agent_streams import (
+    UNFINISHED_STREAMS_MAX, UNSTREAMED, ask_again_unstreamed, can_stream, is_cut_short, stream_text,
+)
 from ._agent_transports import SPEC
 from .steps import Step
 
@@ -67,6 +71,8 @@ class StepdDurability(durable.BaseDurabilityCapability[Any]):  # type: ignore[mi
         self._worker, self._streams = worker, stream
         self._model_options = checked_options(model_options or {}, "the model")
         self._backend: Backend | None = None
+        #: How many more streams without a finish reason each model of an agent may send.
+        self._streams_left: dict[object, float] = defaultdict(lambda: UNFINISHED_STREAMS_MAX)
 
     @property
     def in_durable_context(self) -> bool:
@@ -129,7 +135,8 @@ class StepdDurability(durable.BaseDurabilityCapability[Any]):  # type: ignore[mi
         return not flow or flow.patched("pydantic_ai:record_wrapper_toolset_leaves")
 
     async def _model_request_stream_operation(self, params: Any) -> Any:
-        if (call := current_call()) and call.checkpoint == UNSTREAMED:
+        if (call := current_call()) and (call.checkpoint == UNSTREAMED
+                                         or self._streams_left[self.name, params.model_id] <= 0):
             response = await self._model_request_operation(params)
             if self._streams and response.text:
                 call.stream(response.text)
@@ -142,7 +149,9 @@ class StepdDurability(durable.BaseDurabilityCapability[Any]):  # type: ignore[mi
     def _completed_stream_result(self, params: Any, model: Any, streamed: Any, response: Any,
                                  start: Any) -> Any:
         if is_cut_short(response, streamed):
+            self._streams_left[self.name, params.model_id] -= 1
             raise ask_again_unstreamed()
+        self._streams_left[self.name, params.model_id] = math.inf
         return super()._completed_stream_result(params, model, streamed, response, start)
 
     def get_default_run_id(self) -> str | None:
