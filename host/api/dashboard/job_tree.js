@@ -60,7 +60,7 @@ function stateOf(step, calls, owner) {
   if (step.state === "abandoned" && STOPS.includes(step.error?.code)) return "cancelled";
   const last = calls.findLast((call) => call.phase === "execute");
   if (step.state === "compensated" && (step.flow || step.workflow_function) && last &&
-    (!hasUndoneWork(step) || (owner.state === "failed" && owner.left.length === 0))) {
+    (step.kept || !hasUndoneWork(step) || (owner.state === "failed" && owner.left.length === 0))) {
     if (owner.error?.step === (step.inBody?.step ?? step).id) return "failed";
     return last.outcome === "succeeded" ? "succeeded" : "cancelled";
   }

@@ -45,6 +45,9 @@ export class TreeReader {
   /** @type {Map<string, any>} An earlier job has settled, so each answer is read once. */
   #settled = new Map();
 
+  /** @type {Set<string>} Each text has the id of a job and a path that its tree has shown. */
+  #seen = new Set();
+
   pageSize = ITERATIONS_AT_ONCE;
 
   /** @param {string} loop @param {number} first */
@@ -57,14 +60,22 @@ export class TreeReader {
     this.#turned.set(loop, first);
   }
 
-  /** @param {string} id @param {string} chosen */
-  #address(id, chosen) {
-    return address(`/v1/jobs/${id}/tree`, { limit: this.pageSize, summary: true,
-      from: [...new Map([...this.#newest, ...this.#turned])].map(([loop, at]) => `${loop}[${at}]`),
-      include: chosen.replaceAll("catch:", "") });
+  /**
+   * A job refuses the page of a nested function that only an earlier or later job has run.
+   * @param {string} id @param {string} chosen @param {(path: string) => Promise<any>} ask
+   * @returns {Promise<Tree>}
+   */
+  async #readTree(id, chosen, ask) {
+    const pages = [...new Map([...this.#newest, ...this.#turned])]
+      .filter(([loop]) => !loop.includes("]") || this.#seen.has(`${id} ${loop}`));
+    const tree = await ask(address(`/v1/jobs/${id}/tree`, { limit: this.pageSize, summary: true,
+      from: pages.map(([loop, first]) => `${loop}[${first}]`),
+      include: chosen.replaceAll("catch:", "") }));
+    for (const { path } of tree?.steps ?? []) this.#seen.add(`${id} ${path}`);
+    return tree;
   }
 
-  /** The answer is null if that job was removed. @param {string} path */
+  /** The answer is null if it is refused, as for a removed job. @param {string} path */
   async #readSettled(path) {
     if (!this.#settled.has(path)) {
       this.#settled.set(path, await read(path).catch((fault) => {
@@ -80,8 +91,9 @@ export class TreeReader {
     const keeps = tree.steps.some((entry) => entry.kept_below) ||
       job.steps.some((/** @type {any} */ step) => step.kept_from);
     if (job.origin?.kind !== "rerun" || !keeps || depth > RESUMES_MAX) return tree;
-    const [origin, earlier] = await Promise.all([`/v1/jobs/${job.origin.job}?summary=true`,
-      this.#address(job.origin.job, chosen)].map((path) => this.#readSettled(path)));
+    const [origin, earlier] = await Promise.all([
+      this.#readSettled(`/v1/jobs/${job.origin.job}?summary=true`),
+      this.#readTree(job.origin.job, chosen, (path) => this.#readSettled(path))]);
     if (!origin || !earlier) return tree;
     return withKeptWork(job, tree, await this.#addKeptWork(origin, earlier, chosen, depth + 1));
   }
@@ -96,8 +108,7 @@ export class TreeReader {
       const first = isFunction ? lastPage(iterations?.started ?? 0) : 0;
       if (first > 0) this.#newest.set(id, first);
     }
-    /** @type {Tree} */
-    const tree = await read(this.#address(job.id, chosen));
+    const tree = await this.#addKeptWork(job, await this.#readTree(job.id, chosen, read), chosen);
     const known = this.#newest.size;
     for (const { path, next, bodies, iterations } of tree.steps) {
       if (!bodies[0]?.operation || next === null || this.pageSize !== OPERATIONS_AT_ONCE) continue;
@@ -105,7 +116,6 @@ export class TreeReader {
         this.#newest.set(path, lastPage(iterations?.started ?? 0));
       }
     }
-    return this.#newest.size > known ? this.read(job, chosen)
-      : this.#addKeptWork(job, tree, chosen);
+    return this.#newest.size > known ? this.read(job, chosen) : tree;
   }
 }

@@ -12,6 +12,7 @@ export default {
   "why.parked": "is parked because {cause}. An operator must decide how it continues.",
   "why.output_too_large": "is parked because its output is too large. It has had its effect, " +
     "which a retry would repeat. Resolve it with a smaller output.",
+  "why.cleaning_up": "The function runs its clean-up. Its compensations follow.",
   "park.bad_answer": "its result cannot be recorded", "park.crashes": "it crashed repeatedly",
   "park.effect_in_doubt": "it is unknown whether it took effect",
   "park.past_pivot": "it failed after the pivot, when the job can no longer roll back",
