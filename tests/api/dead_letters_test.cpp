@@ -64,8 +64,8 @@ TEST_CASE("M16: a letter to a saga is replayed with its message as it was publis
   const Response told = served.post("/v1/dead-letters/7:replay", "");
 
   CHECK(told.status == 200);
-  CHECK(told.json() == boost::json::parse(R"({"number":7,"subscriber":"x.y","verb":"replay",
-      "accepted":true,"job":null,"dead":false,"new_keys":false})"));
+  CHECK(told.json() == boost::json::parse(R"({"number":7,"message":"m-1","subscriber":"x.y",
+      "verb":"replay","accepted":true,"job":null,"dead":false,"new_keys":false})"));
   CHECK(served.host.acts().empty());
   const auto asked = served.host.kept_messages().letters_asked;
   REQUIRE(asked.size() == 1);
