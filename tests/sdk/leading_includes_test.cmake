@@ -10,7 +10,8 @@ struct Order {};\n#endif\n")
 file(WRITE ${WORK}/through_header.cpp "#include \"steps.hpp\"\n#include <stepd/messages.hpp>\n")
 file(WRITE ${WORK}/macro_first.cpp "#define STEPD_PLAIN_DURATIONS\n${plugin}")
 file(WRITE ${WORK}/library_first.cpp "#include <vendor/config.h>\n${plugin}")
-file(WRITE ${WORK}/elsewhere.cpp "${plugin}#include \"gdal_priv.h\"\n#include <stepd/messages.hpp>\n")
+file(WRITE ${WORK}/elsewhere.cpp
+  "${plugin}#include \"gdal_priv.h\"\n#include <stepd/messages.hpp>\n")
 file(WRITE ${WORK}/without_sdk.cpp "#include <set>\n")
 
 function(expect sources expected)

@@ -92,6 +92,30 @@ TEST_CASE_METHOD(Shop, "H17: guards release their locks however the function end
   CHECK(done.warnings.empty());
 }
 
+TEST_CASE_METHOD(Shop, "H17: a bug starts no guard's step, but an exception that is caught does") {
+  const auto locked = [](Flow& flow) {
+    const Lock lock(flow, "held");
+    throw std::out_of_range("index");
+  };
+
+  const WorkflowRun caught = run([&](Flow& flow) {
+    try {
+      locked(flow);
+    } catch (const std::out_of_range&) {
+      flow.sleep(1s);
+    }
+    return json::value();
+  });
+  current_body() = [&](Flow& flow) { return locked(flow), json::value(); };
+  stepd::testing::Rehearsal call(plugin, "shop.order");
+  call.record.turn = "{}";
+  const auto bug = call.execute(stepd::Nothing{});
+
+  CHECK(names_of(caught) == Names{"held", "wait.sleep#1"});
+  CHECK(bug.outcome == Outcome::retry);
+  CHECK(bug.message == "std::out_of_range: index");
+}
+
 TEST_CASE_METHOD(Shop, "H17: a guard's failure fails the function, and its other guards run") {
   const Body body = [](Flow& flow) {
     const Lock outer(flow, "outer");

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <exception>
 #include <functional>
 #include <map>
 #include <optional>
@@ -207,6 +208,10 @@ class Replay final {
   /// True while the function runs code that no recorded turn has run.
   [[nodiscard]] bool is_live() const { return !is_in_history_ && is_running(); }
   [[nodiscard]] bool is_suspended() const { return is_suspended_; }
+  /// True if the turn has stopped in a destructor, while an exception was on its way.
+  [[nodiscard]] bool waits_in_unwinding() const { return waits_in_unwinding_; }
+  /// Call it if that exception is a bug. The turn then records nothing, so the fix will fit.
+  void drop_suspension() { is_suspended_ = false; }
   [[nodiscard]] const std::optional<Retry>& fault() const { return fault_; }
   /// Returns the answer of a suspended turn, without its closing brace. If the new operations are
   /// large it has the first portion, and the host asks for the next.
@@ -323,6 +328,8 @@ class Replay final {
   std::vector<std::size_t> lost_to_timer_;
   bool is_in_history_;
   bool is_suspended_ = false;
+  bool waits_in_unwinding_ = false;
+  const int uncaught_at_start_ = std::uncaught_exceptions();
   std::optional<Retry> fault_;
   std::optional<std::string> successor_;
 };

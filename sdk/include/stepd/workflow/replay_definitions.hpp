@@ -612,9 +612,12 @@ STEPD_INLINE void Replay::suspend() {
 
 STEPD_INLINE void Replay::await_turn() {
   widen_open_waits();
-  const bool may_park = park_ && !has_stopped() && unchecked_.empty() && !refusal_of_changes();
+  const bool fits = !has_stopped() && unchecked_.empty() && !refusal_of_changes();
   is_suspended_ = true;
-  if (!may_park || !park_()) throw Suspended{};
+  // Only the exception's way out of the function shows whether it is a bug.
+  waits_in_unwinding_ =
+      fits && !cancellation_.has_begun() && std::uncaught_exceptions() > uncaught_at_start_;
+  if (!fits || waits_in_unwinding_ || !park_ || !park_()) throw Suspended{};
 }
 
 STEPD_INLINE void Replay::take_result() {

@@ -124,6 +124,8 @@ class WorkflowCall final {
   void complete_answer(std::string json);
   [[nodiscard]] JsonText checked(const std::string& output) const;
   void set_answer(const std::string& json);
+  /// Call it in a catch block.
+  [[nodiscard]] static bool is_bug() noexcept;
   /// Only the four errors below are permanent; anything else is a bug. Call it in a catch block.
   [[nodiscard]] stepd_outcome answer_exception();
 
@@ -211,6 +213,7 @@ STEPD_INLINE std::optional<stepd_outcome> WorkflowCall::run(const Body& body) {
     }
     finish();
   } catch (...) {
+    if (replay_.waits_in_unwinding() && is_bug()) replay_.drop_suspension();
     if (!replay_.has_stopped() && replay_.unchecked().empty() && !replay_.refusal_of_changes()) {
       return answer_exception();
     }
@@ -289,6 +292,16 @@ STEPD_INLINE void WorkflowCall::set_answer(const std::string& json) {
   throw Retry{"bad_operation", "the host refuses the operations" +
                                    (names.empty() ? "" : " from " + names[0]) +
                                    "; keep their arguments under 64 MiB, and their names in UTF-8"};
+}
+
+STEPD_INLINE bool WorkflowCall::is_bug() noexcept {
+  try {
+    throw;
+  } catch (const std::exception&) {
+    return true;
+  } catch (...) {
+    return false;
+  }
 }
 
 STEPD_INLINE stepd_outcome WorkflowCall::answer_exception() {
