@@ -193,7 +193,8 @@ def _(daemon):
     require(stranded(steps={TYPE: {"args_schema": schema("user")}}) == [(newer, None)], "the job")
     renamed = {TYPE + "_again": {"args_schema": schema("user")}}
     require(stranded(steps=renamed) == [(None, "nightly"), (newer, None)], "the only type may go")
-    require(stranded(steps={TYPE + "_too": {}}) == [], "a new application replaces this one")
+    for new in {TYPE + "_too": {}}, renamed | {TYPE + "_too": {}}:
+        require(stranded(steps=new) == [], "a new application replaces this one")
     require(stranded(steps={}, removed=[TYPE]) == [(None, "nightly"), (newer, None)], "not both")
 
     worker = redeploy(daemon, worker, args_schema=schema("user", "site"))

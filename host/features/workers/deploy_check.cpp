@@ -147,13 +147,17 @@ class DeployCheck {
     return next != types_.end() && next->first.starts_with(prefix);
   }
 
-  /// Says whether the code has a type with this one's prefix and arguments.
-  [[nodiscard]] bool is_renamed(const std::string& name) const {
-    const engine::StepType* old = catalogue_.find(name);
-    return old != nullptr && std::ranges::any_of(types_, [&](const auto& own) {
-             return prefix_of(own.first) == prefix_of(name) &&
-                    own.second.args_schema == old->args_schema;
-           });
+  /// Says whether the types of the code and the pool match one to one in prefix and arguments.
+  /// Less would match a new worker, because many steps share their arguments.
+  [[nodiscard]] bool is_renamed(const PoolFigures& pool) const {
+    std::multiset<std::pair<std::string_view, std::string_view>> own;
+    for (const auto& [name, type] : types_) own.emplace(prefix_of(name), type.args_schema.view());
+    decltype(own) served;
+    for (const std::string& name : pool.step_types) {
+      const engine::StepType* type = catalogue_.find(name);
+      if (type != nullptr) served.emplace(prefix_of(name), type->args_schema.view());
+    }
+    return own == served;
   }
 
   /// Each common type counts for two. A pool whose types are all renamed counts for one.
@@ -161,8 +165,7 @@ class DeployCheck {
     const auto common = std::ranges::count_if(
         pool.step_types, [this](const std::string& type) { return types_.contains(type); });
     if (common != 0) return 2 * static_cast<std::size_t>(common);
-    const auto renamed = [this](const std::string& type) { return is_renamed(type); };
-    return std::ranges::all_of(pool.step_types, renamed) ? 1 : 0;
+    return is_renamed(pool) ? 1 : 0;
   }
 
   /// A part beyond 1 MiB stays a stand-in, which fits every schema (Z4).
