@@ -177,8 +177,13 @@ func (m Method[S, A, R]) Handle(w *Worker, method func(*S, *Flow, A) (R, error),
 // compiler generates such a function, as it does for the method of an embedded field.
 func valueMethod[S any](function any) (name string, _ bool) {
 	state, code := reflect.TypeFor[S](), runtime.FuncForPC(reflect.ValueOf(function).Pointer())
-	_, method, isMethod := strings.Cut(code.Name(), "(*"+state.Name()+").")
-	if !isMethod {
+	receiver, _, isGeneric := strings.Cut(state.Name(), "[")
+	if isGeneric {
+		receiver += "[...]"
+	}
+	_, method, isMethod := strings.Cut(code.Name(), "(*"+receiver+").")
+	// A method value ends in "-fm". Its receiver is not the state, even if their types share a name.
+	if !isMethod || strings.HasSuffix(method, "-fm") {
 		return "", false
 	}
 	_, isOfValue := state.MethodByName(method) // It finds only exported methods.

@@ -194,11 +194,16 @@ func refusalOf[S any]() (message string) {
 type (
 	tally      struct{ Count int }
 	innerTally struct{ tally }
+	box[T any] struct{ Item T }
 )
 
 func (c tally) Copied(*Flow, None) (int, error) { return c.Count, nil }
 func (c tally) copied(*Flow, None) (int, error) { return c.Count, nil }
 func (c *tally) kept(*Flow, None) (int, error)  { return c.Count, nil }
+
+func (*tally) bound(*tally, *Flow, None) (int, error) { return 0, nil }
+func (box[T]) Copied(*Flow, None) (int, error)        { return 0, nil }
+func (*box[T]) kept(*Flow, None) (int, error)         { return 0, nil }
 
 func refusalToHandle[S any](method func(*S, *Flow, None) (int, error)) (message string) {
 	defer func() { message = fmt.Sprint(recover()) }()
@@ -211,6 +216,9 @@ func TestAMethodWithAValueReceiverIsRefused(t *testing.T) {
 		{refusalToHandle((*tally).Copied), "tally.Copied has a value receiver"},
 		{refusalToHandle((*tally).copied), "tally.copied has a value receiver"},
 		{refusalToHandle((*innerTally).Copied), "innerTally.Copied has a value receiver"},
+		{refusalToHandle((*box[int]).Copied), "box[int].Copied has a value receiver"},
+		{refusalToHandle((*box[int]).kept), "<nil>"},
+		{refusalToHandle(new(tally).bound), "<nil>"},
 		{refusalToHandle((*tally).kept), "<nil>"},
 		{refusalToHandle((*innerTally).kept), "<nil>"},
 		{refusalToHandle(func(*tally, *Flow, None) (int, error) { return 0, nil }), "<nil>"},
