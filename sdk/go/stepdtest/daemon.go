@@ -98,6 +98,7 @@ func (d *Daemon) readOutput(output io.Reader, log io.Writer) {
 //
 // Start the workers first. A step's own code runs in real time, as do its timeout and time.Now.
 // A schedule catches up afterwards, as if stepd had been down. The store must be SQLite, as by default.
+// Each retry and each poll of an outbox is really made, so skip days only in a daemon without an outbox.
 func (d *Daemon) SkipTime(duration time.Duration) {
 	d.t.Helper()
 	d.skipping.Lock()
