@@ -369,6 +369,26 @@ def _(daemon):
         confirm(page)
         page.click("nav a", "Dead letters")
         page.wait_for_text("#dead", "No such dead letters")
+
+        daemon.stepctl("subscription", "add", "shop.paid", "--step", "wait.event")
+        for name in ("one", "two"):
+            daemon.stepctl("message", "publish", "shop.paid", '{"key": "never"}', "--id", name,
+                           "--correlation", "c")
+        page.visit("/messages?id=two")
+        page.wait_for_text("#deliveries", "waits for an earlier message")
+
+        daemon.stepctl("apply", "-", given=json.dumps({
+            "kind": "schedule", "name": "rare", "every": "1000d",
+            "job": {"steps": [step("it", "wait.event", {"key": "never"})]}}))
+        daemon.stepctl("schedule", "run", "rare")
+        page.visit("/schedules?name=rare")
+        page.wait("document.querySelector('#verbs [data-id=run]:disabled')")
+        page.wait("document.querySelector('#newest time')")
+
+        page.visit("/plugins")
+        page.click(".plugin button", "Restart")
+        page.click("dialog .confirm")
+        page.wait_for_text("dialog [role=alert]", "New processes take the calls")
         require_calm(page)
 
 

@@ -101,6 +101,7 @@ def take_back(daemon: Daemon, page: Page, job: str) -> None:
     page.wait_for_text("#job h1", "compensated")
     use(page, "#story a")
     page.wait_for_text("#story [data-id=undo]", "compensated")
+    require(page.text("#happened").count("Retry") == 1, page.text("#happened"))
     look(daemon, page, "undone")
 
 

@@ -71,8 +71,10 @@ export function happenings(job, rows, steps) {
   const bodies = allSteps(steps).flatMap((step) => step.bodies);
   const all = [{ run: { rows }, steps }, ...bodies].flatMap(({ run, undo, steps: own }) =>
     [...run.rows, ...undo?.rows ?? []].flatMap(({ at, entries }) =>
-      entries.map((/** @type {any} */ entry) => ({ at, words: happening(job, entry,
-        own.find((/** @type {any} */ step) => (step.inBody?.step ?? step).id === entry.step)) }))))
+      // A verb on the whole job is repeated in the bodies that it reaches.
+      entries.filter((/** @type {any} */ entry) => entry.step || own === steps)
+        .map((/** @type {any} */ entry) => ({ at, words: happening(job, entry, own.find(
+          (/** @type {any} */ step) => (step.inBody?.step ?? step).id === entry.step)) }))))
     .filter(({ words }) => words).sort((one, other) => Date.parse(one.at) - Date.parse(other.at));
   return all.length > 0 && make("ul", { class: "story", id: "happened" },
     all.length > HAPPENINGS_SHOWN && make("li", { class: "quiet" }, "…"),
