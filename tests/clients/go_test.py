@@ -19,7 +19,7 @@ def go_tool(module: str, *command: str, **variables: str) -> str:
     return ran.stdout
 
 
-@case("the Go module passes its tests and examples under the race detector", ("wait",))
+@case("T2: the Go module passes its tests and examples under the race detector", ("wait",))
 def _(daemon):
     go_tool("sdk/go", "go", "test", "-count=1", "-vet=off", "-timeout=200s", "./...",
             STEPD_PROGRAM=str(daemon.build / "bin/stepd"),
