@@ -34,6 +34,12 @@ async def purchase(flow: stepd.Flow, order: str) -> None:
     await flow.run(pay, order=order)
     if (await flow.event(["approve", "reject"])).key == "reject":
         raise Refused("rejected")
+
+@worker.workflow("shop.final_sale")
+async def final_sale(flow: stepd.Flow, order: str) -> None:
+    await flow.run(pay, order=order)
+    flow.commit()
+    await flow.event("collected")
 """
 
 
@@ -105,6 +111,21 @@ def take_back(daemon: Daemon, page: Page, job: str) -> None:
     look(daemon, page, "undone")
 
 
+def require_only_useful_buttons(daemon: Daemon, page: Page) -> None:
+    """A pause needs no retry, and an undo would not refund a committed payment."""
+    job = daemon.stepctl("-q", "job", "submit", "--workflow", "shop.final_sale", "--args",
+                         '{"order": "final"}').stdout.strip()
+    page.visit(f"/jobs/{job}")
+    page.wait_for_text("#why", "collected")
+    daemon.stepctl("job", "pause", job)
+    page.wait_for_text("#verbs", "Resume")
+    require("Retry" not in page.text("#verbs"), page.text("#verbs"))
+    daemon.stepctl("job", "resume", job)
+    daemon.stepctl("event", "send", "collected", "--job", job)
+    page.wait_for_text("#job h1", "succeeded")
+    require("Undo" not in page.text("#verbs"), page.text("#verbs"))
+
+
 def discard_letter(daemon: Daemon, page: Page) -> None:
     page.press("1")
     use(page, "#needs a", "1 dead letter")
@@ -167,6 +188,7 @@ def _(daemon: Daemon) -> None:
         deeds = [(deed["verb"], deed["outcome"]) for deed in daemon.get("/v1/audit")["audit"]]
         require([outcome for verb, outcome in deeds if verb == "act_on_jobs"] == ["done"], deeds)
         require_nothing_granted(daemon, page, job)
+        require_only_useful_buttons(daemon, page)
 
 
 if __name__ == "__main__":

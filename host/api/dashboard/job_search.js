@@ -61,7 +61,7 @@ async function withFoundTerm(filter, term) {
     return await hasJobs({ key: term }) ? { ...filter, key: term } : withTerm(filter, term);
   }
   const mayBeError = name === "error" || (!name && !await hasJobs({ prefix: term }));
-  const found = mayBeError ? await errorFilters(value) : [];
+  const found = mayBeError ? await errorFilters(value, name === "error") : [];
   const error = found.find(({ retrying }) => retrying || !filter.retrying);
   return error ? { ...filter, ...error } : withTerm(filter, term);
 }

@@ -63,7 +63,10 @@ export function resumeButton(job, page) {
  * Says why a failed job cannot be resumed, unless it has been, or cannot be rerun at all.
  * @param {JobWithPlans} job
  */
-export function resumeRefusal({ reruns: { resume, whole } }) {
+export function resumeRefusal({ reruns: { resume, whole }, tree }) {
+  // The daemon names an operation by its path, which no row of the page shows.
+  const paths = /operation "[^"]*" \((\S+\[\d+\])\)|\S+\[\d+\]$/g;
   return resume?.refusal && !resume.already_rerun && !whole?.refusal &&
-    make("p", { id: "not-resumable", class: "quiet" }, resume.refusal);
+    make("p", { id: "not-resumable", class: "quiet" },
+      resume.refusal.replace(paths, (all, path = all) => pathInWords(path, tree)));
 }

@@ -20,7 +20,7 @@ const LISTED = 10;
 
 /** @param {string} text @returns {Promise<Found[]>} */
 async function findErrors(text) {
-  return Promise.all((await errorFilters(text)).map(async (filter) => {
+  return Promise.all((await errorFilters(text, true)).map(async (filter) => {
     const { jobs, next } =
       await readChosen("/v1/jobs", { ...filter, body: false, limit: LISTED, with_summary: true });
     const id = filter.retrying ? "retrying" : "failed";

@@ -7,7 +7,7 @@ const WAITS = ["retrying", "suspended", "parked"];
 const UNDER_WAY = ["ready", "running", "stopping", ...WAITS];
 const IN_CALL = ["running", "stopping"];
 const CALM_REASONS = ["waiting_for_body", "waiting_for_event", "suspended", "running", "ready",
-  "compensating", "cleaning_up"];
+  "compensating", "cleaning_up", "paused"];
 
 export function isSettled(job) {
   return SETTLED_STATES.includes(job.state);

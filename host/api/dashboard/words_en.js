@@ -107,7 +107,8 @@ export default {
     "A delayed job starts now.",
   "does.pause": "Running calls may finish, and no new ones start. Deadlines and timers continue.",
   "does.resume": "The job continues where it was paused.",
-  "does.cancel": "The job rolls back: its steps are compensated in reverse order.",
+  "does.cancel": "The job rolls back: its steps are compensated in reverse order. " +
+    "What a function has committed stays.",
   "verb.force_cancel": "Skip the clean-up",
   "does.force_cancel": "The job's functions stop their clean-up, so a lock may stay held. " +
     "Compensations and deferred steps still run.",
@@ -386,7 +387,7 @@ export default {
   "column.used": "Last used", "column.job": "Job",
 
   "job.workflow": "workflow", "job.whole": "Whole job", "job.zoomed": "First to last call",
-  "job.cleaning_up": "cleaning up after a cancel", "job.undone": "and later undone",
+  "job.cleaning_up": "cleaning up after a cancel", "job.undone": "an undo has run since",
   "step.all_calls": ["{n} call", "{n} calls"], "step.last_calls": "The last {n} calls",
   "legend.good": "successful call", "legend.bad": "failed", "legend.busy": "running",
   "legend.quiet": "interrupted", "legend.compensate": "compensation", "legend.pause": "waiting",

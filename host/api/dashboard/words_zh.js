@@ -80,7 +80,7 @@ export default {
   "verb.check": "询问数据库", "verb.submit": "已提交事务",
   "does.retry": "立即重试正在等待或已搁置的步骤，并重新计算重试次数。延迟的任务立即开始。",
   "does.pause": "正在进行的调用可以完成，但不再启动新的调用。截止时间和等待照常计时。", "does.resume": "任务从暂停处继续。",
-  "does.cancel": "任务回滚：按相反顺序撤销各步骤已完成的操作。", "does.priority": "-100 到 100。每一点相当于等待 10 秒；不会中止正在运行的调用。",
+  "does.cancel": "任务回滚：按相反顺序撤销各步骤已完成的操作。函数已提交的结果保持不变。", "does.priority": "-100 到 100。每一点相当于等待 10 秒；不会中止正在运行的调用。",
   "verb.reschedule": "改期", "field.run_at": "新的开始时间（本地时区）",
   "does.reschedule": "任务在新的时间开始，其截止时限也从那时算起。",
   "does.rerun": "由一个新任务重新运行，原任务保持不变。如果已有效果仍然存在，则从原任务失败之处继续。",
@@ -280,7 +280,7 @@ export default {
   "column.used": "最近使用", "column.job": "任务",
 
   "job.workflow": "工作流", "job.whole": "整个任务", "job.zoomed": "仅调用区间",
-  "job.cleaning_up": "取消后正在清理", "job.undone": "之后已撤销",
+  "job.cleaning_up": "取消后正在清理", "job.undone": "之后执行过撤销",
   "step.all_calls": "{n} 次调用", "step.last_calls": "最近 {n} 次调用", "legend.good": "调用成功",
   "legend.bad": "失败", "legend.busy": "运行中", "legend.quiet": "被中断",
   "legend.compensate": "补偿", "legend.pause": "等待",

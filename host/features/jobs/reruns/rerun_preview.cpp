@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "host/core/flow/functions/committed_results.hpp"
 #include "host/core/flow/functions/rerun_plan.hpp"
 #include "host/core/rules/derived_job.hpp"
 #include "host/core/rules/function_rules.hpp"
@@ -118,8 +119,10 @@ bool is_undoable(storage::Reader& reader, const engine::LoadedJob& loaded,
   // A function counts as a saga step, also if none of its operations has a compensation.
   if (job.steps.size() != 1 || !engine::is_function(job, 0) || job.definition->origin) return true;
   const auto operations = reader.settled_children(job.id, 0, 0, examined_max + 1);
+  const flow::CommittedResults committed = flow::committed_results(reader, {job.id, 0});
   return operations.size() > examined_max ||
-         std::ranges::any_of(operations, [&reader](const storage::ChildLine& line) {
+         std::ranges::any_of(operations, [&](const storage::ChildLine& line) {
+           if (committed.covers(line)) return false;
            const auto body = reader.find(line.job);
            return body && engine::has_anything_to_undo(engine::fold(*body));
          });
