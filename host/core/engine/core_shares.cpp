@@ -114,14 +114,16 @@ void CoreShares::end(Type& type, const CallId& id) {
 /// sleep, because that holds back calls which may only wait.
 void CoreShares::measure(Type& type, const CallReported& report) const {
   const auto call = std::ranges::find(type.plugin->calls, report.call, &Call::id);
-  const std::optional<Duration> cpu = report.outcome.used.cpu;
-  if (call == type.plugin->calls.end() || !cpu) return;
-  type.cost = std::clamp(*cpu, type.cost * 7 / 8, cost_max);
+  const std::optional<Duration> measured = report.outcome.used.cpu;
+  if (!measured) return;
+  const Duration cpu = *measured;
+  if (call == type.plugin->calls.end()) return;
+  type.cost = std::clamp(cpu, type.cost * 7 / 8, cost_max);
   type.patience =
       std::max({settings_.worker_lease, report.took * patience_factor, type.patience * 7 / 8});
-  Duration late = std::min(*cpu, type.cost_after_sleep);
+  Duration late = std::min(cpu, type.cost_after_sleep);
   if (const auto early = call->used_before_sleep) {
-    late = std::max(*cpu - *early, Duration::zero());
+    late = std::max(cpu - *early, Duration::zero());
     // Calls that would not use half of the cores even in all slots need no pacing.
     const auto cores = type.plugin->capacity / whole_core;
     if (2 * late * settings_.calls_max < report.took * cores) late = {};

@@ -169,6 +169,7 @@ struct Lock : stepd::SagaStep<void> {
 struct Tally {
   int sum = 100;
 
+  // NOLINTNEXTLINE(performance-unnecessary-value-param): the test is about this signature.
   std::expected<int, stepd::Refused> add(stepd::Flow&, Note note) {
     if (note.at.x < 0) return std::unexpected(stepd::Refused{"negative", "x is negative"});
     return sum += note.at.x;
@@ -191,6 +192,7 @@ void tally(stepd::Flow& flow, Tally state) {
   flow.continue_as_new<tally>({.sum = state.sum});
 }
 
+// NOLINTBEGIN(performance-unnecessary-value-param): the test is about this signature.
 constexpr auto tour = [](stepd::Flow& flow,
                          Note note) -> std::expected<nlohmann::json, stepd::Refused> {
   if (note.extra.is_null()) {
@@ -204,6 +206,7 @@ constexpr auto tour = [](stepd::Flow& flow,
                         {"named", flow.run<std::string>("types.name")},
                         {"added", flow.call<&Tally::add>("ada", note)}};
 };
+// NOLINTEND(performance-unnecessary-value-param)
 
 }  // namespace shop
 

@@ -28,7 +28,7 @@ using Poco::Net::HTTPRequest;
 
 constexpr std::size_t answer_bytes_max = std::size_t{1} << 30U;
 const Poco::Timespan answer_time(120, 0);
-const Poco::Timespan silence_max(45, 0);  // A stream has a comment every 15 s.
+constexpr long silence_seconds_max = 45;  // A stream has a comment every 15 s.
 const Poco::Timespan without_end(0);
 
 std::string current_token(const Client::Credentials& credentials) {
@@ -151,7 +151,7 @@ class SocketFeed final : public EventFeed {
         answer.body = body_of(stream, response);
         return answer;
       }
-      socket_.setReceiveTimeout(silence_max);
+      socket_.setReceiveTimeout(Poco::Timespan(silence_seconds_max, 0));
       reader_ = std::jthread([this, &stream](std::stop_token stop) { read(stream, stop); });
       return answer;
     } catch (const Poco::Exception& trouble) {

@@ -66,7 +66,8 @@ class WorkflowCall final {
   };
 
   WorkflowCall(stepd_context& call, Turn turn, const PluginSteps& steps, JsonFields bad_events)
-      : context_(std::in_place, call),
+      : call_(&call),
+        context_(std::in_place, call),
         replay_(std::move(turn), std::move(bad_events)),
         flow_(*context_, replay_, steps) {}
 
@@ -91,7 +92,7 @@ class WorkflowCall final {
   /// Reads the function's arguments. An absent field keeps the default that it got first.
   template <class Arguments>
   [[nodiscard]] Arguments arguments(const Defaults& defaults, const Migration& migration) {
-    stepd_context& call = context_->abi();
+    stepd_context& call = *call_;
     const auto todays = migrated(call, migration);
     const auto json = todays ? std::string_view(*todays) : text_of(call.host->args_json(&call));
     try {
@@ -137,10 +138,11 @@ class WorkflowCall final {
     complete_answer(flow_.requests_.with_committed_replies(
         "{\"discard\":" + json_text_of(replay_.open_numbers()) +
         (number ? ",\"failed\":" + std::to_string(*number) : "")));
-    report(context_->abi(), {error.code, error.message, &error.details});
+    report(*call_, {error.code, error.message, &error.details});
     return outcome;
   }
 
+  stepd_context* call_;
   std::optional<Context> context_;  // It is that of the present turn, and empty between turns.
   Replay replay_;
   Flow flow_;
@@ -197,7 +199,8 @@ STEPD_INLINE bool WorkflowCall::park(KeptFunction& kept) {
   context_.reset();
   auto next = kept.park(replay_.operation_count());
   if (!next || !replay_.is_followed_by(next->turn)) return false;
-  context_.emplace(*next->context);
+  call_ = next->context;
+  context_.emplace(*call_);
   replay_.advance(std::move(next->turn));
   flow_.requests_.advance();
   return true;
@@ -260,7 +263,7 @@ STEPD_INLINE stepd_outcome WorkflowCall::answer(const std::string& output) {
   }
   replay_.require_end_of_history("returns");
   complete_answer(flow_.requests_.with_replies(flow_.requests_.with_state(replay_.last_answer())));
-  return succeed(context_->abi(), checked(replay_.successor().value_or(output)));
+  return succeed(*call_, checked(replay_.successor().value_or(output)));
 }
 
 STEPD_INLINE void WorkflowCall::complete_answer(std::string json) {
@@ -282,7 +285,7 @@ STEPD_INLINE JsonText WorkflowCall::checked(const std::string& output) const {
 }
 
 STEPD_INLINE void WorkflowCall::set_answer(const std::string& json) {
-  stepd_context& call = context_->abi();
+  stepd_context& call = *call_;
   const auto status = call.host->set_workflow_answer(&call, borrowed(json));
   if (status != STEPD_INVALID && status != STEPD_TOO_BIG) {
     granted(status, "the answer of a workflow function");
@@ -322,13 +325,13 @@ STEPD_INLINE stepd_outcome WorkflowCall::answer_exception() {
       if (const auto refusal = replay_.refusal_of_event(*wait, error.what())) throw Retry(*refusal);
       throw SetAside{error.id, Replay::bad_event_reply(error.what())};
     }
-    report(context_->abi(), {"exception", "the event \"" + error.id + "\" does not fit its " +
-                                              "type: " + error.what() + "; correct the type " +
-                                              "in the function, or catch stepd::BadValue"});
+    report(*call_, {"exception", "the event \"" + error.id + "\" does not fit its " +
+                                     "type: " + error.what() + "; correct the type " +
+                                     "in the function, or catch stepd::BadValue"});
   } catch (const std::exception& error) {
-    report_exception(context_->abi(), error.what());
+    report_exception(*call_, error.what());
   } catch (...) {
-    report_exception(context_->abi(), "to fail a workflow function, throw stepd::Refused");
+    report_exception(*call_, "to fail a workflow function, throw stepd::Refused");
   }
   return STEPD_RETRY;
 }
