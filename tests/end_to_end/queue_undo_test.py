@@ -100,14 +100,14 @@ def _(daemon):
     other = submit(daemon, {"queue": "single", "steps": [step("it", "wait.event", {"key": "go"})]})
     wait_for_step(daemon, other, "it", "suspended")
     of_job = undo(daemon, job)
-    of_block = undo(daemon, block)  # It has no queue, but the undo that it starts has one.
-    wait_for_counts(daemon, "queues/single", running=1, waiting=2)
+    alone = daemon.stepctl("job", "undo", block, check=False)
+    require("cannot be undone alone" in alone.stderr, alone)
+    wait_for_counts(daemon, "queues/single", running=1, waiting=1)
     require(service.names("undo") == [], "an undo runs beside the holder of the queue")
 
     daemon.stepctl("event", "send", "go")
 
     wait_for_state(daemon, of_job, "compensated")
-    wait_for_state(daemon, of_block, "compensated")
     require(service.names("undo") == ["undo it"], service.names())
     wait_for_counts(daemon, "queues/single", running=0, waiting=0)
 

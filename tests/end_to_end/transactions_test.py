@@ -250,7 +250,7 @@ def outbox(daemon):
         found = outputs(daemon, kind)
         require(found == said, found)
     wait_for("the outbox is empty", lambda: left() == 0)
-    refused_job(daemon, "/key")
+    refused_job(daemon, "/steps/0/args/name")
 
 
 @case("M2 P15: an outbox row under a used id is ignored if it is the same and else a dead letter",
