@@ -48,6 +48,12 @@ def use(page: Page, selector: str, text: str = "") -> None:
     page.press("Enter")
 
 
+def close_dialog(page: Page) -> None:
+    """A closed dialog takes the keys until it has left the page."""
+    use(page, "dialog button", "Close")
+    page.wait("!document.querySelector('dialog')")
+
+
 def find(page: Page, text: str) -> None:
     page.press("/")
     page.type(text)
@@ -71,7 +77,7 @@ def end_outage(daemon: Daemon, page: Page) -> None:
     use(page, ".toolbar .confirm")
     use(page, "dialog .confirm", "Retry: 2 jobs")
     page.wait_for_text("dialog", "2 accepted")
-    use(page, "dialog button", "Close")
+    close_dialog(page)
 
 
 def answer(daemon: Daemon, page: Page, job_key: str, event: str) -> None:
@@ -137,7 +143,7 @@ def discard_letter(daemon: Daemon, page: Page) -> None:
     page.press("Enter")
     use(page, "dialog .confirm", "Send again")
     page.wait_for_text("dialog [role=alert]", "It is gone")
-    use(page, "dialog button", "Close")
+    close_dialog(page)
     page.wait_for_text("#discards", "shop.nobodya test order")
     look(daemon, page, "discarded")
 

@@ -32,9 +32,9 @@ class EventKey {
   /// Returns the key as a text.
   [[nodiscard]] constexpr std::string_view name() const { return name_; }
   /// Lets it stand in a list of keys: `flow.any_event({released, dirty})`.
-  operator std::string() const {
+  operator std::string() const {  // NOLINT(google-explicit-constructor)
     return std::string(name_);
-  }  // NOLINT(google-explicit-constructor)
+  }
   /// Returns the data as JSON. Throws BadValue if JSON cannot hold it.
   [[nodiscard]] static boost::json::value json_of(const T& data) {
     return JsonText(detail::json_text_of(data)).value();
